@@ -1,4 +1,4 @@
-//! Builds Lua 5.1 from the unchanged sources of `lua-src`, with headers that change its hashes.
+//! Builds Lua 5.1 from the unchanged sources of `lua-src`, with headers that change its hashes and its stack.
 
 use std::error::Error;
 use std::process::Command;
@@ -19,12 +19,12 @@ fn main() -> Result<(), Box<dyn Error>> {
     // `lua-src` takes flags only from the environment, which safe code can set only for a child.
     // Flags are split at spaces, so the headers are named without their folder.
     let folder = env::var("OUT_DIR")?;
-    for header in ["seeded_hash.h", "string_hash.h"] {
+    for header in ["seeded_hash.h", "settings.h", "string_hash.h"] {
         println!("cargo::rerun-if-changed={header}");
         fs::copy(header, format!("{folder}/{header}"))?;
     }
     let given = env::var("CFLAGS").unwrap_or_default();
-    let flags = format!("{given} -include seeded_hash.h -I. -DLUA_USER_H=<string_hash.h>");
+    let flags = format!("{given} -include seeded_hash.h -I. -DLUA_USER_H=<settings.h>");
     let mut child = Command::new(env::current_exe()?);
     let status = child.arg(COMPILE).current_dir(folder).env("CFLAGS", flags).status()?;
     if status.success() { Ok(()) } else { Err("Lua could not be built".into()) }

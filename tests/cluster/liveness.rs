@@ -182,10 +182,9 @@ fn a_script_under_which_a_server_stalls_is_not_repeated_at_its_successor() {
     shims[0].hang_writes(true);
     assert!(client.ask(&script).starts_with(b"-ERR the command may or may not"));
     // The record is queued for the replicas before the write hangs, so another thread may send it.
-    // The value therefore cannot tell who has run the script, but the count of hits can.
+    // The value therefore cannot tell who has run the script, but the count of starts can.
     for successor in &cluster.servers[1..] {
-        let info = Resp::connect(successor.address()).words("INFO stats");
-        assert!(info.contains("keyspace_hits:0\r"), "{info}");
+        assert_eq!(harness::figure(&successor.ask("info"), "script_starts"), 0);
     }
     let value = insist(&mut client, &[b"GET", key.as_bytes()]);
     assert!(value == b"$1\r\n1\r\n" || value == b"$1\r\n2\r\n", "{}", value.escape_ascii());

@@ -23,6 +23,10 @@ const HOLES: &str = "local keys = {} for n = 2, 29 do keys[n - 1] = '[' .. 2^n .
 const ENDLESS: &[&str] = &[
     "xpcall(function() while true do end end, function() while true do end end)",
     "local function f() while true do pcall(f) end end f()",
+    "local function f() for _ = 1, 9 do coroutine.resume(coroutine.create(f)) end end f()",
+    "local turn = coroutine.wrap(function() while true do coroutine.yield() end end) \
+     while true do pcall(turn) end",
+    "while true do load(math.random) end",
     "error(setmetatable({}, {__tostring = function() while true do end end}))",
     // Replies.
     "local t = {} t[1], t[2], t[3] = t, t, t return t",

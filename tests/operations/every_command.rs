@@ -45,6 +45,7 @@ const SCRIPT: &[(&str, &str)] = &[
         "0 differences",
     ),
     ("bench --keys 10 --load --ops 20 -c 2", "ops/s"),
+    ("cache --database 2 --maxmemory 1GiB --policy allkeys-lru", "allkeys-lru"),
     ("cluster status", "have their 3 copies"),
     ("cluster members", "alive"),
     ("cluster nodes", "leads 1 voter"),

@@ -15,6 +15,7 @@ use harness::tool::{Group, run};
 use harness::{Launch, Server, Setup, eventually, folder, has_command, is_root, skip};
 
 use crate::redis::clients::install_clients;
+use crate::redis::eviction::SmallCluster;
 
 /// Half of it is the reserve. Data files keep their default length, which is far more.
 const DISK_LEN: usize = 16 << 20;
@@ -164,23 +165,24 @@ struct Library {
     lists: &'static str,
 }
 
+const SIDEKIQ: Library =
+    Library { interpreter: "ruby", program: "sidekiq_backlog.rb", lists: "queue:default" };
+
 impl Library {
-    fn command(&self, action: &str, site: &Site<'_>) -> Command {
+    fn command(&self, action: &str, address: SocketAddr) -> Command {
         let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
         let clients = env::var_os("CLIENTS_DIR")
             .map_or_else(|| tests.join("../target/clients"), PathBuf::from);
         let mut command = Command::new(self.interpreter);
         command.arg(tests.join("clients/full_disk").join(self.program)).arg(action);
         command.env("NODE_PATH", clients.join("node/node_modules"));
-        command
-            .env("REDIS_URL", format!("redis://{}", site.address()))
-            .env_remove("REDIS_PROVIDER");
+        command.env("REDIS_URL", format!("redis://{address}")).env_remove("REDIS_PROVIDER");
         command
     }
 
     /// Enqueues jobs until one is refused, and returns how many were taken.
     fn produce(&self, site: &Site<'_>) -> usize {
-        run(&mut self.command("fill", site)).succeeded().stdout.trim().parse().unwrap()
+        run(&mut self.command("fill", site.address())).succeeded().stdout.trim().parse().unwrap()
     }
 
     fn work_off(&self, site: &Site<'_>) {
@@ -191,7 +193,7 @@ impl Library {
 
         let home = folder();
         let log = home.path().join("runs");
-        let mut worker = Group::spawn(self.command("work", site).env("JOB_LOG", &log));
+        let mut worker = Group::spawn(self.command("work", site.address()).env("JOB_LOG", &log));
         for wanted in 1..=count {
             eventually("another job runs", || {
                 assert_eq!(worker.ended(), None);
@@ -217,7 +219,7 @@ fn real_workers_empty_a_queue_that_has_filled_the_disk_r65() {
         return;
     }
     for library in [
-        Library { interpreter: "ruby", program: "sidekiq_backlog.rb", lists: "queue:default" },
+        SIDEKIQ,
         Library {
             interpreter: "node",
             program: "bullmq_backlog.js",
@@ -227,4 +229,27 @@ fn real_workers_empty_a_queue_that_has_filled_the_disk_r65() {
         standalone(|site| library.work_off(site));
         on_three_servers(3, |site| library.work_off(site));
     }
+}
+
+#[test]
+#[ignore = "heavy: writes ten disks full"]
+fn sidekiq_loses_no_job_beside_a_cache_of_ten_times_the_disk_r93() {
+    const TURN_JOB_COUNT: usize = 500;
+    if !is_root() || !has_command("sidekiq") {
+        return skip("it needs root for small file systems, and ruby-sidekiq");
+    }
+    let mut site = SmallCluster::start();
+    let address = site.cluster.servers[1].address();
+    let home = folder();
+    let log = home.path().join("runs");
+    let mut worker = Group::spawn(SIDEKIQ.command("work", address).env("JOB_LOG", &log));
+    site.overfill(|turn| {
+        let numbers = [turn * TURN_JOB_COUNT, TURN_JOB_COUNT].map(|it| it.to_string());
+        run(SIDEKIQ.command("add", address).args(numbers)).succeeded();
+    });
+    eventually("all jobs have run", || {
+        assert_eq!(worker.ended(), None);
+        let runs = fs::read_to_string(&log).unwrap_or_default();
+        runs.lines().collect::<BTreeSet<_>>().len() == SmallCluster::TURN_COUNT * TURN_JOB_COUNT
+    });
 }

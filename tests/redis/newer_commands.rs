@@ -67,6 +67,65 @@ fn deadlines_of_fields_survive_an_import_a_backup_and_an_export() {
 }
 
 #[test]
+fn long_keys_and_the_empty_key_travel_like_others() {
+    let Some(program) = harness::peer("redis74") else { return };
+    let (_redis, address, _folder) = start_program(&program, "16");
+    let redis = &mut Resp::connect(address);
+    let long = "k".repeat(4000);
+    redis.last_of(&format!("SET  empty,SET {long} long,SELECT 1,RPUSH  a,HSET {long} f v"));
+    let assert_has_all = |server: &Server| {
+        let client = &mut Resp::connect(server.address());
+        assert_eq!(client.last_of(&format!("MGET  {long}")), "empty long");
+        assert_eq!(client.last_of("SELECT 1,LRANGE  0 -1"), "a");
+        assert_eq!(client.last_of(&format!("HGET {long} f")), "v");
+    };
+
+    let cluster = Setup::steady(4).with_servers(&FLAGS).start();
+    let first = &cluster.servers[0];
+    kvclient(first, &["import", &format!("redis://{address}")]).succeeded();
+    cluster.servers.iter().for_each(assert_has_all);
+    assert!(first.ask(&format!("get {long}")).contains("the limit is 1024"));
+    let too_long = Resp::connect(first.address()).last_of(&format!("GET {long:k<4097}"));
+    assert_eq!(too_long, "-ERR a key has at most 4096 bytes");
+
+    let home = folder();
+    let [backup, pulled, lines, dump] = ["monday", "all.backup", "all.jsonl", "dump.rdb"]
+        .map(|it| home.path().join(it).display().to_string());
+    for (save, load) in [
+        (&["backup", "--cluster", &backup][..], &["restore", "--cluster", &backup][..]),
+        (&["backup", "--to", &pulled], &["restore", "--cluster", &pulled]),
+        (&["export", "--format", "jsonl", &lines], &["import", &lines]),
+        (&["export", &dump], &["import", &dump]),
+    ] {
+        kvclient(first, save).succeeded();
+        let mut server = Server::start(&FLAGS);
+        kvclient(&server, load).succeeded();
+        server.kill();
+        server.start_again();
+        assert_has_all(&server);
+    }
+}
+
+#[test]
+fn restore_takes_a_payload_that_is_longer_than_any_value() {
+    let flags = ["--sync", "never", "--max-value-bytes", "8KiB"];
+    let cluster = Setup::steady(3).with_servers(&flags).start();
+    let server = Server::start(&flags);
+    let client = &mut Resp::connect(server.address());
+    for number in 0..200 {
+        client.last_of(&format!("RPUSH list {number:-<5000}"));
+    }
+    let dumped = client.ask(&["DUMP", "list"]);
+    let Ok(Some((resp::Reply::Bulk(payload), _))) = resp::read_reply(&dumped) else { panic!() };
+    for server in cluster.running().chain([&server]) {
+        let client = &mut Resp::connect(server.address());
+        let restore: [&[u8]; 5] = [b"RESTORE", b"copy", b"0", &payload, b"REPLACE"];
+        assert_eq!(String::from_utf8_lossy(&client.ask(&restore)), "+OK\r\n");
+        assert_eq!(client.ask(&["DUMP", "copy"]), dumped);
+    }
+}
+
+#[test]
 fn a_standalone_server_has_the_commands_for_connections_and_keeps_its_limit_of_values() {
     let server = Server::start(&["--sync", "always", "--max-value-bytes", "21"]);
     let other = &mut Resp::connect(server.address());

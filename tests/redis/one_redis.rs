@@ -158,7 +158,15 @@ fn a_channel_that_keeps_changing_is_counted_among_any_number_of_names() {
 
 #[test]
 fn reads_count_as_hits_and_misses_until_the_statistics_are_reset() {
-    let server = Server::start(&["--sync=never"]);
+    let cluster = Setup::steady(6).with_servers(&["--sync=never"]).start();
+    check_hits_and_misses(&cluster.servers[0]);
+    for other in &cluster.servers[1..] {
+        assert_eq!(field(&mut Resp::connect(other.address()), "keyspace_hits"), "0");
+    }
+    check_hits_and_misses(&Server::start(&["--sync=never"]));
+}
+
+fn check_hits_and_misses(server: &Server) {
     let client = &mut Resp::connect(server.address());
     for (requests, counts) in [
         ("SET s 1,INCR s,HSET h f v,LPOP none", ["0", "0"]),
@@ -167,6 +175,9 @@ fn reads_count_as_hits_and_misses_until_the_statistics_are_reset() {
         ("MGET s none s,EXISTS h none", ["3", "2"]),
         ("PFADD p a,PFCOUNT p none", ["1", "1"]),
         ("EVAL redis.call(unpack(ARGV)) 1 s get s", ["1", "0"]),
+        // It finds its keys by several runs.
+        ("EVAL redis.call(unpack(ARGV)) 0 mget s p a b c", ["2", "3"]),
+        ("MULTI,GET s,SET a 1,GET b,EXEC", ["1", "1"]),
     ] {
         assert_eq!(client.last_of("CONFIG RESETSTAT"), "+OK");
         for request in requests.split(',') {
@@ -178,6 +189,7 @@ fn reads_count_as_hits_and_misses_until_the_statistics_are_reset() {
     assert_eq!(field(client, "total_connections_received"), "0");
     assert!(!client.words("INFO commandstats").contains("cmdstat_hset"));
     assert!(field(client, "used_memory_peak").parse::<u64>().unwrap() > 1 << 20);
+    client.last_of("CONFIG RESETSTAT");
     for _ in 0..100 {
         Resp::connect(server.address()).words("GET none");
     }

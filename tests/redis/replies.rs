@@ -1,5 +1,5 @@
 //! Redis itself is the reference: the same requests go to Debian's `redis-server` 7 and to a server of ours, and the replies must be the same,
-//! byte for byte. The requests, and the intended differences, are in `replies/*.txt`.
+//! byte for byte. The requests, and the intended differences, are in `replies/*.txt`. Those of `replies/7.4` go to Redis 7.4.
 //!
 //! | line | |
 //! |---|---|
@@ -22,7 +22,7 @@ use harness::{Server, Setup, eventually, eventually_some, has_command, skip};
 use resp::{Reply, read_reply, split_words};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -232,20 +232,27 @@ fn compare_all(expected: &[String], with_server: fn(Compare<'_>) -> Vec<String>)
     if !has_command("redis-server") {
         return skip("the reference is Debian's package redis-server");
     }
+    let Some(newer) = harness::peer("redis74") else { return };
     harness::processors::acquire();
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("redis/replies");
-    let files = Mutex::new(fs::read_dir(folder).expect("the requests are there"));
-    let compare = |file: fs::DirEntry| {
-        let (_redis, theirs, _folder) = start_redis();
+    let references = [(folder.clone(), Path::new("redis-server")), (folder.join("7.4"), &newer)];
+    let files = references.into_iter().flat_map(|(folder, program)| {
+        let all = fs::read_dir(folder).expect("the requests are there");
+        let paths = all.map(|file| file.expect("a folder can be read").path());
+        paths.filter(|path| path.is_file()).map(move |path| (path, program))
+    });
+    let files = Mutex::new(files);
+    let compare = |(file, program): (PathBuf, &Path)| {
+        let (_redis, theirs, _folder) = start_program(program, "16");
         with_server(&|server| {
             let sides = [theirs, redis_address(server)];
             let sides = sides.map(|address| Side { address, connections: BTreeMap::new() });
-            differences(&file.path(), sides)
+            differences(&file, sides)
         })
     };
     let found: Vec<String> = thread::scope(|scope| {
         // Each file has its own servers, and all of them at once would starve each other.
-        let next = || files.lock().unwrap().next().map(|file| file.expect("a folder can be read"));
+        let next = || files.lock().unwrap().next();
         let work = move || iter::from_fn(next).flat_map(compare).collect::<Vec<_>>();
         let running: Vec<_> = (0..4).map(|_| scope.spawn(work)).collect();
         running.into_iter().flat_map(|one| one.join().expect("it compares")).collect()

@@ -1,9 +1,14 @@
 //! What monitors and other tools ask: `INFO`, `CONFIG`, `CLIENT LIST`, `COMMAND` and their like.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::TcpStream;
+use std::process::{Command, Stdio};
 
+use harness::cluster::free_address;
 use harness::resp::Resp;
-use harness::{Server, eventually};
+use harness::secrets::Secrets;
+use harness::tool::{Group, run};
+use harness::{Server, eventually, has_command, skip};
 use resp::{Reply, read_reply};
 
 use crate::redis::replies::start_program;
@@ -107,4 +112,48 @@ fn a_setting_can_be_set_to_the_value_that_it_has() {
     let refused = client.last_of("CONFIG SET notify-keyspace-events Kx appendonly no");
     assert!(refused.starts_with("-ERR CONFIG SET failed"), "{refused}");
     assert_eq!(client.last_of("CONFIG GET notify-keyspace-events"), "notify-keyspace-events ");
+}
+
+#[test]
+fn acl_shows_a_user_itself_and_an_administrator_everybody() {
+    let secrets = Secrets::new(&["shop read=a? read=b write=b deny=keys"]);
+    let server = secrets.server("USERS");
+    let client = &mut Resp::connect(server.address());
+    let shop = r"user shop on %R~a\?* ~b* &a\?* &b* +@all -@admin -keys";
+    assert_eq!(client.last_of("AUTH shop shop-word,ACL LIST"), shop);
+    assert_eq!(client.last_of("ACL GETUSER root"), "$-1");
+    assert_eq!(client.last_of("AUTH root root-word,ACL USERS"), "root shop");
+    let root = "flags on passwords commands +@all keys ~* channels &* selectors";
+    assert_eq!(client.last_of("ACL GETUSER root"), root);
+}
+
+#[test]
+fn the_prometheus_exporter_for_redis_shows_true_figures() {
+    if !has_command("prometheus-redis-exporter") {
+        return skip("the exporter is Debian's package prometheus-redis-exporter");
+    }
+    let server = Server::start(&[]);
+    let client = &mut Resp::connect(server.address());
+    client.last_of("CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lru,SET k v,GET k,GET none");
+    let address = free_address();
+    let mut command = Command::new("prometheus-redis-exporter");
+    command.args(["-redis.addr", &format!("redis://{}", server.address())]);
+    command.args(["-web.listen-address", &address.to_string(), "-redis-only-metrics"]);
+    let _exporter = Group::spawn(command.stderr(Stdio::null()));
+    eventually("it listens", || TcpStream::connect(address).is_ok());
+    let url = format!("http://{address}/metrics");
+    let text = run(Command::new("curl").args(["--silent", "--noproxy", "*", &url])).stdout;
+    for line in [
+        "redis_up 1",
+        "redis_exporter_last_scrape_error{err=\"\"} 0",
+        "redis_config_maxmemory 1.048576e+06",
+        "redis_memory_max_bytes 1.048576e+06",
+        "redis_db_keys{db=\"db0\"} 1",
+        "redis_keyspace_hits_total 1",
+        "redis_keyspace_misses_total 1",
+        "redis_evicted_keys_total 0",
+        "redis_commands_total{cmd=\"get\"} 2",
+    ] {
+        assert!(text.lines().any(|it| it == line), "no {line} in {text}");
+    }
 }

@@ -6,7 +6,7 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 24] = [
+const FLOORS: [(&str, i8); 25] = [
     ("mutant", -1),
     ("budget", 0),
     ("tls", 0),
@@ -21,6 +21,7 @@ const FLOORS: [(&str, i8); 24] = [
     ("net", 2),
     ("process", 2),
     ("client", 2),
+    ("eviction", 2),
     ("cluster", 2),
     ("consensus", 3),
     ("node", 3),

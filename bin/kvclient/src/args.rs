@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 
 use crate::cluster::ClusterArgs;
+use crate::cluster::cache::CacheArgs;
 use crate::compare::CompareArgs;
 use crate::keys::parse_database;
 use crate::server_address::{join, parse_server};
@@ -143,6 +144,8 @@ pub(crate) enum OneShot {
     Info,
     /// Show the state of the cluster, and make it larger or smaller.
     Cluster(ClusterArgs),
+    /// Show or change how much data the cluster or a database may have, and which keys are evicted there.
+    Cache(CacheArgs),
     /// Measure the servers under load: runs `kvbench` with these flags, which `bench --help` lists.
     #[command(disable_help_flag = true)]
     Bench {

@@ -126,6 +126,9 @@ fn run_with_files(
                 Err(_) => import::run(client, &args),
             })
         }),
+        OneShot::Cache(args) => {
+            with_client(session, |client| write(&cluster::cache::answer(client, &args)))
+        }
         OneShot::Compare(args) => with_client(session, |client| Ok(compare::run(client, &args))),
         OneShot::Export(args) => {
             let mut work = || with_client(session, |client| Ok(export::run(client, &args)?.tell()));

@@ -29,8 +29,10 @@ pub(crate) fn adopt_limits(client: &mut Client) -> Result<bool, Error> {
         Err(Error::Complaint { .. }) => Vec::new(),
         info => info?,
     };
+    // The server itself refuses a key that is too long only for the line protocol.
+    let key_len_max = figure(&info, "max_redis_key_bytes").or(figure(&info, "max_key_bytes"));
     client.set_limits(Limits {
-        key_len_max: figure(&info, "max_key_bytes").unwrap_or(CEILINGS.key_len_max),
+        key_len_max: key_len_max.unwrap_or(CEILINGS.key_len_max),
         value_len_max: figure(&info, "max_value_bytes").unwrap_or(CEILINGS.value_len_max),
     });
     Ok(knows_collections(&info))

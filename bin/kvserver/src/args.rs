@@ -162,9 +162,9 @@ pub struct Args {
     #[arg(long, value_name = "NAME", default_value = "native", value_parser = parse_dialect)]
     pub dialect: Dialect,
 
-    /// Longest key, in bytes (1 to 65535)
-    #[arg(long, value_name = "BYTES", default_value = "1024", value_parser = parse_key_len)]
-    pub max_key_bytes: usize,
+    /// Longest key, in bytes (1 to 65535); without this flag Redis clients may use 4096 [default: 1024]
+    #[arg(long, value_name = "BYTES", value_parser = parse_key_len)]
+    pub max_key_bytes: Option<usize>,
 
     /// Longest value, in bytes (at most 128MiB)
     #[arg(long, value_name = "BYTES", default_value = "16MiB", value_parser = parse_value_len)]
@@ -243,7 +243,21 @@ pub enum RedisMode {
     Cluster,
 }
 
+/// The longest key of a Redis client by default. Caches use whole URLs as keys.
+const REDIS_KEY_LEN_MAX: usize = 4096;
+
 impl Args {
+    /// Returns the limits of the line protocol.
+    pub(crate) fn limits(&self) -> protocol::Limits {
+        let key_len_max = self.max_key_bytes.unwrap_or(protocol::KEY_LEN_MAX);
+        protocol::Limits { key_len_max, value_len_max: self.max_value_bytes }
+    }
+
+    /// Returns the longest key of a Redis client, from format level 6 on.
+    pub(crate) fn redis_key_len_max(&self) -> usize {
+        self.max_key_bytes.unwrap_or(REDIS_KEY_LEN_MAX)
+    }
+
     /// Returns the settings of the scrub.
     #[must_use]
     pub fn scrub_settings(&self) -> node::ScrubSettings {
@@ -392,7 +406,7 @@ mod tests {
     fn the_defaults_are_those_of_the_engine_and_of_the_protocol() {
         let (args, engine) = (parse("kvserver").unwrap(), bitcask::Config::default());
         assert_eq!(args.sync, SyncPolicy::Always);
-        assert_eq!(args.max_key_bytes, protocol::KEY_LEN_MAX);
+        assert_eq!(args.limits().key_len_max, protocol::KEY_LEN_MAX);
         assert_eq!(args.max_value_bytes, protocol::VALUE_LEN_MAX);
         assert_eq!(args.file_bytes, engine.file_len_max);
         assert_eq!(args.reserve_bytes, engine.reserve_len);

@@ -6,6 +6,7 @@ use access::Security;
 use bitcask::Store;
 use protocol::{Dialect, Limits};
 
+use crate::cache::SharedRounds;
 use crate::idle_timeouts::IdleTimeouts;
 use crate::memory::MemoryGauge;
 use crate::resp::KeyCountCache;
@@ -24,6 +25,7 @@ pub(crate) struct ServerContext {
     pub(crate) idle_timeouts: IdleTimeouts,
     pub(crate) redis: Arc<redis::Shared>,
     pub(crate) key_counts: KeyCountCache,
+    pub(crate) rounds: SharedRounds,
     pub(crate) counts: Counts,
     pub(crate) latencies: Latencies,
     pub(crate) facts: ServerFacts,

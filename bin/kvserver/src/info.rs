@@ -64,18 +64,20 @@ fn of_server(common: &ServerContext) -> Vec<InfoPair<'static>> {
         pair("puts", counts.total(Kind::Put).to_string()),
         pair("deletes", counts.total(Kind::Delete).to_string()),
         pair("others", counts.total(Kind::Other).to_string()),
+        pair("script_starts", redis::script_start_count().to_string()),
         pair("memory_bytes", resident_len().map_or("unknown".into(), |len| len.to_string())),
     ]
 }
 
 /// Returns the limits, and what needs an operator's care. Times are seconds since 1970.
-fn of_care(common: &ServerContext) -> [InfoPair<'static>; 8] {
+fn of_care(common: &ServerContext) -> [InfoPair<'static>; 9] {
     let (refused, unknown) = failed_requests::counts();
     let time = |at_s: Option<u64>| at_s.map_or("none".to_owned(), |at_s| at_s.to_string());
     let expiry = common.security.certificate().map(|terms| terms.expires_at_s());
     [
         pair("commit", process::COMMIT),
         pair("max_key_bytes", common.limits.key_len_max.to_string()),
+        pair("max_redis_key_bytes", common.call_context.newer_key_len_max.to_string()),
         pair("max_value_bytes", common.limits.value_len_max.to_string()),
         pair("requests_refused", refused.to_string()),
         pair("requests_unknown", unknown.to_string()),

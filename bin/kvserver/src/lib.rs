@@ -15,9 +15,11 @@
 //! | `context`, `server_facts` | the state that connections share |
 //! | `info`, `monitoring` | the reply to `info`; metrics and health checks |
 //! | `memory` | keeps the process within `--max-memory` |
+//! | `cache` | runs the rounds of eviction |
 //! | `timed_service` | measures how long requests take |
 
 mod args;
+mod cache;
 mod context;
 mod error;
 mod first_line;

@@ -20,6 +20,7 @@ use process::read_secret;
 use protocol::Limits;
 
 use crate::args::{Args, RedisMode};
+use crate::cache::{Evictor, SharedRounds};
 use crate::context::ServerContext;
 use crate::error::Error;
 use crate::first_line::MainService;
@@ -69,6 +70,7 @@ pub struct Running {
     disk_watch: DiskWatch,
     memory_watch: MemoryWatch,
     watchers: Watchers,
+    evictor: Evictor,
     node: Arc<Node>,
     threads: Threads,
 }
@@ -90,8 +92,7 @@ impl Running {
         is_ending: &AtomicBool,
         ends: Sender<End>,
     ) -> Result<Self, Error> {
-        let limits =
-            Limits { key_len_max: args.max_key_bytes, value_len_max: args.max_value_bytes };
+        let limits = args.limits();
         let sizes = Sizes::of(args);
         let config = net_config(args, &limits, &sizes);
         let secret =
@@ -114,6 +115,7 @@ impl Running {
         let metrics_server = start_monitoring(args, &security, &monitoring)?;
         let (store, recovery) = open_store(args, &sizes)?;
         let common = Arc::new(ServerContext {
+            rounds: SharedRounds::new(&store),
             store,
             security,
             dialect: args.dialect,
@@ -144,6 +146,7 @@ impl Running {
         let redis_address = redis_listener.as_ref().map(Listener::address);
         let watchers =
             Watchers::start(&common, &node, redis_address, args.grace_ms).map_err(no_thread)?;
+        let evictor = Evictor::start(&common, &node).map_err(no_thread)?;
         let redis_server =
             redis_listener.map(|it| serve_redis_port(it, &common, &node)).transpose()?;
         monitoring.begin(&common, &node);
@@ -155,6 +158,7 @@ impl Running {
             disk_watch,
             memory_watch,
             watchers,
+            evictor,
             node,
             threads,
         })
@@ -199,6 +203,7 @@ impl Running {
         self.drain_clients();
         self.node.finish_stop();
         self.watchers.stop();
+        self.evictor.stop();
         let Self {
             server,
             redis_server,
@@ -325,7 +330,7 @@ fn start_node(
         }
     };
     let (node, threads) = start.run(metadata, recovery, ends).map_err(Error::Metadata)?;
-    node.set_subscribers(EventSubscribers(Arc::clone(&common.redis)));
+    node.set_subscribers(EventSubscribers::new(&common.redis, &node));
     node.set_field_remover(FieldRemover(common.call_context));
     if args.bootstrap.is_none() {
         node.begin_standalone();
@@ -379,6 +384,7 @@ fn appearance(args: &Args) -> redis::Appearance {
 fn call_context(args: &Args, limits: Limits) -> redis::CallContext {
     args.budget.choose();
     let mut cx = redis::CallContext::new(limits);
+    cx.newer_key_len_max = args.redis_key_len_max();
     cx.has_collections = false;
     cx.has_large_requests = false;
     cx.has_redis_74_commands = false;
@@ -437,7 +443,7 @@ fn open_store(args: &Args, sizes: &Sizes) -> Result<(Store, Recovery), Error> {
     let failed = |cause| Error::Store { dir: args.dir.clone(), cause };
     // A server in a cluster must be able to store everything that clients of any other server were allowed to store.
     let (key_len_max, value_len_max) = match args.bootstrap {
-        None => (args.max_key_bytes, args.max_value_bytes),
+        None => (args.redis_key_len_max(), args.max_value_bytes),
         Some(_) => (bitcask::Config::KEY_LEN_CEILING, bitcask::Config::VALUE_LEN_CEILING),
     };
     let config = bitcask::Config {

@@ -12,6 +12,7 @@
 
 mod checker;
 mod client_flags;
+mod description;
 mod error;
 mod login;
 mod login_queue;
@@ -28,6 +29,7 @@ mod users;
 mod users_file;
 
 pub use client_flags::{ClientAccess, ClientFlags};
+pub use description::Description;
 pub use error::Error;
 pub use login::{Denial, Login, LoginError};
 pub use new_password::NewPassword;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use protocol::{AUTH_REQUIRED, Credentials, TOO_MANY_CONNECTIONS};
 
 use crate::checker::Verdict;
+use crate::description::Description;
 use crate::password::Password;
 use crate::rights::Need;
 use crate::users::Users;
@@ -190,6 +191,18 @@ impl Login {
     #[must_use]
     pub fn is_cluster(&self) -> bool {
         self.user.as_ref().is_some_and(|user| user.name == crate::CLUSTER_USER)
+    }
+
+    /// Returns the users that the connection may know: all with `admin`, and otherwise its own.
+    #[must_use]
+    pub fn known_users(&self) -> Vec<Description> {
+        match &self.users {
+            None => vec![Description::of_everybody()],
+            Some(users) if self.check(Need::Admin).is_ok() => {
+                users.all().iter().map(|user| Description::of(user)).collect()
+            }
+            Some(_) => self.user.iter().map(|user| Description::of(user)).collect(),
+        }
     }
 
     /// Returns whether the connection may read `key`.

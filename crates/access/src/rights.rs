@@ -28,9 +28,9 @@ pub enum Need<'a> {
 /// The rights of a user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rights {
-    read_prefixes: Vec<Vec<u8>>,
-    write_prefixes: Vec<Vec<u8>>,
-    is_admin: bool,
+    pub(crate) read_prefixes: Vec<Vec<u8>>,
+    pub(crate) write_prefixes: Vec<Vec<u8>>,
+    pub(crate) is_admin: bool,
     pub(crate) restrictions: Restrictions,
     /// The first right whose prefix begins with a quotation mark.
     quoted: Option<String>,

@@ -77,6 +77,12 @@ impl Users {
         self.by_name.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
     }
 
+    /// Returns the users of the file, in the order of their names.
+    pub(crate) fn all(&self) -> Vec<Arc<User>> {
+        let by_name = self.by_name.read().unwrap_or_else(PoisonError::into_inner);
+        by_name.values().filter(|user| user.name != CLUSTER_USER).cloned().collect()
+    }
+
     /// Returns the present user with the name and the password of `user`.
     pub(crate) fn find_same(&self, user: &User) -> Option<Arc<User>> {
         self.find(&user.name).filter(|found| found.password == user.password)

@@ -134,6 +134,8 @@ pub use found::Found;
 pub use found::Outline;
 pub use keydir::Intent;
 pub use keydir::entry::EntryInfo;
+#[doc(hidden)]
+pub use keydir::{Sampled, Usage};
 pub use lsn::Lsn;
 pub use merge::run::MergeReport;
 #[cfg(feature = "mutants")]
@@ -146,6 +148,6 @@ pub use slot_records::{Page, Record, Records};
 pub use snapshot::Snapshot;
 pub use stats::{KeyCounts, SlotStats, Stats};
 #[doc(hidden)]
-pub use store::{FileInfo, Listed, MemoryPressure};
+pub use store::{FileInfo, Listed, MemoryPressure, counting_uses};
 pub use store::{PendingInfo, Store};
 pub use write::{Op, Request, Write};

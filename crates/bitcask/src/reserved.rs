@@ -9,12 +9,58 @@
 //! collections, from the rest. The engine counts these, and lists them on request. A *value* with the
 //! prefix is the head of a collection, and has only the ceiling too. All four need `RCMANI5`.
 
+use std::sync::LazyLock;
+
 /// The first bytes of every reserved key. The first one is in no UTF-8 text.
 pub const PREFIX: [u8; 12] = *b"\xff\x9c\xd3\x47\xb1\x6e\xe8\x2a\x95\xc4\x7b\xf6";
 
 /// The key of a slot's *clearing*: [`PREFIX`] and `x`. Its tombstone acts as one for every unreserved
 /// key of the slot, so publishing it ends all their records with lower lsns (R50). It is never swept.
 pub const CLEARING: &[u8] = b"\xff\x9c\xd3\x47\xb1\x6e\xe8\x2a\x95\xc4\x7b\xf6x";
+
+/// [`CLEARING`] with the number of each database behind it. These keys need `RCMANI7`.
+static NUMBERED_CLEARINGS: LazyLock<Vec<Vec<u8>>> =
+    LazyLock::new(|| (0..=u8::MAX).map(|database| [CLEARING, &[database]].concat()).collect());
+
+/// Returns the key of the clearing that ends the keys of a database.
+#[doc(hidden)]
+#[must_use]
+pub fn clearing_of(database: u8) -> &'static [u8] {
+    match NUMBERED_CLEARINGS.get(usize::from(database)) {
+        Some(key) if database > 0 => key,
+        _ => CLEARING,
+    }
+}
+
+/// Returns the key of the clearing that ends a key, if that is a user's.
+#[doc(hidden)]
+#[must_use]
+pub fn clearing_over(key: &[u8]) -> Option<&'static [u8]> {
+    match Space::of(key) {
+        Space::Database(database) if !key.is_empty() => Some(clearing_of(database)),
+        _ => None,
+    }
+}
+
+/// Returns the database that a key clears, if it is the key of a clearing.
+#[doc(hidden)]
+#[must_use]
+#[inline]
+pub fn cleared_database(key: &[u8]) -> Option<u8> {
+    match key.strip_prefix(CLEARING)? {
+        [] => Some(0),
+        [database @ 1..=u8::MAX] => Some(*database),
+        _ => None,
+    }
+}
+
+/// Returns whether a key is that of a clearing.
+#[doc(hidden)]
+#[must_use]
+#[inline]
+pub fn is_clearing(key: &[u8]) -> bool {
+    cleared_database(key).is_some()
+}
 
 /// Returns whether a key is reserved.
 #[must_use]
@@ -25,6 +71,9 @@ pub fn is_reserved(key: &[u8]) -> bool {
 
 /// The byte after the prefix in a key of a further database. The database's number follows.
 pub const DATABASE: u8 = b'd';
+/// The database in which servers keep what holds for a whole cluster. Its keys count as no user's.
+#[doc(hidden)]
+pub const SYSTEM_DATABASE: u8 = u8::MAX;
 /// The byte after the prefix in the key of a page.
 pub const PAGE: u8 = b'p';
 /// The byte after the prefix in the key of an anchor. An id of 16 bytes follows.
@@ -56,7 +105,7 @@ pub const DATABASE_PREFIX_LEN: usize = PREFIX.len() + 2;
 /// What a key names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Space {
-    /// A user's key in this database. Only those of database 0 are not reserved.
+    /// A user's key in this database. Only those of database 0 are not reserved, except its empty key.
     Database(u8),
     Page,
     Anchor,
@@ -69,7 +118,9 @@ impl Space {
     pub(crate) fn of(key: &[u8]) -> Self {
         match key.split_first_chunk().filter(|(prefix, _)| **prefix == PREFIX) {
             None => Self::Database(0),
+            Some((_, [DATABASE, SYSTEM_DATABASE, ..])) => Self::Internal,
             Some((_, [DATABASE, database @ 1..=u8::MAX, ..])) => Self::Database(*database),
+            Some((_, [DATABASE, 0])) => Self::Database(0),
             Some((_, [PAGE, ..])) => Self::Page,
             Some((_, [ANCHOR, ..])) => Self::Anchor,
             Some(_) => Self::Internal,

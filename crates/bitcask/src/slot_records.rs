@@ -8,7 +8,7 @@ use crate::error::{Error, Result};
 use crate::format::record::Head;
 use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
-use crate::reserved::Space;
+use crate::reserved::{Space, is_reserved};
 use crate::slot_id::{Generation, SlotId};
 use crate::write::Request;
 
@@ -83,7 +83,7 @@ impl Records {
                 return;
             };
             self.at = slot.table.walk(from, CHUNK_COUNT, |key, entry| {
-                if entry.lsn > self.above && (self.has_reserved || !entry.is_reserved()) {
+                if entry.lsn > self.above && (self.has_reserved || !is_reserved(key)) {
                     self.chunk.push_back((key.to_vec(), *entry));
                 }
             });

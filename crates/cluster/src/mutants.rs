@@ -378,6 +378,15 @@ pub const FEED_MUTANTS: &[(&str, &str)] = &[
     ("a value expired without a second look", "R71"),
 ];
 
+/// Every defect of eviction and of clients' caches that can be planted, with the rule that it breaks.
+#[doc(hidden)]
+pub const CACHE_MUTANTS: &[(&str, &str)] = &[
+    ("a database's own policy ignored", "R93"),
+    ("a key evicted without a second look", "R93"),
+    ("an eviction after its lease", "R93"),
+    ("caches miss the changes of an older setting", "R95"),
+];
+
 /// Every defect of expiry and of lists of keys that can be planted, with the rule that it breaks.
 #[doc(hidden)]
 pub const EXPIRY_MUTANTS: &[(&str, &str)] = &[
@@ -439,6 +448,7 @@ impl Planted {
             EXPIRY_MUTANTS,
             EXECUTION_MUTANTS,
             FEED_MUTANTS,
+            CACHE_MUTANTS,
             MEMORY_MUTANTS,
             STANDALONE_MUTANTS,
         ];

@@ -117,6 +117,13 @@ pub trait Records {
         false
     }
 
+    /// Returns whether a key's newest record is a committed value of this version, which nobody is
+    /// about to change, and whether the time is before `until_ms`. Only a primary knows.
+    #[doc(hidden)]
+    fn may_evict(&mut self, _slot: SlotId, _key: &[u8], _version: Lsn, _until_ms: u64) -> bool {
+        false
+    }
+
     /// Returns the deadlines of a key's newest value, even if they have passed. Only a primary knows
     /// them, and it tells them from format level 6 on. It reads no long value.
     ///

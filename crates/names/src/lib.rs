@@ -1,10 +1,11 @@
 //! The *names* under which records are stored, and their places on the ring (R51).
 //!
-//! A key of database 0 is its own name. All other names are [reserved](bitcask::reserved):
+//! A key of database 0 is its own name, unless it is empty. All other names are [reserved](bitcask::reserved):
 //!
 //! | after the prefix | what it is | its slot is that of |
 //! |---|---|---|
-//! | `d`, a database 1, a key | a key of databases 1 to 15 | its `{tag}`, or else of the key |
+//! | `d`, a database 1, a key | a key of databases 1 to 15, or the empty key of database 0 | its `{tag}`, or else of the key |
+//! | `d`, 255, a key | what servers keep for the whole cluster, such as functions | the same |
 //! | `p`, an id 16, a number 1 to 8 | a page of a collection | the id's first 12 bits |
 //! | `a`, an id 16 | the *anchor* of these pages: its value is their owner's name, or a cut (R64) | the same |
 //!
@@ -23,7 +24,7 @@ use bitcask::reserved::{ANCHOR, DATABASE, PAGE, PREFIX, is_reserved};
 use hashring::{SlotId, Token};
 
 #[doc(hidden)]
-pub use bitcask::reserved::is_paged_string;
+pub use bitcask::reserved::{SYSTEM_DATABASE, is_paged_string};
 #[doc(hidden)]
 pub use cut::{Cut, Subtree};
 pub use field_expiry::{Deadlines, FieldExpiry};
@@ -38,7 +39,7 @@ pub const DATABASE_COUNT: u8 = 16;
 #[inline]
 pub fn of_key(database: u8, key: &[u8]) -> Cow<'_, [u8]> {
     match database {
-        0 => key.into(),
+        0 if !key.is_empty() => key.into(),
         _ => [&PREFIX[..], &[DATABASE, database], key].concat().into(),
     }
 }
@@ -52,6 +53,14 @@ pub fn key_in(name: &[u8]) -> Option<(u8, &[u8])> {
         Some([DATABASE, database, key @ ..]) => Some((*database, key)),
         Some(_) => None,
     }
+}
+
+/// Does the same, except for the keys that servers keep in [`SYSTEM_DATABASE`].
+#[doc(hidden)]
+#[must_use]
+#[inline]
+pub fn users_key_in(name: &[u8]) -> Option<(u8, &[u8])> {
+    key_in(name).filter(|(database, _)| *database != SYSTEM_DATABASE)
 }
 
 /// Returns whether a value is the head of a collection, or of a string in pages.

@@ -47,6 +47,8 @@ pub struct Replies {
     len_max: usize,
     awaited_max: usize,
     line_len_max: usize,
+    /// How much longer the unfinished request may get.
+    extra_len: usize,
     idle_timeout: Option<Duration>,
     /// Whether the peer has yet to log in.
     is_stranger: bool,
@@ -80,6 +82,7 @@ impl Replies {
             len_max: config.outbox_len_max,
             awaited_max: config.ticket_count_max,
             line_len_max: config.line_len_max,
+            extra_len: 0,
             idle_timeout: config.idle_timeout,
             is_stranger: false,
             is_unframed: false,
@@ -140,6 +143,11 @@ impl Replies {
         self.line_len_max = line_len_max;
     }
 
+    /// Lets lines be longer than that by `extra_len`, from the next read on.
+    pub fn extend_lines(&mut self, extra_len: usize) {
+        self.extra_len = extra_len;
+    }
+
     /// Says that the peer is a client and no server. A client's requests are read while its replies
     /// wait, and it may pause as [`Config::keeps_paused_clients`] says.
     pub fn mark_client(&mut self) {
@@ -186,7 +194,11 @@ impl Replies {
     }
 
     pub(crate) fn line_len_max(&self) -> usize {
-        if self.is_stranger { self.line_len_max.min(START_LEN - 1) } else { self.line_len_max }
+        if self.is_stranger {
+            self.line_len_max.min(START_LEN - 1)
+        } else {
+            self.line_len_max.saturating_add(self.extra_len)
+        }
     }
 
     pub(crate) fn idle_timeout(&self) -> Option<Duration> {

@@ -18,6 +18,7 @@
 //! | `storage/` | the storage engine, syncs, metadata and backups |
 //! | `scrub/` | reads all files now and then, and logs damage |
 //! | `feed/` | keyspace notifications: their setting, their way to all servers, and expiry |
+//! | `cache/` | evicts keys, holds up writes at a limit, and finds hot keys |
 //! | `metrics/` | counts and times, and what operators can ask |
 //! | `compat/` | released functions that the servers no longer call |
 //!
@@ -27,6 +28,7 @@
 #[macro_use]
 extern crate mutant;
 
+mod cache;
 mod clock;
 mod compat;
 mod ecs;
@@ -42,6 +44,7 @@ pub mod simulation;
 mod storage;
 pub mod wall_clock;
 
+pub use cache::hot_keys::HotKey;
 pub use ecs::address::EcsAddress;
 #[doc(hidden)]
 pub use ecs::standalone;

@@ -10,6 +10,7 @@ use cluster::lines::{Secret, Welcome};
 use cluster::{Permits, ServerId, SlotId};
 use hashring::{Ring, Token};
 
+use crate::cache::Cache;
 use crate::ecs::connection::EcsConnector;
 use crate::feed::Notifications;
 use crate::host::Host;
@@ -45,6 +46,7 @@ pub struct Node {
     pub(crate) disk: Disk,
     pub(crate) scrub: Scrub,
     pub(crate) notifications: Notifications,
+    pub(crate) cache: Cache,
     pub(crate) ranges: RangeCache,
 }
 

@@ -33,6 +33,7 @@ impl Dialect {
 pub(crate) mod version {
     pub(crate) const PLAIN: u16 = 9;
     pub(crate) const STREAM_COUNTERS: u16 = 10;
+    pub(crate) const FUNCTIONS: u16 = 10;
     pub(crate) const FIELD_EXPIRY: u16 = 12;
 }
 

@@ -30,8 +30,8 @@ pub enum Item {
     Key(Key, Kind),
     /// A key whose value was skipped, and the name of its type: a module's, or `array`.
     ForeignKey(Key, String),
-    /// The name of a library of functions.
-    Functions(String),
+    /// The source of a library of functions.
+    Functions(Vec<u8>),
     /// The name of a module's type that has saved state outside of keys.
     ModuleState(String),
     /// A module has attached data to the next key.

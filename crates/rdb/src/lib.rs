@@ -14,7 +14,7 @@
 //! | version | loaded by | needed for |
 //! |---|---|---|
 //! | 9 | Redis 5 and later, Valkey | |
-//! | 10 | Redis 7.0 and later, Valkey | the counters of a stream with groups or removed entries |
+//! | 10 | Redis 7.0 and later, Valkey | functions; the counters of a stream with groups or removed entries |
 //! | 12 | Redis 7.4 and later | fields that expire |
 //!
 //! A file needs memory for one string, which may be a packed node of elements. What must wait for
@@ -43,8 +43,10 @@ mod write;
 pub use element::{Counters, Element, Group, Id, Item, Key, Kind, Pending};
 pub use error::Error;
 pub use read::file::{FileReader, HEADER_LEN, STRING_LEN_MAX, is_file};
+pub use read::functions::{library_name, read_libraries};
 pub use read::payload::PayloadReader;
 pub use spool::Spool;
 pub use write::file::FileWriter;
+pub use write::functions::write_libraries;
 pub use write::length_form::LengthForm;
 pub use write::payload::PayloadWriter;

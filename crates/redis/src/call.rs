@@ -12,7 +12,7 @@ use crate::connection::hits;
 use crate::digits::Digits;
 use crate::execution::change::{Change, Current};
 use crate::execution::run_time::RunTime;
-use crate::flag::Flag;
+use crate::flag::{Flag, Group};
 use crate::table;
 use crate::types::collection::{CUT_COUNT_MIN, LEAF_LEN_MAX};
 use crate::types::string::CHUNK_LEN;
@@ -51,6 +51,8 @@ impl Failure {
     pub(crate) const TOO_MANY_BYTES_IN_SLOT: Self = Self(Cow::Borrowed(
         "ERR too many bytes change together: in a cluster at most 15 MiB in one slot; split the request, or use fewer keys with one tag",
     ));
+    pub(crate) const OVER_LIMIT: Self =
+        Self(Cow::Borrowed("OOM command not allowed when used memory > 'maxmemory'."));
     const NO_COLLECTIONS: Self = Self(Cow::Borrowed(
         "ERR collections and databases need Ringcask 0.1.6 or later on all servers",
     ));
@@ -124,6 +126,12 @@ pub struct CallContext {
     /// Most bytes of the changes in one slot that are not staged. Only a cluster has a limit.
     #[doc(hidden)]
     pub slot_len_max: usize,
+    /// The number of its connection.
+    pub(crate) client_id: i64,
+    /// Whether that connection's cache needs to hear nothing of its own writes (R95).
+    pub(crate) is_noloop: bool,
+    /// Whether its reads count as no uses of their keys (R94).
+    pub(crate) is_no_touch: bool,
     /// Whether the collections that it opens count as hits and misses.
     pub(crate) is_counted_read: bool,
     /// Whether a script gives the command.
@@ -133,6 +141,9 @@ pub struct CallContext {
     /// Longest key and longest value in bytes.
     pub(crate) key_len_max: usize,
     pub(crate) value_len_max: usize,
+    /// The longest key from format level 6 on.
+    #[doc(hidden)]
+    pub newer_key_len_max: usize,
     /// Finds the commands that transactions and scripts contain.
     pub(crate) find: fn(&[u8]) -> Option<&'static Command>,
 }
@@ -160,13 +171,23 @@ impl CallContext {
             chunk_len: CHUNK_LEN,
             cut_count_min: CUT_COUNT_MIN,
             slot_len_max: usize::MAX,
+            client_id: 0,
+            is_noloop: false,
+            is_no_touch: false,
             is_counted_read: false,
             is_in_script: false,
             only_listens: false,
             key_len_max,
             value_len_max,
+            newer_key_len_max: key_len_max,
             find,
         }
+    }
+
+    /// Allows the keys of format level 6.
+    #[doc(hidden)]
+    pub fn allow_longer_keys(&mut self) {
+        self.key_len_max = self.newer_key_len_max;
     }
 
     /// Returns it for another protocol.
@@ -222,7 +243,7 @@ impl CallContext {
 
     pub(crate) fn check_key_len(&self, key: &[u8]) -> Outcome<()> {
         match key.len() {
-            0 => Err("ERR a key has at least one byte".into()),
+            0 if !self.has_redis_74_replies => Err("ERR a key has at least one byte".into()),
             _ if bitcask::reserved::is_reserved(key) && !mutant!("a client writes a page") => {
                 Err("ERR this key is reserved for the servers".into())
             }
@@ -422,6 +443,14 @@ impl<'a> Call<'a> {
         self.command.key_indexes(self.args.len()).chain(more.step_by(step))
     }
 
+    /// Returns whether all servers know what format level 6 adds (R48).
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn has_newer_commands(&self) -> bool {
+        self.cx.has_newer_commands
+    }
+
     /// Checks that all servers know its command (R48).
     #[inline]
     pub(crate) fn check_level(&self) -> Outcome<()> {
@@ -437,6 +466,8 @@ impl<'a> Call<'a> {
         self.key_indexes().try_for_each(|at| self.cx.check_key_len(self.arg(at)))?;
         match self.args.iter().all(|arg| arg.len() <= value_len_max.max(key_len_max)) {
             true => Ok(()),
+            // A payload holds a whole collection. Its elements are checked when they are read.
+            false if self.command.is(Flag::Unpacks) && self.cx.has_newer_commands => Ok(()),
             false => Err(format!("ERR a value has at most {value_len_max} bytes").into()),
         }
     }
@@ -494,7 +525,7 @@ impl<'a> Call<'a> {
             out.truncate(begin);
             return Change::NeedsPages;
         }
-        if self.command.is(Flag::ReadOnly) {
+        if self.command.is(Flag::ReadOnly) && self.command.origin.group != Group::Internal {
             hits::note(live.is_some());
         }
         let change = change.and_then(|change| match change.makes_a_head(current) {

@@ -48,6 +48,8 @@ pub(crate) enum Flag {
     NeedsRead,
     /// The user must be an administrator, although Redis does not say so.
     NeedsAdmin,
+    /// The user must be allowed to write all keys.
+    NeedsFullWrite,
     /// All servers must know the commands of Redis 7.4.
     NeedsRedis74,
     /// All servers must know geo commands, and those of Redis 8.
@@ -92,6 +94,10 @@ pub(crate) enum Flag {
     ForSubscribers,
     /// It cannot be part of a transaction.
     NoMulti,
+    /// Its reads do not count as uses of its keys (R94).
+    NoTouch,
+    /// Its first argument is the name of a function.
+    Function,
 }
 
 impl Flag {

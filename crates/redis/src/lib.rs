@@ -17,11 +17,14 @@
 //! | `types/` | lists, hashes, sets, sorted sets and streams as records; the tree in their pages |
 //! | `script/` | Lua |
 //! | `survey/` | `SCAN`, `INFO` and their like inside a script or a transaction |
+//! | `cache/`, `tracking/` | limits of data and eviction; clients' own caches |
+//! | `functions/` | libraries of functions |
 //! | `events/` | keyspace notifications |
 //! | `pubsub/`, `blocking/` | messages; clients that wait |
 //! | `peers/` | the master for Sentinel clients; counts and clients of all servers |
 //! | `command`, `flag`, `table`, `call` | what a row is; its flags; all rows; a command with its arguments |
 //! | `server` | what commands need from the server |
+//! | `system_keys` | the keys in which servers keep what holds for the whole cluster |
 //! | `pieces` | the commands with which an import or a restore stores a key |
 //! | `memory_limits` | the memory of requests, and what connections hold |
 //! | `digits` | the text of floats |
@@ -34,6 +37,8 @@
 extern crate mutant;
 
 mod blocking;
+#[doc(hidden)]
+pub mod cache;
 mod call;
 mod command;
 mod commands;
@@ -44,6 +49,8 @@ mod digits;
 mod events;
 mod execution;
 mod flag;
+#[doc(hidden)]
+pub mod functions;
 mod glob;
 #[doc(hidden)]
 pub mod memory_limits;
@@ -53,7 +60,9 @@ mod pubsub;
 mod script;
 mod server;
 mod survey;
+mod system_keys;
 mod table;
+mod tracking;
 mod types;
 
 #[doc(hidden)]
@@ -66,6 +75,7 @@ pub use command::{Command, Merge, Wait};
 pub use commands::all_keys::after_deletes;
 pub use commands::connection::TOO_MANY_CLIENTS;
 pub use connection::clients::Endpoints;
+pub use connection::hits::Tally;
 pub use connection::permissions::NO_LOGIN;
 pub use connection::session::{Accepted, Session};
 pub use connection::stats::Meter;
@@ -81,7 +91,11 @@ pub use peers::sentinel::Sentinel;
 pub use pubsub::envelope::Notices;
 pub use pubsub::exchange::{Exchange, Peers};
 pub use pubsub::subscriptions::Outlet;
-pub use script::{SHORT_RUN_MAX, suspend_scripts};
+pub use script::{SHORT_RUN_MAX, script_start_count, suspend_scripts};
 pub use server::{Appearance, CURSOR_END, Facts, KeyPage, Member, ProcessorTimes, Server, Shared};
+#[doc(hidden)]
+pub use system_keys::{EVICTION_KEY, peeked_value};
+#[doc(hidden)]
+pub use tracking::registry::VersionOf;
 #[doc(hidden)]
 pub use types::stream::group::NAME_LEN_MAX as STREAM_NAME_LEN_MAX;

@@ -7,12 +7,14 @@ use std::time::{Duration, Instant};
 
 use crate::blocking::holds::AwaitedKey;
 use crate::blocking::wait::{Alarm, Blocked};
+use crate::cache::{Board, HotKey};
 use crate::call::Outcome;
 use crate::connection::clients::Clients;
 use crate::connection::monitors::Monitors;
 use crate::connection::stats::Stats;
 use crate::execution::request::Request;
 use crate::execution::run_time::RunTime;
+use crate::functions::KnownCatalog;
 use crate::memory_limits::ClientBudget;
 use crate::peers::key_counts::{ReportedCounts, counts_of};
 use crate::peers::receivers::RecentReceivers;
@@ -20,6 +22,7 @@ use crate::peers::sentinel::Sentinel;
 use crate::pubsub::exchange::Exchange;
 use crate::pubsub::subscriptions::{Outlet, Registry};
 use crate::script::cache::ScriptCache;
+use crate::tracking;
 
 /// The cursor after the last key. Cursors fit into the numbers of all clients.
 pub const CURSOR_END: u64 = 1 << 52;
@@ -57,6 +60,11 @@ pub struct Shared {
     pub(crate) recent_receivers: RecentReceivers,
     pub(crate) blocked: Blocked,
     pub(crate) client_budget: Arc<ClientBudget>,
+    /// What the last round of eviction has found.
+    #[doc(hidden)]
+    pub cache: Board,
+    pub(crate) functions: KnownCatalog,
+    pub(crate) tracking: Arc<tracking::registry::Registry>,
 }
 
 impl Shared {
@@ -73,7 +81,8 @@ impl Shared {
     #[must_use]
     pub fn with_memory(self, clients_len: usize, scripts_len: usize) -> Self {
         let client_budget = Arc::new(ClientBudget::new(clients_len));
-        Self { client_budget, scripts: ScriptCache::within(scripts_len), ..self }
+        let tracking = Arc::new(tracking::registry::Registry::within(clients_len));
+        Self { client_budget, tracking, scripts: ScriptCache::within(scripts_len), ..self }
     }
 
     /// Returns the bytes that are counted for transactions, watched keys and subscriptions.
@@ -184,6 +193,50 @@ pub trait Server {
 
     /// Returns the number of slots, if all servers can clear a slot with one record.
     fn clearable_slot_count(&self) -> Option<u16>;
+
+    /// Does the same for any database.
+    #[doc(hidden)]
+    fn clearable_slot_count_in(&self, database: u8) -> Option<u16> {
+        if database == 0 { self.clearable_slot_count() } else { None }
+    }
+
+    /// Executes a read that has a short reply or none that a client gets, and returns that. It does
+    /// not wait for the connection's earlier requests.
+    #[doc(hidden)]
+    fn read_apart(&mut self, request: Request<'_>) -> Vec<u8> {
+        self.execute(vec![request]).pop().unwrap_or_default()
+    }
+
+    /// Returns how little the key of a name is used at all its copies, if it has a value (R94).
+    #[doc(hidden)]
+    fn coldness(&mut self, _name: &[u8]) -> Option<u32> {
+        None
+    }
+
+    /// Returns the keys that have most of the requests of their servers.
+    #[doc(hidden)]
+    fn hot_keys(&mut self) -> Vec<HotKey> {
+        Vec::new()
+    }
+
+    /// Has all servers read the settings of eviction now.
+    #[doc(hidden)]
+    fn wake_evictors(&mut self) {}
+
+    /// Returns once all changes of keys are announced for clients' caches (R95).
+    ///
+    /// # Errors
+    /// Not all servers confirm that.
+    #[doc(hidden)]
+    fn begin_tracking(&mut self) -> Outcome<()> {
+        Err("ERR this server has no feed of changes".into())
+    }
+
+    /// Returns the version of the key of a name, if this server knows it without asking another.
+    #[doc(hidden)]
+    fn known_version(&self, _name: &[u8]) -> Option<u64> {
+        None
+    }
 
     /// Gives a script to the other servers, as far as they can be reached.
     fn spread_script(&mut self, source: &[u8]);

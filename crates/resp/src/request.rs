@@ -84,13 +84,55 @@ pub struct RequestReader {
     left_count: Option<usize>,
     /// How many bytes have been dealt with.
     offset: usize,
+    /// The longest payload of `RESTORE`, if that may be longer than other arguments.
+    payload_len_max: usize,
+    /// The length of such a payload in the unfinished request.
+    payload_len: usize,
 }
 
 impl RequestReader {
     /// Returns a reader for a new connection.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
-        Self { limits, found: Vec::new(), left_count: None, offset: 0 }
+        Self {
+            limits,
+            found: Vec::new(),
+            left_count: None,
+            offset: 0,
+            payload_len_max: 0,
+            payload_len: 0,
+        }
+    }
+
+    /// Takes payloads of `RESTORE` of up to so many bytes. They hold a whole collection.
+    pub fn allow_payloads(&mut self, len_max: usize) {
+        self.payload_len_max = len_max;
+    }
+
+    /// Returns the length of the unfinished request's payload, if it is longer than other arguments
+    /// may be, or else zero.
+    #[must_use]
+    pub fn long_payload_len(&self) -> usize {
+        self.payload_len
+    }
+
+    /// Checks the length of the next argument.
+    fn check_len(&mut self, len: usize, input: &[u8]) -> Result<(), ProtocolError> {
+        if len <= self.limits.arg_len_max {
+            return Ok(());
+        }
+        let is_restore = |name: &[u8]| name.eq_ignore_ascii_case(b"restore");
+        let len_max = match &self.found[..] {
+            [name, _, _] if input.get(name.clone()).is_some_and(is_restore) => {
+                self.payload_len_max.max(self.limits.arg_len_max)
+            }
+            _ => self.limits.arg_len_max,
+        };
+        if len > len_max {
+            return Err(ProtocolError::ArgumentTooLong(len_max));
+        }
+        self.payload_len = len;
+        Ok(())
     }
 
     /// Reads the request at the beginning of `input`, and puts its arguments into `args`. Returns its length, or `None` if it is
@@ -123,6 +165,7 @@ impl RequestReader {
         let found = self.found.drain(..);
         args.extend(found.map(|range| Cow::Borrowed(input.get(range).unwrap_or_default())));
         self.left_count = None;
+        self.payload_len = 0;
         Ok(Some(std::mem::take(&mut self.offset)))
     }
 
@@ -171,10 +214,7 @@ impl RequestReader {
             let len = parse_integer(digits).and_then(|len| usize::try_from(len).ok());
             let len = len.filter(|len| *len <= ARG_LEN_CEILING);
             let len = len.ok_or(ProtocolError::InvalidLength)?;
-            let len_max = self.limits.arg_len_max;
-            if len > len_max {
-                return Err(ProtocolError::ArgumentTooLong(len_max));
-            }
+            self.check_len(len, input)?;
             let start = self.offset + line_len;
             if input.len() < start + len + LINE_END_LEN {
                 return Ok(false);

@@ -173,6 +173,8 @@ pub struct Plan {
     pub has_rot: bool,
     /// Whether keyspace notifications are switched on.
     pub has_events: bool,
+    /// Whether keys are evicted, and clients keep caches.
+    pub has_caches: bool,
     /// What slows the cluster down or sets its servers apart.
     pub strain: Strain,
     /// Whether the story is told in full.
@@ -255,6 +257,7 @@ impl Plan {
             has_crowds: false,
             has_rot: false,
             has_events: false,
+            has_caches: false,
             strain,
             is_traced: false,
             look_every: 64,

@@ -57,6 +57,8 @@ pub struct Report {
     pub members: u64,
     /// Events that subscribers have heard.
     pub events: u64,
+    /// Keys that were evicted.
+    pub evictions: u64,
     /// Attempts refused.
     pub refused: u64,
     /// Attempts that ended unknown or with a lost connection.
@@ -84,6 +86,7 @@ impl Report {
         self.transactions += other.transactions;
         self.members += other.members;
         self.events += other.events;
+        self.evictions += other.evictions;
         self.refused += other.refused;
         self.unknown += other.unknown;
         self.excused += other.excused;

@@ -1,5 +1,5 @@
 # Sidekiq on a full disk. `fill` enqueues jobs until one is refused, and prints how many were taken.
-# `work` appends each job's number to $JOB_LOG.
+# `add FIRST COUNT` enqueues so many small jobs. `work` appends each job's number to $JOB_LOG.
 require "sidekiq"
 
 # Its heartbeats are refused while the disk is full, as Redis refuses them at `maxmemory`.
@@ -17,6 +17,11 @@ end
 return if Sidekiq.server?
 
 exec "sidekiq", "--require", File.expand_path(__FILE__) if ARGV[0] == "work"
+
+if ARGV[0] == "add"
+  Integer(ARGV[2]).times { |index| BacklogJob.perform_async(Integer(ARGV[1]) + index, "p" * 200) }
+  exit
+end
 
 count = 0
 begin

@@ -46,7 +46,7 @@ fn each_step_of_a_move_names_the_databases_that_stay_behind() {
 }
 
 #[test]
-fn function_libraries_are_named_before_a_move_fails_on_them() {
+fn function_libraries_are_copied_or_named_if_the_user_may_not_read_them() {
     const LIBRARY: &str = "#!lua name=jobs\nredis.register_function('f', function() end)";
     for program in versions() {
         let mut redis = Redis::of(&program, "", folder());
@@ -54,12 +54,10 @@ fn function_libraries_are_named_before_a_move_fails_on_them() {
             continue;
         }
         let server = standalone();
-        for (words, code) in [("import --dry-run", 1), ("import", 1), ("compare", 0)] {
-            redis.kvclient(server.address(), words).ends(code, "the function library jobs");
-        }
+        redis.kvclient(server.address(), "import --dry-run").ends(0, "the function library jobs");
+        redis.kvclient(server.address(), "import").ends(0, "function libraries stored: 1");
         redis.write("ACL SETUSER default -function");
         redis.kvclient(server.address(), "import --dry-run").ends(1, "libraries of functions");
-        redis.kvclient(server.address(), "import --follow").ends(1, "the function library jobs");
     }
 }
 

@@ -4,22 +4,8 @@ use harness::{Server, eventually};
 
 use super::{client_at, eval, in_each_layout, metric, sum_of};
 
-/// Returns how often reading commands have looked up a key at these servers.
-fn lookup_count(servers: &[Server]) -> u64 {
-    let count_at = |turn| {
-        let info = client_at(servers, turn).words("INFO stats");
-        let count_of = |name: &str| {
-            let count = info.lines().find_map(|line| line.strip_prefix(name));
-            count.unwrap().parse::<u64>().unwrap()
-        };
-        count_of("keyspace_hits:") + count_of("keyspace_misses:")
-    };
-    (0..servers.len()).map(count_at).sum()
-}
-
 #[test]
 fn a_slow_script_starts_twice_at_most_and_once_at_later_calls_r87() {
-    // Each start looks up one key.
     let slow = "redis.call('get', 'a')
         local begun = os.clock() while os.clock() < begun + 0.15 do end
         return redis.call('persist', 'a')";
@@ -32,9 +18,9 @@ fn a_slow_script_starts_twice_at_most_and_once_at_later_calls_r87() {
         for (turn, keys) in [&["a"][..], &["a", "b"], &["c"], &[]].iter().enumerate() {
             let client = &mut client_at(servers, turn);
             let start_counts = [(); 2].map(|()| {
-                let before = lookup_count(servers);
+                let before = sum_of(servers, "script_starts");
                 assert_eq!(eval(client, &format!("{slow} -- {turn}"), keys), ":0");
-                lookup_count(servers) - before
+                sum_of(servers, "script_starts") - before
             });
             assert!(matches!(start_counts, [1 | 2, 1]), "{keys:?}: {start_counts:?}");
         }

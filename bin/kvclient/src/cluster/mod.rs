@@ -5,8 +5,9 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** the ECS and the servers, through the crate `client`.
+//! **May call** the ECS and the servers, through the crate `client`, and `data/` for Redis's protocol.
 
+pub(crate) mod cache;
 mod health;
 mod members;
 mod nodes;
@@ -165,7 +166,7 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
                 // Moves and shares are known only to the ECS, but any server knows which others are alive.
                 Err(error @ Error::Interrupted { .. }) => Err(error.into()),
                 Err(error) if args.ecs.is_none() => Ok(instead(&error, members(false, session))),
-                _ => status_or_nodes(&mut ecs),
+                _ => status_or_nodes(&mut ecs, session.config()),
             }
         }
         Verb::Status { json: true } => raw(&mut find(args, session)?, "status"),
@@ -229,12 +230,14 @@ fn members(json: bool, session: &mut Session) -> Result<Answer, Answer> {
 }
 
 /// Shows the status, or the nodes of the ECS if they have no leader.
-fn status_or_nodes(ecs: &mut Coordinator) -> Result<Answer, Answer> {
+fn status_or_nodes(ecs: &mut Coordinator, config: &client::Config) -> Result<Answer, Answer> {
     match ecs.ask("status") {
         Err(error) if error.no_leader().is_some() => {
             Ok(instead(&error, show(ecs, "nodes", nodes::lines)))
         }
-        reply => table_of(ecs, &read_reply(ecs, "status", reply)?, status::lines),
+        reply => table_of(ecs, &read_reply(ecs, "status", reply)?, |status| {
+            status::lines(status, cache::hot_key_lines(status, config))
+        }),
     }
 }
 

@@ -10,8 +10,8 @@ use super::table::{Names, add_part, bar, bytes, percent, seen, table};
 use super::{nodes, printable};
 use crate::show::{count, number};
 
-/// Returns the lines of a status.
-pub(super) fn lines(status: &Status) -> Vec<String> {
+/// Returns the lines of a status, with `hints` behind those of the ECS.
+pub(super) fn lines(status: &Status, hints: Vec<String>) -> Vec<String> {
     let names = Names::new(&status.servers);
     let mut lines = vec![format!(
         "cluster {:.8}, map version {}, {}, {} of each{}",
@@ -30,6 +30,7 @@ pub(super) fn lines(status: &Status) -> Vec<String> {
     add_part(&mut lines, level_obstacles(status));
     add_part(&mut lines, status.moves.iter().map(|moved| progress(moved, &names)));
     add_part(&mut lines, nodes::hints(&status.hints));
+    add_part(&mut lines, hints);
     let next = status.next.as_ref().filter(|next| next.step != "none");
     let spawned = status.spawned.as_ref();
     let mut elastic: Vec<String> = status.decided.iter().map(decided_line).collect();

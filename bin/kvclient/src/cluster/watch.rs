@@ -69,7 +69,7 @@ fn status_lines(
             Coordinator::new(address, Config { timeout, ..session.config().clone() })
         }
     };
-    let found = status_or_nodes(&mut asked)?;
+    let found = status_or_nodes(&mut asked, session.config())?;
     *coordinator = Some(asked);
     Ok(found.lines.into_iter().chain(found.complaint).collect())
 }

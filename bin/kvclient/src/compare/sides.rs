@@ -120,9 +120,13 @@ impl Sides {
 
     /// Returns what was not meant to be compared, one line each.
     pub(super) fn notes(&self) -> Vec<String> {
-        let Survey { unchosen, functions, is_cluster_node, notes, .. } = &self.survey;
+        let Survey { unchosen, libraries, unread_libraries, is_cluster_node, notes, .. } =
+            &self.survey;
         let mut notes = notes.clone();
-        notes.extend(unchosen.iter().chain(functions).map(|what| format!("not compared: {what}")));
+        let named =
+            libraries.iter().map(|it| format!("the function library {}", rdb::library_name(it)));
+        let all = unchosen.iter().cloned().chain(named).chain(unread_libraries.clone());
+        notes.extend(all.map(|what| format!("not compared: {what}")));
         if *is_cluster_node {
             notes.push(
                 "this is one node of a Redis Cluster, and only its slots were compared; compare each of its primaries".to_owned(),

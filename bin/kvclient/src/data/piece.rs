@@ -73,9 +73,7 @@ pub(crate) fn check_lengths(key: &[u8], value_len: usize, limits: Limits) -> Res
     let is_over = |part: &str, len: usize, len_max: usize| {
         (len > len_max).then(|| format!("the {part} has {len} bytes; {len_max} are allowed"))
     };
-    let empty = key.is_empty().then(|| "the key is empty".to_owned());
-    let why = empty
-        .or_else(|| is_over("key", key.len(), limits.key_len_max))
+    let why = is_over("key", key.len(), limits.key_len_max)
         .or_else(|| is_over("value", value_len, limits.value_len_max));
     why.map_or(Ok(()), Err)
 }

@@ -114,6 +114,15 @@ impl<W: Write + Seek> RdbSink<W> {
         Ok(())
     }
 
+    /// Writes a library of functions. Returns `false` if the server that will load the dump has none.
+    pub(crate) fn write_library(&mut self, source: &[u8]) -> io::Result<bool> {
+        if self.loader == Some(Loader::Redis6) {
+            return Ok(false);
+        }
+        self.file.add_library(source)?;
+        Ok(true)
+    }
+
     /// Completes the dump, and returns which servers load it.
     pub(crate) fn finish(self) -> io::Result<&'static str> {
         let servers = self.file.loaded_by();

@@ -15,7 +15,7 @@ use super::entry::{End, Entry, Found, Place};
 use super::foreign::OF_REDIS_LOG;
 use super::held_key::HeldKey;
 use super::piece::{Part, Row, Tally};
-use super::redis_databases::{DatabaseMap, function_library};
+use super::redis_databases::DatabaseMap;
 use super::source::Source;
 
 /// A dump that is being read.
@@ -32,6 +32,7 @@ pub(crate) struct RdbSource<R> {
     high_databases: BTreeMap<u64, u64>,
     /// The number of keys in each database that is not wanted.
     unchosen_databases: BTreeMap<u32, u64>,
+    libraries: Vec<Vec<u8>>,
     left_out: BTreeSet<String>,
     notes: BTreeSet<String>,
 }
@@ -48,6 +49,7 @@ impl<R: Read> RdbSource<R> {
             foreign_keys: Tally::default(),
             high_databases: BTreeMap::new(),
             unchosen_databases: BTreeMap::new(),
+            libraries: Vec::new(),
             left_out: BTreeSet::new(),
             notes: BTreeSet::new(),
         })
@@ -97,9 +99,7 @@ impl<R: Read> RdbSource<R> {
                     self.foreign_keys.add(&type_name, database, &key.name);
                 }
             }
-            Item::Functions(name) => {
-                self.left_out.insert(function_library(&name));
-            }
+            Item::Functions(source) => self.libraries.push(source),
             Item::KeyMetadata => {
                 self.left_out.insert("the data that a module has attached to keys".to_owned());
             }
@@ -143,6 +143,10 @@ impl<R: Read> Source for RdbSource<R> {
 
     fn place(&self) -> Place {
         self.place.clone()
+    }
+
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        self.libraries.clone()
     }
 
     fn position(&self) -> u64 {

@@ -143,6 +143,18 @@ impl RedisConnection {
         })?
     }
 
+    /// Returns the sources of the server's libraries of functions. An older server has none.
+    pub(crate) fn libraries(&mut self) -> io::Result<Vec<Vec<u8>>> {
+        let dumped = self.call(&[b"FUNCTION", b"DUMP"], |reply| match reply {
+            Reply::Bulk(payload) => Some(rdb::read_libraries(payload, rdb::STRING_LEN_MAX)),
+            _ => None,
+        });
+        match dumped {
+            Err(error) if error.to_string().starts_with("ERR unknown command") => Ok(Vec::new()),
+            dumped => Ok(dumped??),
+        }
+    }
+
     /// Sends a command for each key of a database, and returns what `take` makes of the replies,
     /// which must be short. After an error the connection is of no use.
     pub(crate) fn ask_each<T>(

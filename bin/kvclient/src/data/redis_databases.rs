@@ -5,7 +5,6 @@ use std::io;
 use std::str::FromStr;
 
 use names::DATABASE_COUNT;
-use resp::Reply;
 use serde::{Deserialize, Serialize};
 
 use crate::show;
@@ -99,8 +98,9 @@ pub(crate) struct Survey {
     pub(crate) left_out: Vec<String>,
     /// The keys in databases that are not wanted, one line each.
     pub(crate) unchosen: Vec<String>,
-    /// The libraries of functions, one line each.
-    pub(crate) functions: Vec<String>,
+    /// The sources of its libraries of functions, or why they cannot be read.
+    pub(crate) libraries: Vec<Vec<u8>>,
+    pub(crate) unread_libraries: Option<String>,
     /// Whether the Redis is a primary of a Redis Cluster.
     pub(crate) is_cluster_node: bool,
     pub(crate) notes: Vec<String>,
@@ -150,8 +150,15 @@ impl Survey {
         } else if info.is_replica() {
             survey.notes.push("this Redis is a replica, which may lag behind its primary".into());
         }
-        if info.number("number_of_libraries").is_some_and(|count| count > 0) {
-            survey.functions = functions_of(connection);
+        // A Ringcask server counts only the libraries that it has needed.
+        let is_ringcask = info.field("ringcask_version").is_some();
+        if is_ringcask || info.number("number_of_libraries").is_some_and(|count| count > 0) {
+            match connection.libraries() {
+                Ok(libraries) => survey.libraries = libraries,
+                Err(error) => {
+                    survey.unread_libraries = Some(format!("libraries of functions: {error}"))
+                }
+            }
         }
         Ok(survey)
     }
@@ -170,25 +177,6 @@ impl Survey {
 
 fn keys_in(database: u32, key_count: u64) -> String {
     format!("{} in database {database}", show::count(key_count, "key"))
-}
-
-/// Returns the line for a library of functions that is left out.
-pub(super) fn function_library(name: &str) -> String {
-    format!("the function library {name}; Ringcask has no functions")
-}
-
-/// Returns a line for each library of a Redis that has some, or one for all if it does not list them.
-fn functions_of(connection: &mut RedisConnection) -> Vec<String> {
-    let line = |library: &Reply<'_>| {
-        let Reply::Array(fields) = library else { return None };
-        let [Reply::Bulk(b"library_name"), Reply::Bulk(name), ..] = **fields else { return None };
-        Some(function_library(&name.escape_ascii().to_string()))
-    };
-    let listed = connection.call(&[b"FUNCTION", b"LIST"], |reply| match reply {
-        Reply::Array(libraries) => libraries.iter().map(line).collect(),
-        _ => None,
-    });
-    listed.unwrap_or_else(|_| vec!["libraries of functions; Ringcask has no functions".to_owned()])
 }
 
 #[cfg(test)]

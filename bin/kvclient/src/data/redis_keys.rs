@@ -53,6 +53,7 @@ pub(crate) struct RedisKeys {
     position: u64,
     /// The keys whose contents are not read.
     others: Tally,
+    libraries: Vec<Vec<u8>>,
     left_out: Vec<String>,
     notes: Vec<String>,
 }
@@ -73,6 +74,7 @@ impl RedisKeys {
             place: Place::Key(0, Vec::new()),
             position: 0,
             others,
+            libraries: Vec::new(),
             left_out,
             notes,
         }
@@ -81,8 +83,16 @@ impl RedisKeys {
     /// Connects to a Redis. Also returns how many keys will be read.
     pub(crate) fn open(redis: &Redis, value_len_max: usize) -> io::Result<(Self, u64)> {
         let mut connection = redis.connect()?;
-        let Survey { key_counts, left_out, unchosen, functions, is_cluster_node, mut notes, doubt } =
-            Survey::of(&mut connection, &redis.databases)?;
+        let Survey {
+            key_counts,
+            left_out,
+            unchosen,
+            libraries,
+            unread_libraries,
+            is_cluster_node,
+            mut notes,
+            doubt,
+        } = Survey::of(&mut connection, &redis.databases)?;
         notes.extend(unchosen.iter().map(|keys| format!("not imported: {keys}")));
         if is_cluster_node {
             notes.push("this is one node of a Redis Cluster; import each of its primaries".into());
@@ -94,7 +104,8 @@ impl RedisKeys {
         databases.retain(|(number, _)| key_counts.get(number).is_some_and(|count| *count > 0));
         let keys = Self {
             databases: databases.into(),
-            left_out: [left_out, functions].concat(),
+            libraries,
+            left_out: left_out.into_iter().chain(unread_libraries).collect(),
             notes: doubt.into_iter().chain(notes).collect(),
             ..Self::new(values, Wanted::All, b"", value_len_max)
         };
@@ -182,7 +193,9 @@ impl RedisKeys {
                     (Err(error), _) => {
                         self.left_out.push(format!("{}: {error}", Place::Key(self.database, key)))
                     }
-                    (Ok(name), _) if name == "none" || name == "string" && self.database == 0 => {}
+                    (Ok(name), _) if name == "none" => {}
+                    // The line protocol's scan has found it.
+                    (Ok(name), _) if name == "string" && self.database == 0 && !key.is_empty() => {}
                     (Ok(name), Wanted::Types(_)) => self.others.add(&name, self.database, &key),
                     _ => self.keys.push_back(key),
                 }
@@ -270,6 +283,10 @@ impl Source for RedisKeys {
 
     fn place(&self) -> Place {
         self.place.clone()
+    }
+
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        self.libraries.clone()
     }
 
     fn position(&self) -> u64 {

@@ -20,6 +20,11 @@ pub(crate) trait Source {
         false
     }
 
+    /// Returns the sources of the libraries of functions that have been found.
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        Vec::new()
+    }
+
     /// Returns what the user should know about what has been read, one line each.
     fn notes(&self) -> Vec<String> {
         Vec::new()

@@ -9,10 +9,12 @@ use std::time::Duration;
 
 use crate::data::entry::{End, Found};
 use crate::data::piece::Piece;
+use crate::data::piece_writer::Existing;
 use crate::data::rdb_source::RdbSource;
 use crate::data::redis_address::Redis;
 use crate::data::source::Source;
 use crate::exit_status::complain;
+use crate::transfer::libraries;
 use crate::{progress, show};
 
 use super::batches::Unit;
@@ -112,6 +114,9 @@ fn store(source: &mut dyn Source, len: u64, target: &mut Target) -> Result<u64, 
         bar.set_position(source.position());
     }
     bar.finish_and_clear();
+    for library in source.libraries() {
+        target.retry(|connection| libraries::load(connection, &library, Existing::Replace))?;
+    }
     for note in source.notes() {
         complain(&format!("note: {note}"));
     }

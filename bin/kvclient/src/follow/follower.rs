@@ -96,7 +96,15 @@ fn collect(stream: &mut Stream, target: &mut Target) -> Result<bool, Stop> {
         for database in change.flushed {
             target.clear(database)?;
         }
+        for words in &change.functions {
+            target.change_functions(words)?;
+        }
         if target.push(Unit { commands: change.commands, end: Some(change.end) })? {
+            return Ok(false);
+        }
+        if !change.functions.is_empty() {
+            // Only the last such change may be repeated: an earlier one could clash with it.
+            target.flush()?;
             return Ok(false);
         }
     }

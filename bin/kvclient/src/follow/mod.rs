@@ -13,7 +13,7 @@
 //!
 //! **Owns** the link to the Redis, its temporary files, and the checkpoint.
 //!
-//! **May call** `data/`, and the crate `client`.
+//! **May call** `data/`, `transfer/` for libraries and the pause of eviction, and the crate `client`.
 
 mod batches;
 pub(crate) mod checkpoint;
@@ -39,6 +39,7 @@ use client::Client;
 
 use crate::data::redis_address::{Redis, RedisOptions};
 use crate::exit_status::{Status, complain};
+use crate::transfer::eviction_pause::EvictionPause;
 
 use checkpoint::Checkpoint;
 use target::Target;
@@ -107,6 +108,8 @@ pub(crate) fn run(
     let Ok(redis) = redis.inspect_err(|why| complain(why)) else { return Status::Usage };
     let work = if args.finish { finish::run } else { follower::run };
     let target = Target::open(client, &redis.databases);
+    // Servers also evict nothing while they see the checkpoint. This covers the time before that.
+    let _pause = (target.is_ok() && !args.finish).then(|| EvictionPause::begin(client));
     match target.and_then(|mut target| work(&redis, &mut target, args)) {
         Ok(()) => return Status::Done,
         Err(Stop::Failed(why)) => complain(&why),

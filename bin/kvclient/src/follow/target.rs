@@ -84,6 +84,16 @@ impl Target {
         RedisConnection::to(self.servers.front().map_or("", String::as_str), &self.config)
     }
 
+    /// Executes a `FUNCTION` command that may be repeated, after all earlier changes.
+    pub(super) fn change_functions(&mut self, words: &[Vec<u8>]) -> Result<(), Stop> {
+        self.flush()?;
+        let words: Vec<_> = words.iter().map(Vec::as_slice).collect();
+        self.retry(|connection| match connection.call(&words, |_| Some(())) {
+            Err(error) if error.to_string() == "ERR Library not found" => Ok(()),
+            done => done,
+        })
+    }
+
     /// Runs requests that may be repeated, at one server after the other.
     pub(super) fn retry<T>(
         &mut self,

@@ -21,13 +21,15 @@ const FLUSH: &[u8] = b"for _, key in ipairs(redis.call('KEYS', '*')) do redis.ca
 pub(super) struct Change {
     /// The target's databases that it empties. It then has no commands, and may be repeated.
     pub(super) flushed: Vec<u8>,
+    /// Its `FUNCTION` commands, in a form that may be repeated. No transaction can have them.
+    pub(super) functions: Vec<Vec<Vec<u8>>>,
     pub(super) commands: Vec<Command>,
     pub(super) end: Position,
 }
 
 impl Change {
     pub(super) fn is_empty(&self) -> bool {
-        self.flushed.is_empty() && self.commands.is_empty()
+        self.flushed.is_empty() && self.functions.is_empty() && self.commands.is_empty()
     }
 
     /// Names a write that only a client can have made. Redis itself deletes what expires.
@@ -35,10 +37,26 @@ impl Change {
         if !self.flushed.is_empty() {
             return Some("FLUSHDB".to_owned());
         }
+        if !self.functions.is_empty() {
+            return Some("FUNCTION".to_owned());
+        }
         let is_delete =
             |command: &Command| ["DEL", "UNLINK", "HDEL"].iter().any(|it| command.is(it));
         self.commands.iter().find(|command| !is_delete(command)).map(Command::shown)
     }
+}
+
+/// Returns a `FUNCTION` command that replaces what it would otherwise refuse to.
+fn repeatable_function(verb: &[u8], args: &[&[u8]]) -> Vec<Vec<u8>> {
+    let args = match (&*verb.to_ascii_uppercase(), args) {
+        (b"LOAD", [.., source]) => vec![b"REPLACE", *source],
+        (b"RESTORE", [payload, policy]) if policy.eq_ignore_ascii_case(b"flush") => {
+            vec![*payload, *policy]
+        }
+        (b"RESTORE", [payload, ..]) => vec![*payload, b"REPLACE"],
+        _ => args.to_vec(),
+    };
+    [b"FUNCTION", verb].into_iter().chain(args).map(<[u8]>::to_vec).collect()
 }
 
 /// The parser.
@@ -106,7 +124,10 @@ impl Units {
                 }
                 (b"SWAPDB", [one, other])
                     if [is_followed(one), is_followed(other)] == [Ok(false), Ok(false)] => {}
-                (b"SWAPDB" | b"FUNCTION", _) => {
+                (b"FUNCTION", [verb, rest @ ..]) => {
+                    self.change.functions.push(repeatable_function(verb, rest));
+                }
+                (b"SWAPDB", _) => {
                     return Err(refusal("Ringcask lacks it".to_owned()));
                 }
                 (b"EVAL" | b"EVALSHA", _) => {
@@ -222,7 +243,6 @@ mod tests {
             (2, "COPY a b DB 1"),
             (2, "SWAPDB 2 0"),
             (2, "EVAL x 0"),
-            (0, "FUNCTION LOAD x"),
             (0, "SET ringcask:follow x"),
             (0, "SET a b SOON"),
             (0, "RESTORE k 0 x"),

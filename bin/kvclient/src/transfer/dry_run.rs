@@ -70,6 +70,9 @@ pub(crate) fn run(
     for note in source.notes() {
         complain(&format!("note: {note}"));
     }
+    for library in source.libraries() {
+        complain(&format!("note: it has the function library {}", rdb::library_name(&library)));
+    }
     for left_out in source.left_out() {
         complain(&format!("cannot be imported: {left_out}"));
     }

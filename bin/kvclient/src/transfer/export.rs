@@ -37,6 +37,7 @@ use crate::follow::unfinished::Unfinished;
 use crate::part::Part;
 use crate::transfer::details::Details;
 use crate::transfer::export_dump;
+use crate::transfer::libraries;
 use crate::{progress, server_info, show};
 
 /// The arguments of `export`.
@@ -285,6 +286,11 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
         export_pieces(client, &mut output, form, &mut moves, &mut written, &progress)?;
     }
     written.notes = moves.notes_of_export();
+    if form.prefix.is_empty() && libraries::are_any(client) {
+        written
+            .notes
+            .push("note: only --format rdb and `backup` save libraries of functions".into());
+    }
     output.finish()?;
     Ok(written)
 }
@@ -318,6 +324,10 @@ fn export_pieces(
                 output.write_piece(&piece)?;
                 written.count += u64::from(piece.is_last);
                 progress.inc(piece.is_last.into());
+            }
+            Ok(Found::Entry(entry)) if entry.key.is_empty() => {
+                output.write_piece(&entry.into())?;
+                written.count += 1;
             }
             // A collection that has become a string since the scan.
             Ok(Found::Entry(entry)) => {

@@ -21,6 +21,13 @@ pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::R
     let mut copy = PulledCopy::open(client, form.prefix).map_err(io::Error::other)?;
     let progress = progress::bar(progress::RECORDS, "exporting", Some(copy.key_count));
     let mut sink = RdbSink::new(file, form.loader)?;
+    let mut left_out = Vec::new();
+    for source in copy.libraries() {
+        if !sink.write_library(&source)? {
+            let name = rdb::library_name(&source);
+            left_out.push(format!("the function library {name}; Redis 6 has no functions"));
+        }
+    }
     let mut count = 0;
     loop {
         match moves.as_finished(copy.next()?) {
@@ -40,7 +47,8 @@ pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::R
     }
     let mut notes = [copy.notes(), moves.notes_of_export()].concat();
     notes.push(format!("note: loading this dump needs {}", sink.finish()?));
-    Ok(Written { count, left_out: copy.left_out(), notes })
+    left_out.extend(copy.left_out());
+    Ok(Written { count, left_out, notes })
 }
 
 /// Writes them to a pipe. The dump's header is written last, so it is made in a temporary file.

@@ -34,8 +34,9 @@ use crate::data::{self, Amount};
 use crate::exit_status::{Status, complain};
 use crate::follow::FollowArgs;
 use crate::follow::unfinished::Unfinished;
-use crate::transfer::dry_run;
+use crate::transfer::eviction_pause::EvictionPause;
 use crate::transfer::kept_keys::KeptKeys;
+use crate::transfer::{dry_run, libraries};
 use crate::{progress, server_info, show};
 
 /// The arguments of `import`.
@@ -123,8 +124,10 @@ pub(crate) fn store(
     path: &Path,
     Rules { moves, from, keep_going, has_pieces, existing }: Rules,
 ) -> io::Result<Status> {
-    let (server, config) = (client.server().unwrap_or_default(), client.config());
-    let writer = has_pieces.then(|| PieceWriter::new(server.to_owned(), config.clone(), existing));
+    let _pause = has_pieces.then(|| EvictionPause::begin(client));
+    let server = client.server().unwrap_or_default().to_owned();
+    let config = client.config().clone();
+    let writer = has_pieces.then(|| PieceWriter::new(server.clone(), config.clone(), existing));
     let limits = config.limits;
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
     let pipeline = match client.pipeline() {
@@ -161,7 +164,15 @@ pub(crate) fn store(
         last_refusal: String::new(),
     };
     let read = import.feed();
-    import.finish(path, read)
+    // Those that were met are stored after an early end too, because a later run may skip them. But
+    // a source that could not be read may be damaged.
+    let sources = if read.is_ok() { import.source.libraries() } else { Vec::new() };
+    let failures = libraries::load_all(&server, &config, &sources, existing);
+    if sources.len() > failures.len() {
+        let count = sources.len() - failures.len();
+        complain(&format!("note: function libraries stored: {count}"));
+    }
+    import.finish(path, read, failures)
 }
 
 /// Opens the source, or reports why it cannot be read.
@@ -250,6 +261,9 @@ impl Import<'_> {
                     self.end_at(&place);
                 }
                 _ if is_skipped => {}
+                Found::Entry(entry) if self.is_for_redis_only(&place, &entry.key) => {
+                    self.send_piece(&place, entry.into());
+                }
                 Found::Entry(entry) => self.send(place, &entry),
                 Found::Piece(piece) => self.send_piece(&place, piece),
                 Found::Bad(why) => self.refused(&place, &why, false),
@@ -264,6 +278,13 @@ impl Import<'_> {
         }
         self.flush();
         read
+    }
+
+    /// Returns whether the line protocol may refuse a key that Redis's takes. In a line of text an
+    /// empty key is more likely a mistake.
+    fn is_for_redis_only(&self, place: &Place, key: &[u8]) -> bool {
+        let is_long = (protocol::KEY_LEN_MAX + 1..=self.limits.key_len_max).contains(&key.len());
+        self.writer.is_some() && (is_long || key.is_empty() && !matches!(place, Place::Line(..)))
     }
 
     /// Sends an entry when there is room for it.
@@ -415,8 +436,13 @@ impl Import<'_> {
         self.progress.suspend(|| complain(&format!("{place}: {what}")));
     }
 
-    /// Reports the result.
-    fn finish(self, path: &Path, read: io::Result<()>) -> io::Result<Status> {
+    /// Reports the result. `unstored` names the libraries that the server has not taken.
+    fn finish(
+        self,
+        path: &Path,
+        read: io::Result<()>,
+        unstored: Vec<String>,
+    ) -> io::Result<Status> {
         let (source, mut status) = (&self.source, self.status);
         self.progress.finish_and_clear();
         for note in source.notes().into_iter().chain(self.kept.notes()) {
@@ -430,7 +456,7 @@ impl Import<'_> {
         }
         let unfit =
             self.unfit.lines("before version 0.1.6, a server has only strings in database 0");
-        for left_out in source.left_out().into_iter().chain(unfit) {
+        for left_out in source.left_out().into_iter().chain(unfit).chain(unstored) {
             complain(&format!("not imported: {left_out}"));
             status = status.max(Status::Refused);
         }

@@ -7,7 +7,9 @@
 
 pub(crate) mod details;
 pub(crate) mod dry_run;
+pub(crate) mod eviction_pause;
 pub(crate) mod export;
 mod export_dump;
 pub(crate) mod import;
 mod kept_keys;
+pub(crate) mod libraries;

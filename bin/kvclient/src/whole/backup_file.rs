@@ -1,7 +1,7 @@
 //! The file of a pulled backup. It is written and read in one pass, so it may be a pipe.
 //!
 //! ```text
-//! file:   "RINGCASK BACKUP\n"  head  piece …  end       each of the three is a frame
+//! file:   "RINGCASK BACKUP\n"  head  library …  piece …  end       each of the four is a frame
 //! frame:  length 4 │ body │ checksum 4                  little-endian
 //! ```
 //!
@@ -11,6 +11,7 @@
 //! | frame | body |
 //! |---|---|
 //! | head | the format's version; the time of the cut in Unix milliseconds |
+//! | library | `library`; the source of a library of functions. Only version 2 has such frames, and only a file with them has that version |
 //! | piece | the name of its part; database; key; expiry or 0; its number; whether it is its key's last; rows, as arrays of bytes |
 //! | end | empty |
 
@@ -28,6 +29,10 @@ use crate::data::source::Source;
 const MAGIC: &[u8] = b"RINGCASK BACKUP\n";
 
 const VERSION: u64 = 1;
+const VERSION_WITH_LIBRARIES: u64 = 2;
+
+/// How the body of a library begins. No part has this name.
+const LIBRARY: &[u8] = b"library";
 
 /// The longest body. A piece may have a field and a value of 128 MiB each.
 const BODY_LEN_MAX: u32 = 512 << 20;
@@ -41,13 +46,19 @@ pub(super) struct BackupWriter<W> {
 }
 
 impl<W: Write> BackupWriter<W> {
-    pub(super) fn new(mut output: W, cut_at: End) -> io::Result<Self> {
+    pub(super) fn new(mut output: W, cut_at: End, libraries: &[Vec<u8>]) -> io::Result<Self> {
         output.write_all(MAGIC)?;
         let len = MAGIC.len() as u64;
         let mut writer = Self { output, body: Vec::new(), checksum: Hasher::new(), len };
-        encode::write_uint(&mut writer.body, VERSION)?;
+        let version = if libraries.is_empty() { VERSION } else { VERSION_WITH_LIBRARIES };
+        encode::write_uint(&mut writer.body, version)?;
         encode::write_uint(&mut writer.body, cut_at.0)?;
         writer.end_frame()?;
+        for source in libraries {
+            encode::write_bin(&mut writer.body, LIBRARY)?;
+            encode::write_bin(&mut writer.body, source)?;
+            writer.end_frame()?;
+        }
         Ok(writer)
     }
 
@@ -96,6 +107,7 @@ pub(super) struct BackupReader<R> {
     checksum: Hasher,
     /// Where the next frame begins.
     offset: u64,
+    libraries: Vec<Vec<u8>>,
     pub(super) cut_at: End,
     /// The keys so far in each database.
     pub(super) key_counts: [u64; DATABASE_COUNT as usize],
@@ -108,6 +120,7 @@ impl<R: Read> BackupReader<R> {
             body: Vec::new(),
             checksum: Hasher::new(),
             offset: MAGIC.len() as u64,
+            libraries: Vec::new(),
             cut_at: End(0),
             key_counts: Default::default(),
         };
@@ -116,7 +129,7 @@ impl<R: Read> BackupReader<R> {
         }
         let mut head = reader.read_frame()?;
         let numbers = (decode::read_int(&mut head), decode::read_int(&mut head));
-        let (Ok(VERSION), Ok(cut_at_ms)) = numbers else {
+        let (Ok(VERSION | VERSION_WITH_LIBRARIES), Ok(cut_at_ms)) = numbers else {
             return Err(invalid("it was written by a later version".into()));
         };
         reader.cut_at = End(cut_at_ms);
@@ -161,6 +174,12 @@ impl<R: Read> Source for BackupReader<R> {
         if body.is_empty() {
             return if self.read_up_to(1)?.is_empty() { Ok(Found::End) } else { Err(malformed()) };
         }
+        let mut rest = body;
+        if take_bytes(&mut rest) == Some(LIBRARY) {
+            let source = take_bytes(&mut rest).ok_or_else(malformed)?.to_vec();
+            self.libraries.push(source);
+            return Ok(Found::Nothing);
+        }
         let piece = parse_piece(body).ok_or_else(malformed)?;
         let count = self.key_counts.get_mut(usize::from(piece.database)).ok_or_else(malformed)?;
         *count += u64::from(piece.number == 1);
@@ -169,6 +188,10 @@ impl<R: Read> Source for BackupReader<R> {
 
     fn place(&self) -> Place {
         Place::Part(self.key_counts.iter().sum())
+    }
+
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        self.libraries.clone()
     }
 
     fn position(&self) -> u64 {
@@ -219,7 +242,7 @@ mod tests {
 
     fn write(pieces: &[Piece]) -> Vec<u8> {
         let mut file = Vec::new();
-        let mut writer = BackupWriter::new(&mut file, End(7)).unwrap();
+        let mut writer = BackupWriter::new(&mut file, End(7), &[]).unwrap();
         pieces.iter().for_each(|piece| writer.write(piece).unwrap());
         assert_eq!(writer.finish().unwrap(), file.len() as u64);
         file

@@ -36,6 +36,7 @@ pub(crate) struct BackupSource {
     position: u64,
     /// Why collections could not be read.
     left_out: Vec<String>,
+    libraries: Vec<Vec<u8>>,
 }
 
 /// The copy that is being read.
@@ -61,6 +62,7 @@ impl BackupSource {
             part: from_part.max(first_part + 1),
             position: 0,
             left_out: Vec::new(),
+            libraries: Vec::new(),
         }
     }
 
@@ -105,11 +107,17 @@ impl Current {
         Ok(None)
     }
 
+    /// Returns the sources of all libraries of functions, if this record has them.
+    fn libraries_in(&self, record: &Record) -> Option<Vec<Vec<u8>>> {
+        let sources = redis::functions::sources_in(&record.key, record.value.as_deref()?)?;
+        self.slots.contains(&slot_of(&record.key)).then_some(sources)
+    }
+
     /// Returns a string. A collection is begun, and other records are not restored. `left_out` is
     /// told why a string's pages cannot be read.
     fn found(&mut self, slot: SlotId, record: Record, left_out: &mut Vec<String>) -> Option<Found> {
         let mut value = record.value.filter(|_| self.slots.contains(&slot_of(&record.key)))?;
-        let (database, key) = names::key_in(&record.key)?;
+        let (database, key) = names::users_key_in(&record.key)?;
         let (key, end) = (key.to_vec(), record.expires_at_ms.map(End));
         if names::is_paged_string(&value) {
             let whole = paged_string(&self.store, slot, database, &key, &value);
@@ -148,6 +156,9 @@ impl Source for BackupSource {
             current.collection = None;
             match current.records.as_mut().and_then(|(slot, all)| Some((*slot, all.next()?))) {
                 Some((slot, Ok(record))) => {
+                    if let Some(libraries) = current.libraries_in(&record) {
+                        self.libraries = libraries;
+                    }
                     if let Some(found) = current.found(slot, record, &mut self.left_out) {
                         self.position = self.position.saturating_add(1);
                         return Ok(found);
@@ -164,6 +175,10 @@ impl Source for BackupSource {
 
     fn place(&self) -> Place {
         Place::Part(self.part)
+    }
+
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        self.libraries.clone()
     }
 
     fn position(&self) -> u64 {

@@ -91,6 +91,10 @@ impl Part {
         Self { link, first_step, slots: Ok(Slots::new()) }
     }
 
+    pub(super) fn address(&self) -> &str {
+        self.link.address()
+    }
+
     /// Takes a step, and returns its result or why the server has dropped out.
     pub(super) fn demand<T: DeserializeOwned>(&mut self, step: &str) -> Result<T, String> {
         self.ask(step).ok_or_else(|| self.slots.clone().err().unwrap_or_default())

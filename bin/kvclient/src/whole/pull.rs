@@ -60,7 +60,8 @@ fn replace_file(client: &mut Client, path: &Path) -> io::Result<Pulled> {
 fn pull(client: &mut Client, output: &File) -> io::Result<Pulled> {
     let mut copy = PulledCopy::open(client, b"").map_err(io::Error::other)?;
     let progress = progress::bar(progress::RECORDS, "pulling", Some(copy.key_count));
-    let mut writer = BackupWriter::new(BufWriter::with_capacity(WRITE_LEN, output), copy.cut_at)?;
+    let buffered = BufWriter::with_capacity(WRITE_LEN, output);
+    let mut writer = BackupWriter::new(buffered, copy.cut_at, &copy.libraries())?;
     loop {
         let piece = match copy.next()? {
             Found::Piece(piece) => piece,

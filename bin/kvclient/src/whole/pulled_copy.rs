@@ -14,6 +14,7 @@ use hashring::SLOT_COUNT;
 
 use crate::answer::explain;
 use crate::data::entry::{End, Found, Place};
+use crate::data::redis_connection::RedisConnection;
 use crate::data::source::Source;
 use crate::threads::at_once;
 use crate::{progress, server_info};
@@ -41,6 +42,8 @@ pub(crate) struct PulledCopy {
     position: u64,
     /// Why servers have not taken part.
     problems: Vec<String>,
+    /// The libraries of functions just after the cut, if all keys are read.
+    libraries: Vec<Vec<u8>>,
 }
 
 impl PulledCopy {
@@ -76,9 +79,21 @@ impl PulledCopy {
             key_count: 0,
             position: 0,
             problems,
+            libraries: Vec::new(),
         };
         copy.assign(held)?;
+        if prefix.is_empty() {
+            copy.libraries = copy.read_libraries(client)?;
+        }
         Ok(copy)
+    }
+
+    /// Reads the libraries at a server that has taken part in the cut, and so is known to answer.
+    fn read_libraries(&self, client: &Client) -> Result<Vec<Vec<u8>>, String> {
+        let Some((part, _)) = self.unread.front() else { return Ok(Vec::new()) };
+        let read =
+            RedisConnection::to(part.address(), client.config()).and_then(|mut it| it.libraries());
+        read.map_err(|error| format!("cannot read the libraries of functions: {error}"))
     }
 
     /// Tells each server which slots are read from it, and releases those without any.
@@ -148,6 +163,10 @@ impl Source for PulledCopy {
 
     fn place(&self) -> Place {
         Place::Part(self.position)
+    }
+
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        self.libraries.clone()
     }
 
     fn position(&self) -> u64 {

@@ -70,6 +70,12 @@ impl Source for Selected {
         self.source.position()
     }
 
+    /// Libraries belong to no database and have no prefix.
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        let Selection { database, prefix, .. } = &self.selection;
+        if database.is_none() && prefix.is_none() { self.source.libraries() } else { Vec::new() }
+    }
+
     fn notes(&self) -> Vec<String> {
         self.source.notes()
     }

@@ -155,7 +155,7 @@ fn with_whole_string(
 /// Appends an array of slot, database, key, expiry or -1, whether fields expire, and a string's value
 /// or the reply to `TYPE`.
 fn write_key(pass: &Pass, slot: SlotId, record: &Record, mut cx: CallContext, out: &mut Vec<u8>) {
-    let Some((database, key)) = names::key_in(&record.key) else { return };
+    let Some((database, key)) = names::users_key_in(&record.key) else { return };
     let Some(value) = &record.value else { return };
     // The record of a hash may expire with its last field, which is not the key's own expiry.
     let field_expiry = FieldExpiry::in_head(value);

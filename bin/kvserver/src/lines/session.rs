@@ -78,6 +78,8 @@ pub(crate) struct LineSession {
     record: Vec<u8>,
     /// Bytes of values in replies that wait for earlier outcomes.
     waiting_values_len: usize,
+    /// Whether a put of this read of the socket has waited for eviction.
+    has_waited: bool,
     /// Runs the multi-key requests of one read of the socket, which share its time limit.
     pipeline: Option<Box<Pipeline>>,
     /// Memory for the operations of the next read.
@@ -110,6 +112,7 @@ impl LineSession {
             batch: Arc::default(),
             record: Vec::new(),
             waiting_values_len: 0,
+            has_waited: false,
             pipeline: None,
             spare_requests: ClientRequests::default(),
             spare_reads: Vec::new(),
@@ -143,6 +146,7 @@ impl net::Session for LineSession {
         self.read_all(&mut reads, &mut requests, replies);
         self.submit(&mut requests, replies);
         self.pipeline = None;
+        self.has_waited = false;
         self.spare_reads = recycle(reads);
         self.spare_requests = requests.into_empty();
         replies.limit_stranger(self.login.is_pending());
@@ -312,6 +316,7 @@ impl LineSession {
         replies: &mut Replies,
     ) {
         self.common.counts.add(self.number, request_counts::Kind::Get);
+        self.node.note_request(&key);
         let read = KeyRead { slot: self.node.slot_of(token), key: &key, begun_at };
         // There is no earlier request whose outcome it would have to wait for.
         if requests.is_empty() && replies.is_idle() && self.read_by_permit(kind, read, replies) {
@@ -415,6 +420,10 @@ impl LineSession {
         let counted =
             if value.is_some() { request_counts::Kind::Put } else { request_counts::Kind::Delete };
         self.common.counts.add(self.number, counted);
+        self.node.note_request(&key);
+        if value.is_some() && !self.is_admitted(&key, requests, replies) {
+            return;
+        }
         let has_echo = self.common.dialect == protocol::Dialect::Toronto;
         let mut old = None;
         match &value {
@@ -435,6 +444,30 @@ impl LineSession {
         let slot = self.node.slot_of(token);
         let request = ClientRequest { kind, slot, key, value, ttl_ms, condition, request: id, old };
         self.gather(request, requests, replies);
+    }
+
+    /// Lets a put wait until eviction has made space, or refuses it at the limit of data (R93).
+    #[inline]
+    fn is_admitted(
+        &mut self,
+        key: &[u8],
+        requests: &mut ClientRequests<'_>,
+        replies: &mut Replies,
+    ) -> bool {
+        if self.node.may_await_admission(0)
+            && !std::mem::replace(&mut self.has_waited, true)
+            && self.node.admission_wait(0).is_some()
+        {
+            self.submit(requests, replies);
+            self.node.await_admission(0);
+        }
+        if !self.node.refused_databases().has(0) {
+            return true;
+        }
+        self.submit(requests, replies);
+        let outcome = Outcome::Replied(cluster::Reply::Refused(cluster::Refusal::Full));
+        answer(&self.node, (Kind::Put, key, None), &outcome, self.common.dialect, replies.buffer());
+        false
     }
 
     /// Returns the value that a delete will probably remove, as far as it is visible here.

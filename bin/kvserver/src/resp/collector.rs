@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use cluster::Reply;
 use net::Replies;
-use node::{BATCH_COUNT_MAX, Client, Node};
-use redis::{Exchange, Request};
+use node::{BATCH_COUNT_MAX, Client};
+use redis::Request;
 
-use super::connection::Connection;
+use super::connection::{Connection, Reach};
 use super::job::Job;
 use super::member::EndWatch;
 use super::replies::final_reply;
@@ -35,14 +35,8 @@ impl Window<'_, '_> {
         self.flush();
         self.wait_count += 1;
         let Connection { reach, pipeline, .. } = self.connection;
-        let mut collector = Collector {
-            node: &reach.node,
-            exchange: &reach.exchange,
-            replies: self.replies,
-            take,
-            is_synced: true,
-            wants_more: true,
-        };
+        let mut collector =
+            Collector { reach, replies: self.replies, take, is_synced: true, wants_more: true };
         while collector.wants_more && !collector.replies.is_dead() {
             let batch = requests.by_ref().take(BATCH_COUNT_MAX);
             let mut jobs: Vec<_> = batch.map(|request| Job::of_client(reach, request)).collect();
@@ -62,8 +56,7 @@ impl Window<'_, '_> {
 
 /// Gives replies to a function, when they are as durable as `--sync` says.
 struct Collector<'w, F> {
-    node: &'w Node,
-    exchange: &'w Exchange,
+    reach: &'w Reach,
     replies: &'w mut Replies,
     take: F,
     is_synced: bool,
@@ -73,17 +66,24 @@ struct Collector<'w, F> {
 impl<F: FnMut(&[u8], &mut Replies) -> ControlFlow<()>> Client<Job<'_>> for Collector<'_, F> {
     fn reply(&mut self, job: &Job<'_>, reply: Reply, may_repeat: bool) {
         let reply = if self.is_synced { reply } else { reply.given_up() };
+        if !reply.is_reading() && !matches!(reply, Reply::Refused(_)) {
+            let pushes = self.reach.invalidate_written(&job.request);
+            if !pushes.is_empty() {
+                // The command's reply may be half written, and no push may come between its parts.
+                self.replies.pusher().queue(pushes.into());
+            }
+        }
         let reply = final_reply(&job.request, &reply, may_repeat, self.replies);
         // `hold` has waited for the sync already.
         let await_sync = || true;
-        let reply = self.exchange.open(reply, await_sync);
+        let reply = self.reach.exchange.open(reply, await_sync);
         if (self.take)(&reply, self.replies).is_break() {
             self.wants_more = false;
         }
     }
 
     fn hold(&mut self, position: u64) {
-        self.is_synced &= self.node.await_sync(position);
+        self.is_synced &= self.reach.node.await_sync(position);
     }
 
     fn claim(&mut self, len: usize) -> bool {

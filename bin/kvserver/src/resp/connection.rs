@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use node::request_counts::Kind;
 use node::{Node, Pipeline};
-use redis::{Command, Exchange, Meter};
+use redis::{Command, Exchange, Meter, Request};
 
 use super::messages::Peers;
 use crate::context::ServerContext;
@@ -17,6 +17,19 @@ pub(super) struct Reach {
     /// Selects the connection's counters and links.
     pub(super) number: u64,
     pub(super) exchange: Exchange,
+}
+
+impl Reach {
+    /// Tells this server's caching clients of a write, before its client gets the reply (R95).
+    /// Returns what must follow that reply.
+    #[inline]
+    pub(super) fn invalidate_written(&self, request: &Request<'_>) -> Vec<u8> {
+        let redis = &self.common.redis;
+        if !redis.has_tracking_clients() {
+            return Vec::new();
+        }
+        redis.invalidate_written(request, &|name| self.node.version_by_permit(name))
+    }
 }
 
 /// The state of a connection.

@@ -1,22 +1,44 @@
-//! Connects the node's feed of events to the subscribers of the crate `redis`.
+//! Connects the node's feed of events to the subscribers and the tracking clients of the crate `redis`.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use cluster::feed::{Classes, Event, Events};
+use node::Node;
 use redis::KeyEvent;
 
-/// The subscribers of this server.
+/// The clients of this server that hear of changes.
 #[derive(Debug)]
-pub(crate) struct EventSubscribers(pub(crate) Arc<redis::Shared>);
+pub(crate) struct EventSubscribers {
+    redis: Arc<redis::Shared>,
+    /// The node owns this value.
+    node: Weak<Node>,
+}
+
+impl EventSubscribers {
+    pub(crate) fn new(redis: &Arc<redis::Shared>, node: &Arc<Node>) -> Self {
+        Self { redis: Arc::clone(redis), node: Arc::downgrade(node) }
+    }
+}
 
 impl node::Subscribers for EventSubscribers {
     fn deliver(&self, events: &Events, letters: Classes) {
-        let mut events =
-            events.iter().map(|Event { class, what, name }| KeyEvent { class, what, name });
-        self.0.notify(&mut events, &|letter| letters.has(letter));
+        let all =
+            || events.iter().map(|Event { class, what, name }| KeyEvent { class, what, name });
+        let is_for_caches = |event: &KeyEvent<'_>| event.class == Classes::CHANGED;
+        if let Some(node) = self.node.upgrade() {
+            let version_of = |name: &[u8]| node.version_by_permit(name);
+            self.redis.invalidate(&mut all().filter(is_for_caches), &version_of);
+        }
+        self.redis
+            .notify(&mut all().filter(|it| !is_for_caches(it)), &|letter| letters.has(letter));
     }
 
     fn disconnect(&self) {
-        self.0.disconnect_event_subscribers();
+        self.redis.disconnect_event_subscribers();
+        self.end_tracking();
+    }
+
+    fn end_tracking(&self) {
+        self.redis.disconnect_tracking_clients();
     }
 }

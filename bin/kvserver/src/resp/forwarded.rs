@@ -19,6 +19,7 @@ use super::job::{Job, set_level};
 use super::link_requests::Tag;
 use super::questions::{Answer, answer_question};
 use super::replies::error;
+use crate::cache;
 use crate::context::ServerContext;
 
 /// Most arguments and bytes of a request: far more than those of the largest transaction.
@@ -109,7 +110,8 @@ impl ForwardedSession {
         // The client's own server has checked the lengths, perhaps with other limits.
         // This one's hold for each command.
         let arg_len_max = bitcask::Config::VALUE_LEN_CEILING;
-        let reader = RequestReader::new(Limits { arg_count_max: ARG_COUNT_MAX, arg_len_max });
+        let mut reader = RequestReader::new(Limits { arg_count_max: ARG_COUNT_MAX, arg_len_max });
+        reader.allow_payloads(REQUEST_LEN_MAX);
         Self {
             common: Arc::clone(common),
             node: Arc::clone(node),
@@ -143,7 +145,8 @@ impl ForwardedSession {
         let reply = match Broadcast::read(&args) {
             Some(Broadcast { has_gap, hints, words }) => {
                 let answer = self.common.redis.hear(has_gap, hints, words);
-                self.node.hear_feed(words).unwrap_or(answer)
+                let about_cache = || cache::questions::answer(&self.common, &self.node, words);
+                self.node.hear_feed(words).or_else(about_cache).unwrap_or(answer)
             }
             None => error("ERR a server has sent a request without a tag"),
         };

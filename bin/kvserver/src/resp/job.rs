@@ -11,11 +11,12 @@ use cluster::feed::{Announcer, Classes};
 use cluster::router::{self, Access};
 use cluster::txn::{KEY_COUNT_MAX, Plan};
 use cluster::{Compute, Feature, Map, Records, SlotId, Update};
+use eviction::Databases;
 use names::token_of;
 use net::LARGE_REPLY_LEN;
 use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, ScriptSettings, Task, wall_clock};
 use redis::memory_limits::request_len_max;
-use redis::{CallContext, Current, Notices, Request, RunTime};
+use redis::{CallContext, Current, Notices, Request, RunTime, Tally};
 
 use super::budget::{STRING_READ, budget};
 use super::connection::Reach;
@@ -47,6 +48,8 @@ pub(super) struct Job<'a> {
     reach: Option<Arc<Reach>>,
     /// The events that its runs announce.
     event_classes: Classes,
+    /// The databases that take no more data (R93).
+    refused: Databases,
     /// The time that its batch has fixed, and when. Any other run takes its own.
     fixed_time: Option<RunTime>,
     locked_at: Option<Instant>,
@@ -67,6 +70,17 @@ pub(super) fn set_level(cx: &mut CallContext, map: &Map) {
     cx.has_paged_strings = map.allows(Feature::PagedStrings);
     cx.has_newer_commands = map.allows(Feature::NewerCommands);
     cx.has_redis_74_replies = map.allows(Feature::Redis74Replies);
+    if cx.has_redis_74_replies {
+        cx.allow_longer_keys();
+    }
+}
+
+/// Returns the reply of a run without its tally, which becomes part of the caller's.
+#[inline]
+pub(super) fn without_tally(reply: &[u8]) -> &[u8] {
+    let (tally, reply) = Tally::split_off(reply);
+    tally.note();
+    reply
 }
 
 /// Returns what decides the way of a request.
@@ -135,12 +149,16 @@ impl<'a> Job<'a> {
             is_script: may_run_long,
             is_spanning: choice.is_coordinated,
         };
+        node.note_request(request.key());
+        let refused = node.refused_databases();
+        let needs_run = refused.has(request.database()) || request.noloop_client().is_some();
         Self {
             request,
             command,
+            refused,
             is_retry: false,
             choice,
-            may_put_blindly: node.allows_blind_puts(slot),
+            may_put_blindly: !needs_run && node.allows_blind_puts(slot),
             reach: None,
             event_classes: node.event_classes(),
             fixed_time: None,
@@ -162,6 +180,7 @@ impl<'a> Job<'a> {
             may_put_blindly,
             reach: self.reach.clone(),
             event_classes: self.event_classes,
+            refused: self.refused,
             fixed_time: None,
             locked_at: None,
             text_end,
@@ -212,23 +231,41 @@ impl<'a> Job<'a> {
             return true;
         }
         let mut paged_len = None;
-        let is_permitted = node.read_by_permit(read, buf, len_max, |found| {
+        let answer = |found: Option<Found<'_>>| {
             let current = |Found { value, expires_at_ms, .. }| Current { value, expires_at_ms };
             if !self.request.read(found.map(current), out) {
                 paged_len = found.map(|head| self.request.paged_read_len(head.value));
             }
-        });
+        };
+        let is_permitted = self.reading(|| node.read_by_permit(read, buf, len_max, answer));
         match paged_len {
             None => is_permitted,
             Some(len) => len < LARGE_REPLY_LEN && self.read_pages(node, buf, out),
         }
     }
 
+    /// Returns a reply with the hits and misses of its run. An older server would not take them off.
+    #[inline]
+    fn with_tally(&self, mut reply: Vec<u8>, tally: Tally) -> Vec<u8> {
+        if self.request.call().has_newer_commands() {
+            tally.put_before(&mut reply);
+        } else {
+            tally.count();
+        }
+        reply
+    }
+
+    /// Calls `read`, whose reads count as uses of their keys if those of the request do (R94).
+    #[inline]
+    fn reading<T>(&self, read: impl FnOnce() -> T) -> T {
+        bitcask::counting_uses(self.request.is_use(), read)
+    }
+
     /// Appends the reply to a read of a string in pages, if this server may answer it now.
     #[cold]
     fn read_pages(&self, node: &Node, buf: &mut Vec<u8>, out: &mut Vec<u8>) -> bool {
         let Ok(reply) = node.run_as_read(self, Attempt::default(), buf) else { return false };
-        out.extend_from_slice(&reply);
+        out.extend_from_slice(without_tally(&reply));
         true
     }
 }
@@ -278,8 +315,9 @@ impl Routable for Job<'_> {
         let begun_at = node.begin_reads(std::iter::empty());
         let read = KeyRead { slot: self.command.slot, key: self.key(), begun_at };
         let mut reply = Vec::new();
-        let is_answered = self.read_by_permit(node, read, usize::MAX, &mut Vec::new(), &mut reply);
-        if is_answered { Some(reply) } else { None }
+        let (is_answered, tally) =
+            Tally::of(|| self.read_by_permit(node, read, usize::MAX, &mut Vec::new(), &mut reply));
+        if is_answered { Some(self.with_tally(reply, tally)) } else { None }
     }
 
     fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>) {
@@ -380,18 +418,22 @@ impl Compute for Job<'_> {
         }
         let must_check_expiry = self.fixed_time.is_none() && !self.request.is_simple();
         let announcer = Announcer::new(self.event_classes, time.now_ms);
+        let noloop_client = self.request.noloop_client().map_or(String::new(), |id| id.to_string());
         let mut stored = Stored {
             records,
             now_ms: time.now_ms,
             must_check_expiry,
             announcer,
+            refused: self.refused,
+            noloop_client: noloop_client.as_bytes(),
             reach: self.reach.as_deref(),
             locked_at: self.locked_at,
         };
-        let notices = self.request.run_at(time, &mut stored, &mut reply);
+        let (notices, tally) =
+            Tally::of(|| self.reading(|| self.request.run_at(time, &mut stored, &mut reply)));
         stored.announcer.finish(stored.records);
         // Its messages and hints travel with the reply, because the client's server sends them.
-        notices.around(reply)
+        self.with_tally(notices.around(reply), tally)
     }
 
     fn budget(&self) -> &Budget {
@@ -416,7 +458,7 @@ impl Compute for Job<'_> {
     }
 
     fn code_of(&self, reply: &[u8]) -> Option<i64> {
-        let reply = Notices::without_hints(reply);
+        let reply = Notices::without_hints(Tally::split_off(reply).1);
         resp::parse_integer(reply.strip_prefix(b":")?.strip_suffix(b"\r\n")?)
     }
 

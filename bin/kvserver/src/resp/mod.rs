@@ -23,7 +23,8 @@
 //! **Owns** the connections of Redis clients, the order and wording of their replies, and the form
 //! of forwarded requests.
 //!
-//! **May call** the crates `redis` and `node`, and `memory/` for the size of the machine.
+//! **May call** the crates `redis` and `node`, `cache/` for eviction, and `memory/` for the size of
+//! the machine.
 
 mod budget;
 mod collector;
@@ -58,6 +59,7 @@ pub(crate) use events::EventSubscribers;
 pub(crate) use field_remover::FieldRemover;
 pub(crate) use forwarded::ForwardedSession;
 pub(crate) use key_counts::KeyCountCache;
+pub(crate) use questions::peek;
 pub(crate) use service::RedisService;
 pub(crate) use session::RespSession;
 pub(crate) use watchers::Watchers;

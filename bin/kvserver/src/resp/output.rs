@@ -11,11 +11,11 @@ use cluster::router::Access;
 use cluster::{Refusal, Reply};
 use net::{LARGE_REPLY_LEN, Replies};
 use node::{Attempt, Client, KeyRead, Node, Routable as _, failed_requests};
-use redis::{Call, Exchange, Meter};
+use redis::{Call, Exchange, Meter, Tally};
 use resp::{Protocol, Writer};
 
 use super::connection::Reach;
-use super::job::Job;
+use super::job::{Job, without_tally};
 use super::replies::{UNKNOWN, error, final_reply, refusal_text};
 
 /// How the execution of a window's requests has ended.
@@ -39,6 +39,7 @@ pub(super) struct Message<'a> {
 
 /// The replies of one window on their way to the client.
 pub(super) struct Output<'w> {
+    reach: &'w Reach,
     node: &'w Node,
     exchange: &'w Exchange,
     meter: &'w mut Meter,
@@ -102,6 +103,7 @@ impl<'w> Output<'w> {
         messages: &'w [Message<'w>],
     ) -> Self {
         let mut output = Self {
+            reach,
             node: &reach.node,
             exchange: &reach.exchange,
             messages,
@@ -135,6 +137,7 @@ impl<'w> Output<'w> {
         if let Some(held) = &self.held {
             self.node.await_sync(held.position);
         }
+        self.replies.set_in_parts(true);
         let receiver_counts = self.exchange.publish(due.iter().map(|message| &message.call));
         for (message, receiver_count) in due.iter().zip(receiver_counts) {
             self.send_texts_up_to(message.text_end);
@@ -143,6 +146,17 @@ impl<'w> Output<'w> {
             if !message.is_silent {
                 Writer::new(self.buffer(), Protocol::Resp2).integer(receiver_count);
             }
+        }
+        self.let_messages_follow();
+    }
+
+    /// Lets the client's own messages go, behind the replies so far. These are all durable.
+    fn let_messages_follow(&mut self) {
+        let unsynced = self.held.as_ref().map(|held| held.position);
+        self.release();
+        self.replies.set_in_parts(false);
+        if let Some(position) = unsynced {
+            self.hold(position);
         }
     }
 
@@ -167,17 +181,20 @@ impl<'w> Output<'w> {
             self.send_texts_up_to(job.text_end);
             let out = self.replies.buffer();
             let start = out.len();
-            let is_answered = if job.command.access == Access::Read {
-                let read = KeyRead { slot: job.command.slot, key: job.key(), begun_at };
-                job.read_by_permit(self.node, read, LARGE_REPLY_LEN - 1, buf, out)
-            } else {
-                let ran = self.node.run_as_read(job, Attempt::default(), buf);
-                job.command.is_spanning |= matches!(ran, Err(Unanswered::Left(_)));
-                ran.map(|reply| out.extend_from_slice(&reply)).is_ok()
-            };
+            let (is_answered, tally) = Tally::of(|| {
+                if job.command.access == Access::Read {
+                    let read = KeyRead { slot: job.command.slot, key: job.key(), begun_at };
+                    job.read_by_permit(self.node, read, LARGE_REPLY_LEN - 1, buf, out)
+                } else {
+                    let ran = self.node.run_as_read(job, Attempt::default(), buf);
+                    job.command.is_spanning |= matches!(ran, Err(Unanswered::Left(_)));
+                    ran.map(|reply| out.extend_from_slice(without_tally(&reply))).is_ok()
+                }
+            });
             if !is_answered {
                 return index;
             }
+            tally.count();
             let has_failed = out.get(start) == Some(&b'-');
             self.meter.note(job.request.call().command, has_failed);
             if job.is_silent {
@@ -246,7 +263,12 @@ impl Client<Job<'_>> for Output<'_> {
         let reply = final_reply(&job.request, &reply, may_repeat, self.replies);
         let unsynced = self.held.as_ref().map(|held| held.position);
         // Subscribers must not hear of a write that may still be lost (R56).
-        let await_sync = || unsynced.is_none_or(|position| self.node.await_sync(position));
+        let mut has_messages = false;
+        let await_sync = || {
+            has_messages = true;
+            self.replies.set_in_parts(true);
+            unsynced.is_none_or(|position| self.node.await_sync(position))
+        };
         let reply = self.exchange.open(reply, await_sync);
         self.meter.note(job.request.call().command, reply.starts_with(b"-"));
         // Holding a large reply would copy it, so this thread waits for the sync instead.
@@ -256,8 +278,16 @@ impl Client<Job<'_>> for Output<'_> {
         {
             self.release();
         }
+        let pushes =
+            if has_written { self.reach.invalidate_written(&job.request) } else { Vec::new() };
         if !job.is_silent {
             self.send_or_hold(&reply, has_written);
+        }
+        if !pushes.is_empty() {
+            self.buffer().extend(pushes);
+        }
+        if has_messages {
+            self.let_messages_follow();
         }
         if self.has_claim {
             // Other clients may be waiting for the memory that this reply has claimed.

@@ -10,14 +10,17 @@
 //!
 //! Database 0 is not named, so that older servers understand the question.
 
+use std::sync::Arc;
+
 use cluster::router::{self, Access};
 use cluster::{Refusal, Reply, SlotId};
 use node::{Attempt, BATCH_COUNT_MAX, Client, Node, Outcome, Pipeline, Routable, Task};
-use redis::KeyPage;
+use redis::{KeyPage, Request};
 use resp::{Arg, Protocol, Writer, parse_integer, read_reply};
 
 use super::connection::Reach;
 use super::exact_count;
+use super::job::{Job, set_level};
 use super::link_replies::read_outcome;
 use super::link_requests::write_request;
 use super::replies::refusal_text;
@@ -148,7 +151,7 @@ impl<R> Client<R> for Answers {
         self.0.push(match reply {
             Reply::Updated { reply, .. } => match reply.strip_prefix(b"-") {
                 Some(text) => Err(String::from_utf8_lossy(text).trim_end().to_owned().into()),
-                None => Ok(reply.into_vec()),
+                None => Ok(redis::Tally::split_off(&reply).1.to_vec()),
             },
             Reply::Refused(Refusal::Broken) => Err(refusal_text(Refusal::Broken).into()),
             _ => Err(CHANGING.into()),
@@ -169,17 +172,34 @@ pub(super) fn ask(
     words: &[Arg<'_>],
 ) -> Vec<redis::Outcome<Vec<u8>>> {
     let question = |slot| Question { common: &reach.common, slot, words };
-    read_apart(reach, &mut slots.into_iter().map(question).collect::<Vec<_>>())
+    read_apart(&reach.node, reach.number, &mut slots.into_iter().map(question).collect::<Vec<_>>())
+}
+
+/// Returns the present value of a key, for this server's own use.
+pub(crate) fn peek(
+    common: &ServerContext,
+    node: &Arc<Node>,
+    database: u8,
+    key: &[u8],
+) -> redis::Outcome<Option<Vec<u8>>> {
+    let mut cx = common.call_context;
+    cx.now_ms = node::wall_clock::now_ms();
+    set_level(&mut cx, &node.map());
+    // It only selects links and counters, so clients may have the same.
+    let connection_number = 0;
+    let reads = &mut [Job::new(node, Request::peek(database, key, cx))];
+    redis::peeked_value(&read_apart(node, connection_number, reads).pop().ok_or(CHANGING)??)
 }
 
 /// Executes reads whose short replies no client gets, and returns these in their order.
 pub(super) fn read_apart(
-    reach: &Reach,
+    node: &Arc<Node>,
+    connection_number: u64,
     reads: &mut [impl Routable],
 ) -> Vec<redis::Outcome<Vec<u8>>> {
     let mut answers = Answers(Vec::new());
     // A new pipeline has its own time limit: the client's commands go on if a script cannot be spread.
-    let mut pipeline = Pipeline::new(&reach.node, reach.number);
+    let mut pipeline = Pipeline::new(node, connection_number);
     for round in reads.chunks_mut(BATCH_COUNT_MAX) {
         pipeline.run(round, &mut answers);
     }

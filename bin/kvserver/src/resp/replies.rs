@@ -10,7 +10,7 @@ use cluster::{Refusal, Reply};
 use net::Replies;
 use node::failed_requests;
 use redis::memory_limits::NO_MEMORY;
-use redis::{CROSS_SLOT, NOT_EXECUTED, RESULT_GONE, Request};
+use redis::{CROSS_SLOT, NOT_EXECUTED, RESULT_GONE, Request, Tally};
 
 /// The reply to a write whose outcome is unknown.
 pub(super) const UNKNOWN: &str =
@@ -31,7 +31,11 @@ pub(super) fn final_reply<'r>(
 
 fn encode<'r>(request: &Request<'_>, reply: &'r Reply, may_repeat: bool) -> Cow<'r, [u8]> {
     match reply {
-        Reply::Updated { reply, .. } => Cow::Borrowed(reply),
+        Reply::Updated { reply, .. } => {
+            let (tally, reply) = Tally::split_off(reply);
+            tally.count();
+            Cow::Borrowed(reply)
+        }
         Reply::Stored(_) | Reply::Replaced(_) | Reply::Deleted => {
             request.repeated_reply().map_or_else(|| error(RESULT_GONE).into(), Cow::Borrowed)
         }

@@ -4,11 +4,12 @@ use std::any::Any;
 use std::ops::ControlFlow;
 use std::time::Instant;
 
-use cluster::SlotId;
 use cluster::execution::Wait;
 use cluster::feed::Classes;
+use cluster::{Feature, SlotId};
 use names::token_of;
 use node::request_counts::{Kind, note_blocked};
+use redis::cache::HotKey;
 use redis::{AwaitedKey, Exchange, Facts, Failure, KeyPage, Member, Request, RunTime};
 use resp::Arg;
 
@@ -21,6 +22,7 @@ use super::questions::{self, CHANGING, about, read_key_page};
 use super::replies::error;
 use super::run_time;
 use super::window::Window;
+use crate::cache;
 use crate::context::ServerContext;
 use crate::info::{peak_resident_len, resident_len};
 
@@ -78,6 +80,13 @@ impl<'a, 'c> ServerFor<'_, 'a, 'c> {
     }
 }
 
+/// Executes reads beside the connection's own requests, and returns their replies.
+fn read_apart(reach: &Reach, requests: Vec<Request<'_>>) -> Vec<Vec<u8>> {
+    let mut reads: Vec<_> = requests.into_iter().map(|it| Job::new(&reach.node, it)).collect();
+    let replies = questions::read_apart(&reach.node, reach.number, &mut reads).into_iter();
+    replies.map(|reply| reply.unwrap_or_else(|Failure(text)| error(&text))).collect()
+}
+
 impl redis::Server for ServerFor<'_, '_, '_> {
     fn settle(&mut self) {
         self.window().flush();
@@ -87,9 +96,11 @@ impl redis::Server for ServerFor<'_, '_, '_> {
         let Self::Run(reach) = self else {
             return self.window().replies_to(requests, Retries::Usual);
         };
-        let mut reads: Vec<_> = requests.into_iter().map(|it| Job::new(&reach.node, it)).collect();
-        let replies = questions::read_apart(reach, &mut reads).into_iter();
-        replies.map(|reply| reply.unwrap_or_else(|Failure(text)| error(&text))).collect()
+        read_apart(reach, requests)
+    }
+
+    fn read_apart(&mut self, request: Request<'_>) -> Vec<u8> {
+        read_apart(self.reach(), vec![request]).pop().unwrap_or_else(|| error(CHANGING))
     }
 
     fn execute_briefly(&mut self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>> {
@@ -137,6 +148,36 @@ impl redis::Server for ServerFor<'_, '_, '_> {
     fn clearable_slot_count(&self) -> Option<u16> {
         let map = self.reach().node.map();
         if map.has_transactions() { Some(map.slot_count()) } else { None }
+    }
+
+    fn clearable_slot_count_in(&self, database: u8) -> Option<u16> {
+        let is_known = database == 0 || self.reach().node.map().allows(Feature::DatabaseClearings);
+        if is_known { self.clearable_slot_count() } else { None }
+    }
+
+    fn coldness(&mut self, name: &[u8]) -> Option<u32> {
+        self.note_wait();
+        cache::questions::coldness(&self.reach().common, &self.reach().node, name)
+    }
+
+    fn hot_keys(&mut self) -> Vec<HotKey> {
+        self.note_wait();
+        cache::questions::hot_keys(&self.reach().common, &self.reach().node)
+    }
+
+    fn wake_evictors(&mut self) {
+        self.note_wait();
+        cache::questions::wake_all(&self.reach().common, &self.reach().node);
+    }
+
+    fn begin_tracking(&mut self) -> redis::Outcome<()> {
+        self.note_wait();
+        let is_on = true;
+        self.reach().node.switch_tracking(is_on).map_err(|error| format!("ERR {error}").into())
+    }
+
+    fn known_version(&self, name: &[u8]) -> Option<u64> {
+        self.reach().node.version_by_permit(name)
     }
 
     fn spread_script(&mut self, source: &[u8]) {
@@ -234,6 +275,7 @@ impl redis::Server for ServerFor<'_, '_, '_> {
         let begun_at = Instant::now();
         wait();
         note_blocked(begun_at.elapsed());
+        self.note_wait();
         self.window().connection.meter.start();
         self.window().connection.pipeline.resume();
         node::wall_clock::now_ms()

@@ -9,6 +9,7 @@ use cluster::router::Router;
 use net::{LARGE_REPLY_LEN, Next, Peer, Refusal, Replies};
 use node::Node;
 use node::wall_clock::now_ms;
+use redis::memory_limits::request_len_max;
 use redis::{Accepted, Endpoints, NO_LOGIN, TOO_MANY_CLIENTS};
 use resp::{Arg, Limits, RequestReader};
 
@@ -59,7 +60,7 @@ impl RespSession {
         let endpoints =
             Endpoints { remote: peer.remote, local: peer.local, close: Arc::new(replies.closer()) };
         let session = redis::Session::new(&common.redis, login, common.call_context, endpoints);
-        let arg_len_max = common.limits.value_len_max.max(common.limits.key_len_max);
+        let arg_len_max = common.limits.value_len_max.max(common.call_context.newer_key_len_max);
         Self {
             reader: RequestReader::new(Limits { arg_count_max: ARG_COUNT_MAX, arg_len_max }),
             connection: Connection::new(common, node, number, session.meter()),
@@ -96,6 +97,11 @@ impl RespSession {
         };
         window.finish();
         session.note_requests_ended();
+        if session.holds_invalidations() {
+            // This puts the replies ahead of them.
+            drop(replies.pusher());
+            session.release_invalidations();
+        }
         next
     }
 
@@ -165,6 +171,9 @@ impl net::Session for RespSession {
                 return Next::Close;
             }
             set_level(&mut self.session.cx, &self.connection.reach.node.map());
+            if self.session.cx.has_newer_commands {
+                self.reader.allow_payloads(redis::REPLY_LEN_MAX.min(request_len_max()));
+            }
         }
         let mut rest = input;
         let next = self.execute_commands(&mut rest, replies);
@@ -183,7 +192,8 @@ impl net::Session for RespSession {
             replies.widen_reads(LARGE_REPLY_LEN);
         }
         replies.keep_rest(rest.len());
-        if session.is_subscribed() || session.is_monitor() {
+        replies.extend_lines(self.reader.long_payload_len());
+        if session.is_subscribed() || session.is_monitor() || session.is_tracking() {
             replies.limit_idle(None);
         } else {
             replies.limit_idle(connection.reach.common.idle_timeouts.redis);

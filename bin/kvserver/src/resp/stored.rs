@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use cluster::execution::{Allowance, Exit};
-use cluster::feed::{Announcer, Event};
+use cluster::feed::{Announcer, Classes, Event};
 use cluster::{Bytes, Entry, NewState, Records, Refusal, SlotId};
+use eviction::Databases;
 use node::wall_clock;
 use redis::{Current, Failure, KeyEvent, Version, Written};
 
@@ -20,6 +21,10 @@ pub(super) struct Stored<'a> {
     /// Whether it may take long, and no vote will check for values that have expired meanwhile.
     pub(super) must_check_expiry: bool,
     pub(super) announcer: Announcer,
+    /// The databases that take no more data (R93).
+    pub(super) refused: Databases,
+    /// The number of the client as text, if its cache needs to hear nothing of this run (R95).
+    pub(super) noloop_client: &'a [u8],
     /// The way to the other servers, if the request's client is at this one.
     pub(super) reach: Option<&'a Reach>,
     /// When its batch got the locks.
@@ -81,10 +86,17 @@ impl redis::Records for Stored<'_> {
         };
         self.records.write(slot, key, state);
         self.announcer.note_change(slot);
+        if self.wants_class(Classes::CHANGED) && names::key_in(key).is_some() {
+            self.announcer.push(slot, Event::changed(key, self.noloop_client));
+        }
+    }
+
+    fn is_over_limit(&self, database: u8) -> bool {
+        self.refused.has(database)
     }
 
     fn wants_events(&self) -> bool {
-        !self.announcer.classes().is_empty()
+        !self.announcer.classes().with(Classes::CHANGED, false).is_empty()
     }
 
     fn wants_class(&self, class: u8) -> bool {

@@ -50,6 +50,8 @@ pub(super) struct Window<'a, 'c> {
     /// The kind of the last requests. A run of one kind is counted at once, which is cheaper.
     last_kind: Kind,
     uncounted_count: u32,
+    /// Whether it has waited for eviction already.
+    is_admitted: bool,
     read_buf: Vec<u8>,
     spare_args: Vec<Vec<Arg<'a>>>,
 }
@@ -68,6 +70,7 @@ impl<'a, 'c> Window<'a, 'c> {
             messages: Vec::new(),
             last_kind: Kind::Other,
             uncounted_count: 0,
+            is_admitted: false,
             read_buf: spare.read_buf,
             spare_args: spare.args,
         }
@@ -130,6 +133,9 @@ impl<'a, 'c> Window<'a, 'c> {
             self.last_kind = kind;
         }
         self.uncounted_count += 1;
+        if self.connection.reach.node.may_await_admission(request.database()) && !self.is_admitted {
+            self.await_admission(&request);
+        }
         self.jobs_len += request.byte_len();
         let mut job = Job::of_client(&self.connection.reach, request);
         job.text_end = self.texts.len();
@@ -144,6 +150,21 @@ impl<'a, 'c> Window<'a, 'c> {
         if self.jobs.len() >= count_max || self.jobs_len >= LARGE_REPLY_LEN {
             self.flush();
         }
+    }
+
+    /// Lets the window's first write to a cache wait until eviction has made space (R93).
+    #[cold]
+    fn await_admission(&mut self, request: &Request<'_>) {
+        let Some(database) = request.growing_database() else { return };
+        self.is_admitted = true;
+        if self.connection.reach.node.admission_wait(database).is_none() {
+            return;
+        }
+        self.flush();
+        self.replies.flush_all();
+        self.connection.reach.node.await_admission(database);
+        self.connection.pipeline.resume();
+        self.wait_count += 1;
     }
 
     /// Adds the last requests to the server's counters.

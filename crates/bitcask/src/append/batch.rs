@@ -12,7 +12,7 @@ use crate::format::record_info::{Content, RecordInfo};
 use crate::found::Found;
 use crate::keydir::entry::{Entry, EntryInfo};
 use crate::lsn::Lsn;
-use crate::reserved::{Space, has_expiring_fields, is_paged_string, is_reserved};
+use crate::reserved::{Space, cleared_database, has_expiring_fields, is_paged_string, is_reserved};
 use crate::slot_id::{Generation, SlotId};
 use crate::write::{Op, Request, Write};
 
@@ -69,7 +69,11 @@ impl Batch {
         let key_end = start + head.len();
         self.has_put |= head.kind == Kind::Put;
         self.version = self.version.max(match Space::of(head.key) {
+            Space::Internal if matches!(cleared_database(head.key), Some(1..)) => {
+                Version::PagedStrings
+            }
             Space::Internal => Version::ReservedKeys,
+            Space::Database(0) if is_reserved(head.key) => Version::PagedStrings,
             Space::Database(0) if !is_reserved(value) => Version::Plain,
             Space::Database(_) if has_expiring_fields(value) => Version::ExpiringFields,
             Space::Database(_) if is_paged_string(value) => Version::PagedStrings,

@@ -19,7 +19,7 @@ use crate::format::record_info::{Content, RecordInfo};
 use crate::keydir::entry::Entry;
 use crate::keydir::{Pending, Published, Slot, SlotGuard};
 use crate::lsn::Lsn;
-use crate::reserved::CLEARING;
+use crate::reserved::cleared_database;
 use crate::rules::{pending_records, requests};
 use crate::slot_id::{Generation, SlotId};
 use crate::store::Store;
@@ -99,8 +99,12 @@ impl Engine {
                     (effect.is_live, effect.replaced) = (true, Some(old));
                 }
             }
-            if info.entry.is_reserved() && effect.is_live && info.key == CLEARING {
-                effect.cleared = slot.table.clear(info.entry.lsn, self.keydir.hasher());
+            if effect.is_live && info.entry.is_users() {
+                slot.table.note_write(hash, info.key, self.keydir.use_time_s());
+            } else if effect.is_live
+                && let Some(database) = cleared_database(info.key)
+            {
+                effect.cleared = slot.table.clear(database, info.entry.lsn, self.keydir.hasher());
             }
         } else {
             slot.table.note_lsn(info.entry.lsn);

@@ -7,7 +7,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::Slot;
+use super::{Slot, Table};
 use crate::slot_id::{SLOT_COUNT, SlotId};
 
 const WORD_LEN: usize = u64::BITS as usize;
@@ -53,6 +53,12 @@ pub(crate) struct SlotGuard<'a> {
 }
 
 impl SlotGuard<'_> {
+    /// Returns the table for a change on which no total depends, or only by a few bytes.
+    #[inline]
+    pub(crate) fn unmarked_table(&mut self) -> &mut Table {
+        &mut self.slot.table
+    }
+
     #[cold]
     fn mark(&mut self) {
         self.slot.is_marked = true;

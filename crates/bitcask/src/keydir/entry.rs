@@ -22,11 +22,6 @@ impl Entry {
         (self.lsn, self.file, self.offset) == (other.lsn, other.file, other.offset)
     }
 
-    /// Returns whether its key is [reserved](crate::reserved).
-    pub(crate) fn is_reserved(&self) -> bool {
-        self.space != Space::Database(0)
-    }
-
     /// Returns whether its key is a user's, in any database.
     pub(crate) fn is_users(&self) -> bool {
         matches!(self.space, Space::Database(_))

@@ -20,6 +20,7 @@ mod request_table;
 mod table;
 mod totals;
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use foldhash::fast::RandomState;
@@ -39,6 +40,7 @@ pub use prefetch::Intent;
 pub(crate) use prefetch::PREFETCH_COUNT;
 pub(crate) use request_table::RequestTable;
 pub(crate) use table::{ENTRY_LEN, INDEX_ENTRY_LEN, Published, Table};
+pub use table::{Sampled, Usage};
 use totals::{KeptKeyCounts, KeptTotals};
 
 #[derive(Debug, Default)]
@@ -135,6 +137,8 @@ pub(crate) struct Keydir {
     changed: [ChangedSlots; 2],
     totals: Mutex<KeptTotals>,
     key_counts: Mutex<KeptKeyCounts>,
+    /// The seconds since the opening, by which uses of keys are stamped.
+    use_time_s: AtomicU32,
 }
 
 impl Keydir {
@@ -148,7 +152,18 @@ impl Keydir {
             changed: Default::default(),
             totals: Mutex::default(),
             key_counts: Mutex::default(),
+            use_time_s: AtomicU32::new(0),
         }
+    }
+
+    #[inline]
+    pub(crate) fn use_time_s(&self) -> u32 {
+        self.use_time_s.load(Ordering::Relaxed)
+    }
+
+    /// Lets the time of uses advance, and returns what it was.
+    pub(crate) fn advance_use_time(&self, now_s: u32) -> u32 {
+        self.use_time_s.fetch_max(now_s, Ordering::Relaxed)
     }
 
     pub(crate) fn cache_budget(&self) -> &Arc<CacheBudget> {

@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! arena  | entry | entry | vacant | entry | …          new keys are appended; a newer record changes the entry in place
-//! entry  0 lsn 8 | 8 file 4 | 12 offset 4 | 16 record length and flags 4 | 20 older values 2 | 22 key length 2 | 24 key | [expiry 8]
+//! entry  0 lsn 8 | 8 file 4 | 12 offset 4 | 16 record length and flags 4 | 20 older values 2 | 22 use 2 | 24 key length 2 | 26 key | [expiry 8]
 //! index  a raw hash table of 32-bit places in the arena
 //! ```
 //!
-//! A key takes 24 bytes and its length in the arena, and 5.7 to 11.4 bytes in the index (5 bytes a bucket, 7/16 to 7/8 full).
+//! A key takes 26 bytes and its length in the arena, and 5.7 to 11.4 bytes in the index (5 bytes a bucket, 7/16 to 7/8 full).
 //! A large [`index`] takes half as much again while it is rehashed.
 //! A key whose value has ever had an expiry time takes 8 bytes more; its entry moves to the end to get them.
 //! The arena grows by an eighth. When a quarter of it is vacant, it is compacted in place. Entries stay in the order in which
@@ -24,7 +24,9 @@
 
 mod counts;
 mod index;
+mod ledger;
 mod order;
+mod uses;
 
 use foldhash::fast::RandomState;
 use std::hash::BuildHasher;
@@ -42,15 +44,20 @@ use crate::reserved::Space;
 use crate::rules::{clearings, newest_wins, tombstones};
 use counts::Counts;
 use index::Index;
+use ledger::Ledger;
+pub use ledger::Usage;
 use order::Order;
+use smallvec::SmallVec;
+pub use uses::Sampled;
 
 /// Bytes of an entry before its key.
-pub(crate) const ENTRY_LEN: usize = 24;
+pub(crate) const ENTRY_LEN: usize = 26;
 /// Bytes that a key takes in the index, on average.
 pub(crate) const INDEX_ENTRY_LEN: usize = 9;
 const EXPIRY_LEN: usize = 8;
 const FLAGS_AT: usize = 16;
 const OLDER_COUNT_AT: usize = 20;
+const STAMP_AT: usize = 22;
 const OLDER_COUNT_MANY: u16 = u16::MAX;
 const TOMBSTONE: u32 = 1 << 31;
 const EXPIRY: u32 = 1 << 30;
@@ -80,6 +87,8 @@ fn encode(entry: &Entry, is_wide: bool) -> [u8; OLDER_COUNT_AT] {
 struct Placed<'a> {
     entry: Entry,
     older_count: u16,
+    /// When or how often the key was [used](uses).
+    stamp: u16,
     is_vacant: bool,
     key: &'a [u8],
     /// The space for the expiry time, if it has any.
@@ -117,6 +126,7 @@ fn read_entry(arena: &[u8], at: usize) -> Option<Placed<'_>> {
     let offset = reader.u32()?;
     let flags = reader.u32()?;
     let older_count = reader.u16()?;
+    let stamp = reader.u16()?;
     let key_len = reader.u16()?;
     let key = reader.bytes(usize::from(key_len))?;
     let expiry = reader.bytes(if flags & WIDE == 0 { 0 } else { EXPIRY_LEN })?;
@@ -129,7 +139,7 @@ fn read_entry(arena: &[u8], at: usize) -> Option<Placed<'_>> {
         has_expiry: flags & EXPIRY != 0,
         space: Space::of(key),
     };
-    Some(Placed { entry, older_count, is_vacant: flags & VACANT != 0, key, expiry })
+    Some(Placed { entry, older_count, stamp, is_vacant: flags & VACANT != 0, key, expiry })
 }
 
 fn key_at(arena: &[u8], place: u32) -> &[u8] {
@@ -166,8 +176,13 @@ pub(crate) struct Table {
     /// Walks in progress: while there are any, entries keep their places.
     walk_count: usize,
     highest: Lsn,
-    /// The lsn of the newest published clearing; zero if there is none.
-    clearing: Lsn,
+    /// The lsn of each database's newest published clearing; zero if there is none.
+    clearings: SmallVec<[Lsn; 1]>,
+    /// What each database takes, while somebody asks for that.
+    ledger: Option<Box<Ledger>>,
+    /// A bit for each database whose stamps count uses, and the state of the dice for them.
+    counted_databases: u32,
+    dice: u32,
     cache: RecordCache,
     /// Since the last sweep, there is a new tombstone that hides nothing.
     has_unneeded: bool,
@@ -291,8 +306,10 @@ impl Table {
         let (winner, loser) = if is_newer { (new, &old) } else { (&old, new) };
         let older_count = older_count.saturating_add(u16::from(!loser.is_tombstone));
         if is_newer && expires_at_ms.is_some() && !placed.is_wide() {
+            let stamp = placed.stamp;
             self.remove(hash, at, hasher);
-            self.insert(hash, key, (new, expires_at_ms), older_count, hasher);
+            let at = self.insert(hash, key, (new, expires_at_ms), older_count, hasher);
+            self.set_stamp(at, stamp);
             return Published::Replaced(old);
         }
         self.change(at, winner, older_count);
@@ -332,13 +349,20 @@ impl Table {
         Some(old)
     }
 
-    /// Removes the entries that a clearing with this lsn ends, and returns them. It must be the newest.
-    pub(crate) fn clear(&mut self, lsn: Lsn, hasher: &RandomState) -> Vec<Entry> {
-        self.clearing = lsn;
+    /// Removes the entries that a database's newest clearing ends, and returns them.
+    pub(crate) fn clear(&mut self, database: u8, lsn: Lsn, hasher: &RandomState) -> Vec<Entry> {
+        let index = usize::from(database);
+        self.clearings.resize(self.clearings.len().max(index + 1), Lsn(0));
+        if let Some(clearing) = self.clearings.get_mut(index) {
+            *clearing = lsn;
+        }
         let (mut at, mut ended) = (0, Vec::with_capacity(self.index.count()));
         while let Some(placed) = read_entry(&self.arena, at) {
             let (entry, len) = (placed.entry, placed.len());
-            if !placed.is_vacant && self.is_cleared(&entry) {
+            if !placed.is_vacant && clearings::ends(&self.clearings, &entry) {
+                if let Some(ledger) = &mut self.ledger {
+                    ledger.disown(placed.key);
+                }
                 self.vacate(at);
                 ended.push(entry);
             }
@@ -353,14 +377,15 @@ impl Table {
 
     /// Returns whether a published clearing has ended the record.
     pub(crate) fn is_cleared(&self, entry: &Entry) -> bool {
-        clearings::ends(self.clearing, entry)
+        clearings::ends(&self.clearings, entry)
     }
 
     /// Returns the lsn of the newest published clearing; zero if there is none.
-    pub(crate) fn clearing(&self) -> Lsn {
-        self.clearing
+    pub(crate) fn newest_clearing(&self) -> Lsn {
+        self.clearings.iter().copied().max().unwrap_or_default()
     }
 
+    /// Adds an entry, and returns its place.
     fn insert(
         &mut self,
         hash: u64,
@@ -368,7 +393,7 @@ impl Table {
         (new, expires_at_ms): (&Entry, Option<u64>),
         older_count: u16,
         hasher: &RandomState,
-    ) {
+    ) -> usize {
         let is_wide = expires_at_ms.is_some();
         let (at, len) =
             (self.arena.len(), ENTRY_LEN + key.len() + usize::from(is_wide) * EXPIRY_LEN);
@@ -377,6 +402,7 @@ impl Table {
         }
         self.arena.extend_from_slice(&encode(new, is_wide));
         self.arena.extend_from_slice(&older_count.to_le_bytes());
+        self.arena.extend_from_slice(&0_u16.to_le_bytes());
         let key_len = u16::try_from(key.len()).unwrap_or(u16::MAX);
         self.arena.extend_from_slice(&key_len.to_le_bytes());
         self.arena.extend_from_slice(key);
@@ -386,6 +412,7 @@ impl Table {
         self.index.insert(hash, to_u32(at), |place| hasher.hash_one(key_at(arena, *place)));
         self.count(at, new, older_count);
         self.uncache(hash);
+        at
     }
 
     /// Writes an expiry time, if there is one, at this offset of the arena.
@@ -409,7 +436,13 @@ impl Table {
         put_at(&mut self.arena, at, &encode(new, is_wide));
         put_at(&mut self.arena, at + OLDER_COUNT_AT, &older_count.to_le_bytes());
         // Most changes replace a value by one of its kind, and need not fetch the counts.
-        if entry.is_tombstone || new.is_tombstone || entry.has_expiry != new.has_expiry {
+        let is_in_ledger =
+            self.ledger.is_some() && (entry.lsn, entry.record_len) != (new.lsn, new.record_len);
+        if entry.is_tombstone
+            || new.is_tombstone
+            || entry.has_expiry != new.has_expiry
+            || is_in_ledger
+        {
             self.uncount(at, &entry, old_count);
             self.count(at, new, older_count);
         } else {
@@ -420,6 +453,9 @@ impl Table {
     fn count(&mut self, at: usize, entry: &Entry, older_count: u16) {
         self.live_len += entry.live_len();
         self.counts.add(entry, || key_at(&self.arena, to_u32(at)));
+        if let Some(ledger) = &mut self.ledger {
+            ledger.add(entry, key_at(&self.arena, to_u32(at)));
+        }
         self.tombstone_count += usize::from(entry.is_tombstone);
         self.hiding_count += usize::from(entry.is_tombstone && older_count > 0);
         self.has_unneeded |= entry.is_tombstone && older_count == 0;
@@ -428,6 +464,9 @@ impl Table {
     fn uncount(&mut self, at: usize, entry: &Entry, older_count: u16) {
         self.live_len -= entry.live_len();
         self.counts.remove(entry, || key_at(&self.arena, to_u32(at)));
+        if let Some(ledger) = &mut self.ledger {
+            ledger.remove(entry, key_at(&self.arena, to_u32(at)));
+        }
         self.tombstone_count -= usize::from(entry.is_tombstone);
         self.hiding_count -= usize::from(entry.is_tombstone && older_count > 0);
     }
@@ -621,9 +660,10 @@ impl Table {
         self.index.count() - self.tombstone_count
     }
 
-    /// Returns how many tombstones there are, without that of a clearing, which never goes.
+    /// Returns how many tombstones there are, without those of clearings, which never go.
     pub(crate) fn tombstone_count(&self) -> usize {
-        self.tombstone_count.saturating_sub(usize::from(self.clearing > Lsn(0)))
+        let clearing_count = self.clearings.iter().filter(|lsn| **lsn > Lsn(0)).count();
+        self.tombstone_count.saturating_sub(clearing_count)
     }
 
     /// Returns how many tombstones hide a value that is still in a file: only a merge lets them go.
@@ -643,11 +683,15 @@ impl Table {
 
     /// Returns the bytes of its entries, with an average share of the index for each.
     pub(crate) fn keys_len(&self) -> usize {
-        self.arena.len() + self.index.count() * INDEX_ENTRY_LEN + self.counts.memory_len()
+        self.arena.len() + self.index.count() * INDEX_ENTRY_LEN + self.bookkeeping_len()
     }
 
     pub(crate) fn memory_len(&self) -> usize {
-        self.arena.capacity() + self.index.memory_len() + self.counts.memory_len()
+        self.arena.capacity() + self.index.memory_len() + self.bookkeeping_len()
+    }
+
+    fn bookkeeping_len(&self) -> usize {
+        self.counts.memory_len() + self.ledger.as_deref().map_or(0, Ledger::memory_len)
     }
 }
 

@@ -12,7 +12,8 @@
 //! for a merge are many, compared with the keys, merges also take files with fewer dead bytes: see [`tombstone_pressure`]. Merges take sealed files
 //! only, so the growing file may be sealed early for them, at most once in [`SEAL_EVERY_MS`].
 //!
-//! While memory is full, all of this happens sooner and for fewer tombstones, because clients wait for their memory (R79).
+//! While memory is full, all of this happens sooner and for fewer tombstones, because clients wait for their memory (R79). So it does
+//! for a caller that evicts keys, and lacks memory or disk (R93).
 
 use std::sync::atomic::Ordering;
 
@@ -54,17 +55,19 @@ fn tombstone_pressure(waiting_count: usize, key_count: usize) -> u64 {
 pub(crate) fn run(engine: &Engine, now_ms: u64) -> u64 {
     let is_due = !engine.config.has_background
         || engine.last_sweep.is_due(pause_ms(engine, SWEEP_EVERY_MS), engine.config.clock.now_ms());
-    let is_memory_full = engine.memory_pressure.is_full();
+    let wants_memory = engine.memory_pressure.wants_memory();
     if is_due && !engine.counts_are_low.load(Ordering::Acquire) {
         for slot in SlotId::all() {
             sweep(engine, slot);
-            if is_memory_full {
+            if wants_memory {
                 engine.keydir.lock(slot).table.compact_early(engine.keydir.hasher());
             }
         }
     }
     let (waiting_count, key_count) = counts(engine, now_ms);
-    if is_memory_full && waiting_count > key_count / FULL_PRESSURE_PART {
+    if wants_memory && waiting_count > key_count / FULL_PRESSURE_PART
+        || engine.memory_pressure.wants_disk()
+    {
         return PRESSURE_MAX as u64;
     }
     tombstone_pressure(waiting_count, key_count)
@@ -72,7 +75,7 @@ pub(crate) fn run(engine: &Engine, now_ms: u64) -> u64 {
 
 /// Returns the time between two runs of a job that frees memory.
 fn pause_ms(engine: &Engine, usual_ms: u64) -> u64 {
-    if engine.memory_pressure.is_full() { usual_ms / FULL_SPEEDUP } else { usual_ms }
+    if engine.memory_pressure.wants_memory() { usual_ms / FULL_SPEEDUP } else { usual_ms }
 }
 
 /// Counts the tombstones and expired values that wait for a merge, and the keys that have a value.

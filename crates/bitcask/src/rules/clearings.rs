@@ -1,14 +1,19 @@
-//! Clearings: one tombstone that ends all older records of a slot's unreserved keys (R50).
+//! Clearings: one tombstone that ends all older records of one database in a slot (R50).
 
 use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
-use crate::reserved::CLEARING;
+use crate::reserved::{Space, is_clearing};
 
-/// Returns whether a clearing with this lsn ends a record. Reserved keys stay: they are not users'
-/// data (R50).
+/// Returns whether a clearing ends a record. `clearings` has the lsn of the newest one for each
+/// database. Records that are not users' data stay (R50).
 #[inline]
-pub(crate) fn ends(clearing: Lsn, entry: &Entry) -> bool {
-    entry.lsn < clearing && (!entry.is_reserved() || mutant!("clearing ends reserved keys"))
+pub(crate) fn ends(clearings: &[Lsn], entry: &Entry) -> bool {
+    let database = match entry.space {
+        _ if mutant!("clearing ends reserved keys") => 0,
+        Space::Database(database) => database,
+        Space::Page | Space::Anchor | Space::Internal => return false,
+    };
+    clearings.get(usize::from(database)).is_some_and(|clearing| entry.lsn < *clearing)
 }
 
 /// Returns whether a record is ignored because the clearing that ends it was published first. Records
@@ -26,5 +31,5 @@ pub(crate) fn is_counted(is_ended: bool) -> bool {
 
 /// Returns whether a tombstone stays for good. That of a clearing hides values that nobody counts (R50).
 pub(crate) fn is_never_swept(key: &[u8]) -> bool {
-    key == CLEARING && !mutant!("clearing swept")
+    is_clearing(key) && !mutant!("clearing swept")
 }

@@ -3,7 +3,7 @@
 //! The store only counts its keys. The caller knows the limit, and tells the store how tight memory
 //! is. While it is full, the store frees the memory of deleted keys as soon as it may.
 
-use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
 
 use crate::store::Store;
 
@@ -24,16 +24,31 @@ pub enum MemoryPressure {
 
 /// A [`MemoryPressure`] that all threads read.
 #[derive(Debug, Default)]
-pub(crate) struct SharedPressure(AtomicU8);
+pub(crate) struct SharedPressure {
+    level: AtomicU8,
+    /// Whether the caller evicts keys, and will soon lack the space that they leave.
+    lacks_memory: AtomicBool,
+    lacks_disk: AtomicBool,
+}
 
 impl SharedPressure {
     #[inline]
     pub(crate) fn is_full(&self) -> bool {
-        self.0.load(Relaxed) != MemoryPressure::None as u8
+        self.level.load(Relaxed) != MemoryPressure::None as u8
+    }
+
+    /// Returns whether the memory of deleted keys must be freed as soon as possible.
+    pub(crate) fn wants_memory(&self) -> bool {
+        self.is_full() || self.lacks_memory.load(Relaxed)
+    }
+
+    /// Returns whether their space on the disk must.
+    pub(crate) fn wants_disk(&self) -> bool {
+        self.lacks_disk.load(Relaxed)
     }
 
     fn has_reached(&self, pressure: MemoryPressure) -> bool {
-        self.0.load(Relaxed) >= pressure as u8
+        self.level.load(Relaxed) >= pressure as u8
     }
 }
 
@@ -56,7 +71,17 @@ impl Store {
 
     /// Notes how tight memory is. The store refuses nothing for that reason.
     pub fn set_memory_pressure(&self, pressure: MemoryPressure) {
-        self.engine.memory_pressure.0.store(pressure as u8, Relaxed);
+        self.engine.memory_pressure.level.store(pressure as u8, Relaxed);
+    }
+
+    /// Says whether the memory of deleted keys must be freed as on a full server.
+    pub fn hurry_for_memory(&self, is_hurried: bool) {
+        self.engine.memory_pressure.lacks_memory.store(is_hurried, Relaxed);
+    }
+
+    /// Says whether merges must take files with few dead bytes, too.
+    pub fn hurry_for_disk(&self, is_hurried: bool) {
+        self.engine.memory_pressure.lacks_disk.store(is_hurried, Relaxed);
     }
 
     /// Returns whether the pressure is at least [`Full`](MemoryPressure::Full).

@@ -9,6 +9,7 @@
 //! | `repairs` | scrubs, and the repair of damaged records |
 //! | `upkeep` | merges, backups and room on the disk |
 //! | `memory` | what keys take, and how tight memory is |
+//! | `uses` | what databases take, and which keys are used least |
 //!
 //! **Owns** the engine and its threads.
 //!
@@ -23,6 +24,7 @@ mod repairs;
 mod slot_commit_points;
 mod slots;
 mod upkeep;
+mod uses;
 mod writing;
 
 use std::path::Path;
@@ -55,6 +57,7 @@ pub use memory::MemoryPressure;
 pub(crate) use memory::SharedPressure;
 pub use pending::PendingInfo;
 pub use repairs::{FileInfo, Listed};
+pub use uses::counting_uses;
 
 /// An open store: slots of keys, whose records have lsns. [`Database`](crate::Database) is simpler.
 ///

@@ -55,8 +55,9 @@ impl Store {
         buf: &'b mut Vec<u8>,
     ) -> Option<Option<Found<'b>>> {
         let hash = self.engine.keydir.hash(key);
-        let locked = self.engine.keydir.lock(slot);
+        let mut locked = self.engine.keydir.lock(slot);
         locked.generation?;
+        self.note_read(&mut locked, hash, key);
         let Some(read) = locked.table.cached(hash).and_then(|record| copy(record, key, buf)) else {
             let found = locked.table.find(hash, key);
             return found.is_none_or(|entry| entry.is_tombstone).then_some(None);
@@ -100,7 +101,8 @@ impl Store {
     ) -> Result<Option<Read>> {
         let hash = self.engine.keydir.hash(key);
         for _ in 0..MOVED_COUNT_MAX {
-            let (generation, locked) = self.engine.keydir.lock_living(slot)?;
+            let (generation, mut locked) = self.engine.keydir.lock_living(slot)?;
+            self.note_read(&mut locked, hash, key);
             let cached = locked.table.cached(hash);
             if let Some(read) = cached.and_then(|record| copy(record, key, buf)) {
                 check_len(cached.map_or(0, <[u8]>::len), len_max)?;
@@ -185,7 +187,9 @@ impl Store {
     /// Returns the slot's unreserved keys whose values have not expired, in no order. It reads no file.
     #[must_use]
     pub fn keys(&self, slot: SlotId) -> Vec<Vec<u8>> {
-        self.keys_in(0, slot)
+        let mut keys = self.keys_in(0, slot);
+        keys.retain(|key| !is_reserved(key));
+        keys
     }
 
     /// Does the same for any database. The keys have their [prefix](crate::reserved::DATABASE).
@@ -305,7 +309,7 @@ impl Store {
     #[must_use]
     pub fn horizon(&self, slot: SlotId) -> Lsn {
         let slot = self.engine.keydir.lock(slot);
-        slot.tombstone_floor.max(slot.table.clearing())
+        slot.tombstone_floor.max(slot.table.newest_clearing())
     }
 
     /// Returns the highest lsn of all records published, pending or found at opening.

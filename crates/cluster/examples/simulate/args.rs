@@ -79,6 +79,9 @@ pub struct Args {
     /// Switch keyspace notifications on, in short seeds with dense faults
     #[arg(long = "events", global = true, conflicts_with = "is_standalone")]
     pub has_events: bool,
+    /// Like --events, and evict keys while clients keep caches
+    #[arg(long = "caches", global = true, conflicts_with = "is_standalone")]
+    pub has_caches: bool,
 
     /// Let the values of transactions expire while others renew and read them
     #[arg(long = "deadlines", global = true, conflicts_with = "is_standalone")]

@@ -107,6 +107,7 @@ fn clusters_keep_their_promises_with_new_seeds() {
         "--fresh 100 --pairs",
         "--fresh 300 --crowds",
         "--fresh 200 --events",
+        "--fresh 200 --caches",
         "--fresh 30 --crowds --standalone",
         "--fresh 500 --ecs",
         "--fresh 50 --transactions --ecs",

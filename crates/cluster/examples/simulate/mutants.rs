@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use cluster::{
-    COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MUTANTS,
-    Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    CACHE_MUTANTS, COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS, GROUP_COMMIT_MUTANTS,
+    GROUP_MUTANTS, MUTANTS, Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 
 use crate::args::Args;
@@ -35,6 +35,7 @@ enum End {
 pub fn run(args: &Args, words: &[String], seeds_max: u64) -> Outcome {
     let is_asked = |name: &str| words.is_empty() || words.iter().any(|word| name.contains(&**word));
     let known = match (args.has_group, args.has_transactions) {
+        _ if args.has_caches => CACHE_MUTANTS,
         _ if args.has_events => FEED_MUTANTS,
         _ if args.has_close_deadlines => EXPIRY_MUTANTS,
         _ if args.has_rot => REPAIR_MUTANTS,

@@ -5,8 +5,8 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use cluster::{
-    COLLECTION_MUTANTS, FEED_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MUTANTS, Planted,
-    REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    CACHE_MUTANTS, COLLECTION_MUTANTS, FEED_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MUTANTS,
+    Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -86,6 +86,7 @@ pub fn plan(seed: u64, args: &Args) -> Plan {
     let plan = match (args.is_elastic, args.has_group) {
         (true, _) => Plan::elastic(seed),
         (_, true) => Plan::with_group(seed),
+        _ if args.has_caches => return Plan { storage, ..Plan::with_caches(seed) },
         _ if args.has_events => return Plan { storage, ..Plan::with_events(seed) },
         _ if args.has_close_deadlines => {
             return Plan { storage, ..Plan::with_close_deadlines(seed) };
@@ -117,6 +118,7 @@ fn known_mutant(name: &str) -> Result<&'static str, String> {
         STANDALONE_MUTANTS,
         GROUP_COMMIT_MUTANTS,
         FEED_MUTANTS,
+        CACHE_MUTANTS,
         REPAIR_MUTANTS,
     ];
     let known = known.into_iter().flatten().map(|(known, _)| *known);
@@ -189,6 +191,7 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let transactions = if args.has_transactions { " --transactions" } else { "" };
     let lists = if args.has_lists { " --lists" } else { "" };
     let crowds = if args.has_crowds { " --crowds" } else { "" };
+    let caches = if args.has_caches { " --caches" } else { "" };
     let events = if args.has_events { " --events" } else { "" };
     let deadlines = if args.has_close_deadlines { " --deadlines" } else { "" };
     let rot = if args.has_rot { " --rot" } else { "" };
@@ -197,7 +200,7 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let standalone = if args.is_standalone { " --standalone" } else { "" };
     let elastic = if args.is_elastic { " --elastic" } else { "" };
     say(&format!(
-        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{deadlines}{rot}{restarts}{ecs}{elastic}{clearings}{standalone} --trace\n"
+        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{caches}{deadlines}{rot}{restarts}{ecs}{elastic}{clearings}{standalone} --trace\n"
     ));
 }
 
@@ -248,6 +251,7 @@ impl Sum {
             ("commands of pipelines", all.routed.to_string()),
             ("transactions", all.transactions.to_string()),
             ("events heard", all.events.to_string()),
+            ("keys evicted", all.evictions.to_string()),
             ("requests that shared a group", all.members.to_string()),
             ("reads by permits", all.permitted.to_string()),
             ("changes of members a run", format!("{:.1}", all.changes as f64 / runs)),

@@ -324,6 +324,14 @@ impl Records for Run<'_> {
                 || mutant!("a value expired without a second look"))
     }
 
+    fn may_evict(&mut self, slot: SlotId, key: &[u8], version: Lsn, until_ms: u64) -> bool {
+        let is_dirty = self.server.replica(slot).is_none_or(|it| it.pending.is_dirty(key));
+        let is_chosen = self.storage.newest(slot, key).is_some_and(|entry| entry.lsn == version);
+        !self.server.is_locked(slot, key, Intent::Write)
+            && (is_chosen && !is_dirty || mutant!("a key evicted without a second look"))
+            && (self.storage.now_ms() < until_ms || mutant!("an eviction after its lease"))
+    }
+
     fn deadlines(&mut self, slot: SlotId, key: &[u8]) -> Result<Deadlines, Refusal> {
         // Older servers would not understand what `WATCH` makes of them.
         if !self.server.map().allows(Feature::WatchedDeadlines) {

@@ -21,6 +21,19 @@ impl Classes {
     /// That of `new`.
     pub const NEW: u8 = b'n';
 
+    /// That of `evicted`.
+    pub const EVICTED: u8 = b'e';
+    /// That of the one event which each changed key has for clients' caches (R95). Redis has no
+    /// such letter, and no subscriber gets these events.
+    pub const CHANGED: u8 = b'T';
+
+    /// Returns the set with or without a class.
+    #[must_use]
+    #[inline]
+    pub fn with(self, letter: u8, is_in: bool) -> Self {
+        Self(if is_in { self.0 | Self::bit(letter) } else { self.0 & !Self::bit(letter) })
+    }
+
     /// Returns the classes with these letters.
     pub fn of(letters: impl IntoIterator<Item = u8>) -> Self {
         Self(letters.into_iter().fold(0, |bits, letter| bits | Self::bit(letter)))
@@ -76,6 +89,13 @@ impl<'a> Event<'a> {
         Self { class: Classes::EXPIRED, what: b"expired", name }
     }
 
+    /// Returns the event for clients' caches. `writer` names a client that wants none for its own
+    /// writes, or is empty.
+    #[must_use]
+    pub fn changed(name: &'a [u8], writer: &'a [u8]) -> Self {
+        Self { class: Classes::CHANGED, what: writer, name }
+    }
+
     /// Returns the events of a hash whose last field has expired.
     pub(crate) fn of_last_field(name: &'a [u8]) -> [Self; 2] {
         [
@@ -101,7 +121,7 @@ impl<'a> Event<'a> {
             None => Self { class: Classes::GENERIC, what: b"del", name },
         };
         let expiry = expires_at_ms.map(|_| Self { class: Classes::GENERIC, what: b"expire", name });
-        std::iter::once(first).chain(expiry)
+        std::iter::once(first).chain(expiry).chain([Self::changed(name, b"")])
     }
 }
 

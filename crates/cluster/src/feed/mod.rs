@@ -1,4 +1,4 @@
-//! The feed of changes behind keyspace notifications (R70, R71).
+//! The feed of changes behind keyspace notifications and clients' caches (R70, R71, R95).
 //!
 //! ```text
 //! an update ─ Announcement ─▶ its slot's primary ─ after the commit: Frame ─▶ every server's Feed
@@ -12,7 +12,7 @@
 //! | `setting` | which classes the cluster announces |
 //! | `frame` | what a server sends to all |
 //! | `machine`, `sources` | numbers this server's frames; finds the gaps in those of all servers |
-//! | `expiry` | the update that deletes expired values |
+//! | `expiry`, `eviction` | the updates that delete expired values, and evicted ones |
 //!
 //! The primary's side is in `server/events.rs`.
 //!
@@ -22,6 +22,7 @@
 
 mod announcement;
 mod event;
+mod eviction;
 mod expiry;
 mod frame;
 mod machine;
@@ -31,6 +32,7 @@ mod sources;
 pub(crate) use announcement::is_announcement;
 pub use announcement::{Announcement, Announcer};
 pub use event::{Classes, Event, Events};
+pub use eviction::Eviction;
 pub use expiry::Expiry;
 pub use frame::{Collected, Frame, Source};
 pub use machine::Feed;

@@ -15,18 +15,20 @@ pub struct Setting {
     pub made_at_ms: u64,
     /// The map at that time. A primary of a later map may have written without it.
     pub map_version: Version,
-    /// Its letters, with `K` and `E` for the two kinds of channels.
+    /// Its letters, with `K` and `E` for the two kinds of channels, and one for clients' caches.
     pub letters: Classes,
 }
 
 wire!(struct Setting { made_at_ms, map_version, letters });
 
 impl Setting {
-    /// Returns the classes that are announced: none without a kind of channel.
+    /// Returns the classes that are announced. Those for subscribers need a kind of channel.
     #[must_use]
     pub fn classes(self) -> Classes {
         let channels = Classes::of(*b"KE").0;
-        Classes(if self.letters.0 & channels == 0 { 0 } else { self.letters.0 & !channels })
+        let for_subscribers = if self.letters.0 & channels == 0 { 0 } else { self.letters.0 };
+        Classes(for_subscribers & !channels)
+            .with(Classes::CHANGED, self.letters.has(Classes::CHANGED))
     }
 
     /// Returns a setting with these letters that is no older.

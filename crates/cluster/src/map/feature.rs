@@ -46,6 +46,10 @@ pub enum Feature {
     NewerCommands,
     /// Numbers have their shortest form, and scripts may give blocking commands, as in Redis 7.4.
     Redis74Replies,
+    /// One record clears a slot in any database (R50).
+    DatabaseClearings,
+    /// Limits of data, and eviction (R93).
+    Eviction,
 }
 
 impl Level {
@@ -71,7 +75,9 @@ impl Level {
             | Feature::KnownWaits
             | Feature::PagedStrings
             | Feature::NewerCommands
-            | Feature::Redis74Replies => Self::REPAIRS,
+            | Feature::Redis74Replies
+            | Feature::DatabaseClearings
+            | Feature::Eviction => Self::REPAIRS,
         }
     }
 }

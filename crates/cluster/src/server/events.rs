@@ -6,6 +6,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use bitcask::reserved::is_clearing;
+
 use super::replication::Phase;
 use super::server_machine::Server;
 use super::slot_set::SlotSet;
@@ -200,18 +202,36 @@ impl Server {
     ) -> Events {
         let classes = self.events.classes;
         let mut events = Events::default();
-        let mut keys = names.filter(|name| names::key_in(name).is_some()).peekable();
-        if classes.is_empty() || keys.peek().is_none() {
+        if classes.is_empty() {
             return events;
         }
-        let Some(announcement) = announcement.filter(|it| it.classes.covers(classes)) else {
+        // Caches need no more than the keys, so a run with an older setting leaves them no gap.
+        let are_keys_named = announcement.is_some_and(|it| it.classes.has(Classes::CHANGED))
+            || mutant!("caches miss the changes of an older setting");
+        let mut keys = Vec::new();
+        for name in names {
+            let is_key = names::key_in(name).is_some();
+            if is_key && !are_keys_named || is_clearing(name) {
+                events.push(Event::changed(name, b""), classes);
+            }
+            if is_key {
+                keys.push(name);
+            }
+        }
+        if keys.is_empty() {
+            return events;
+        }
+        let needed = classes.with(Classes::CHANGED, false);
+        let Some(announcement) = announcement.filter(|it| it.classes.covers(needed)) else {
             // It has run at a server with an older setting.
-            if !mutant!("changes without an announcement leave no gap") {
+            if !needed.is_empty() && !mutant!("changes without an announcement leave no gap") {
                 events.lose();
             }
             return events;
         };
-        if [Classes::EXPIRED, Classes::HASH, Classes::GENERIC].iter().any(|it| classes.has(*it)) {
+        let of_expiry = [Classes::EXPIRED, Classes::HASH, Classes::GENERIC, Classes::CHANGED];
+        if of_expiry.iter().any(|it| classes.has(*it)) {
+            let keys = keys.into_iter();
             for key in keys.filter(|key| self.has_expired(slot, key, announcement.now_ms, storage))
             {
                 self.push_expiry(slot, key, storage, &mut events);
@@ -230,6 +250,7 @@ impl Server {
         } else {
             events.push(Event::expired(key), self.events.classes);
         }
+        events.push(Event::changed(key, b""), self.events.classes);
     }
 
     /// Returns whether a key's newest record is a committed value that has expired by `now_ms`.

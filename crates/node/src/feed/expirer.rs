@@ -1,4 +1,5 @@
-//! Deletes expired values while `expired` is announced (R71).
+//! Deletes expired values while `expired` is announced (R71), while clients' caches must hear of
+//! them (R95), and while they count for a limit that refuses writes (R93).
 //!
 //! One thread goes round the slots whose primary this server is, and finds such values in the
 //! keydir. That is only a hint: each [`Expiry`] looks again. The next round finds what is left.
@@ -9,6 +10,7 @@ use std::time::Duration;
 use cluster::feed::{Classes, Expiry};
 use cluster::{SlotId, Update};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
+use eviction::Databases;
 
 use crate::node::Node;
 use crate::request::batch::Batch;
@@ -55,7 +57,9 @@ impl Expirer<'_> {
 
     fn round(&mut self) -> Option<()> {
         let node = self.node;
-        if !node.event_classes().has(Classes::EXPIRED) {
+        let classes = node.event_classes();
+        let is_at_limit = node.refused_databases() != Databases::default();
+        if !classes.has(Classes::EXPIRED) && !classes.has(Classes::CHANGED) && !is_at_limit {
             return Some(());
         }
         let map = node.map();

@@ -34,6 +34,9 @@ pub trait Subscribers: fmt::Debug + Send + Sync {
 
     /// Disconnects them, because events may be lost.
     fn disconnect(&self);
+
+    /// Disconnects the clients with caches, because changes are no longer announced for them.
+    fn end_tracking(&self) {}
 }
 
 /// What a server keeps for notifications, outside its state machine's lock.
@@ -42,6 +45,8 @@ pub(crate) struct Notifications {
     feed: Mutex<Feed>,
     /// The setting's classes, for the path of every request.
     classes: AtomicU64,
+    /// The last setting of which this server has seen that all primaries have it.
+    confirmed: Mutex<Option<Setting>>,
     /// Held during a round, so that frames leave in order.
     round: Mutex<()>,
     subscribers: OnceLock<Box<dyn Subscribers>>,
@@ -54,6 +59,7 @@ impl Notifications {
         Self {
             feed: Mutex::new(Feed::new(setting)),
             classes: AtomicU64::new(setting.classes().0),
+            confirmed: Mutex::default(),
             round: Mutex::default(),
             subscribers: OnceLock::new(),
             dir,

@@ -4,8 +4,8 @@
 //! time, its map's version, and the bits of its letters. Without the file notifications are off.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cluster::Version;
@@ -68,15 +68,43 @@ impl Node {
         self.notifications.feed().setting()
     }
 
-    /// Changes the cluster's setting, and waits until all primaries have it.
+    /// Changes the cluster's letters for subscribers, and waits until all primaries have them.
     ///
     /// # Errors
     /// [`SettingError`].
     pub fn change_notifications(self: &Arc<Self>, letters: Classes) -> Result<(), SettingError> {
+        self.change_setting(|old| letters.with(Classes::CHANGED, old.has(Classes::CHANGED)))
+    }
+
+    /// Has all changed keys announced for clients' caches, or no longer. It waits until all
+    /// primaries go by that (R95).
+    ///
+    /// # Errors
+    /// [`SettingError`].
+    pub fn switch_tracking(self: &Arc<Self>, is_on: bool) -> Result<(), SettingError> {
+        let known = self.notification_setting();
+        let is_confirmed = *self.confirmed_setting() == Some(known);
+        if is_confirmed && known.letters.has(Classes::CHANGED) == is_on {
+            return Ok(());
+        }
+        // This server may have missed a change of the other letters, which must stay.
+        self.tell_all(SETTING, &known.to_bytes());
+        self.change_setting(|old| old.with(Classes::CHANGED, is_on))
+    }
+
+    fn confirmed_setting(&self) -> MutexGuard<'_, Option<Setting>> {
+        self.notifications.confirmed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn change_setting(
+        self: &Arc<Self>,
+        change: impl Fn(Classes) -> Classes,
+    ) -> Result<(), SettingError> {
         let begun_at = clock::now();
         loop {
             let map = self.map();
             let mut feed = self.notifications.feed();
+            let letters = change(feed.setting().letters);
             let setting = feed.setting().changed_to(letters, &map, wall_clock::now_ms());
             if setting != feed.setting() {
                 self.store_setting(setting)?;
@@ -87,6 +115,7 @@ impl Node {
             let others = answers.iter().filter(|(_, theirs)| *theirs == setting).map(|(id, _)| *id);
             let holders: Vec<_> = others.chain([self.id]).collect();
             if setting == self.notification_setting() && setting.is_in_force(&map, &holders) {
+                *self.confirmed_setting() = Some(setting);
                 return Ok(());
             }
             if self.has_timed_out(begun_at, Router::RETRY_MAX) {
@@ -109,10 +138,17 @@ impl Node {
 
     /// Goes by a setting if it is newer, and returns whether it is.
     fn apply_setting(&self, feed: &mut Feed, setting: Setting) -> bool {
+        let was_tracking = feed.setting().letters.has(Classes::CHANGED);
         let is_newer = feed.adopt(setting, self.borrow_map().version());
         if is_newer {
             self.notifications.classes.store(setting.classes().0, Ordering::Release);
             self.with_core(|core| core.set_notifications(setting));
+            if was_tracking
+                && !setting.letters.has(Classes::CHANGED)
+                && let Some(subscribers) = self.notifications.subscribers.get()
+            {
+                subscribers.end_tracking();
+            }
         }
         is_newer
     }

@@ -127,7 +127,8 @@ impl Node {
     }
 
     /// Returns whether the server has hung up. It then opens no more connections.
-    pub(crate) fn is_ending(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_ending(&self) -> bool {
         self.host.is_ending.load(Ordering::Relaxed)
     }
 }

@@ -123,6 +123,10 @@ impl Core {
         self.machine.pause_votes(until);
     }
 
+    pub(crate) fn note_memory_short(&mut self, is_short: bool) {
+        self.machine.note_memory_short(is_short);
+    }
+
     pub(crate) fn set_notifications(&mut self, setting: Setting) {
         self.machine.set_notifications(setting);
     }

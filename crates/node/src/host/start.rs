@@ -15,6 +15,7 @@ use cluster::{Config, Epoch, Identity, Map, Server, ServerId, router};
 use crossbeam_channel::{Sender, bounded, unbounded};
 use net::Counters;
 
+use crate::cache::Cache;
 use crate::clock;
 use crate::ecs::address::EcsAddress;
 use crate::ecs::connection::{EcsConnections, EcsConnector};
@@ -170,6 +171,7 @@ impl Start {
             disk: Disk::new(metadata, unsynced_replies),
             scrub: Scrub::new(self.dir.clone(), self.scrub),
             notifications: Notifications::new(self.dir, setting),
+            cache: Cache::default(),
             ranges: RangeCache::default(),
         });
         let accept_watch = AcceptWatch::new(self.connections);

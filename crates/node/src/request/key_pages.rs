@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use bitcask::KeyCounts;
-use bitcask::reserved::DATABASE_PREFIX_LEN;
+use bitcask::reserved::{DATABASE_PREFIX_LEN, is_reserved};
 use cluster::SlotId;
 use names::token_of;
 
@@ -58,10 +58,8 @@ impl Node {
             } else {
                 keep_one_page(&mut found, cursor).unwrap_or(slot_end)
             };
-            if database > 0 {
-                for name in &mut found {
-                    name.drain(..DATABASE_PREFIX_LEN);
-                }
+            for name in found.iter_mut().filter(|name| is_reserved(name)) {
+                name.drain(..DATABASE_PREFIX_LEN);
             }
             keys.append(&mut found);
         }

@@ -82,6 +82,10 @@ impl MultiKey<'_> {
         transaction.changes.iter().filter_map(|it| it.value.as_deref()).any(names::is_head)
     }
 
+    fn has_puts(&self) -> bool {
+        matches!(self, Self::Transaction(it) if it.changes.iter().any(|it| it.value.is_some()))
+    }
+
     /// Returns the reply that refuses it.
     fn refusal<'r>(&self, reason: &'r str) -> MultiKeyReply<'r> {
         match self {
@@ -97,8 +101,17 @@ impl MultiKey<'_> {
             let mut seen = BTreeSet::new();
             keys.retain(|key| seen.insert(key.clone()));
         }
+        let has_puts = self.has_puts();
         let mut job = Job::new(self, node);
-        let Some(reply) = job.execute(node, pipeline, replies) else { return };
+        let reply = if has_puts && node.refused_databases().has(0) {
+            Some(Reply::Refused(Refusal::Full))
+        } else {
+            if has_puts {
+                node.await_admission(0);
+            }
+            job.execute(node, pipeline, replies)
+        };
+        let Some(reply) = reply else { return };
         failed_requests::note(&reply);
         match reply {
             Reply::Updated { reply, .. } => replies.push_value(&reply, b""),

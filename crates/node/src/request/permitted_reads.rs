@@ -80,6 +80,17 @@ impl Node {
         })
     }
 
+    /// Returns the version of a key, if this server may read its slot now. It waits for no sync.
+    #[doc(hidden)]
+    pub fn version_by_permit(&self, name: &[u8]) -> Option<u64> {
+        let slot = self.slot_of(names::token_of(name));
+        let read = || {
+            let newest = self.store.entry(engine_slot(slot), name);
+            Some(newest.map_or_else(|| self.store.horizon(engine_slot(slot)), |it| it.lsn).0)
+        };
+        with_permit(&self.permits, slot, clock::now(), read, || true, clock::now)
+    }
+
     /// Returns whether this server's copy of a key is a string in pages (R91). That is a hint,
     /// because the copy may be old.
     #[doc(hidden)]

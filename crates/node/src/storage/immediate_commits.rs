@@ -4,7 +4,7 @@
 //! them; until then, look-ups inside the state machine find them here. If they cannot be written, no client has had a reply yet, and the
 //! replies become *unknown*.
 
-use bitcask::reserved::CLEARING;
+use bitcask::reserved::is_clearing;
 use bitcask::{EntryInfo, Error, Found, Prepared, SlotId, Store, Write};
 
 use crate::simulation;
@@ -52,7 +52,7 @@ impl ImmediateCommits {
         }
         let is_enough = prepared.len_max() >= LEN_MAX || prepared.count() >= COUNT_MAX;
         // Look-ups of other keys would not find a staged clearing (R50).
-        Ok(is_enough || write.key == CLEARING)
+        Ok(is_enough || is_clearing(write.key))
     }
 
     /// Writes several records so that a crash leaves all of them or none, and makes them visible.

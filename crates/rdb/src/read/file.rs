@@ -110,7 +110,7 @@ impl State {
         match input.byte()? {
             code @ ..opcode::LOWEST => return self.key(code, input).map(Some),
             opcode::PROPERTY => return Ok(Some(Item::Property(input.string()?, input.string()?))),
-            opcode::FUNCTIONS => return Ok(Some(Item::Functions(foreign::skip_functions(input)?))),
+            opcode::FUNCTIONS => return Ok(Some(Item::Functions(input.string()?))),
             opcode::MODULE_STATE => {
                 return Ok(Some(Item::ModuleState(foreign::skip_module(input)?)));
             }

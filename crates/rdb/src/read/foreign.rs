@@ -1,4 +1,4 @@
-//! Skips and names what has no [`Kind`](crate::Kind): modules' data, arrays and functions.
+//! Skips and names what has no [`Kind`](crate::Kind): modules' data and arrays.
 
 use super::input::Input;
 use crate::error::{Error, Result};
@@ -52,14 +52,4 @@ pub(super) fn skip_array(input: &mut Input<'_>) -> Result<()> {
         }
     }
     Ok(())
-}
-
-/// Skips a library of functions, and returns the name in its first line: `#!lua name=jobs`.
-pub(super) fn skip_functions(input: &mut Input<'_>) -> Result<String> {
-    let source = input.string()?;
-    let name = source.split(u8::is_ascii_whitespace).find_map(|word| {
-        let (start, name) = word.split_at_checked("name=".len())?;
-        start.eq_ignore_ascii_case(b"name=").then_some(name)
-    });
-    Ok(name.unwrap_or_default().escape_ascii().to_string())
 }

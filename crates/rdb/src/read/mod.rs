@@ -13,6 +13,7 @@
 mod deliveries;
 pub(crate) mod file;
 mod foreign;
+pub(crate) mod functions;
 pub(crate) mod input;
 mod lzf;
 mod packed;

@@ -10,6 +10,20 @@ use crate::spool::Storage;
 /// The most bytes that all compressed strings of a payload unpack to. LZF can expand 88 times.
 const UNPACKED_LEN_MAX: u64 = 512 << 20;
 
+/// Checks the footer of a payload, and returns what is before it.
+pub(super) fn open_body(payload: &[u8], string_len_max: u64) -> Result<(Counted<&[u8]>, Dialect)> {
+    let (summed, checksum) = payload.split_last_chunk().ok_or(Error::Checksum)?;
+    let (body, version) = summed.split_last_chunk().ok_or(Error::Checksum)?;
+    if CRC.checksum(summed) != u64::from_le_bytes(*checksum) {
+        return Err(Error::Checksum);
+    }
+    let found = u16::from_le_bytes(*version);
+    let dialect = Dialect::of(found).ok_or(Error::Version { found })?;
+    let mut counted = Counted::new(body, string_len_max);
+    counted.unpacked_len_left = UNPACKED_LEN_MAX;
+    Ok((counted, dialect))
+}
+
 /// Reads a payload.
 pub struct PayloadReader<'p> {
     counted: Counted<&'p [u8]>,
@@ -22,15 +36,7 @@ impl<'p> PayloadReader<'p> {
     /// # Errors
     /// [`Error::Checksum`] or [`Error::Version`] for a wrong footer, and others for a wrong value.
     pub fn open(payload: &'p [u8], string_len_max: u64) -> Result<Self> {
-        let (summed, checksum) = payload.split_last_chunk().ok_or(Error::Checksum)?;
-        let (body, version) = summed.split_last_chunk().ok_or(Error::Checksum)?;
-        if CRC.checksum(summed) != u64::from_le_bytes(*checksum) {
-            return Err(Error::Checksum);
-        }
-        let found = u16::from_le_bytes(*version);
-        let dialect = Dialect::of(found).ok_or(Error::Version { found })?;
-        let mut counted = Counted::new(body, string_len_max);
-        counted.unpacked_len_left = UNPACKED_LEN_MAX;
+        let (mut counted, dialect) = open_body(payload, string_len_max)?;
         let code = counted.input().byte()?;
         let value = ValueReader::open(code, dialect, Storage::Memory, counted.input())?;
         Ok(Self { counted, value })

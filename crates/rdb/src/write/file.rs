@@ -52,6 +52,16 @@ impl<W: Write + Seek> FileWriter<W> {
         Ok(Self { out, version: version::PLAIN, form, database: None, value: None })
     }
 
+    /// Writes a library of functions.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn add_library(&mut self, source: &[u8]) -> Result<()> {
+        self.version = self.version.max(version::FUNCTIONS);
+        self.out.write_all(&[opcode::FUNCTIONS])?;
+        Ok(self.out.string(source)?)
+    }
+
     /// Begins a value. One that has not been ended is dropped.
     pub fn begin(&mut self, kind: Kind) {
         self.value = Some(ValueWriter::new(kind, Storage::Disk, self.form));

@@ -9,6 +9,7 @@
 //! **May call** `read/` to read back what it has spooled.
 
 pub(crate) mod file;
+pub(crate) mod functions;
 mod groups;
 pub(crate) mod length_form;
 mod output;

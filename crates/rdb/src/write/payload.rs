@@ -32,8 +32,13 @@ impl PayloadWriter {
         let version = self.0.version();
         let mut payload = vec![self.0.encoding()];
         self.0.finish(&mut payload)?;
-        payload.extend(version.to_le_bytes());
-        payload.extend(CRC.checksum(&payload).to_le_bytes());
-        Ok(payload)
+        Ok(with_footer(payload, version))
     }
+}
+
+/// Appends the version and the checksum.
+pub(super) fn with_footer(mut payload: Vec<u8>, version: u16) -> Vec<u8> {
+    payload.extend(version.to_le_bytes());
+    payload.extend(CRC.checksum(&payload).to_le_bytes());
+    payload
 }

@@ -86,8 +86,9 @@ fn what_only_redis_has_is_named() {
     assert_eq!([array, vectors], ["array array", "vectors vectorset"]);
     assert!(released.ends_with("workers=1-1 ann :1-1@0x1 producers"), "{released}");
     for server in &SERVERS[1..] {
-        let library = (Item::Functions("jobs".to_owned()), Vec::new());
-        assert!(read(&dump_of(server)).unwrap().contains(&library), "{server}");
+        let is_library =
+            |item: &Item| matches!(item, Item::Functions(it) if rdb::library_name(it) == "jobs");
+        assert!(read(&dump_of(server)).unwrap().iter().any(|it| is_library(&it.0)), "{server}");
     }
 }
 

@@ -348,7 +348,7 @@ mod tests {
             (List, "c"),
         ]);
         assert_eq!(waiters.hint(b"b"), [1, 3, 4, 5]);
-        assert_eq!([waiters.hint(b"b"), waiters.hint(b"d")], [[]; 2]);
+        assert_eq!([waiters.hint(b"b"), waiters.hint(b"d")], [[0_i64; 0]; 2]);
         assert_eq!(waiters.step(now, 1), Step::Try([0, 1].into()), "it prefers its first name");
         assert_eq!([waiters.step(now, 1), waiters.step(now, 2)], [ASLEEP; 2]);
         assert_eq!(waiters.blocked_count(), 2);
@@ -364,7 +364,7 @@ mod tests {
             assert_eq!(waiters.remove(1, Leaving::Unserved), woken);
             assert_eq!(
                 [waiters.remove(3, Leaving::Unserved), waiters.remove(2, Leaving::Unserved)],
-                [[]; 2]
+                [[0_i64; 0]; 2]
             );
             assert!(waiters.queues.0.is_empty() && waiters.clients.is_empty());
         }

@@ -6,7 +6,7 @@
 use std::ops::{ControlFlow, Range};
 
 use bitcask::SLOT_COUNT;
-use bitcask::reserved::CLEARING;
+use bitcask::reserved::clearing_of;
 use resp::{Writer, parse_integer};
 
 use crate::call::{Call, CallContext, Failure, Outcome, RESULT_GONE, count};
@@ -28,7 +28,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("flushall", -1, &[Write], (0, 0, 0), Session(flushall), Group::Server.since("1.0.0"), "Deletes all keys of all databases").with_all(&[Flag::AllKeys, Flag::AllDatabases]),
     command("flushdb", -1, &[Write], (0, 0, 0), Session(flushdb), Group::Server.since("1.0.0"), "Deletes all keys of the database").with(Flag::AllKeys),
     command("keys", 2, &[ReadOnly], (0, 0, 0), Session(keys), Group::Generic.since("1.0.0"), "Returns all keys that match a pattern").with_all(&[Flag::AllKeys, Flag::NeedsRead]).surveyed(|view, call, keyspace, out| view.keys(call, keyspace, out)),
-    command("randomkey", 1, &[ReadOnly], (0, 0, 0), Session(randomkey), Group::Generic.since("1.0.0"), "Returns any key").with_all(&[Flag::AllKeys, Flag::NeedsRead]),
+    command("randomkey", 1, &[ReadOnly], (0, 0, 0), Session(randomkey), Group::Generic.since("1.0.0"), "Returns any key").with_all(&[Flag::AllKeys, Flag::NeedsRead]).surveyed(|view, call, keyspace, out| view.randomkey(call, keyspace, out)),
     command("scan", -2, &[ReadOnly], (0, 0, 0), Session(scan), Group::Generic.since("2.8.0"), "Returns the keys in parts").with_all(&[Flag::AllKeys, Flag::NeedsRead]).surveyed(|view, call, keyspace, out| view.scan(call, keyspace, out)),
 ];
 
@@ -46,9 +46,12 @@ pub(crate) static CLEAR: Command = command(
 .with_all(&[Flag::Clears, Flag::Blind, Flag::Deletes])
 .confirms_its_change();
 
-/// `FLUSHALL` deletes up to this many keys one by one, which takes less than half a second. That
-/// leaves the folders in a format that earlier versions read, and an empty slot untouched.
+/// A flush deletes up to this many keys of database 0 one by one. That leaves the folders in a format
+/// that earlier versions read.
 const DELETED_COUNT_MAX: usize = 50_000;
+
+/// The same for other databases, whose keys cost more. A clearing of each slot takes about as long.
+const DELETED_ELSEWHERE_COUNT_MAX: usize = 10_000;
 
 /// Keys that `SCAN` looks at if it is not told otherwise.
 const COUNT_DEFAULT: usize = 10;
@@ -226,15 +229,17 @@ fn flush(call: &Call<'_>, databases: Range<u8>, cx: &mut Context<'_>) -> Outcome
         _ => return Err(Failure::SYNTAX),
     }
     log_flush(call, cx);
+    cx.invalidate_all();
     let mut has_deleted = false;
     let flushed = databases.into_iter().try_for_each(|database| {
         let cleared = CallContext { database, ..call.cx };
-        let Some(slot_count) = cx.server.clearable_slot_count() else {
+        let Some(slot_count) = cx.server.clearable_slot_count_in(database) else {
             return delete_keys(cleared, cx, &mut has_deleted);
         };
+        let count_max = if database == 0 { DELETED_COUNT_MAX } else { DELETED_ELSEWHERE_COUNT_MAX };
         match (database, cx.server.key_count(database)?) {
             (1.., 0) => Ok(()),
-            (0, key_count) if key_count > DELETED_COUNT_MAX => {
+            (_, key_count) if key_count > count_max => {
                 check_replies(&clear_slots(cleared, slot_count, cx), &mut has_deleted)
             }
             _ => delete_keys(cleared, cx, &mut has_deleted),
@@ -254,11 +259,14 @@ fn log_flush(call: &Call<'_>, cx: &Context<'_>) {
     log::warn!("{}: {what} by user {}", client.endpoints.remote, client.user);
 }
 
-/// Writes one record to each slot, which ends all its keys of database 0.
+/// Writes one record to each slot, which ends all its keys of one database.
 fn clear_slots(cleared: CallContext, slot_count: u16, cx: &mut Context<'_>) -> Vec<Vec<u8>> {
     let positions = (0..SLOT_COUNT).step_by(usize::from(SLOT_COUNT / slot_count));
     let positions: Vec<_> = positions.map(|position| position.to_string()).collect();
-    let calls = positions.iter().map(|it| Call::of(&CLEAR, [CLEARING, it.as_bytes()], cleared));
+    // The key of a clearing is a whole name already.
+    let key = clearing_of(cleared.database);
+    let unnamed = CallContext { database: 0, ..cleared };
+    let calls = positions.iter().map(|it| Call::of(&CLEAR, [key, it.as_bytes()], unnamed));
     cx.server.execute(calls.map(Request::of).collect())
 }
 
@@ -321,7 +329,7 @@ fn by_slot<'k>(
 }
 
 /// Returns whether an argument is `SYNC` or `ASYNC`, which mean the same here.
-pub(super) fn is_flush_mode(mode: &[u8]) -> bool {
+pub(crate) fn is_flush_mode(mode: &[u8]) -> bool {
     mode.eq_ignore_ascii_case(b"sync") || mode.eq_ignore_ascii_case(b"async")
 }
 

@@ -10,7 +10,7 @@ pub(super) const NOT_POSITIVE: &str = "ERR value is out of range, must be positi
 
 impl Call<'_> {
     /// Returns whether an argument is this word, in letters of any case.
-    pub(super) fn is(&self, index: usize, word: &str) -> bool {
+    pub(crate) fn is(&self, index: usize, word: &str) -> bool {
         self.arg(index).eq_ignore_ascii_case(word.as_bytes())
     }
 

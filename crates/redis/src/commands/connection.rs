@@ -65,6 +65,8 @@ fn quit(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()>
 fn reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     cx.session.subscriptions = None;
     cx.session.monitoring = None;
+    cx.session.end_tracking();
+    cx.session.cx.is_no_touch = false;
     cx.session.registration.change(|info| info.is_monitor = false);
     set_protocol(cx, Protocol::Resp2);
     set_database(cx, 0);

@@ -10,11 +10,13 @@ use std::sync::Arc;
 use resp::Writer;
 
 use super::all_keys::is_flush_mode;
+use super::pubsub;
 use crate::call::{Call, Failure, KnownScript, Outcome, RESULT_GONE};
 use crate::command::Run;
 use crate::connection::session::Context;
 use crate::execution::request::{Step, Transaction};
 use crate::flag::Flag;
+use crate::pubsub::subscriptions::Subscriptions;
 use crate::script::cache::{NO_SCRIPT, ScriptCache};
 use crate::script::sha1_hex;
 
@@ -52,7 +54,7 @@ impl Execution {
                 cx.session.answer(&call, cx.server, &mut reply);
                 Step::Answered(reply)
             }
-            _ => match self.attach_script(&mut call, &cx.session.shared.scripts) {
+            _ => match self.attach(&mut call, cx) {
                 Ok(()) => Step::Call(call),
                 Err(Failure(text)) => {
                     Writer::new(&mut reply, call.cx.protocol).error(text.as_bytes());
@@ -81,6 +83,15 @@ impl Execution {
         self.new_scripts.insert(script.sha.clone().into_bytes(), script);
     }
 
+    /// Gives a call its script or its library. No command of a transaction changes a library.
+    fn attach(&mut self, call: &mut Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
+        if !call.command.is(Flag::Function) {
+            return self.attach_script(call, &cx.session.shared.scripts);
+        }
+        cx.session.attach_library(call, cx.server)?;
+        self.count_source(call)
+    }
+
     /// Gives a call its script, as if the deferred commands before it had been executed.
     fn attach_script(&mut self, call: &mut Call<'_>, cache: &ScriptCache) -> Outcome<()> {
         if !call.command.is(Flag::Hashed) {
@@ -95,6 +106,10 @@ impl Execution {
             None if self.has_flushed_scripts => return Err(NO_SCRIPT.into()),
             None => cache.attach(call)?,
         }
+        self.count_source(call)
+    }
+
+    fn count_source(&mut self, call: &Call<'_>) -> Outcome<()> {
         let too_long = "ERR the scripts of this transaction are too long together";
         self.free_len = self.free_len.checked_sub(call.source().len()).ok_or(too_long)?;
         Ok(())
@@ -113,6 +128,7 @@ impl Execution {
             cx.session.request = Some(request);
             return Ok(());
         };
+        cx.session.track_reads(&request, cx.server);
         let reply = cx.server.execute(vec![request]).pop().unwrap_or_default();
         let error = reply.strip_prefix(b"-");
         if error.is_some_and(|text| text.starts_with(RESULT_GONE.as_bytes())) {
@@ -122,12 +138,22 @@ impl Execution {
         }
         // The reply to a transaction that was aborted or refused has no placeholders.
         let mut start = 0;
+        let listens = error.is_none() && self.deferred.iter().any(Call::changes_subscriptions);
+        if listens {
+            pubsub::change(cx, Subscriptions::hold);
+        }
         for (offset, call) in memchr::memmem::find_iter(&reply, &placeholder).zip(&self.deferred) {
             out.raw(reply.get(start..offset).unwrap_or_default());
             cx.session.answer(call, cx.server, out.buffer());
+            if let Some(subscriptions) = &mut cx.session.subscriptions {
+                out.raw(&subscriptions.take_confirmations());
+            }
             start = offset + placeholder.len();
         }
         out.raw(reply.get(start..).unwrap_or_default());
+        if listens {
+            pubsub::change(cx, |own| own.release(std::mem::take(out.buffer())));
+        }
         Ok(())
     }
 }

@@ -16,10 +16,10 @@ pub(super) static COMMANDS: &[Command] = &[
     command("persist", 2, &[Write, Fast], (1, 1, 1), One(persist), Group::Generic.since("2.2.0"), "Lets a key live for ever").only_writes().counts_its_change(),
     command("pexpire", -3, &[Write, Fast], (1, 1, 1), One(pexpire), Group::Generic.since("2.6.0"), "Sets a time to live in milliseconds").only_writes().counts_its_change().events(|it| it.replaced("expire")),
     command("pexpireat", -3, &[Write, Fast], (1, 1, 1), One(pexpireat), Group::Generic.since("2.6.0"), "Sets the time at which a key expires, in milliseconds").only_writes().counts_its_change().events(|it| it.replaced("expire")),
-    command("expiretime", 2, &[ReadOnly, Fast], (1, 1, 1), One(expiretime), Group::Generic.since("7.0.0"), "Returns when a key expires, in seconds").with(Flag::NoValue),
-    command("pexpiretime", 2, &[ReadOnly, Fast], (1, 1, 1), One(pexpiretime), Group::Generic.since("7.0.0"), "Returns when a key expires, in milliseconds").with(Flag::NoValue),
-    command("pttl", 2, &[ReadOnly, Fast], (1, 1, 1), One(pttl), Group::Generic.since("2.6.0"), "Returns the time to live in milliseconds").with(Flag::NoValue),
-    command("ttl", 2, &[ReadOnly, Fast], (1, 1, 1), One(ttl), Group::Generic.since("1.0.0"), "Returns the time to live in seconds").with(Flag::NoValue),
+    command("expiretime", 2, &[ReadOnly, Fast], (1, 1, 1), One(expiretime), Group::Generic.since("7.0.0"), "Returns when a key expires, in seconds").with_all(&[Flag::NoValue, Flag::NoTouch]),
+    command("pexpiretime", 2, &[ReadOnly, Fast], (1, 1, 1), One(pexpiretime), Group::Generic.since("7.0.0"), "Returns when a key expires, in milliseconds").with_all(&[Flag::NoValue, Flag::NoTouch]),
+    command("pttl", 2, &[ReadOnly, Fast], (1, 1, 1), One(pttl), Group::Generic.since("2.6.0"), "Returns the time to live in milliseconds").with_all(&[Flag::NoValue, Flag::NoTouch]),
+    command("ttl", 2, &[ReadOnly, Fast], (1, 1, 1), One(ttl), Group::Generic.since("1.0.0"), "Returns the time to live in seconds").with_all(&[Flag::NoValue, Flag::NoTouch]),
 ];
 
 /// The unit of a time.

@@ -4,21 +4,22 @@ use names::PagedString;
 use resp::{Writer, parse_integer};
 
 use crate::call::{Call, Failure, Outcome, count};
-use crate::command::Run::One;
+use crate::command::Run::{Keys, One};
 use crate::command::{Command, command};
 use crate::execution::change::{Change, Current};
+use crate::execution::keyspace::Keyspace;
 use crate::flag::Flag::{Fast, ReadOnly, Write};
 use crate::flag::{Flag, Group};
 use crate::types::collection::Head;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("memory|usage", -3, &[ReadOnly], (2, 2, 1), One(memory_usage), Group::Server.since("4.0.0"), "Returns how many bytes a key and its value have").with(Flag::AnyType),
-    command("object|encoding", 3, &[ReadOnly], (2, 2, 1), One(encoding), Group::Generic.since("2.2.3"), "Returns how Redis would store the value"),
-    command("object|freq", 3, &[ReadOnly], (2, 2, 1), One(freq), Group::Generic.since("4.0.0"), "Returns 0").with(Flag::Blind),
-    command("object|idletime", 3, &[ReadOnly], (2, 2, 1), One(idletime), Group::Generic.since("2.2.3"), "Returns 0").with(Flag::Blind),
-    command("object|refcount", 3, &[ReadOnly], (2, 2, 1), One(refcount), Group::Generic.since("2.2.3"), "Returns how often Redis would share the value"),
-    command("type", 2, &[ReadOnly, Fast], (1, 1, 1), One(kind), Group::Generic.since("1.0.0"), "Returns the type of a value").with(Flag::NoValue),
+    command("memory|usage", -3, &[ReadOnly], (2, 2, 1), One(memory_usage), Group::Server.since("4.0.0"), "Returns how many bytes a key and its value have").with_all(&[Flag::AnyType, Flag::NoTouch]),
+    command("object|encoding", 3, &[ReadOnly], (2, 2, 1), One(encoding), Group::Generic.since("2.2.3"), "Returns how Redis would store the value").with(Flag::NoTouch),
+    command("object|freq", 3, &[ReadOnly], (2, 2, 1), Keys(freq), Group::Generic.since("4.0.0"), "Returns how often a key is used, under an LFU policy").with_all(&[Flag::Blind, Flag::NoTouch]),
+    command("object|idletime", 3, &[ReadOnly], (2, 2, 1), Keys(idletime), Group::Generic.since("2.2.3"), "Returns the seconds since a key was used").with_all(&[Flag::Blind, Flag::NoTouch]),
+    command("object|refcount", 3, &[ReadOnly], (2, 2, 1), One(refcount), Group::Generic.since("2.2.3"), "Returns how often Redis would share the value").with(Flag::NoTouch),
+    command("type", 2, &[ReadOnly, Fast], (1, 1, 1), One(kind), Group::Generic.since("1.0.0"), "Returns the type of a value").with_all(&[Flag::NoValue, Flag::NoTouch]),
 ];
 
 /// `DEL` of one key.
@@ -33,9 +34,9 @@ pub(super) static UNLINK: Command = command("unlink", -2, &[Write, Fast], (1, -1
 #[rustfmt::skip]
 pub(crate) static EXISTS: Command = command("exists", -2, &[ReadOnly, Fast], (1, -1, 1), One(exists), Group::Generic.since("1.0.0"), "Counts the given keys that have a value").with(Flag::Blind);
 
-/// `TOUCH` of one key.
+/// `TOUCH` of one key. It reads the value, which is what counts as a use (R94).
 #[rustfmt::skip]
-pub(super) static TOUCH: Command = command("touch", -2, &[ReadOnly, Fast], (1, -1, 1), One(exists), Group::Generic.since("3.2.1"), "Counts the given keys that have a value").with(Flag::Blind);
+pub(super) static TOUCH: Command = command("touch", -2, &[ReadOnly, Fast], (1, -1, 1), One(exists), Group::Generic.since("3.2.1"), "Counts the given keys that have a value, and uses them");
 
 /// Longest value that Redis keeps together with its object. `OBJECT ENCODING` shows it.
 const EMBEDDED_LEN_MAX: usize = 44;
@@ -88,14 +89,55 @@ fn refcount(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) ->
     })
 }
 
-fn idletime(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
-    describe(current, out, |_, out| out.integer(0))
+const SWITCHING: &str = "Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.";
+
+/// How little a key is used at all its copies (R94).
+struct Coldness {
+    /// Whether the policy of its database counts uses.
+    is_counted: bool,
+    /// `None` for a key that the request has just made.
+    stored: Option<u32>,
 }
 
-fn freq(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
-    describe(current, out, |_, out| {
-        out.error("ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.");
-    })
+/// Returns the coldness of the call's key, if that has a value.
+fn coldness(call: &Call<'_>, keyspace: &mut dyn Keyspace) -> Outcome<Option<Coldness>> {
+    let name = call.cx.name(call.key());
+    if !keyspace.has_value(&name, call.cx.now_ms)? {
+        return Ok(None);
+    }
+    let mut found = Coldness { is_counted: false, stored: None };
+    if call.cx.has_newer_commands {
+        keyspace.inquire(&mut |cx| {
+            found.is_counted = cx.shared().cache.rule_of(call.cx.database).policy.counts_uses();
+            found.stored = cx.server.coldness(&name);
+            Ok(())
+        })?;
+    }
+    Ok(Some(found))
+}
+
+fn idletime(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+    match coldness(call, keyspace)? {
+        None => out.null(),
+        Some(Coldness { is_counted: false, stored }) => out.integer(stored.unwrap_or(0).into()),
+        Some(_) => out.error(format!(
+            "ERR An LFU maxmemory policy is selected, idle time not tracked. {SWITCHING}"
+        )),
+    }
+    Ok(())
+}
+
+fn freq(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+    match coldness(call, keyspace)? {
+        None => out.null(),
+        Some(Coldness { is_counted: true, stored }) => {
+            out.integer(stored.map_or(0, |it| u32::from(u8::MAX).saturating_sub(it)).into());
+        }
+        Some(_) => out.error(format!(
+            "ERR An LFU maxmemory policy is not selected, access frequency not tracked. {SWITCHING}"
+        )),
+    }
+    Ok(())
 }
 
 /// `MEMORY USAGE`: the bytes of the key and its value, with a full leaf for each page of a collection. It needs no `SAMPLES`.

@@ -3,7 +3,8 @@
 //! **Owns** the arguments, replies and error texts of commands.
 //!
 //! **May call** `types/` for collections, `execution/` for other keys, and `connection/`,
-//! `blocking/`, `events/`, `peers/`, `pubsub/`, `script/` and `survey/` for the commands about them.
+//! `blocking/`, `cache/`, `events/`, `functions/`, `peers/`, `pubsub/`, `script/`, `survey/` and
+//! `tracking/` for the commands about them.
 
 pub(crate) mod abort_on_error;
 pub(crate) mod all_keys;
@@ -26,7 +27,7 @@ pub(crate) mod members;
 mod multi_key;
 mod numbers;
 mod pubsub;
-mod scripting;
+pub(crate) mod scripting;
 mod sentinel;
 mod server;
 mod sets;
@@ -37,17 +38,20 @@ mod strings;
 pub(crate) mod transactions;
 
 use crate::command::Command;
+use crate::{cache, functions, tracking};
 
 /// The rows of all families.
 pub(crate) static FAMILIES: &[&[Command]] = &[
     all_keys::COMMANDS,
     bits::COMMANDS,
+    cache::commands::COMMANDS,
     client::COMMANDS,
     cluster::COMMANDS,
     connection::COMMANDS,
     copies::COMMANDS,
     dumps::COMMANDS,
     expiry::COMMANDS,
+    functions::commands::COMMANDS,
     geo::COMMANDS,
     hashes::COMMANDS,
     hyperloglog::COMMANDS,
@@ -70,5 +74,6 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     sort::COMMANDS,
     streams::COMMANDS,
     strings::COMMANDS,
+    tracking::commands::COMMANDS,
     transactions::COMMANDS,
 ];

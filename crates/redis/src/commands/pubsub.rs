@@ -20,9 +20,8 @@ use crate::pubsub::subscriptions::Kind::{self, Channel, Pattern, Shard};
 use crate::pubsub::subscriptions::{Message, Subscriptions, subscription_len};
 use crate::survey::Inquiry;
 
-/// The flags of commands that change subscriptions. They have a reply for each name, which the reply
-/// to `EXEC` has no place for.
-const LISTENS: &[Flag] = &[Flag::ForSubscribers, Flag::NoMulti];
+/// The flags of commands that change subscriptions.
+const LISTENS: &[Flag] = &[Flag::ForSubscribers];
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -67,6 +66,11 @@ impl CallContext {
 }
 
 impl Call<'_> {
+    /// Returns whether it subscribes or unsubscribes.
+    pub(super) fn changes_subscriptions(&self) -> bool {
+        self.command.is(Flag::ForSubscribers) && self.command.is(PubSub)
+    }
+
     /// Returns the message that it publishes, if any.
     #[inline]
     pub(crate) fn as_message(&self) -> Option<Message<'_>> {
@@ -89,7 +93,7 @@ fn publish(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -
 }
 
 /// Changes the connection's subscriptions. The confirmations follow its earlier replies.
-fn change<T>(cx: &mut Context<'_>, change: impl FnOnce(&mut Subscriptions) -> T) -> T {
+pub(super) fn change<T>(cx: &mut Context<'_>, change: impl FnOnce(&mut Subscriptions) -> T) -> T {
     let (session, outlet) = (&mut *cx.session, cx.server.outlet());
     let subscriptions = session.subscriptions.get_or_insert_with(|| {
         let (id, client) =

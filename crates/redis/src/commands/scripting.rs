@@ -27,7 +27,11 @@ pub(super) static COMMANDS: &[Command] = &[
     command("script|load", 3, &[NoScript, Stale], (0, 0, 0), Session(load), Group::Scripting.since("2.6.0"), "Gives the server a Lua script").with_all(&[Flag::NeedsRead, Flag::LoadsScript]),
 ];
 
-fn eval(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+pub(crate) fn eval(
+    call: &Call<'_>,
+    keyspace: &mut dyn Keyspace,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
     Script::new(call).map(|script| script.run(keyspace, out))
 }
 
@@ -68,7 +72,7 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
 }
 
 /// `SCRIPT KILL`. The operator cannot know at which server a script runs, so it goes to all.
-fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(crate) fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     call.cx.check_redis_74_commands()?;
     let own_count = kill_long_runs();
     if cx.server.exchange().sum_of_peers(SCRIPT_KILL, &[]) == 0 && own_count == 0 {

@@ -42,6 +42,7 @@ pub(crate) struct ClientInfo {
     /// Of channels, patterns and shard channels.
     pub(crate) subscription_counts: [usize; 3],
     pub(crate) is_monitor: bool,
+    pub(crate) is_tracking: bool,
     pub(crate) last_pop: LastPop,
     pub(crate) activity: Arc<Activity>,
 }
@@ -66,6 +67,7 @@ impl ClientInfo {
             (false, true) => "b",
             (true, true) => "Pb",
         };
+        let flags = if self.is_tracking { flags.replace('N', "") + "t" } else { flags.to_owned() };
         let Endpoints { remote, local, .. } = endpoints;
         let age = begun_at.elapsed().as_secs();
         out.extend_from_slice(format!("id={id} addr={remote} laddr={local} fd=0 name=").as_bytes());
@@ -153,6 +155,7 @@ impl Registration {
             database: 0,
             subscription_counts: [0; 3],
             is_monitor: false,
+            is_tracking: false,
             last_pop: LastPop::default(),
             activity: Arc::default(),
         };

@@ -1,8 +1,16 @@
-//! Counts the keys that reading commands have found and missed in this process.
+//! Counts the keys that reading commands have found and missed, once, at the client's server.
 //!
-//! A request runs on any thread and knows no server, so the counters are static. Each thread has
-//! its own, so a read needs no locked instruction and shares no cache line.
+//! A request may run several times, on any thread and at any server. So a run only makes a [`Tally`],
+//! which travels in front of its reply, as a push that no command can give:
+//!
+//! ```text
+//! >2  : hits × 2^32 + misses   the reply
+//! ```
+//!
+//! The client's server takes that off the final reply, and counts it. Each thread has its own
+//! counters, so a read needs no locked instruction and shares no cache line.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -48,15 +56,79 @@ impl Drop for Own {
 
 thread_local! {
     static OWN: Own = Own::take();
+    /// The tally of the present run.
+    static TALLY: Cell<Tally> = const { Cell::new(Tally(0)) };
 }
 
-/// Counts the read of a key.
+/// How a reply with a tally begins.
+const MARK: &[u8] = b">2\r\n:";
+
+const HIT: u64 = 1 << 32;
+
+/// The hits and misses of one run.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Tally(u64);
+
+impl Tally {
+    /// Calls `run`, and returns what it has looked up.
+    #[inline]
+    pub fn of<T>(run: impl FnOnce() -> T) -> (T, Self) {
+        let outer = TALLY.take();
+        let result = run();
+        (result, TALLY.replace(outer))
+    }
+
+    /// Adds it to the tally of the present run.
+    #[inline]
+    pub fn note(self) {
+        TALLY.set(Self(TALLY.get().0.saturating_add(self.0)));
+    }
+
+    /// Adds it to this server's counts.
+    #[inline]
+    pub fn count(self) {
+        if self.0 == 0 {
+            return;
+        }
+        OWN.with(|Own(own)| {
+            own.hit_count.store(own.hit_count.load(Relaxed) + self.0 / HIT, Relaxed);
+            own.miss_count.store(own.miss_count.load(Relaxed) + self.0 % HIT, Relaxed);
+        });
+    }
+
+    /// Puts it in front of a reply. Errors stay as they are, because servers tell them by their start.
+    #[inline]
+    pub fn put_before(self, reply: &mut Vec<u8>) {
+        if self.0 == 0 || reply.starts_with(b"-") {
+            return;
+        }
+        let reply_len = reply.len();
+        reply.reserve_exact(MARK.len() + size_of::<u128>());
+        reply.extend_from_slice(MARK);
+        resp::push_decimal(reply, self.0);
+        reply.extend_from_slice(b"\r\n");
+        let head_len = reply.len() - reply_len;
+        reply.rotate_right(head_len);
+    }
+
+    /// Returns the tally in front of a reply, and the rest.
+    #[must_use]
+    #[inline]
+    pub fn split_off(reply: &[u8]) -> (Self, &[u8]) {
+        let parse = || {
+            let rest = reply.strip_prefix(MARK)?;
+            let (digits, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'\r')?);
+            Some((Self(resp::parse_integer(digits)?.cast_unsigned()), rest.strip_prefix(b"\r\n")?))
+        };
+        parse().unwrap_or((Self(0), reply))
+    }
+}
+
+/// Notes the read of a key.
 #[inline]
 pub(crate) fn note(was_found: bool) {
-    OWN.with(|Own(own)| {
-        let counter = if was_found { &own.hit_count } else { &own.miss_count };
-        counter.store(counter.load(Relaxed) + 1, Relaxed);
-    });
+    Tally(if was_found { HIT } else { 1 }).note();
 }
 
 pub(crate) fn hit_count() -> u64 {

@@ -7,7 +7,8 @@
 //!
 //! **Owns** each connection's user, database, protocol and queued transaction.
 //!
-//! **May call** `commands/`, `execution/`, `blocking/`, `pubsub/`, `script/` and `survey/`.
+//! **May call** `commands/`, `execution/`, `blocking/`, `functions/`, `pubsub/`, `script/`, `survey/`
+//! and `tracking/`.
 
 mod activity;
 pub(crate) mod clients;

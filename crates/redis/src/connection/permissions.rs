@@ -21,6 +21,7 @@ pub(crate) fn check(login: &Login, call: &Call<'_>) -> Outcome<()> {
         // A script holds up all writes, so it is not for users without any key.
         () if command.is_any(&[Flag::NeedsRead, Flag::Script]) => Need::ReadSome,
         () if command.is(Flag::AllKeys) && command.is(Flag::Write) => Need::Write(b""),
+        () if command.is(Flag::NeedsFullWrite) => Need::Write(b""),
         () => Need::Login,
     };
     login.check(need).map_err(|denial| match denial {
@@ -45,7 +46,7 @@ pub(crate) fn check_restrictions(login: &Login, call: &Call<'_>) -> Outcome<()> 
     }
     let command = call.command;
     login.check(Need::Command(command.name)).map_err(|_denial| not_allowed(command))?;
-    if command.is(Flag::AllDatabases) {
+    if command.is_any(&[Flag::AllDatabases, Flag::NeedsFullWrite]) {
         (0..names::DATABASE_COUNT).try_for_each(|database| check_database(login, database))?;
     } else if command.is(Flag::AllKeys) || call.named_keys().next().is_some() {
         check_database(login, call.cx.database)?;

@@ -16,10 +16,12 @@ use crate::connection::permissions;
 use crate::connection::stats::Meter;
 use crate::execution::request::{Request, Scope, Transaction};
 use crate::flag::Flag;
+use crate::functions::CheckedCatalog;
 use crate::memory_limits::Claim;
 use crate::pubsub::subscriptions::{Kind, Subscriptions};
 use crate::server::{Server, Shared};
 use crate::table;
+use crate::tracking::session::Tracking;
 
 /// How much of an unknown command is shown in the error.
 const SHOWN_LEN_MAX: usize = 128;
@@ -52,6 +54,10 @@ pub struct Session {
     /// `None` until it first subscribes.
     pub(crate) subscriptions: Option<Box<Subscriptions>>,
     pub(crate) monitoring: Option<Monitoring>,
+    /// `None` unless the client tracks keys for its cache.
+    pub(crate) tracking: Option<Box<Tracking>>,
+    /// The functions by which the commands of this read of the socket go.
+    pub(crate) checked_catalog: Option<CheckedCatalog>,
     /// The last command without subcommands: the next one is often the same.
     last_command: Option<&'static Command>,
     /// The command that `CLIENT LIST` shows.
@@ -100,21 +106,21 @@ impl Session {
     /// Returns the session of a new connection.
     #[must_use]
     pub fn new(shared: &Arc<Shared>, login: Login, cx: CallContext, endpoints: Endpoints) -> Self {
+        let registration =
+            Registration::new(&shared.clients, shared.appearance.client_id_base, endpoints);
         Self {
             login,
-            cx,
+            cx: CallContext { client_id: registration.info.id, ..cx },
             shared: Arc::clone(shared),
-            registration: Registration::new(
-                &shared.clients,
-                shared.appearance.client_id_base,
-                endpoints,
-            ),
+            registration,
             reply_mode: ReplyMode::On,
             queue: Queue::default(),
             executing: Vec::new(),
             names_claim: Claim::default(),
             subscriptions: None,
             monitoring: None,
+            tracking: None,
+            checked_catalog: None,
             last_command: None,
             listed_command: None,
             request: None,
@@ -133,6 +139,7 @@ impl Session {
     #[doc(hidden)]
     pub fn note_requests_ended(&mut self) {
         self.executing.clear();
+        self.checked_catalog = None;
     }
 
     /// Returns whether the connection must be closed after the last command's reply.
@@ -159,6 +166,13 @@ impl Session {
         self.registration.info.is_subscribed()
     }
 
+    /// Returns whether it tracks keys. Its cache may answer all reads, so it never counts as idle.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_tracking(&self) -> bool {
+        self.tracking.is_some()
+    }
+
     /// Returns whether it has sent `MONITOR`. It then never counts as idle.
     #[doc(hidden)]
     #[must_use]
@@ -183,6 +197,7 @@ impl Session {
         if counts != self.registration.info.subscription_counts {
             self.registration.change(|info| info.subscription_counts = counts);
         }
+        self.follow_tracking();
         self.cx.only_listens = self.is_subscribed() && self.cx.protocol == Protocol::Resp2;
     }
 
@@ -211,7 +226,20 @@ impl Session {
         self.registration.info.activity.note_arrival(self.cx.now_ms);
         let accepted = self.take_command(args, server, out);
         self.registration.info.activity.note_queued_count(self.queue.count());
+        if self.tracking.is_some() {
+            self.track(&accepted, server);
+        }
         accepted
+    }
+
+    #[cold]
+    fn track(&mut self, accepted: &Accepted<'_>, server: &dyn Server) {
+        if let Accepted::Request(request) = accepted {
+            self.track_reads(request, server);
+        }
+        let answered =
+            if let Accepted::Answered(call) = accepted { Some(call.command) } else { None };
+        self.note_tracked_command(answered);
     }
 
     #[inline]
@@ -264,6 +292,7 @@ impl Session {
         }
         // With wrong arguments it is an ordinary request, which finds Redis's first error.
         if let Ok(Some(wait)) = call.wait() {
+            self.settle_invalidations(server);
             return match self.block((&call, wait), server, out) {
                 Ok(()) => Accepted::Answered(call),
                 Err(failure) => Self::fail(call, failure, out),
@@ -272,7 +301,7 @@ impl Session {
         let request = match call.command.run {
             Run::One(_) => return Accepted::Request(Request::of(call)),
             _ if call.command.publishes.is_some() => return Accepted::Message(call),
-            Run::Keys(_) | Run::Collections(_) => match self.shared.scripts.attach(&mut call) {
+            Run::Keys(_) | Run::Collections(_) => match self.attach_script(&mut call, server) {
                 Ok(()) => self.request_of(call, None),
                 Err(failure) => return Self::fail(call, failure, out),
             },
@@ -283,6 +312,16 @@ impl Session {
             }
         };
         Accepted::Request(request)
+    }
+
+    /// Gives a call its script or its library, if it runs one.
+    #[inline]
+    fn attach_script(&mut self, call: &mut Call<'_>, server: &mut dyn Server) -> Outcome<()> {
+        if call.command.is(Flag::Function) {
+            self.attach_library(call, server)
+        } else {
+            self.shared.scripts.attach(call)
+        }
     }
 
     fn fail<'a>(call: Call<'a>, Failure(text): Failure, out: &mut Vec<u8>) -> Accepted<'a> {

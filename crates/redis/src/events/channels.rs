@@ -60,7 +60,7 @@ impl Shared {
             }
             let mut reached = Subscribers::new();
             for event in events.by_ref().take(BATCH_COUNT) {
-                let Some((database, key)) = names::key_in(event.name) else { continue };
+                let Some((database, key)) = names::users_key_in(event.name) else { continue };
                 let admit = |login: &Login| admit(login, database, key);
                 for letter in [KEYSPACE, KEYEVENT].into_iter().filter(|it| has_letter(*it)) {
                     let Message { channel, payload, .. } =

@@ -9,7 +9,7 @@ pub(crate) const NEW: u8 = b'n';
 pub(crate) const KEYSPACE: u8 = b'K';
 pub(crate) const KEYEVENT: u8 = b'E';
 
-/// What `A` stands for. Nothing is evicted (`e`), and there are no modules (`d`).
+/// What `A` stands for. There are no modules (`d`).
 const ALL: &[u8] = b"g$lshzxetd";
 const OTHERS: &[u8] = &[NEW, KEYSPACE, KEYEVENT];
 

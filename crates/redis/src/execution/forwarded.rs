@@ -10,18 +10,25 @@
 //! The form is `*` for the replies of a transaction, and `1` for the reply of one command. The watched
 //! version is empty if the key is not watched. A script travels with its source. The keys before the commands
 //! are [names], and the name of a command for another database than 0 is followed by `@` and its number.
+//!
+//! From format level 6 on, two more marks may follow that number: `,l` and the number of a client
+//! that tracks keys with `NOLOOP`, and `,t` for `CLIENT NO-TOUCH`. `FCALL` has the source of its
+//! library as a further, last argument.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use resp::{Arg, parse_integer};
 
-use crate::call::{Call, CallContext, Failure, Outcome};
+use crate::call::{Call, CallContext, Failure, KnownScript, Outcome};
 use crate::commands::all_keys::CLEAR;
 use crate::commands::members::field_expiry::REMOVE_EXPIRED;
 use crate::commands::transactions::{EXEC, VERSION};
 use crate::execution::request::{KEY_COUNT_MAX, Request, Scope, Step, Transaction};
 use crate::execution::watch::DELETE_EXPIRED;
 use crate::flag::Flag;
+use crate::script::sha1_hex;
+use crate::system_keys::{EXCHANGE, PEEK};
 use crate::table::find;
 
 const TRANSACTION: &[u8] = b"transaction";
@@ -32,34 +39,73 @@ fn number(count: usize) -> Arg<'static> {
     Cow::Owned(count.to_string().into_bytes())
 }
 
+/// Returns the command's name with what the other server must know of its context.
+fn marked_name(name: &'static str, cx: &CallContext) -> Arg<'static> {
+    let is_no_touch = cx.is_no_touch && cx.has_newer_commands;
+    if cx.database == 0 && !cx.is_noloop && !is_no_touch {
+        return name.as_bytes().into();
+    }
+    let mut marked = format!("{name}@{}", cx.database);
+    if cx.is_noloop {
+        marked += &format!(",l{}", cx.client_id);
+    }
+    if is_no_touch {
+        marked += ",t";
+    }
+    marked.into_bytes().into()
+}
+
+/// Returns the context that the marks behind a name describe.
+fn marked_context(marks: &[u8], mut cx: CallContext) -> Option<CallContext> {
+    let mut marks = marks.split(|byte| *byte == b',');
+    cx.database = parse_integer(marks.next()?)?.try_into().ok()?;
+    for mark in marks {
+        match mark {
+            [b'l', id @ ..] => {
+                cx.client_id = parse_integer(id)?;
+                cx.is_noloop = true;
+            }
+            b"t" => cx.is_no_touch = true,
+            _ => return None,
+        }
+    }
+    let is_known = cx.database < names::DATABASE_COUNT || cx.database == names::SYSTEM_DATABASE;
+    is_known.then_some(cx)
+}
+
+/// Returns how many arguments [`push_call`] appends.
+fn arg_count(call: &Call<'_>) -> usize {
+    call.args.len() + usize::from(call.command.is(Flag::Function))
+}
+
 /// Appends a command's arguments. The name in the table tells subcommands apart.
 fn push_call<'r>(call: &'r Call<'_>, args: &mut Vec<Arg<'r>>) {
-    let name = match call.script {
-        None => call.command.name,
-        Some(_) if call.command.is(Flag::ReadOnly) => "eval_ro",
-        Some(_) => "eval",
+    let is_function = call.command.is(Flag::Function);
+    let name = match (&call.script, is_function, call.command.is(Flag::ReadOnly)) {
+        (None, ..) => call.command.name,
+        (Some(_), false, true) => "eval_ro",
+        (Some(_), false, false) => "eval",
+        (Some(_), true, true) => "fcall_ro",
+        (Some(_), true, false) => "fcall",
     };
-    args.push(match call.cx.database {
-        0 => name.as_bytes().into(),
-        database => format!("{name}@{database}").into_bytes().into(),
-    });
-    args.extend(
-        (1..call.args.len()).map(|at| if at == 1 { call.source() } else { call.arg(at) }.into()),
-    );
+    args.push(marked_name(name, &call.cx));
+    let arg = |at| if at == 1 && !is_function { call.source() } else { call.arg(at) };
+    args.extend((1..call.args.len()).map(|at| arg(at).into()));
+    if is_function {
+        args.push(call.source().into());
+    }
 }
 
 /// Returns the command of these arguments.
-fn read_call<'a>(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Call<'a>> {
+fn read_call<'a>(mut args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Call<'a>> {
     let name = args.first().map_or(&[][..], |name| name);
-    let (name, database) = name.split_at(memchr::memchr(b'@', name).unwrap_or(name.len()));
-    let database = database.get(1..).map_or(Some(0), |it| parse_integer(it)?.try_into().ok());
-    let database = database.filter(|it| *it < names::DATABASE_COUNT).ok_or(Failure::SYNTAX)?;
-    let cx = CallContext { database, ..cx };
+    let (name, marks) = name.split_at(memchr::memchr(b'@', name).unwrap_or(name.len()));
+    let cx = marks.get(1..).map_or(Some(cx), |it| marked_context(it, cx)).ok_or(Failure::SYNTAX)?;
     if name == CLEAR.name.as_bytes() && CLEAR.has_right_arity(args.len()) {
         // Its key is reserved, which the check of keys would refuse.
         return Ok(Call { command: &CLEAR, args, cx, script: None });
     }
-    let internal = [&VERSION, &DELETE_EXPIRED, &REMOVE_EXPIRED]
+    let internal = [&VERSION, &DELETE_EXPIRED, &REMOVE_EXPIRED, &PEEK, &EXCHANGE]
         .into_iter()
         .find(|it| it.name.as_bytes() == name);
     let command = internal.or_else(|| find(name));
@@ -68,7 +114,9 @@ fn read_call<'a>(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Call<'a>> {
         is_whole && command.needs_keys() && !command.is(Flag::Hashed)
     });
     let command = command.ok_or(Failure::from(UNKNOWN))?.form(args.len());
-    let call = Call { command, args, cx, script: None };
+    let source = if command.is(Flag::Function) { args.pop() } else { None };
+    let script = source.map(|source| Arc::new(KnownScript::new(sha1_hex(&source), &source)));
+    let call = Call { command, args, cx, script };
     call.check_lengths().map(|()| call)
 }
 
@@ -93,7 +141,7 @@ impl<'a> Request<'a> {
             args.extend([key.into(), version.into()]);
         }
         let push = |call: &'r Call<'_>, args: &mut Vec<Arg<'r>>| {
-            args.push(number(call.args.len()));
+            args.push(number(arg_count(call)));
             push_call(call, args);
         };
         let Some(transaction) = &self.transaction else { return push(&self.call, args) };
@@ -126,8 +174,8 @@ impl<'a> Request<'a> {
                 .watched
                 .extend((!version.is_empty()).then(|| (key.into_owned(), version.into_owned())));
         }
-        while let Ok(arg_count) = next() {
-            transaction.steps.push(match count(arg_count)? {
+        while let Ok(word) = next() {
+            transaction.steps.push(match count(word)? {
                 0 => Step::Answered(next()?.into_owned()),
                 arg_count => Step::Call(read_call(
                     (0..arg_count).map(|_| next()).collect::<Outcome<_>>()?,

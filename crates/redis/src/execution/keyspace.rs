@@ -68,6 +68,12 @@ pub trait Records {
     #[doc(hidden)]
     fn mark_as_drain(&mut self) {}
 
+    /// Returns whether a database has reached its limit, and cannot evict (R93).
+    #[doc(hidden)]
+    fn is_over_limit(&self, _database: u8) -> bool {
+        false
+    }
+
     /// Returns whether keyspace notifications are on.
     #[doc(hidden)]
     fn wants_events(&self) -> bool {

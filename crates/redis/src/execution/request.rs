@@ -98,8 +98,14 @@ impl<'a> Request<'a> {
         let names = Box::default();
         let survey = KeptSurvey::default();
         let mut request = Self { call, transaction, scope, names, has_fixed_key, survey };
-        let may_have_names = request.call.cx.database > 0 || request.transaction.is_some();
-        if may_have_names && request.calls().any(|call| call.cx.database > 0) {
+        // An empty argument is rare, and quicker to find than the keys.
+        let may_have_names =
+            |call: &Call<'_>| call.cx.database > 0 || call.args.iter().any(|arg| arg.is_empty());
+        let has_names = match request.transaction {
+            Some(_) => request.calls().any(may_have_names),
+            None => may_have_names(&request.call),
+        };
+        if has_names {
             let named =
                 request.calls().flat_map(|call| call.named_keys().map(|key| call.cx.name(key)));
             request.names = named.map(Cow::into_owned).collect();
@@ -299,6 +305,42 @@ impl<'a> Request<'a> {
         }
     }
 
+    /// Returns the database of its first command that may add data, if it has one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn growing_database(&self) -> Option<u8> {
+        let may_add = |call: &&Call<'_>| {
+            call.may_add() || call.is_script() && !call.command.is(Flag::ReadOnly)
+        };
+        self.calls().find(may_add).map(|call| call.cx.database)
+    }
+
+    /// Returns the database of the command; for a transaction, that of its `EXEC`.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn database(&self) -> u8 {
+        self.call.cx.database
+    }
+
+    /// Returns whether its reads count as uses of their keys (R94).
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn is_use(&self) -> bool {
+        let is_use = |call: &Call<'_>| !call.cx.is_no_touch && !call.command.is(Flag::NoTouch);
+        if self.transaction.is_none() { is_use(&self.call) } else { self.calls().any(is_use) }
+    }
+
+    /// Returns the number of its client, if that needs to hear nothing of its own writes (R95).
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn noloop_client(&self) -> Option<i64> {
+        let first = if self.transaction.is_none() { Some(&self.call) } else { self.calls().next() };
+        first.filter(|call| call.cx.is_noloop).map(|call| call.cx.client_id)
+    }
+
     /// Returns whether it only deletes.
     #[must_use]
     #[inline]
@@ -346,6 +388,9 @@ impl<'a> Request<'a> {
         let mut hasher = FixedState::default().build_hasher();
         for call in self.calls() {
             (row(call), call.script.as_ref().map(|script| &script.sha)).hash(&mut hasher);
+            if call.command.is(Flag::Function) {
+                call.arg(1).hash(&mut hasher);
+            }
         }
         hasher.finish()
     }
@@ -534,6 +579,9 @@ impl<'a> Request<'a> {
         out: &mut Vec<u8>,
         notices: &mut Notices,
     ) -> Outcome<()> {
+        if self.call.may_add() && records.is_over_limit(self.call.cx.database) {
+            return Err(Failure::OVER_LIMIT);
+        }
         let key = self.key();
         let mut written = None;
         let mut needs_pages = false;
@@ -667,7 +715,15 @@ impl<'a> Request<'a> {
             return Ok(());
         }
         check_replies(self.steps().next(), out.get(reply_start..).unwrap_or_default())?;
+        let has_added = !drains.is_drain();
         for (name, written) in &overlay.changes {
+            let records = &*overlay.source.records;
+            if has_added
+                && written.is_some()
+                && names::key_in(name).is_some_and(|(database, _)| records.is_over_limit(database))
+            {
+                return Err(Failure::OVER_LIMIT);
+            }
             if holds::leaves_for_waiters(self, name, written, time.now_ms, overlay.source.records)?
             {
                 return Ok(());

@@ -115,6 +115,10 @@ impl Subscriber {
         self.client.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn protocol(&self) -> Protocol {
+        self.client().0
+    }
+
     /// Returns its protocol, and what its user's present permissions say about a message.
     fn admission(&self, admit: Admit<'_>) -> (Protocol, Admission) {
         let (protocol, login) = &mut *self.client();
@@ -267,6 +271,16 @@ pub(crate) struct Subscriptions {
     names: ByKind<BTreeSet<Vec<u8>>>,
     /// The memory of the names. The caller of [`add`](Self::add) claims it.
     pub(crate) claim: Claim,
+    /// `None` outside of `EXEC`.
+    held: Option<Held>,
+}
+
+/// What the commands of a transaction have done, until its reply is whole.
+#[derive(Debug, Default)]
+struct Held {
+    confirmations: Vec<u8>,
+    /// The new subscriptions. They get no messages yet.
+    added: Vec<(Kind, Vec<u8>)>,
 }
 
 impl Subscriptions {
@@ -283,6 +297,7 @@ impl Subscriptions {
             subscriber,
             names: ByKind::default(),
             claim: Claim::default(),
+            held: None,
         }
     }
 
@@ -300,10 +315,41 @@ impl Subscriptions {
         if !self.names.get_mut(kind).insert(name.to_vec()) {
             self.claim.shrink(subscription_len(name));
         }
+        let confirmation = self.confirmation(kind, b"subscribe", Some(name));
+        match &mut self.held {
+            Some(held) => {
+                held.confirmations.extend(confirmation);
+                held.added.push((kind, name.to_vec()));
+            }
+            None => self.register(vec![(kind, name.to_vec())], confirmation),
+        }
+    }
+
+    /// Lets messages to these names follow a reply.
+    fn register(&self, added: Vec<(Kind, Vec<u8>)>, reply: Vec<u8>) {
         let mut names = self.registry.write();
-        let subscribers = names.get_mut(kind).entry(name.to_vec()).or_default();
-        subscribers.insert(self.id, Arc::clone(&self.subscriber));
-        self.confirm(kind, b"subscribe", Some(name));
+        for (kind, name) in added {
+            let subscribers = names.get_mut(kind).entry(name).or_default();
+            subscribers.insert(self.id, Arc::clone(&self.subscriber));
+        }
+        self.subscriber.outlet.queue(reply.into());
+    }
+
+    /// Keeps confirmations and new subscriptions back, because they are part of a transaction.
+    pub(crate) fn hold(&mut self) {
+        self.held = Some(Held::default());
+    }
+
+    /// Returns the confirmations that were kept back since the last call.
+    pub(crate) fn take_confirmations(&mut self) -> Vec<u8> {
+        self.held.as_mut().map(|held| std::mem::take(&mut held.confirmations)).unwrap_or_default()
+    }
+
+    /// Queues the transaction's reply. Its subscriptions get messages from then on.
+    pub(crate) fn release(&mut self, reply: Vec<u8>) {
+        let mut added = self.held.take().unwrap_or_default().added;
+        added.retain(|(kind, name)| self.names.get(*kind).contains(name));
+        self.register(added, reply);
     }
 
     /// Unsubscribes, and queues the confirmation. Without a name it only confirms.
@@ -312,7 +358,11 @@ impl Subscriptions {
             self.unregister(kind, name);
             self.claim.shrink(subscription_len(name));
         }
-        self.confirm(kind, b"unsubscribe", name);
+        let confirmation = self.confirmation(kind, b"unsubscribe", name);
+        match &mut self.held {
+            Some(held) => held.confirmations.extend(confirmation),
+            None => self.subscriber.outlet.queue(confirmation.into()),
+        }
     }
 
     /// Sends the confirmations.
@@ -329,7 +379,7 @@ impl Subscriptions {
         }
     }
 
-    fn confirm(&self, kind: Kind, verb: &[u8], name: Option<&[u8]>) {
+    fn confirmation(&self, kind: Kind, verb: &[u8], name: Option<&[u8]>) -> Vec<u8> {
         let (mut bytes, protocol) = (Vec::new(), self.subscriber.client().0);
         let mut out = Writer::new(&mut bytes, protocol);
         out.push(3);
@@ -341,7 +391,7 @@ impl Subscriptions {
         let ByKind { channels, patterns, shards } = &self.names;
         let left = if kind == Kind::Shard { shards.len() } else { channels.len() + patterns.len() };
         out.integer(count(left));
-        self.subscriber.outlet.queue(bytes.into());
+        bytes
     }
 }
 

@@ -7,6 +7,7 @@
 //! | instructions | a hook. One instruction can take time in proportion to the heap (`a < b`, `a .. b`, `next`), so the larger the heap, the more often it runs |
 //! | functions in C that allocate (`table.concat`, `string.upper`) | the end of each garbage collection, which comes at the latest when the heap has doubled |
 //! | functions in C that can run for long without allocating | they are replaced or wrapped: `prelude.lua`, `string_library` |
+//! | coroutines, which each have their own hook | every switch between two of them |
 //! | functions in Rust | they call [`check`] for each value |
 
 use std::cell::Cell;
@@ -71,6 +72,12 @@ fn hook_every(lua: &Lua, count: u32) -> mlua::Result<()> {
         }
         Ok(VmState::Continue)
     })
+}
+
+/// Runs when a coroutine takes over. Its hook may be from a time when the heap was smaller.
+pub(super) fn switch(lua: &Lua) -> mlua::Result<()> {
+    check(lua)?;
+    hook_every(lua, instruction_count(lua))
 }
 
 /// Runs after each garbage collection. It must not raise an error, because it may run inside a call

@@ -22,8 +22,8 @@
 //!
 //! **Owns** the Lua states and the cache of scripts.
 //!
-//! **May call** the keyspace of `execution/`, commands by their rows, and `connection/` for
-//! what a user may call.
+//! **May call** the keyspace of `execution/`, commands by their rows, `connection/` for what a
+//! user may call, and `functions/` for what a library registers.
 
 mod arguments;
 mod bit;
@@ -56,5 +56,6 @@ pub(crate) use limits::check_time;
 pub use pool::suspend_scripts;
 pub(crate) use pool::{take_turn_for, try_turn};
 pub(crate) use random::{index_below as random_index, seed as seed_random};
-pub(crate) use run::check;
+pub use run::script_start_count;
+pub(crate) use run::{check, register_functions};
 pub(crate) use source::{Script, sha1_hex};

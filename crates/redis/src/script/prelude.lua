@@ -3,11 +3,11 @@
 local host = ...
 local error, pcall, rawget, rawset, select, tonumber, type = error, pcall, rawget, rawset, select, tonumber, type
 local collectgarbage, gcinfo, load, newproxy, tostring, unpack = collectgarbage, gcinfo, load, newproxy, tostring, unpack
-local foreach, foreachi, insert, remove, sort = table.foreach, table.foreachi, table.insert, table.remove, table.sort
+local concat, foreach, foreachi, insert, remove, sort = table.concat, table.foreach, table.foreachi, table.insert, table.remove, table.sort
 local modf, match, sub = math.modf, string.match, string.sub
 local real = _G
 local base = {}
-for _, name in ipairs({"assert", "getmetatable", "ipairs", "next", "pairs", "rawequal", "rawget", "rawset", "select",
+for _, name in ipairs({"assert", "gcinfo", "getmetatable", "ipairs", "next", "pairs", "rawequal", "rawget", "rawset", "select",
         "setmetatable", "tonumber", "tostring", "type", "_VERSION"}) do
     base[name] = real[name]
 end
@@ -126,6 +126,52 @@ base.loadstring = relocating(function(...)
     return compile(text, match(name or text, "^%Z*"))
 end)
 
+base.load = relocating(function(...)
+    local read, name = ...
+    if type(read) ~= "function" then
+        -- This raises the error.
+        load(...)
+    end
+    local pieces = {}
+    local is_done, cause = pcall(function()
+        for piece in read do
+            if piece == "" then break end
+            if type(piece) ~= "string" and type(piece) ~= "number" then
+                error("reader function must return a string", 0)
+            end
+            pieces[#pieces + 1] = piece
+        end
+    end)
+    if not is_done then
+        return nil, catch(cause)
+    end
+    return compile(concat(pieces), match(name or "=(load)", "^%Z*"))
+end)
+
+-- Each coroutine counts its own instructions, so the limits are checked whenever another one takes over.
+local create, resume, yield = coroutine.create, coroutine.resume, coroutine.yield
+local function switched(...)
+    host.switch()
+    return ...
+end
+local function resumed(thread, ...)
+    return switched(resume(thread, switched(...)))
+end
+local function forwarded(is_done, ...)
+    if not is_done then
+        error((...), 0)
+    end
+    return ...
+end
+coroutine.resume = relocating(function(...) return caught(resumed(...)) end)
+coroutine.wrap = relocating(function(work)
+    local thread = create(work)
+    return function(...) return forwarded(resumed(thread, ...)) end
+end)
+function coroutine.yield(...)
+    return switched(yield(...))
+end
+
 -- Returns an argument as C's `int`, or nothing if it is no number.
 local function int(value)
     local number = tonumber(value)
@@ -135,13 +181,13 @@ local function int(value)
     end
 end
 
--- The original crashes if the number of results is no `int`.
+-- Redis's stack has 8,000 places for arguments and results. The original crashes if their number is no `int`.
 local any_unpack = relocating(function(...)
     local list, first, last = ...
     if type(list) == "table" then
         first, last = first == nil and 1 or int(first), last == nil and #list or int(last)
         if first and last then
-            if last - first >= 2^30 then
+            if first <= last and last - first + select("#", ...) >= 8000 then
                 error("too many results to unpack")
             end
             return unpack(list, first, last)
@@ -151,7 +197,7 @@ local any_unpack = relocating(function(...)
 end)
 function base.unpack(...)
     local list, first, last = ...
-    if first == nil and last == nil and type(list) == "table" and #list < 7000 then
+    if first == nil and last == nil and type(list) == "table" and #list < 8000 then
         return unpack(list)
     end
     return any_unpack(...)
@@ -256,7 +302,7 @@ local function read_only(library)
     shared[#shared + 1] = setmetatable({}, {__index = library, __newindex = locked, __metatable = false})
     return shared[#shared]
 end
-for _, name in ipairs({"math", "string", "table"}) do
+for _, name in ipairs({"coroutine", "math", "string", "table"}) do
     base[name] = read_only(real[name])
 end
 for _, name in ipairs({"bit", "cjson", "cmsgpack", "os", "redis", "struct"}) do
@@ -267,9 +313,7 @@ base._G = real
 for name in pairs(real) do real[name] = nil end
 base.setmetatable(base, {
     __index = function(_, name)
-        if name ~= "KEYS" and name ~= "ARGV" then
-            error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
-        end
+        error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
     end,
 })
 base.setmetatable(real, {__index = base, __newindex = locked, __metatable = false})
@@ -284,4 +328,91 @@ end
 local function prepare(call, keys, arguments)
     redis.call, base.KEYS, base.ARGV = call, keys, arguments
 end
-return base, shared, compile, prepare, pcall
+
+local FLAGS = {"no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"}
+local next, lower = next, string.lower
+local function refuse(text)
+    host.raise("ERR " .. text)
+end
+
+-- Returns the given flags in Redis's order.
+local function known_flags(given)
+    local flags, is_given = {}, {}
+    for index = 1, #given do
+        if type(given[index]) ~= "string" then refuse("unknown flag given") end
+        is_given[lower(given[index])] = true
+    end
+    for index = 1, #FLAGS do
+        if is_given[FLAGS[index]] then
+            flags[#flags + 1], is_given[FLAGS[index]] = FLAGS[index], nil
+        end
+    end
+    if next(is_given) then refuse("unknown flag given") end
+    return flags
+end
+
+-- Returns the function that the named arguments of `redis.register_function` describe.
+local ARGUMENT_TYPES = {function_name = "string", description = "string", callback = "function", flags = "table"}
+local function named_function(given)
+    if type(given) ~= "table" then
+        refuse("calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).")
+    end
+    for key, value in next, given do
+        local wanted = ARGUMENT_TYPES[key]
+        if type(key) ~= "string" then
+            refuse("named argument key given to redis.register_function is not a string")
+        elseif not wanted then
+            refuse("unknown argument given to redis.register_function")
+        elseif key == "flags" and type(value) ~= wanted then
+            refuse("flags argument to redis.register_function must be a table representing function flags")
+        elseif type(value) ~= wanted then
+            refuse(key .. " argument given to redis.register_function must be a " .. wanted)
+        end
+    end
+    if not given.function_name then refuse("redis.register_function must get a function name argument") end
+    if not given.callback then refuse("redis.register_function must get a callback argument") end
+    return {name = given.function_name, callback = given.callback, description = given.description, flags = known_flags(given.flags or {})}
+end
+
+local function described_function(...)
+    local name, callback = ...
+    if select("#", ...) == 1 then
+        return named_function(name)
+    elseif select("#", ...) ~= 2 then
+        refuse("wrong number of arguments to redis.register_function")
+    elseif type(name) ~= "string" then
+        refuse("first argument to redis.register_function must be a string")
+    elseif type(callback) ~= "function" then
+        refuse("second argument to redis.register_function must be a function")
+    end
+    return {name = name, callback = callback, flags = {}}
+end
+
+-- Runs a library. Returns its functions in a list, which also has them by their names in small letters.
+local function register(library)
+    local functions = {}
+    function redis.register_function(...)
+        local new = described_function(...)
+        if not match(new.name, "^[%w_]+$") then
+            refuse("Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")
+        elseif functions[lower(new.name)] then
+            refuse("Function already exists in the library")
+        end
+        functions[#functions + 1], functions[lower(new.name)] = new, new
+    end
+    prepare()
+    local is_done, cause = pcall(library)
+    redis.register_function = nil
+    return is_done, is_done and functions or cause
+end
+
+-- The library runs anew for each call, so its variables never carry anything from one call to another.
+local function call_function(library, name, call, keys, arguments)
+    local is_done, functions = register(library)
+    if not is_done then
+        return false, functions
+    end
+    prepare(call)
+    return pcall(function() return functions[name].callback(keys, arguments) end)
+end
+return base, shared, compile, prepare, pcall, register, call_function

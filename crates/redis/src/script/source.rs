@@ -13,6 +13,8 @@ pub(crate) struct Script<'a> {
     pub(super) source: &'a [u8],
     /// The hash of the source, if it is known.
     pub(super) sha: Option<&'a str>,
+    /// The function to call, if the source is a library.
+    pub(super) function: Option<&'a [u8]>,
     pub(super) keys: &'a [Arg<'a>],
     pub(super) args: &'a [Arg<'a>],
     pub(super) is_read_only: bool,

@@ -18,6 +18,7 @@ use super::redis_library::{self, ScriptProtocol};
 use super::source::Script;
 use super::{bit, deadline, json, msgpack, random, shebang, string_library, structs, values};
 use crate::execution::keyspace::Keyspace;
+use crate::functions::library;
 
 /// Most compiled scripts of a state, and most bytes of their sources. The least recently used ones
 /// are compiled again when they are needed. A larger heap would slow all scripts down.
@@ -67,6 +68,24 @@ impl From<mlua::Error> for Stop {
     }
 }
 
+/// What a source is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    Script,
+    Library,
+}
+
+impl Origin {
+    fn of(script: &Script<'_>) -> Self {
+        if script.function.is_some() { Self::Library } else { Self::Script }
+    }
+
+    /// Returns the name of the source in the places of errors.
+    fn name(self) -> &'static str {
+        if self == Self::Script { "user_script" } else { "user_function" }
+    }
+}
+
 /// A Lua state.
 pub(super) struct Vm {
     /// The table behind the globals.
@@ -77,6 +96,10 @@ pub(super) struct Vm {
     /// Sets `redis.call`, `KEYS` and `ARGV`.
     prepare: Function,
     pcall: Function,
+    /// Runs a library, and returns what it registers.
+    register: Function,
+    /// Runs a library, and calls one of its functions.
+    call_function: Function,
     /// The library `redis`, and the version that it shows. That rises with the format level.
     redis: Table,
     redis_version: &'static str,
@@ -94,6 +117,7 @@ pub(super) struct Vm {
 fn host_functions(lua: &Lua) -> mlua::Result<Table> {
     let host = lua.create_table()?;
     host.set("check", lua.create_function(|lua, ()| limits::check(lua))?)?;
+    host.set("switch", lua.create_function(|lua, ()| limits::switch(lua))?)?;
     host.set("after_collection", lua.create_function(|lua, ()| limits::after_collection(lua))?)?;
     host.set("random", lua.create_function(|_, ()| Ok(random::next()))?)?;
     let seed = |_: &Lua, seed: f64| {
@@ -137,7 +161,8 @@ impl Vm {
         host.set("bit", bit::library(&lua)?)?;
         host.set("struct", structs::library(&lua)?)?;
         let prelude = errors::load_own(&lua, include_str!("prelude.lua"));
-        let (base, shared, compile, prepare, pcall) = prelude.call(host)?;
+        let (base, shared, compile, prepare, pcall, register, call_function) =
+            prelude.call(host)?;
         let (functions, sources_len) = (LruCache::unbounded(), 0);
         Ok(Self {
             base,
@@ -145,6 +170,8 @@ impl Vm {
             compile,
             prepare,
             pcall,
+            register,
+            call_function,
             redis,
             redis_version: "",
             json_settings,
@@ -160,6 +187,7 @@ impl Vm {
         &mut self,
         source: &[u8],
         sha: Option<&str>,
+        origin: Origin,
     ) -> Result<(Function, String), Stop> {
         limits::start(&self.lua)?;
         let sha = sha.map_or_else(
@@ -170,9 +198,10 @@ impl Vm {
             return Ok((self.lua.registry_value(key)?, sha));
         }
         let (_, code) = shebang::split(source);
-        let function = match self.compile.call((self.lua.create_string(code)?, "@user_script"))? {
+        let name = format!("@{}", origin.name());
+        let function = match self.compile.call((self.lua.create_string(code)?, name))? {
             (Some(function), _) => function,
-            (None::<Function>, text) => return Err(syntax_error(text)),
+            (None::<Function>, text) => return Err(syntax_error(text, origin)),
         };
         let key = self.lua.create_registry_value(&function)?;
         self.sources_len += source.len();
@@ -193,7 +222,7 @@ impl Vm {
         keyspace: &mut dyn Keyspace,
         out: &mut Vec<u8>,
     ) -> Result<(), Stop> {
-        let (function, sha) = self.compiled(script.source, script.sha)?;
+        let (function, sha) = self.compiled(script.source, script.sha, Origin::of(script))?;
         let version = script.cx.redis_version();
         if version != self.redis_version {
             redis_library::set_version(&self.redis, version)?;
@@ -215,16 +244,49 @@ impl Vm {
                 redis_library::call(lua, &args, (script, self.protocol.get()), keyspace, is_raised)
             };
             let call = limits::making_small_values(&self.lua, 0, || scope.create_function(call))?;
+            if let Some(name) = script.function {
+                let name = self.lua.create_string(name.to_ascii_lowercase())?;
+                return self.call_function.call((function, name, call, keys, arguments));
+            }
             self.prepare.call::<()>((call, keys, arguments))?;
             self.pcall.call(function)
         })?;
         if !is_done {
-            return Err(self.failure(value, &sha, out.len())?);
+            let name = script.function.map_or(sha.into(), String::from_utf8_lossy);
+            return Err(self.failure(value, &name, Origin::of(script), out.len())?);
         }
         let mut writer = Writer::new(out, script.cx.protocol);
         let style =
             values::Style { script_protocol: self.protocol.get(), digits: script.cx.digits() };
         Ok(values::write(&self.lua, &value, style, &mut writer, 0)?)
+    }
+
+    /// Runs the source of a library, and returns the functions that it registers.
+    pub(super) fn registered(&mut self, source: &[u8]) -> Result<Vec<library::Function>, Stop> {
+        let (chunk, _) = self.compiled(source, None, Origin::Library)?;
+        limits::start(&self.lua)?;
+        random::seed_script(None);
+        let list = match self.register.call((chunk,))? {
+            (true, Value::Table(list)) => list,
+            (_, cause) => {
+                let Caught { value, reply_line } = errors::catch(&self.lua, cause)?;
+                let text = self.text_of(value)?.to_string_lossy();
+                let prefix = if reply_line.is_some() { "" } else { "ERR " };
+                return Err(Stop::undone(&format!(
+                    "ERR Error registering functions: {prefix}{text}"
+                )));
+            }
+        };
+        let bytes = |text: LuaString| text.as_bytes().to_vec();
+        let functions = list.sequence_values::<Table>().map(|function| {
+            let function = function?;
+            Ok(library::Function {
+                name: bytes(function.raw_get("name")?),
+                description: function.raw_get::<Option<_>>("description")?.map(bytes),
+                flags: function.raw_get("flags")?,
+            })
+        });
+        Ok(functions.collect::<mlua::Result<_>>()?)
     }
 
     fn table_of(&self, texts: &[Arg<'_>]) -> mlua::Result<Table> {
@@ -242,26 +304,38 @@ impl Vm {
         })
     }
 
-    /// Returns the error reply of a script that failed. `written_len` bytes of replies precede it.
-    fn failure(&self, cause: Value, sha: &str, written_len: usize) -> mlua::Result<Stop> {
-        let Caught { value, reply_line } = errors::catch(&self.lua, cause)?;
-        let text = match value {
+    /// Returns the text of an error's value.
+    fn text_of(&self, value: Value) -> mlua::Result<LuaString> {
+        Ok(match value {
             Value::String(text) => text,
             // This may run the value's `__tostring`.
             value => match self.pcall.call((self.base.raw_get::<Value>("tostring")?, value))? {
                 (true, Value::String(text)) => text,
                 _ => self.lua.create_string("the script's error has no text")?,
             },
-        };
+        })
+    }
+
+    /// Returns the error reply of the script or function of this `name`, which has failed.
+    /// `written_len` bytes of replies precede it.
+    fn failure(
+        &self,
+        cause: Value,
+        name: &str,
+        origin: Origin,
+        written_len: usize,
+    ) -> mlua::Result<Stop> {
+        let Caught { value, reply_line } = errors::catch(&self.lua, cause)?;
+        let text = self.text_of(value)?;
         let text = &*text.as_bytes();
         if text == NO_MEMORY.as_bytes() {
             return Ok(Stop::no_memory());
         }
         values::check_reply_len(written_len + text.len())?;
-        let line = reply_line.or_else(|| line_of(text));
-        let at = line.map_or(String::new(), |line| format!(", on @user_script:{line}"));
+        let line = reply_line.or_else(|| line_of(text, origin));
+        let at = line.map_or(String::new(), |line| format!(", on @{}:{line}", origin.name()));
         let prefix = if reply_line.is_some() { "" } else { "ERR " };
-        let text = [prefix.as_bytes(), text, format!(" script: {sha}{at}.").as_bytes()].concat();
+        let text = [prefix.as_bytes(), text, format!(" script: {name}{at}.").as_bytes()].concat();
         Ok(Stop { text, is_undone: false })
     }
 
@@ -282,16 +356,19 @@ impl Vm {
     }
 }
 
-fn syntax_error(text: Option<LuaString>) -> Stop {
+fn syntax_error(text: Option<LuaString>, origin: Origin) -> Stop {
     match text.map(|text| text.to_string_lossy()).unwrap_or_default() {
         text if text == NO_MEMORY => Stop::no_memory(),
+        text if origin == Origin::Library => {
+            Stop::undone(&format!("ERR Error compiling function: {text}"))
+        }
         text => Stop::undone(&format!("ERR Error compiling script (new function): {text}")),
     }
 }
 
 /// Returns the line that the text of an error begins with.
-fn line_of(text: &[u8]) -> Option<usize> {
-    let rest = text.strip_prefix(b"user_script:")?;
+fn line_of(text: &[u8], origin: Origin) -> Option<usize> {
+    let rest = text.strip_prefix(origin.name().as_bytes())?.strip_prefix(b":")?;
     resp::parse_integer(rest.get(..memchr::memchr(b':', rest)?)?)?.try_into().ok()
 }
 
@@ -303,17 +380,21 @@ mod tests {
     fn a_new_script_evicts_only_the_least_recently_used_function() {
         let mut vm = Vm::new().unwrap();
         let source = |number: usize| format!("return {number}").into_bytes();
-        let (hot, _) = vm.compiled(b"return 'hot'", None).unwrap();
+        let (hot, _) = vm.compiled(b"return 'hot'", None, Origin::Script).unwrap();
         for number in 0..3 * FUNCTION_COUNT_MAX {
-            vm.compiled(&source(number), None).unwrap();
-            assert_eq!(vm.compiled(b"return 'hot'", None).unwrap().0, hot, "it was compiled again");
+            vm.compiled(&source(number), None, Origin::Script).unwrap();
+            assert_eq!(
+                vm.compiled(b"return 'hot'", None, Origin::Script).unwrap().0,
+                hot,
+                "it was compiled again"
+            );
             assert_eq!(vm.functions.len(), FUNCTION_COUNT_MAX.min(number + 2));
             vm = vm.tidied().unwrap();
         }
         let large = vec![b' '; SOURCES_LEN_MAX - b"return 'hot'".len()];
-        vm.compiled(&large, None).unwrap();
+        vm.compiled(&large, None, Origin::Script).unwrap();
         assert_eq!((vm.functions.len(), vm.sources_len), (2, SOURCES_LEN_MAX));
-        vm.compiled(b" ", None).unwrap();
+        vm.compiled(b" ", None, Origin::Script).unwrap();
         assert_eq!((vm.functions.len(), vm.sources_len), (2, large.len() + 1));
     }
 }

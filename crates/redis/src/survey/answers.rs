@@ -36,12 +36,13 @@ const TOO_MUCH: &str =
 pub(super) struct Wording {
     args: Vec<Vec<u8>>,
     is_resp3: bool,
+    database: u8,
 }
 
 impl Wording {
     pub(super) fn of(call: &Call<'_>) -> Self {
         let args = call.args.iter().map(|arg| arg.to_vec()).collect();
-        Self { args, is_resp3: call.protocol() == Protocol::Resp3 }
+        Self { args, is_resp3: call.protocol() == Protocol::Resp3, database: call.cx.database }
     }
 }
 
@@ -88,6 +89,8 @@ pub(super) struct Survey {
     pub(super) keys: BTreeMap<Filter, Vec<Vec<u8>>>,
     pub(super) listings: BTreeMap<Filter, Listing>,
     pub(super) replies: BTreeMap<Wording, Outcome<Vec<u8>>>,
+    /// The seed of `RANDOMKEY`, from the first run on.
+    pub(super) seed: Option<u64>,
     footprint: Footprint,
 }
 

@@ -1,4 +1,4 @@
-//! `SCAN`, `KEYS`, `DBSIZE`, `INFO` and `PUBSUB` inside a request (R88).
+//! `SCAN`, `KEYS`, `RANDOMKEY`, `DBSIZE`, `INFO` and `PUBSUB` inside a request (R88).
 //!
 //! A run asks the servers when it meets such a command, and waits for the answer with its locks.
 //! Only the run of a batch of one may wait, so any other leaves its way. The answers are the

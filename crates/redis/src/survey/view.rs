@@ -49,11 +49,15 @@ pub(crate) struct View<'a> {
     login: Option<&'a Login>,
     survey: MutexGuard<'a, Survey>,
     databases: BTreeMap<u8, OwnKeys>,
+    random: fastrand::Rng,
 }
 
 impl<'a> View<'a> {
     pub(crate) fn new(asker: Asker<'a>) -> Self {
-        Self { login: asker.login, survey: asker.survey.lock(), databases: BTreeMap::new() }
+        let mut survey = asker.survey.lock();
+        let random =
+            fastrand::Rng::with_seed(*survey.seed.get_or_insert_with(|| fastrand::u64(..)));
+        Self { login: asker.login, survey, databases: BTreeMap::new(), random }
     }
 
     pub(crate) fn note_change(&mut self, change: &KeyChange) {
@@ -114,20 +118,57 @@ impl<'a> View<'a> {
         let database = call.cx.database;
         let filter =
             Filter { database, pattern: pattern.map(Vec::from), kind: kind.map(Vec::from) };
+        let (found, end) = self.step(&filter, cursor, count, call, keyspace)?;
+        out.array(2);
+        out.bulk(if end < CURSOR_END { end } else { 0 }.to_string());
+        write_keys(&found.iter().collect::<Vec<_>>(), out);
+        Ok(())
+    }
+
+    /// `RANDOMKEY`. Each run of a request draws the same numbers, so that it finds the same keys.
+    pub(crate) fn randomkey(
+        &mut self,
+        call: &Call<'_>,
+        keyspace: &mut dyn Keyspace,
+        out: &mut Writer<'_>,
+    ) -> Outcome<()> {
+        let filter = Filter { database: call.cx.database, pattern: None, kind: None };
+        for mut cursor in [self.random.u64(..CURSOR_END), 0] {
+            while cursor < CURSOR_END {
+                let found;
+                (found, cursor) = self.step(&filter, cursor, 1, call, keyspace)?;
+                if let Some(key) = self.random.choice(found) {
+                    out.bulk(key);
+                    return Ok(());
+                }
+            }
+        }
+        out.null();
+        Ok(())
+    }
+
+    /// Returns the keys of one step of a scan, and where it ends.
+    fn step(
+        &mut self,
+        filter: &Filter,
+        cursor: u64,
+        count: usize,
+        call: &Call<'_>,
+        keyspace: &mut dyn Keyspace,
+    ) -> Outcome<(Vec<Vec<u8>>, u64)> {
         self.survey
-            .ask(keyspace, |survey, cx| survey.fetch_step(&filter, cursor, count, call, cx))?;
-        let listing = self.survey.listings.get(&filter);
+            .ask(keyspace, |survey, cx| survey.fetch_step(filter, cursor, count, call, cx))?;
+        let listing = self.survey.listings.get(filter);
         let end = listing.and_then(|listing| listing.end_of_step(cursor, count));
         let (Some(listing), Some(mut end)) = (listing, end) else { unreachable!("it was fetched") };
-        out.array(2);
-        let own = self.databases.entry(database).or_default();
+        let own = self.databases.entry(filter.database).or_default();
         let until = |end| Placed::before(cursor)..Placed::before(end);
         // The listing's parts do not count the keys that the run has made.
         if let Some(placed) = own.live.range(until(end)).nth(count.max(PART_KEY_COUNT_MAX)) {
             end = placed.cursor.max(cursor + 1);
         }
-        let mut found = matching(own.live.range(until(end)), &filter)?;
-        if let Some(kind) = kind {
+        let mut found = matching(own.live.range(until(end)), filter)?;
+        if let Some(kind) = &filter.kind {
             let command = table::find(b"type").ok_or(Failure::SYNTAX)?;
             found.retain(|key| {
                 let mut reply = Vec::new();
@@ -137,9 +178,7 @@ impl<'a> View<'a> {
         }
         let stored = listing.keys.range(until(end)).map(|placed| &placed.key);
         found.extend(stored.filter(|key| !own.written.contains_key(*key)));
-        out.bulk(if end < CURSOR_END { end } else { 0 }.to_string());
-        write_keys(&found, out);
-        Ok(())
+        Ok((found.into_iter().cloned().collect(), end))
     }
 
     /// Writes the reply that a call has outside of a request.

@@ -6,7 +6,7 @@ use super::collection::{Collection, Database, Kind};
 use super::members::ALL;
 use super::scores;
 use super::stream::entries::Stream;
-use super::stream::group::{Group, Pending};
+use super::stream::group::{Consumer, Group, Pending};
 use super::stream::id::Id;
 use super::tree::{Order, put_bytes, take_bytes};
 use crate::call::{Failure, Outcome};
@@ -116,7 +116,7 @@ fn dump_stream(stream: &Stream<'_>, add: &mut dyn FnMut(Element)) {
             last_id: dumped_id(group.last_id),
             read_count: group.read_count,
         }));
-        for (name, seen_at_ms) in stream.consumers(&group) {
+        for Consumer { name, seen_at_ms, .. } in stream.consumers(&group) {
             add(Element::Consumer { group: group.name.clone(), name, seen_at_ms });
         }
         for pending in stream.pending_at(&group, stream.all_pending(&group, None)) {
@@ -232,12 +232,12 @@ fn add_to_stream(stream: &mut Stream<'_>, element: Element, len_max: usize) -> O
         }
         Element::Consumer { group, name, seen_at_ms } => {
             let group = stream.group(&group).ok_or(BAD_FORMAT)?;
-            stream.see_consumer(&group, &name, seen_at_ms)?;
+            stream.put_consumer(&group, &Consumer::active(&name, seen_at_ms))?;
         }
         Element::Pending(rdb::Pending { group, id, consumer, delivered_at_ms, delivery_count }) => {
             let group = stream.group(&group).ok_or(BAD_FORMAT)?;
             // An entry that `XNACK` has released comes without a consumer, but needs one here.
-            if consumer.is_empty() && !stream.has_consumer(&group, &consumer) {
+            if consumer.is_empty() && stream.consumer(&group, &consumer).is_none() {
                 stream.see_consumer(&group, &consumer, delivered_at_ms)?;
             }
             let pending = Pending { id: stored_id(id), delivered_at_ms, delivery_count, consumer };

@@ -8,6 +8,7 @@ use super::remote::Value;
 /// Errors that only Ringcask has, each with an argument of the commands that may get it. Redis is not
 /// given such a command.
 const REFUSALS: [(&str, &str); 4] = [
+    // Below format level 6.
     ("", "ERR a key has at least one byte"),
     // These overflow in Redis.
     ("9223372036854775807", "ERR timeout is out of range"),
@@ -149,6 +150,7 @@ impl Sides<'_> {
             _ if theirs.text == b"ERR Wrong number of args calling command from script" => {
                 ours.text == b"ERR Wrong number of args calling Redis command from script"
             }
+            _ if is_as_in_redis_70(args, &ours, &theirs) => true,
             _ if ours.kind == b'-' || !is_alike => ours == theirs,
             _ if args[0] == b"EVAL" => wrapped(&ours) == wrapped(&theirs),
             Mode::Exact | Mode::Intact | Mode::Blocks | Mode::Scans => ours == theirs,
@@ -186,6 +188,15 @@ impl Sides<'_> {
         let may_repeat = args.get(2).is_some_and(|count| count.starts_with(b"-"));
         distinct.is_subset(&all) && (may_repeat || distinct.len() * width == picked.len())
     }
+}
+
+/// Returns whether two replies differ as those of Redis 7.0 and 7.4 do, where the manual says so.
+fn is_as_in_redis_70(args: &[&[u8]], ours: &Value, theirs: &Value) -> bool {
+    let has = |word: &[u8]| args.iter().any(|arg| arg.eq_ignore_ascii_case(word));
+    let is_small = theirs.text == b"listpack" && matches!(&*ours.text, b"quicklist" | b"hashtable");
+    // 7.4 reads the range before it looks at the key.
+    let has_wrong_range = theirs.text.starts_with(b"ERR") && !ours.text.starts_with(b"ERR");
+    has(b"ENCODING") && is_small || (has(b"BITCOUNT") || has(b"BITPOS")) && has_wrong_range
 }
 
 fn run(side: &mut dyn Side, mode: Mode, args: &[&[u8]]) -> Value {
@@ -236,7 +247,8 @@ fn is_near(ours: &Value, theirs: &Value, is_time: bool) -> bool {
     let is_pending = count > 2 && ours.items[count - 2..].iter().all(|it| it.kind == b':');
     let is_item_near = |index: usize| {
         let name = index.checked_sub(1).map_or(&[][..], |before| &ours.items[before].text);
-        let is_time = matches!(name, b"idle" | b"seen-time") || is_pending && index == count - 2;
+        let is_time = matches!(name, b"idle" | b"seen-time" | b"inactive" | b"active-time")
+            || is_pending && index == count - 2;
         name.starts_with(b"radix-tree")
             || is_near(&ours.items[index], &theirs.items[index], is_time)
     };

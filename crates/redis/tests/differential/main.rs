@@ -63,6 +63,9 @@ fn random_commands_get_the_replies_of_redis() {
     if let Some(reference) = Reference::start_newer() {
         compare_seeds(seeds(NEWER_SEED_COUNT), &Templates::load_newer(), reference, Replies::Newer);
     }
+    if let Some(reference) = Reference::start_newer() {
+        compare_seeds(seeds(NEWER_SEED_COUNT), &Templates::load(), reference, Replies::Newer);
+    }
     if let Some(reference) = Reference::start_valkey() {
         compare_seeds(
             seeds(NEWER_SEED_COUNT),
@@ -125,8 +128,8 @@ fn each_command_that_needs_keys_has_a_template() {
     let has_template = |name: &str| templates.iter().any(|it| it.has(name));
     let all = reference.remote.say(&[b"COMMAND", b"LIST"]).items;
     let names = all.iter().map(|name| String::from_utf8_lossy(&name.text).replace('|', " "));
-    // A connection turns a hash into its script before there is a request.
-    let names = names.filter(|name| !name.starts_with("evalsha"));
+    // A connection turns a hash or a function into its script before there is a request.
+    let names = names.filter(|name| !name.starts_with("evalsha") && !name.starts_with("fcall"));
     let missing: Vec<_> = names.filter(|it| local::needs_keys(it) && !has_template(it)).collect();
     assert!(missing.is_empty(), "{missing:?} have no line in templates/*.txt");
 }

@@ -16,6 +16,7 @@ use crate::hosts::asks::Owner;
 use crate::plan::{FAULTS_FROM, Plan, Policy};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
+use crate::workloads::transactions::caches::{CachedKey, letters_of};
 use crate::world::World;
 
 const ROUND: Nanos = Feed::ROUND.as_nanos() as Nanos;
@@ -83,6 +84,8 @@ pub struct Subscription {
     pub has_lagged: bool,
     /// The events of each key.
     pub heard: BTreeMap<Bytes, Vec<Vec<u8>>>,
+    /// The keys that it has read, if the plan has caches.
+    pub cache: BTreeMap<Bytes, CachedKey>,
 }
 
 impl Plan {
@@ -126,6 +129,11 @@ impl Host {
 }
 
 impl Feeds {
+    /// Returns the classes of events that a server announces.
+    pub fn classes_at(&self, node: usize) -> Classes {
+        self.servers[node].feed.setting().classes()
+    }
+
     pub fn new(plan: &Plan) -> Self {
         let mut rng = plan.rng(70);
         let count = plan.servers + plan.standbys;
@@ -185,6 +193,7 @@ impl World {
                     self.send_events(node);
                     self.operate_setting(node);
                     self.expire_values(node);
+                    self.use_caches(node);
                 }
             }
             Happening::Round { .. } => {}
@@ -231,7 +240,7 @@ impl World {
         if !map.allows(cluster::Feature::Notifications) {
             return;
         }
-        let setting = host.feed.setting().changed_to(Classes::of(*b"Eg$x"), map, self.now / MS);
+        let setting = host.feed.setting().changed_to(letters_of(&self.plan), map, self.now / MS);
         let holders: Vec<_> =
             host.holders.iter().chain([&node]).map(|it| self.servers[*it].id).collect();
         if setting.is_in_force(map, &holders) {
@@ -259,6 +268,18 @@ impl World {
                 key,
                 Ask::Update { update, request: None },
             );
+        }
+    }
+
+    /// Has a server's subscriber fill its cache, and now and then has the server evict keys.
+    fn use_caches(&mut self, node: usize) {
+        if !self.plan.has_caches || self.feeds.in_force_at.is_none() {
+            return;
+        }
+        self.fill_cache(self.feeds.servers[node].subscription.unwrap());
+        let mut rng = self.feeds.rng.fork();
+        if !self.faults.is_over && rng.u8(..3) == 0 {
+            self.evict_keys(node, &mut rng);
         }
     }
 
@@ -337,6 +358,12 @@ impl World {
                 let index = self.feeds.servers[node].subscription.unwrap();
                 for event in frame.collected.events.iter() {
                     self.check_event(event);
+                    let cache = &mut self.feeds.subscriptions[index].cache;
+                    if let Some(cached) = cache.get_mut(event.name)
+                        && event.class == Classes::CHANGED
+                    {
+                        cached.invalidate();
+                    }
                     let heard = self.feeds.subscriptions[index].heard.entry(event.name.into());
                     heard.or_default().push(event.what.to_vec());
                 }

@@ -3,6 +3,7 @@
 
 #![cfg(test)]
 
+mod caches;
 mod clearings;
 mod copies;
 mod deaf;

@@ -22,7 +22,7 @@
 //! | `RCMANI4` | they may also have [reserved keys](crate::reserved), which earlier programs would take for users' keys |
 //! | `RCMANI5` | they may also have further databases and collections, which earlier programs would hide or take for strings |
 //! | `RCMANI6` | they may also have hashes with expiring fields, which earlier programs cannot read |
-//! | `RCMANI7` | they may also have strings in pages, which earlier programs would take for damaged collections |
+//! | `RCMANI7` | they may also have strings in pages, which earlier programs would take for damaged collections, and clearings of further databases |
 //!
 //! A folder has the lowest [`Version`] that its records need. The manifest is written anew and synced before the
 //! first record that needs a higher one is appended. The version never falls.

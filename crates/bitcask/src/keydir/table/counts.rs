@@ -32,7 +32,7 @@ struct Database {
     unexpired_until_ms: u64,
 }
 
-fn id_in(anchor: &[u8]) -> u128 {
+pub(super) fn id_in(anchor: &[u8]) -> u128 {
     anchor.last_chunk().map_or(0, |id| u128::from_be_bytes(*id))
 }
 

@@ -99,6 +99,16 @@ impl Index {
         }
     }
 
+    /// Returns all places in an order that has nothing to do with their age. It begins anywhere.
+    pub(super) fn shuffled(&self, random: u64) -> impl Iterator<Item = u32> {
+        let tables = std::iter::once(&self.places).chain(self.old.as_ref().map(|old| &old.places));
+        tables.flat_map(move |table| {
+            let count = table.num_buckets();
+            let first = usize::try_from(random % count.max(1) as u64).unwrap_or(0);
+            (first..count).chain(0..first).filter_map(|bucket| table.get_bucket(bucket).copied())
+        })
+    }
+
     pub(super) fn count(&self) -> usize {
         self.places.len() + self.old.as_ref().map_or(0, |old| old.places.len())
     }

@@ -4,7 +4,7 @@
 //! live value and is below a tombstone floor (R5). So the other records' names make the digest. No
 //! file is read: a name stands for one content (R19), and checksums guard that.
 
-use bitcask::reserved::CLEARING;
+use bitcask::reserved::{clearing_of, is_clearing};
 use hashring::Token;
 
 use crate::message::{ListRequest, Listing};
@@ -71,7 +71,7 @@ impl Part {
             if record.expires_at_ms.take_if(|ms| *ms <= now_ms).is_some() {
                 record.value = None;
             }
-            record.value.is_none() && record.lsn < floor && *record.key != *CLEARING
+            record.value.is_none() && record.lsn < floor && !is_clearing(&record.key)
         };
         self.records.extract_if(.., is_old).collect()
     }
@@ -140,11 +140,12 @@ impl Server {
 }
 
 /// Returns the records that concern no single key: the clients' last requests (R24), and the
-/// clearing (R50). Without the clearing, each key that it has ended would need a tombstone.
+/// clearings (R50). Without a clearing, each key that it has ended would need a tombstone.
 fn whole_slot_records(storage: &dyn Storage, slot: SlotId) -> Vec<Record> {
     let requests = storage.requests(slot, Lsn(0)).into_iter();
     let requests = requests.map(|it| Proposal::request_only(it.request).into_record(it.lsn));
-    let clearing =
-        storage.newest(slot, CLEARING).map(|entry| Record::tombstone(entry.lsn, CLEARING.into()));
-    requests.chain(clearing).collect()
+    let clearings = (0..names::DATABASE_COUNT).map(clearing_of).filter_map(|key| {
+        storage.newest(slot, key).map(|entry| Record::tombstone(entry.lsn, key.into()))
+    });
+    requests.chain(clearings).collect()
 }

@@ -15,7 +15,7 @@
 //!
 //! The adoption is in `reconciliation`, and the overwriting in `leftovers`.
 
-use bitcask::reserved::CLEARING;
+use bitcask::reserved::is_clearing;
 
 use super::follower_progress::{RecordReport, Stage, Transfer};
 use super::leftovers::NEVER_COMMITTED;
@@ -396,9 +396,9 @@ impl Replica {
 
         // A clearing that was never committed cannot be overwritten: that would end later writes
         // (R50).
-        let clearing = self.newest_lsn(CLEARING, storage);
-        let is_lost_clearing =
-            |(lsn, key): &(Lsn, Bytes)| **key == *CLEARING && Some(*lsn) > clearing;
+        let is_lost_clearing = |(lsn, key): &(Lsn, Bytes)| {
+            is_clearing(key) && Some(*lsn) > self.newest_lsn(key, storage)
+        };
         if clearings::must_copy_anew(report.records.keys().any(is_lost_clearing)) {
             return None;
         }

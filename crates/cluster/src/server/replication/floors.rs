@@ -40,6 +40,13 @@ const FULL_SPEEDUP: u32 = 12;
 const FILLER_CLIENT: u64 = u64::from_le_bytes(*b"a filler");
 
 impl Server {
+    /// Says whether ages are as short as beside a full server, because a server evicts keys and
+    /// needs their memory soon (R93).
+    #[doc(hidden)]
+    pub fn note_memory_short(&mut self, is_short: bool) {
+        self.replication.is_memory_short = is_short;
+    }
+
     /// Raises the floors whose age has passed.
     pub(crate) fn raise_floors(&mut self, cx: &mut Context<'_>) {
         self.age_tombstones(cx);
@@ -50,7 +57,7 @@ impl Server {
     fn age_tombstones(&mut self, cx: &mut Context<'_>) {
         let passed = cx.now.since(self.replication.floors_at);
         let is_urgent = passed >= self.config.tombstone_age / FULL_SPEEDUP
-            && (cx.storage.is_full() || self.has_full_peer())
+            && (cx.storage.is_full() || self.has_full_peer() || self.replication.is_memory_short)
             && !mutant!("tombstones keep their age on a full server");
         if passed < self.config.tombstone_age && !is_urgent {
             return;

@@ -16,7 +16,7 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bitcask::reserved::CLEARING;
+use bitcask::reserved::is_clearing;
 
 use crate::message::RequestEntry;
 use crate::rules::clearings;
@@ -87,7 +87,7 @@ impl Index {
 impl Pending {
     pub(super) fn insert(&mut self, info: PendingInfo, position: Position) {
         self.len += info.record_len;
-        self.may_have_clearing |= *info.key == *CLEARING;
+        self.may_have_clearing |= is_clearing(&info.key);
         if let Some(index) = self.index.get_mut() {
             index.insert(&info);
         }
@@ -220,13 +220,14 @@ impl Pending {
     }
 
     /// Returns the newest pending record of a key. That may be a clearing, which is a tombstone of
-    /// every key (R50).
+    /// every key of its database (R50).
     pub(crate) fn newest(&self, key: &[u8]) -> Option<&Item> {
         let own = self.newest_named(key);
-        if !self.may_have_clearing || !clearings::covers(key) {
+        if !self.may_have_clearing {
             return own;
         }
-        self.newest_named(CLEARING).into_iter().chain(own).max_by_key(|item| item.info.lsn)
+        let clearing = clearings::covering(key).and_then(|clearing| self.newest_named(clearing));
+        clearing.into_iter().chain(own).max_by_key(|item| item.info.lsn)
     }
 
     fn newest_named(&self, key: &[u8]) -> Option<&Item> {

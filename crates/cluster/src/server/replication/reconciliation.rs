@@ -3,6 +3,8 @@
 //! It adopts every record that a member reports and that it lacks, because a client may have been
 //! told of it. `catch_up` collects the reports, and sends the members what they lack.
 
+use std::collections::BTreeMap;
+
 use super::catch_up::PAGE_LEN;
 use super::follower_progress::Stage;
 use super::replica::{Phase, Replica};
@@ -59,9 +61,13 @@ impl Server {
         let mut outdated: Vec<_> =
             outdated.map(|record| ((record.lsn, record.key.clone()), record.request)).collect();
         // A clearing cannot be overwritten, so the keys that it would end are written again (R50).
-        let mut names = outdated.iter().map(|(name, _)| name);
-        if let Some(&(lsn, _)) = names.rfind(|(_, key)| clearings::must_outrank(key)) {
-            let keys = keys_below(cx.storage, slot, lsn).into_iter();
+        let names = outdated.iter().map(|(name, _)| name);
+        let newest_clearings: BTreeMap<_, _> = names
+            .filter(|(_, key)| clearings::must_outrank(key))
+            .map(|(lsn, key)| (key.clone(), *lsn))
+            .collect();
+        for (clearing, lsn) in newest_clearings {
+            let keys = keys_below(cx.storage, slot, &clearing, lsn).into_iter();
             outdated.extend(keys.map(|key| ((lsn, key), None)));
         }
         if let Some(primary) = replica.primary_mut() {
@@ -100,15 +106,14 @@ impl Server {
 }
 
 /// Returns the keys whose published records a clearing with this lsn would end (R50).
-fn keys_below(storage: &dyn Storage, slot: SlotId, lsn: Lsn) -> Vec<Bytes> {
+fn keys_below(storage: &dyn Storage, slot: SlotId, clearing: &[u8], lsn: Lsn) -> Vec<Bytes> {
     let mut keys = Vec::new();
     let mut above = Some(Lsn(0));
     while let Some(from) = above.filter(|from| *from < lsn) {
         let page = storage.page(slot, from, PAGE_LEN);
-        let ended = page
-            .records
-            .into_iter()
-            .filter(|record| record.lsn < lsn && clearings::covers(&record.key));
+        let ended = page.records.into_iter().filter(|record| {
+            record.lsn < lsn && clearings::covering(&record.key) == Some(clearing)
+        });
         keys.extend(ended.map(|record| record.key));
         above = page.next;
     }

@@ -13,6 +13,8 @@ pub(crate) struct Replication {
     pub(super) throttle: Throttle,
     /// When tombstone floors were raised last.
     pub(super) floors_at: Time,
+    /// Whether a server that evicts keys needs the memory of their tombstones soon (R93).
+    pub(super) is_memory_short: bool,
     /// When request floors were raised last.
     pub(super) request_floors_at: Time,
 }

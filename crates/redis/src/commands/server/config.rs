@@ -1,7 +1,10 @@
-//! `CONFIG GET` and `CONFIG SET`. Only keyspace notifications can be changed while a server runs.
+//! `CONFIG GET` and `CONFIG SET`. Keyspace notifications and eviction can be changed while a
+//! server runs, and hold for the whole cluster.
 
-use resp::Writer;
+use eviction::{Policy, Rule, parse_len};
+use resp::{Arg, Writer};
 
+use crate::cache;
 use crate::call::{Call, Failure, Outcome};
 use crate::command::Run::Session;
 use crate::command::{Command, command};
@@ -15,13 +18,15 @@ use crate::glob;
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[
     command("config|get", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(get), Group::Server.since("2.0.0"), "Returns settings"),
-    command("config|set", -4, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(set), Group::Server.since("2.0.0"), "Switches keyspace notifications on or off"),
+    command("config|set", -4, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(set), Group::Server.since("2.0.0"), "Changes keyspace notifications, the limit of data, or the policy of eviction"),
 ];
 
 const NOTIFICATIONS: &str = "notify-keyspace-events";
+const LIMIT: &str = "maxmemory";
+const POLICY: &str = "maxmemory-policy";
 
 /// Redis's settings for which `kvserver` has a flag.
-const FLAGS: [(&str, &str); 16] = [
+const FLAGS: [(&str, &str); 15] = [
     ("aclfile", "--users"),
     ("appendfsync", "--sync"),
     ("bind", "--address"),
@@ -31,7 +36,6 @@ const FLAGS: [(&str, &str); 16] = [
     ("loglevel", "--log-level"),
     ("lua-time-limit", "--max-script-ms"),
     ("maxclients", "--max-connections"),
-    ("maxmemory", "--max-memory"),
     ("port", "--redis-port"),
     ("proto-max-bulk-len", "--max-value-bytes"),
     ("requirepass", "--users"),
@@ -51,8 +55,9 @@ fn settings(call: &Call<'_>, cx: &Context<'_>) -> Vec<(&'static str, String)> {
         ("databases", names::DATABASE_COUNT.to_string()),
         ("latency-monitor-threshold", "0".to_owned()),
         ("maxclients", facts.connection_count_max.to_string()),
-        ("maxmemory", cx.server.memory_len_max().to_string()),
-        ("maxmemory-policy", "noeviction".to_owned()),
+        ("lfu-decay-time", "1".to_owned()),
+        ("lfu-log-factor", "10".to_owned()),
+        ("maxmemory-samples", "5".to_owned()),
         (NOTIFICATIONS, letters::show(|letter| cx.server.has_event_letter(letter))),
         ("port", facts.port.to_string()),
         ("proto-max-bulk-len", call.cx.value_len_max.to_string()),
@@ -68,7 +73,17 @@ fn settings(call: &Call<'_>, cx: &Context<'_>) -> Vec<(&'static str, String)> {
 }
 
 fn get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let settings = settings(call, cx);
+    let mut settings = settings(call, cx);
+    let is_asked = |name: &str| {
+        call.args_from(1).iter().any(|it| glob::matches(&it.to_ascii_lowercase(), name.as_bytes()))
+    };
+    if is_asked(LIMIT) || is_asked(POLICY) {
+        // Clients ask when they connect, so one slot without a primary must not fail the command.
+        let known = |_| cx.session.shared.cache.status().settings;
+        let Rule { len_max, policy } =
+            cache::settings::read(cx.server, call.cx).unwrap_or_else(known).cluster;
+        settings.extend([(LIMIT, len_max.to_string()), (POLICY, policy.name().to_owned())]);
+    }
     let mut found = std::collections::BTreeMap::new();
     for pattern in call.args_from(1) {
         let lower = pattern.to_ascii_lowercase();
@@ -89,38 +104,69 @@ fn get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     Ok(())
 }
 
+/// Returns the parsed value of a setting, if it is among the pairs.
+fn given<T>(
+    pairs: &[[Arg<'_>; 2]],
+    name: &str,
+    parse: impl Fn(&[u8]) -> Result<T, String>,
+) -> Outcome<Option<T>> {
+    let mut found = pairs.iter().filter(|[given, _]| given.eq_ignore_ascii_case(name.as_bytes()));
+    match (found.next(), found.next()) {
+        (None, _) => Ok(None),
+        (Some([_, value]), None) => parse(value).map(Some).map_err(|why| failed(name, &why)),
+        (Some(_), Some(_)) => Err(failed(name, "duplicate parameter")),
+    }
+}
+
 fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (pairs, []) = call.args_from(1).as_chunks() else { return Err(Failure::SYNTAX) };
-    let is_other = |name: &[u8]| !name.eq_ignore_ascii_case(NOTIFICATIONS.as_bytes());
     let settings = settings(call, cx);
     // Programs set what they need when they start, whatever it is already.
-    let is_so_already = |name: &[u8], value: &[u8]| {
-        settings.iter().any(|(known, own)| {
-            name.eq_ignore_ascii_case(known.as_bytes())
-                && value.eq_ignore_ascii_case(own.as_bytes())
-        })
+    let is_taken = |name: &[u8], value: &[u8]| {
+        let is_named = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
+        [NOTIFICATIONS, LIMIT, POLICY].into_iter().any(is_named)
+            || settings
+                .iter()
+                .any(|(it, own)| is_named(it) && value.eq_ignore_ascii_case(own.as_bytes()))
     };
-    let (others, notifications): (Vec<_>, Vec<_>) = pairs.iter().partition(|[it, _]| is_other(it));
-    if let Some([name, _]) = others.iter().find(|[name, value]| !is_so_already(name, value)) {
+    if let Some([name, _]) = pairs.iter().find(|[name, value]| !is_taken(name, value)) {
         return Err(unchangeable(&name.to_ascii_lowercase().escape_ascii().to_string()));
     }
-    match notifications[..] {
-        [] => {}
-        [[_, value]] => {
-            let letters = letters::parse(value).map_err(|why| failed(NOTIFICATIONS, why))?;
-            call.cx.check_redis_74_commands()?;
-            cx.server.set_event_letters(&letters)?;
-        }
-        _ => return Err(failed(NOTIFICATIONS, "duplicate parameter")),
+    let letters = given(pairs, NOTIFICATIONS, |value| Ok(letters::parse(value)?))?;
+    let len_max =
+        given(pairs, LIMIT, |it| Ok(parse_len(it).ok_or("argument must be a memory value")?))?;
+    let policy = given(pairs, POLICY, Policy::parse)?;
+    set_rule(len_max, policy, cx)?;
+    if let Some(letters) = letters {
+        call.cx.check_redis_74_commands()?;
+        cx.server.set_event_letters(&letters)?;
     }
     out.simple("OK");
+    Ok(())
+}
+
+/// Changes the parts of the cluster's rule that are given.
+fn set_rule(len_max: Option<u64>, policy: Option<Policy>, cx: &mut Context<'_>) -> Outcome<()> {
+    let changed = |old: Rule| Rule {
+        len_max: len_max.unwrap_or(old.len_max),
+        policy: policy.unwrap_or(old.policy),
+    };
+    // Below format level 6 a cluster has the default rule.
+    let is_default = changed(Rule::default()) == Rule::default();
+    if len_max.is_none() && policy.is_none() || is_default && !cx.session.cx.has_newer_commands {
+        return Ok(());
+    }
+    cache::settings::change(cx, |settings| settings.cluster = changed(settings.cluster))?;
+    let Rule { len_max, policy } = cx.session.shared.cache.status().settings.cluster;
+    let user = &cx.session.registration.info.user;
+    log::info!("the cluster has maxmemory {len_max} and {}, by user {user}", policy.name());
     Ok(())
 }
 
 fn unchangeable(name: &str) -> Failure {
     match FLAGS.iter().find(|(known, _)| *known == name) {
         Some((_, flag)) => failed(name, &format!("start kvserver with {flag} instead")),
-        None => failed(name, &format!("only {NOTIFICATIONS} can be set")),
+        None => failed(name, &format!("only {LIMIT}, {POLICY} and {NOTIFICATIONS} can be set")),
     }
 }
 

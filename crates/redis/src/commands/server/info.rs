@@ -65,17 +65,26 @@ fn keyspace(cx: &Inquiry<'_>) -> Vec<(String, String)> {
     (0..).zip(cx.server.recent_key_counts()).filter_map(line).collect()
 }
 
-fn memory_fields(cx: &Inquiry<'_>) -> Fields {
-    let len = cx.server.memory_len();
+/// Returns `used_memory` and `maxmemory`, whose ratio is what monitors show. With a limit of data
+/// they are about the pool of the connection's database, and otherwise about this process.
+fn memory_fields(database: u8, cx: &Inquiry<'_>) -> Fields {
+    let process_len = cx.server.memory_len();
+    let status = cx.shared().cache.status();
+    let pool = status.settings.pool_of(database);
+    let data_len = status.totals.map(|totals| totals.of(pool.databases).len);
+    let (len, len_max) = match data_len {
+        Some(len) if pool.rule.len_max > 0 => (len, pool.rule.len_max),
+        _ => (process_len, cx.server.memory_len_max()),
+    };
     let peak_len = cx.server.peak_memory_len().max(len);
     let human = |len: u64| format!("{:.2}M", len as f64 / 1_048_576.0);
-    let len_max = cx.server.memory_len_max();
+    let functions = cx.shared().functions.size();
     let scripts = cx.shared().scripts.size();
     let mut fields = vec![
         ("used_memory", len.to_string()),
         ("used_memory_human", human(len)),
-        ("used_memory_rss", len.to_string()),
-        ("used_memory_rss_human", human(len)),
+        ("used_memory_rss", process_len.to_string()),
+        ("used_memory_rss_human", human(process_len)),
         ("used_memory_peak", peak_len.to_string()),
         ("used_memory_peak_human", human(peak_len)),
         ("used_memory_peak_perc", format!("{:.2}%", 100.0 * len as f64 / peak_len.max(1) as f64)),
@@ -84,16 +93,17 @@ fn memory_fields(cx: &Inquiry<'_>) -> Fields {
         ("number_of_cached_scripts", scripts.count.to_string()),
         ("maxmemory", len_max.to_string()),
         ("maxmemory_human", human(len_max)),
-        ("maxmemory_policy", "noeviction".to_owned()),
+        ("maxmemory_policy", pool.rule.policy.name().to_owned()),
+        ("number_of_functions", functions.function_count.to_string()),
+        ("number_of_libraries", functions.library_count.to_string()),
+        ("used_memory_functions", functions.len.to_string()),
     ];
+    fields.extend(data_len.map(|len| ("used_memory_dataset", len.to_string())));
     if let Some(system_len) = cx.server.system_memory_len() {
         fields.push(("total_system_memory", system_len.to_string()));
         fields.push(("total_system_memory_human", human(system_len)));
     }
     fields.extend(zeros(&[
-        "number_of_functions",
-        "number_of_libraries",
-        "used_memory_functions",
         "mem_replication_backlog",
         "mem_clients_slaves",
         "active_defrag_running",
@@ -107,7 +117,7 @@ fn client_fields(cx: &Inquiry<'_>) -> Fields {
         ("connected_clients", shared.clients.count().to_string()),
         ("maxclients", cx.server.facts().connection_count_max.to_string()),
         ("blocked_clients", shared.blocked.count().to_string()),
-        ("tracking_clients", "0".to_owned()),
+        ("tracking_clients", shared.tracking.size().client_count.to_string()),
         ("pubsub_clients", shared.clients.count_of(ClientInfo::is_subscribed).to_string()),
     ]
 }
@@ -132,6 +142,7 @@ pub(super) fn totals(cx: &Inquiry<'_>) -> Totals {
         ("total_connections_received", cx.shared().clients.total().unsigned_abs()),
         ("total_commands_processed", facts.request_count),
         ("rejected_connections", facts.refused_count),
+        ("evicted_keys", cx.shared().cache.evicted_count()),
         ("keyspace_hits", hits::hit_count()),
         ("keyspace_misses", hits::miss_count()),
     ]
@@ -142,22 +153,22 @@ fn stats_fields(cx: &Inquiry<'_>) -> Fields {
     let name_count = |kind| shared.subscriptions.name_count(kind).to_string();
     let totals = shared.stats.since_reset(totals(cx));
     let mut fields = Vec::from(totals.map(|(name, total)| (name, total.to_string())));
+    let tracked = shared.tracking.size();
     fields.extend([
+        ("tracking_total_keys", tracked.key_count.to_string()),
+        ("tracking_total_items", tracked.item_count.to_string()),
+        ("tracking_total_prefixes", tracked.prefix_count.to_string()),
         ("pubsub_channels", name_count(Kind::Channel)),
         ("pubsub_patterns", name_count(Kind::Pattern)),
         ("pubsubshard_channels", name_count(Kind::Shard)),
     ]);
     fields.extend(zeros(&[
-        "evicted_keys",
         "sync_full",
         "sync_partial_ok",
         "sync_partial_err",
         "total_forks",
         "latest_fork_usec",
         "migrate_cached_sockets",
-        "tracking_total_keys",
-        "tracking_total_items",
-        "tracking_total_prefixes",
     ]));
     fields
 }
@@ -184,7 +195,7 @@ fn fields(section: &str, call: &Call<'_>, cx: &Inquiry<'_>) -> Fields {
             ("uptime_in_days", (uptime / 86_400).to_string()),
         ],
         "Clients" => client_fields(cx),
-        "Memory" => memory_fields(cx),
+        "Memory" => memory_fields(call.cx.database, cx),
         "Persistence" => persistence_fields(cx),
         "CPU" => processor_fields(cx),
         "Modules" => Fields::new(),
@@ -220,7 +231,7 @@ pub(super) fn memory_stats(
         ("replication.backlog", 0),
         ("clients.slaves", 0),
         ("lua.caches", shared.scripts.size().len as u64),
-        ("functions.caches", 0),
+        ("functions.caches", shared.functions.size().len as u64),
     ];
     out.map(fields.len());
     for (name, value) in fields {

@@ -8,7 +8,7 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** `connection/`, `events/`, `execution/`, `pubsub/` and `survey/`.
+//! **May call** `cache/`, `connection/`, `events/`, `execution/`, `pubsub/` and `survey/`.
 
 pub(super) mod acl;
 pub(super) mod config;

@@ -233,6 +233,11 @@ pub(super) fn xsetid(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -
         }
     }
     let mut stream = Stream::open_existing(db, call.key())?;
+    if id < stream.deleted_id && call.cx.has_redis_74_replies {
+        return Err(
+            "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id".into()
+        );
+    }
     if stream.id_at(stream.len().saturating_sub(1)) > Some(id) {
         return Err(too_small("ID", "target stream top item").into());
     }

@@ -3,11 +3,12 @@
 use resp::Writer;
 
 use super::entries::parse_ids;
+use super::read::note_poll;
 use crate::call::{Call, Failure, Outcome, count};
 use crate::execution::keyspace::{REPLY_LEN_MAX, too_long};
 use crate::types::collection::Database;
 use crate::types::stream::entries::{Stream, first, write_entry};
-use crate::types::stream::group::{Group, Pending};
+use crate::types::stream::group::{Consumer, Group, Pending};
 use crate::types::stream::id::Id;
 
 /// `XAUTOCLAIM` looks at so many entries for each that it may claim.
@@ -75,7 +76,7 @@ fn write_summary(stream: &Stream<'_>, group: &Group, out: &mut Writer<'_>) {
     if all.is_empty() {
         return out.null_array();
     }
-    let count = |(name, _): (Vec<u8>, u64)| (stream.all_pending(group, Some(&name)).len(), name);
+    let count = |Consumer { name, .. }| (stream.all_pending(group, Some(&name)).len(), name);
     let owners: Vec<_> =
         stream.consumers(group).into_iter().map(count).filter(|it| it.0 > 0).collect();
     out.array(owners.len());
@@ -161,7 +162,7 @@ impl Claim {
             _ => return Ok(true),
         };
         if self.claimed_count == 0 {
-            stream.see_consumer(group, call.arg(3), call.cx.now_ms)?;
+            stream.put_consumer(group, &Consumer::active(call.arg(3), call.cx.now_ms))?;
         }
         let delivery_count =
             self.delivery_count.unwrap_or(old_count + u64::from(!self.has_only_ids));
@@ -193,6 +194,7 @@ pub(super) fn xclaim(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -
         stream.put_group(&group)?;
     }
     ids.into_iter().try_for_each(|id| claim.take(call, &mut stream, (&group, id)).map(drop))?;
+    note_poll(call, &mut stream, &group, call.arg(3), None)?;
     claim.write(out);
     stream.save(db)
 }
@@ -224,6 +226,7 @@ pub(super) fn xautoclaim(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_
             break;
         }
     }
+    note_poll(call, &mut stream, &group, call.arg(3), None)?;
     out.array(3);
     ids.next().unwrap_or_default().write(out);
     claim.write(out);

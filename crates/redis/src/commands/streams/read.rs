@@ -8,7 +8,7 @@ use std::time::Duration;
 use resp::{Protocol, Reply, Writer, read_reply};
 
 use super::limit;
-use crate::call::{Call, Failure, Outcome};
+use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::Wait;
 use crate::execution::keyspace::{REPLY_LEN_MAX, too_long};
 use crate::execution::request::Request;
@@ -16,7 +16,7 @@ use crate::flag::Flag;
 use crate::server::Server;
 use crate::types::collection::Database;
 use crate::types::stream::entries::{Stream, first, write_entry};
-use crate::types::stream::group::{Group, Pending};
+use crate::types::stream::group::{Consumer, Group, Pending};
 use crate::types::stream::id::Id;
 use crate::types::tree::Order;
 
@@ -30,6 +30,10 @@ const NEW: Id = Id::MAX;
 
 /// How far the times of two servers can differ: each is within a second of the median (R29).
 const SKEW_MS_MAX: u64 = 2000;
+
+/// The least and the most time between two records that only say that a consumer is there.
+const POLL_PERIOD_MS_MIN: u64 = 1000;
+const POLL_PERIOD_MS_MAX: u64 = 60_000;
 
 #[derive(Default)]
 struct Options {
@@ -70,6 +74,10 @@ impl Options {
             };
         }
         match call.args_from(index + 1).len() {
+            count if count % 2 == 1 && call.cx.has_redis_74_replies => {
+                let (name, symbol) = if needs_group { ("xreadgroup", '>') } else { ("xread", '$') };
+                Err(format!("ERR Unbalanced '{name}' list of streams: for each stream key an ID or '{symbol}' must be specified.").into())
+            }
             count if count % 2 == 1 => Err(UNBALANCED.into()),
             _ if needs_group && options.group.is_none() => {
                 Err("ERR Missing GROUP option for XREADGROUP".into())
@@ -87,6 +95,9 @@ impl Options {
             }
             (b"$", None) => Ok(stream.last_id),
             (b"$", Some(_)) => Err(ONLY_WITHOUT_GROUP.into()),
+            (b"+", Some(_)) if call.cx.has_redis_74_replies => {
+                Err(ONLY_WITHOUT_GROUP.replace('$', "+").into())
+            }
             (b"+", None) => {
                 call.cx.check_redis_74_commands()?;
                 let before_last = stream.len().checked_sub(2).and_then(|index| stream.id_at(index));
@@ -190,8 +201,28 @@ pub(super) fn read(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> 
     streams.into_values().try_for_each(|stream| stream.save(db))
 }
 
-/// Writes the entries of one stream, and returns whether they belong into the reply. A consumer that
-/// gets none is not noted as seen, so polling writes no record.
+/// Notes that a consumer has asked for entries, even if it finds none. One that waits is noted about
+/// once for each wait, although each is tried many times.
+pub(super) fn note_poll(
+    call: &Call<'_>,
+    stream: &mut Stream<'_>,
+    group: &Group,
+    consumer: &[u8],
+    wait: Option<Wait>,
+) -> Outcome<()> {
+    if !call.cx.has_redis_74_replies {
+        return Ok(());
+    }
+    let wait_ms = match wait {
+        None => 0,
+        Some(Wait::For(limit)) => u64::try_from(limit.as_millis()).unwrap_or(u64::MAX),
+        Some(Wait::Forever) => u64::MAX,
+    };
+    let period_ms = wait_ms.clamp(POLL_PERIOD_MS_MIN, POLL_PERIOD_MS_MAX);
+    stream.see_idle_consumer(group, consumer, call.cx.now_ms, period_ms)
+}
+
+/// Writes the entries of one stream, and returns whether they belong into the reply.
 fn read_one(
     call: &Call<'_>,
     options: &Options,
@@ -204,21 +235,31 @@ fn read_one(
         && let Some(start) = id.next()
     {
         let owned = first(stream.pending_between((group, Some(consumer)), start..=Id::MAX), count);
-        if !owned.is_empty() || !stream.has_consumer(group, consumer) {
+        if !owned.is_empty() || stream.consumer(group, consumer).is_none() {
             let all = stream.pending_at(group, owned);
             deliver_again(stream, (group, all), now_ms, out);
             stream.see_consumer(group, consumer, now_ms)?;
         } else {
+            note_poll(call, stream, group, consumer, None)?;
             out.array(0);
         }
         return Ok(true);
     }
     let range = stream.after(found.as_ref().map_or(id, |(group, _)| group.last_id), count);
     stream.write_entries(range.clone(), Order::Ascending, out);
-    if let Some((group, consumer)) = found.filter(|_| !range.is_empty()) {
-        stream.see_consumer(&group, consumer, now_ms)?;
-        let owner = Some(consumer).filter(|_| !options.is_unacknowledged);
-        deliver(stream, (group, owner), range.clone(), now_ms)?;
+    match found {
+        None => {}
+        Some((group, consumer)) if range.is_empty() => {
+            note_poll(call, stream, &group, consumer, options.wait)?;
+        }
+        Some((group, consumer)) if options.is_unacknowledged => {
+            stream.see_consumer(&group, consumer, now_ms)?;
+            deliver(stream, (group, None), range.clone(), &call.cx)?;
+        }
+        Some((group, consumer)) => {
+            stream.put_consumer(&group, &Consumer::active(consumer, now_ms))?;
+            deliver(stream, (group, Some(consumer)), range.clone(), &call.cx)?;
+        }
     }
     Ok(!range.is_empty())
 }
@@ -228,13 +269,14 @@ fn deliver(
     stream: &mut Stream<'_>,
     (mut group, owner): (Group, Option<&[u8]>),
     range: Range<usize>,
-    now_ms: u64,
+    cx: &CallContext,
 ) -> Outcome<()> {
-    let (extent, mut ids) = (stream.extent(), Vec::new());
+    let now_ms = cx.now_ms;
+    let (extent, mut ids) = (stream.extent(cx), Vec::new());
     stream.trees.main.pass(range, |key, _| ids.push(Id::ending(key)));
     for id in ids {
-        let counted = group.exact_read_count(extent, id).map(|count| count + 1);
-        (group.last_id, group.read_count) = (id, counted.or_else(|| extent.added_up_to(id)));
+        group.read_count = extent.read_count_with(&group, id);
+        group.last_id = id;
         if let Some(consumer) = owner.map(<[u8]>::to_vec) {
             let pending = Pending { id, delivered_at_ms: now_ms, delivery_count: 1, consumer };
             stream.put_pending(&group, &pending);

@@ -91,7 +91,7 @@ pub(super) fn create_consumer(
 ) -> Outcome<()> {
     let mut stream = open(call, db, false)?;
     let group = group_in(&stream, call)?;
-    let is_new = !stream.has_consumer(&group, call.arg(3));
+    let is_new = stream.consumer(&group, call.arg(3)).is_none();
     if is_new {
         stream.see_consumer(&group, call.arg(3), call.cx.now_ms)?;
     }

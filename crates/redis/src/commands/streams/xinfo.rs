@@ -7,8 +7,8 @@ use super::pending::write_pending;
 use super::xgroup::group_in;
 use crate::call::{Call, Outcome};
 use crate::types::collection::Database;
-use crate::types::stream::entries::{Stream, first, write_entry};
-use crate::types::stream::group::Group;
+use crate::types::stream::entries::{Extent, Stream, first, write_entry};
+use crate::types::stream::group::{Consumer, Group};
 use crate::types::stream::id::Id;
 use crate::types::tree::Order;
 
@@ -19,6 +19,11 @@ const LISTED_COUNT: usize = 10;
 fn number(name: &str, number: impl TryInto<i64>, out: &mut Writer<'_>) {
     out.bulk(name);
     out.integer(number.try_into().unwrap_or(i64::MAX));
+}
+
+/// Writes a name and a time, or -1 for none.
+fn time(name: &str, time_ms: Option<u64>, out: &mut Writer<'_>) {
+    number(name, time_ms.map_or(-1, i128::from), out);
 }
 
 /// Writes a name and an id.
@@ -39,10 +44,14 @@ pub(super) fn consumers(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>
     let group = group_in(&stream, call)?;
     let consumers = stream.consumers(&group);
     out.array(consumers.len());
-    for (name, seen_at_ms) in consumers {
-        begin(&name, 3, out);
+    let has_activity = call.cx.has_redis_74_replies;
+    for Consumer { name, seen_at_ms, active_at_ms } in consumers {
+        begin(&name, 3 + usize::from(has_activity), out);
         number("pending", stream.all_pending(&group, Some(&name)).len(), out);
         number("idle", call.cx.now_ms.saturating_sub(seen_at_ms), out);
+        if has_activity {
+            time("inactive", active_at_ms.map(|ms| call.cx.now_ms.saturating_sub(ms)), out);
+        }
     }
     Ok(())
 }
@@ -55,19 +64,14 @@ pub(super) fn groups(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -
         begin(&group.name, 6, out);
         number("consumers", stream.consumer_count(group), out);
         number("pending", stream.all_pending(group, None).len(), out);
-        write_progress(&stream, group, out);
+        write_progress(stream.extent(&call.cx), group, out);
     }
     Ok(())
 }
 
-fn write_progress(stream: &Stream<'_>, group: &Group, out: &mut Writer<'_>) {
-    let extent = stream.extent();
-    let counted = group.exact_read_count(extent, group.last_id).filter(|_| stream.added_count > 0);
-    let read_count = counted.or_else(|| extent.added_up_to(group.last_id));
-    // `ENTRIESREAD` can make it negative.
-    let lag = read_count.map(|count| stream.added_count.wrapping_sub(count));
+fn write_progress(extent: Extent, group: &Group, out: &mut Writer<'_>) {
     id("last-delivered-id", group.last_id, out);
-    for (name, number) in [("entries-read", group.read_count), ("lag", lag)] {
+    for (name, number) in [("entries-read", group.read_count), ("lag", extent.lag(group))] {
         out.bulk(name);
         match number {
             Some(number) => out.integer(number.cast_signed()),
@@ -94,9 +98,9 @@ pub(super) fn stream(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -
     id("last-generated-id", stream.last_id, out);
     id("max-deleted-entry-id", stream.deleted_id, out);
     number("entries-added", stream.added_count, out);
-    id("recorded-first-entry-id", stream.extent().first_id, out);
+    id("recorded-first-entry-id", stream.extent(&call.cx).first_id, out);
     match listed_count {
-        Some(count) => write_contents(&stream, count, out),
+        Some(count) => write_contents(call, &stream, count, out),
         None => write_ends(&stream, out),
     }
     Ok(())
@@ -113,7 +117,7 @@ fn write_ends(stream: &Stream<'_>, out: &mut Writer<'_>) {
     }
 }
 
-fn write_contents(stream: &Stream<'_>, count: usize, out: &mut Writer<'_>) {
+fn write_contents(call: &Call<'_>, stream: &Stream<'_>, count: usize, out: &mut Writer<'_>) {
     out.bulk("entries");
     stream.write_entries(first(0..stream.len(), count), Order::Ascending, out);
     out.bulk("groups");
@@ -121,14 +125,18 @@ fn write_contents(stream: &Stream<'_>, count: usize, out: &mut Writer<'_>) {
     out.array(groups.len());
     for group in &groups {
         begin(&group.name, 7, out);
-        write_progress(stream, group, out);
+        write_progress(stream.extent(&call.cx), group, out);
         write_all_pending(stream, (group, None), count, out);
         out.bulk("consumers");
         let consumers = stream.consumers(group);
         out.array(consumers.len());
-        for (name, seen_at_ms) in consumers {
-            begin(&name, 4, out);
+        let has_activity = call.cx.has_redis_74_replies;
+        for Consumer { name, seen_at_ms, active_at_ms } in consumers {
+            begin(&name, 4 + usize::from(has_activity), out);
             number("seen-time", seen_at_ms, out);
+            if has_activity {
+                time("active-time", active_at_ms, out);
+            }
             write_all_pending(stream, (group, Some(&name)), count, out);
         }
     }

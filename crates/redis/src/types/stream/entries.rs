@@ -4,8 +4,9 @@ use std::ops::{Range, RangeInclusive};
 
 use resp::Writer;
 
+use super::group::Group;
 use super::id::Id;
-use crate::call::{Failure, Outcome};
+use crate::call::{CallContext, Failure, Outcome};
 use crate::types::collection::{Collection, Database, Kind};
 use crate::types::tree::{Order, Tree, put_number, take_bytes, take_number};
 
@@ -31,6 +32,8 @@ pub(crate) struct Extent {
     deleted_id: Id,
     count: u64,
     added_count: u64,
+    /// Whether groups count as in Redis 7.4, where a trim no longer leaves their lag too high.
+    is_as_in_74: bool,
 }
 
 impl<'d> Stream<'d> {
@@ -79,25 +82,53 @@ impl<'d> Stream<'d> {
         self.trees.main.each(range, order, |key, it| write_entry(Id::ending(key), Some(it), out));
     }
 
-    pub(crate) fn extent(&self) -> Extent {
+    pub(crate) fn extent(&self, cx: &CallContext) -> Extent {
         let Self { last_id, deleted_id, added_count, .. } = *self;
         let first_id = self.id_at(0).unwrap_or_default();
-        Extent { first_id, last_id, deleted_id, count: self.len() as u64, added_count }
+        let is_as_in_74 = cx.has_redis_74_replies;
+        Extent { first_id, last_id, deleted_id, count: self.len() as u64, added_count, is_as_in_74 }
     }
 }
 
 impl Extent {
     /// Returns whether an entry from this id on may have been deleted from the middle of the stream.
-    pub(crate) fn has_gap_from(self, id: Id) -> bool {
-        self.count > 0 && self.deleted_id > Id::MIN && self.deleted_id >= self.first_id.max(id)
+    fn has_gap_from(self, id: Id) -> bool {
+        let from = if self.is_as_in_74 { id } else { self.first_id.max(id) };
+        self.count > 0 && self.deleted_id > Id::MIN && self.deleted_id >= from
+    }
+
+    /// Returns how many entries a group has read when it gets the one with this id, if that is known.
+    pub(crate) fn read_count_with(self, group: &Group, id: Id) -> Option<u64> {
+        let is_exact = if self.is_as_in_74 {
+            group.last_id >= self.first_id && !self.has_gap_from(group.last_id)
+        } else {
+            !self.has_gap_from(id)
+        };
+        let counted = group.read_count.filter(|_| is_exact).map(|count| count + 1);
+        counted.or_else(|| self.added_up_to(id))
+    }
+
+    /// Returns how many entries a group has yet to get, if that is known.
+    pub(crate) fn lag(self, group: &Group) -> Option<u64> {
+        let is_all_new = self.count == 0 || group.last_id.max(self.deleted_id) < self.first_id;
+        if self.is_as_in_74 && is_all_new {
+            return Some(self.count);
+        }
+        let is_exact = self.added_count > 0 && !self.has_gap_from(group.last_id);
+        let counted = group.read_count.filter(|_| is_exact);
+        // `ENTRIESREAD` can make it negative.
+        let read_count = counted.or_else(|| self.added_up_to(group.last_id))?;
+        Some(self.added_count.wrapping_sub(read_count))
     }
 
     /// Returns how many entries were ever added up to an id, if that is known.
-    pub(crate) fn added_up_to(self, id: Id) -> Option<u64> {
+    fn added_up_to(self, id: Id) -> Option<u64> {
         if self.added_count == 0 || id == self.last_id || self.count == 0 && id < self.last_id {
             return Some(self.added_count);
         }
-        let is_known = id < self.last_id && id <= self.first_id && !self.has_gap_from(Id::MIN);
+        let is_before_gap = self.is_as_in_74 && id > Id::MIN && id < self.deleted_id;
+        let has_gap = is_before_gap || self.has_gap_from(self.first_id);
+        let is_known = id < self.last_id && id <= self.first_id && !has_gap;
         is_known
             .then(|| self.added_count.saturating_sub(self.count) + u64::from(id == self.first_id))
     }

@@ -4,7 +4,7 @@ use std::ops::{ControlFlow, Range, RangeInclusive};
 
 use super::id::Id;
 use crate::call::Outcome;
-use crate::types::stream::entries::{Extent, Stream, between};
+use crate::types::stream::entries::{Stream, between};
 use crate::types::tree::{Order, put_bytes, put_number, take_number};
 
 /// Longest name of a group or a consumer. Each pending entry has both.
@@ -34,6 +34,30 @@ pub(crate) struct Pending {
     pub(crate) consumer: Vec<u8>,
 }
 
+/// A consumer of a group.
+#[derive(Clone, Debug)]
+pub(crate) struct Consumer {
+    pub(crate) name: Vec<u8>,
+    /// When it last asked for entries.
+    pub(crate) seen_at_ms: u64,
+    /// When it last got any, if ever.
+    pub(crate) active_at_ms: Option<u64>,
+}
+
+impl Consumer {
+    /// Returns one that gets entries now.
+    pub(crate) fn active(name: &[u8], now_ms: u64) -> Self {
+        Self { name: name.to_vec(), seen_at_ms: now_ms, active_at_ms: Some(now_ms) }
+    }
+
+    /// A value has the time when it was seen. If it was last active at another, that follows, or 0.
+    fn parse(name: &[u8], mut value: &[u8]) -> Self {
+        let seen_at_ms = take_number(&mut value).unwrap_or(0);
+        let active_at_ms = Some(take_number(&mut value).unwrap_or(seen_at_ms)).filter(|ms| *ms > 0);
+        Self { name: name.to_vec(), seen_at_ms, active_at_ms }
+    }
+}
+
 impl Group {
     fn parse(name: &[u8], mut value: &[u8]) -> Self {
         let (last_id, read_count) = (Id::take(&mut value), take_number(&mut value));
@@ -56,11 +80,6 @@ impl Group {
 
     fn pending_key(&self, consumer: Option<&[u8]>, id: Id) -> Vec<u8> {
         [&self.prefix(consumer)[..], &id.to_bytes()].concat()
-    }
-
-    /// Returns how many entries it has read, unless a deletion from `id` on has spoilt the count.
-    pub(crate) fn exact_read_count(&self, extent: Extent, id: Id) -> Option<u64> {
-        self.read_count.filter(|_| !extent.has_gap_from(id))
     }
 }
 
@@ -126,26 +145,47 @@ impl Stream<'_> {
         }
     }
 
-    /// Returns the names of a group's consumers, and when each was last seen.
-    pub(crate) fn consumers(&self, group: &Group) -> Vec<(Vec<u8>, u64)> {
-        self.all_under(&group.key(CONSUMER, &[]), |name, mut value| {
-            (name.to_vec(), take_number(&mut value).unwrap_or(0))
-        })
+    pub(crate) fn consumers(&self, group: &Group) -> Vec<Consumer> {
+        self.all_under(&group.key(CONSUMER, &[]), Consumer::parse)
     }
 
     pub(crate) fn consumer_count(&self, group: &Group) -> usize {
         self.under(&group.key(CONSUMER, &[])).len()
     }
 
-    pub(crate) fn has_consumer(&self, group: &Group, name: &[u8]) -> bool {
-        self.trees.second.find(&group.key(CONSUMER, name)).1.is_some()
+    pub(crate) fn consumer(&self, group: &Group, name: &[u8]) -> Option<Consumer> {
+        self.trees.second.find(&group.key(CONSUMER, name)).1.map(|it| Consumer::parse(name, &it))
     }
 
-    /// Notes that a consumer is seen now. It may be new.
+    /// Notes that a consumer is seen now, and gets no new pending entry. It may be new.
     pub(crate) fn see_consumer(&mut self, group: &Group, name: &[u8], now_ms: u64) -> Outcome<()> {
+        let active_at_ms = self.consumer(group, name).and_then(|old| old.active_at_ms);
+        self.put_consumer(group, &Consumer { active_at_ms, ..Consumer::active(name, now_ms) })
+    }
+
+    /// Does the same for a consumer that finds nothing, unless it was seen in the last `period_ms`.
+    /// So one that polls writes a record only now and then.
+    pub(crate) fn see_idle_consumer(
+        &mut self,
+        group: &Group,
+        name: &[u8],
+        now_ms: u64,
+        period_ms: u64,
+    ) -> Outcome<()> {
+        match self.consumer(group, name) {
+            Some(old) if now_ms < old.seen_at_ms.saturating_add(period_ms) => Ok(()),
+            _ => self.see_consumer(group, name, now_ms),
+        }
+    }
+
+    pub(crate) fn put_consumer(&mut self, group: &Group, consumer: &Consumer) -> Outcome<()> {
+        let Consumer { name, seen_at_ms, active_at_ms } = consumer;
         check_name(name)?;
         let mut value = Vec::new();
-        put_number(now_ms, &mut value);
+        put_number(*seen_at_ms, &mut value);
+        if *active_at_ms != Some(*seen_at_ms) {
+            put_number(active_at_ms.unwrap_or(0), &mut value);
+        }
         let old_count = self.trees.second.len();
         self.trees.second.put(&group.key(CONSUMER, name), &value);
         if self.trees.second.len() > old_count {

@@ -266,7 +266,11 @@ impl Facts<'_> {
                 && !self.sent[run.request][0].is_refused()
         };
         let calls = self.runs.iter().filter(may_be_it).map(|run| self.sent[run.request][0].call);
-        let call = calls.min();
+        let evictions = self.evidence.transactions.workload.evictions.lock().unwrap();
+        let chosen_run = self.versions[key][number - 1].run;
+        let of_version =
+            evictions.iter().filter(|it| (it.key, Some(it.chosen_run)) == (key, chosen_run));
+        let call = calls.chain(of_version.map(|it| it.at_ms * MS)).min();
         let lsn = self.versions[key][number].lsn;
         let call = call.ok_or_else(|| format!("R41: nobody has deleted key {key}, at {lsn}"))?;
         Ok(Transaction { call, writes: vec![at], ..Transaction::default() })
@@ -415,6 +419,7 @@ impl World {
         if let Err(complaint) = self.evidence().check() {
             self.fail(complaint);
         }
+        self.check_evictions();
     }
 
     fn evidence(&self) -> Evidence<'_> {

@@ -63,8 +63,13 @@ impl World {
         let is_connected =
             |it: &&Subscription| !it.is_disconnected && self.is_alive(it.node, it.boot);
         for subscription in self.feeds.subscriptions.iter().filter(is_connected) {
-            if let Some(disorder) = self.disorder_in(subscription) {
-                return Some(disorder);
+            let found =
+                self.disorder_in(subscription).or_else(|| self.stale_value_in(subscription));
+            if found.is_some() {
+                return found;
+            }
+            if !self.plan.has_notifications() {
+                continue;
             }
             let mut sent_before = BTreeSet::new();
             let mut expected = BTreeMap::<(usize, &[u8]), usize>::new();

@@ -14,6 +14,7 @@
 //! | `drills` | given commands in place of drawn ones, with a given fault |
 //! | `members`, `groups`, `group_checks` | the requests in groups; their host; what must hold of them |
 //! | `event_checks` | what must hold of their keyspace notifications |
+//! | `caches` | eviction and clients' caches beside them; what must hold of both |
 //! | `sweeps` | the host of the sweep |
 //!
 //! Connections send their pipelines at about the same moments, so that few requests meet often. Beside
@@ -24,6 +25,7 @@
 //!
 //! **May call** `hosts/` and `check/`. Its tests read the list of defects in `queues/`.
 
+pub mod caches;
 mod checks;
 mod coordinators;
 mod deadlines;
@@ -182,6 +184,9 @@ impl Transactions {
         let draw = if has_tags { Workload::of_lists } else { Workload::new };
         let mut workload = draw(plan.slots, &mut rng);
         workload.has_events = plan.has_events;
+        if plan.has_caches {
+            workload.add_cache_database();
+        }
         if plan.seed % 4 == 1 {
             workload.unannounced = Some(plan.rng(71).usize(..100));
         }

@@ -13,6 +13,7 @@ use cluster::{Bytes, Compute, Lsn, NewState, Records, Refusal, SlotId};
 use fastrand::Rng;
 use names::token_of;
 
+use super::caches::Evicted;
 use super::lists;
 use crate::workloads::client::slot_of;
 
@@ -124,6 +125,9 @@ pub struct Workload {
     /// missed the setting.
     pub has_events: bool,
     pub unannounced: Option<usize>,
+    /// Whether runs name their keys for clients' caches.
+    pub has_caches: bool,
+    pub evictions: Mutex<Vec<Evicted>>,
 }
 
 /// Each try would tell the whole log.
@@ -168,6 +172,14 @@ impl Workload {
         };
         let keys = rng.choose_multiple(0..slot_count, count).into_iter().flat_map(keys_of);
         Self { keys: keys.collect(), ..Self::default() }
+    }
+
+    /// Moves the second key of each slot into database 1, which is a cache.
+    pub fn add_cache_database(&mut self) {
+        self.has_caches = true;
+        for (_, key) in self.keys.iter_mut().skip(1).step_by(2) {
+            *key = Bytes::from(&*names::of_key(1, key));
+        }
     }
 
     /// Draws the keys of lists. In one workload in six, two requests make a list long.
@@ -334,6 +346,9 @@ impl Program {
             let (slot, name) = &self.workload.keys[key];
             records.write(*slot, name, state);
             announcer.push(*slot, Event { class: Classes::GENERIC, what: &value, name });
+            if self.workload.has_caches {
+                announcer.push(*slot, Event::changed(name, b""));
+            }
         }
         announcer.finish(records);
         value

@@ -1,0 +1,183 @@
+//! `cache`: shows and changes the limits of data and the policies of eviction. It also finds the
+//! hot keys for `cluster status`. Both use the command `CACHE` of Redis's protocol.
+
+use std::io;
+use std::time::Duration;
+
+use client::{Client, Config};
+use cluster::coordinator::Status;
+use eviction::{Policy, Rule, parse_len};
+use resp::Reply;
+
+use super::printable;
+use super::table::{add_part, bytes, table};
+use crate::answer::Answer;
+use crate::data::redis_connection::RedisConnection;
+use crate::exit_status;
+use crate::keys::parse_database;
+use crate::show::{self, number};
+
+/// How long `cluster status` waits for hot keys. A server waits a second for a silent other.
+const HOT_KEYS_WAIT_MAX: Duration = Duration::from_millis(1500);
+
+/// The arguments of `cache`.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct CacheArgs {
+    /// Change this database's own limit and policy, and not the cluster's.
+    #[arg(long, value_name = "NUMBER", value_parser = parse_database)]
+    database: Option<u8>,
+    /// The most live bytes of one copy of the data, such as 500MiB; 0 for no limit.
+    #[arg(long, value_name = "BYTES", value_parser = parse_limit)]
+    maxmemory: Option<u64>,
+    /// Which keys go: noeviction, allkeys-lru, allkeys-lfu, allkeys-random, volatile-lru, volatile-lfu, volatile-random or volatile-ttl.
+    #[arg(long, value_name = "POLICY", value_parser = parse_policy)]
+    policy: Option<Policy>,
+    /// Let the database have the cluster's limit and policy again.
+    #[arg(long, requires = "database", conflicts_with_all = ["maxmemory", "policy"])]
+    reset: bool,
+}
+
+fn parse_limit(text: &str) -> Result<u64, &'static str> {
+    parse_len(text.as_bytes())
+        .ok_or("expected a whole number of bytes, or one with KiB, MiB, GiB or TiB")
+}
+
+fn parse_policy(text: &str) -> Result<Policy, String> {
+    Policy::parse(text.as_bytes())
+}
+
+/// The reply to `CACHE STATUS`.
+struct Report {
+    is_paused: bool,
+    evicted_count: u64,
+    pools: Vec<Pool>,
+}
+
+/// One of its rows.
+struct Pool {
+    /// `None` for the cluster's rule.
+    database: Option<u8>,
+    rule: Rule,
+    /// `None` while the servers do not measure.
+    len: Option<u64>,
+    key_count: Option<u64>,
+}
+
+fn unsigned(reply: &Reply<'_>) -> Option<u64> {
+    if let Reply::Integer(number) = reply { (*number).try_into().ok() } else { None }
+}
+
+fn pool_in(row: &Reply<'_>) -> Option<Pool> {
+    let Reply::Array(row) = row else { return None };
+    let [database, len_max, Reply::Bulk(policy), len, key_count] = &row[..] else { return None };
+    Some(Pool {
+        database: unsigned(database).and_then(|it| it.try_into().ok()),
+        rule: Rule { len_max: unsigned(len_max)?, policy: Policy::parse(policy).ok()? },
+        len: unsigned(len),
+        key_count: unsigned(key_count),
+    })
+}
+
+fn read_report(connection: &mut RedisConnection) -> io::Result<Report> {
+    connection.call(&[b"CACHE", b"STATUS"], |reply| {
+        let Reply::Array(items) = reply else { return None };
+        let [is_paused, evicted_count, Reply::Array(pools)] = &items[..] else { return None };
+        Some(Report {
+            is_paused: unsigned(is_paused)? == 1,
+            evicted_count: unsigned(evicted_count)?,
+            pools: pools.iter().map(pool_in).collect::<Option<_>>()?,
+        })
+    })
+}
+
+/// Returns the command for the change that the arguments ask for, if any.
+fn change_of(args: &CacheArgs, report: &Report) -> Option<Vec<String>> {
+    let CacheArgs { database, maxmemory, policy, reset } = *args;
+    let line = match database {
+        Some(database) if reset => format!("CACHE RESET {database}"),
+        _ if maxmemory.is_none() && policy.is_none() => return None,
+        Some(database) => {
+            let own = report.pools.iter().find(|pool| pool.database == Some(database));
+            let old = own.map(|pool| pool.rule).unwrap_or_default();
+            let policy = policy.unwrap_or(old.policy).name();
+            format!("CACHE SET {database} {} {policy}", maxmemory.unwrap_or(old.len_max))
+        }
+        None => {
+            let limit = maxmemory.map(|len| format!(" maxmemory {len}")).unwrap_or_default();
+            let policy =
+                policy.map(|it| format!(" maxmemory-policy {}", it.name())).unwrap_or_default();
+            format!("CONFIG SET{limit}{policy}")
+        }
+    };
+    Some(line.split(' ').map(str::to_owned).collect())
+}
+
+fn lines(report: &Report) -> Vec<String> {
+    let shared = if report.pools.len() > 1 { "all others" } else { "all" };
+    let rows = report.pools.iter().map(|Pool { database, rule, len, key_count }| {
+        vec![
+            database.map_or(shared.to_owned(), |it| it.to_string()),
+            rule.policy.name().to_owned(),
+            if rule.len_max == 0 { "none".to_owned() } else { bytes(rule.len_max) },
+            len.map_or("-".to_owned(), bytes),
+            key_count.map_or("-".to_owned(), number),
+        ]
+    });
+    let mut lines = table(&["<database", "<policy", ">limit", ">data", ">keys"], rows);
+    let mut summary =
+        format!("{} evicted since the servers started", show::count(report.evicted_count, "key"));
+    if report.is_paused {
+        summary += "; nothing is evicted now, because of an import, a restore or a move from Redis";
+    }
+    add_part(&mut lines, [summary]);
+    lines
+}
+
+/// Makes the change that the arguments ask for, and shows all limits and policies.
+pub(crate) fn answer(client: &mut Client, args: &CacheArgs) -> Answer {
+    let shown = RedisConnection::beside(client).and_then(|mut connection| {
+        let mut report = read_report(&mut connection)?;
+        if let Some(words) = change_of(args, &report) {
+            connection
+                .call(&words.iter().map(String::as_bytes).collect::<Vec<_>>(), |_| Some(()))?;
+            report = read_report(&mut connection)?;
+        }
+        Ok(lines(&report))
+    });
+    match shown {
+        Ok(lines) => Answer::table(lines, None),
+        Err(error) if error.to_string().starts_with("ERR unknown command") => {
+            Answer::failed(exit_status::Status::Refused, "eviction needs Ringcask 0.1.13 or later")
+        }
+        Err(error) => Answer::failed(exit_status::Status::Refused, printable(&error.to_string())),
+    }
+}
+
+/// Returns a line for each key that takes most of a server's requests, as far as a server tells.
+pub(super) fn hot_key_lines(status: &Status, config: &Config) -> Vec<String> {
+    let Some(server) = status.servers.iter().find(|server| server.is_seen) else {
+        return Vec::new();
+    };
+    let line = |row: &Reply<'_>| {
+        let Reply::Array(row) = row else { return None };
+        let [Reply::Bulk(server), database, Reply::Bulk(key), percent] = &row[..] else {
+            return None;
+        };
+        Some(format!(
+            "hot key: {} in database {} takes {} % of the requests of {}",
+            show::key(key),
+            unsigned(database)?,
+            unsigned(percent)?,
+            printable(&String::from_utf8_lossy(server)),
+        ))
+    };
+    let config = Config { timeout: config.timeout.min(HOT_KEYS_WAIT_MAX), ..config.clone() };
+    let lines = RedisConnection::to(&server.address, &config).and_then(|mut connection| {
+        connection.call(&[b"CACHE", b"HOTKEYS"], |reply| match reply {
+            Reply::Array(rows) => rows.iter().map(line).collect(),
+            _ => None,
+        })
+    });
+    // The status is of use without them, and an older server knows none.
+    lines.unwrap_or_default()
+}

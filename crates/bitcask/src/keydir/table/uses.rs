@@ -1,0 +1,212 @@
+//! When each key was last used, or how often, in the two bytes of its *stamp* (R94).
+//!
+//! | a stamp | high bit or byte | the rest |
+//! |---|---|---|
+//! | recent | 0 | the second of the last use |
+//! | old | 1 | its half hour |
+//! | counted | a logarithmic count of uses | the minute of the last use |
+//!
+//! Times count from the opening of the store, and wrap around. [`Table::age_stamps`] rewrites a
+//! stamp before that makes it look new. Only an old one can wrap, after 22 months without a use.
+//!
+//! A count rises and falls as in Redis with its default settings.
+
+use super::{Placed, STAMP_AT, Table, read_entry};
+use crate::format::codec::put_at;
+use crate::lsn::Lsn;
+use crate::reserved::Space;
+
+const OLD: u16 = 1 << 15;
+
+/// The unit of an old stamp's time, in seconds.
+const OLD_UNIT_S: u32 = 1800;
+
+/// A recent stamp becomes old after so many seconds, long before it wraps around.
+const RECENT_MAX_S: u32 = 4 * 3600;
+
+/// The count of a new key, so that it is not the first to go.
+const FIRST_COUNT: u8 = 5;
+
+/// Each step above the first count takes this many more uses than the one before.
+const COUNT_FACTOR: u32 = 10;
+
+/// A sample looks at so many entries for each that it should find. The others are tombstones, pages
+/// and keys of other databases.
+const LOOKS_PER_KEY: usize = 256;
+
+/// A key of a random sample.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Sampled {
+    /// The key, with the prefix of its database.
+    pub key: Vec<u8>,
+    /// The lsn of its record.
+    pub lsn: Lsn,
+    /// The bytes of that record, and of its pages if the table has a ledger.
+    pub len: u64,
+    /// When its value expires, or `u64::MAX` for never.
+    pub lives_until_ms: u64,
+    /// As in [`Store::coldness`](crate::Store::coldness).
+    pub coldness: u32,
+}
+
+fn time_bits(time: u32) -> u16 {
+    let [low, high, ..] = time.to_le_bytes();
+    u16::from_le_bytes([low, high]) & !OLD
+}
+
+fn minute_of(now_s: u32) -> u8 {
+    let [low, ..] = (now_s / 60).to_le_bytes();
+    low
+}
+
+fn idle_s(stamp: u16, now_s: u32) -> u32 {
+    let since = |now: u32| u32::from(time_bits(now).wrapping_sub(stamp) & !OLD);
+    if stamp & OLD == 0 { since(now_s) } else { since(now_s / OLD_UNIT_S) * OLD_UNIT_S }
+}
+
+/// Returns the count in a stamp, less one for each minute without a use.
+fn count_in(stamp: u16, now_s: u32) -> u8 {
+    let [count, minute] = stamp.to_be_bytes();
+    count.saturating_sub(minute_of(now_s).wrapping_sub(minute))
+}
+
+fn counted_stamp(count: u8, now_s: u32) -> u16 {
+    u16::from_be_bytes([count, minute_of(now_s)])
+}
+
+fn has_bit(databases: u32, space: Space) -> bool {
+    matches!(space, Space::Database(number) if databases.checked_shr(number.into()).unwrap_or(0) & 1 == 1)
+}
+
+impl Table {
+    pub(super) fn set_stamp(&mut self, at: usize, stamp: u16) {
+        put_at(&mut self.arena, at + STAMP_AT, &stamp.to_le_bytes());
+    }
+
+    /// Notes that a user's key is read.
+    #[inline]
+    pub(crate) fn note_read(&mut self, hash: u64, key: &[u8], now_s: u32) {
+        self.note_use(hash, key, now_s, 0);
+    }
+
+    /// Notes that a user's key is written. The opening of a store writes all keys at time 0, which is
+    /// what their stamps say already.
+    #[inline]
+    pub(crate) fn note_write(&mut self, hash: u64, key: &[u8], now_s: u32) {
+        if now_s > 0 {
+            self.note_use(hash, key, now_s, FIRST_COUNT);
+        }
+    }
+
+    #[inline]
+    fn note_use(&mut self, hash: u64, key: &[u8], now_s: u32, count_min: u8) {
+        let Some(at) = self.place(hash, key) else { return };
+        if self.counted_databases != 0 && has_bit(self.counted_databases, Space::of(key)) {
+            self.count_use(at, now_s, count_min);
+        } else {
+            self.set_stamp(at, time_bits(now_s));
+        }
+    }
+
+    fn count_use(&mut self, at: usize, now_s: u32, count_min: u8) {
+        let Some(Placed { entry, stamp, .. }) = read_entry(&self.arena, at) else { return };
+        let count = count_in(stamp, now_s);
+        // The constants are those of Numerical Recipes. The high bits are the good ones.
+        self.dice = self.dice.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+        let odds = u32::from(count.saturating_sub(FIRST_COUNT)) * COUNT_FACTOR + 1;
+        let count = if entry.is_tombstone {
+            0
+        } else if count < count_min {
+            count_min
+        } else {
+            count.saturating_add(u8::from(self.dice <= u32::MAX / odds))
+        };
+        self.set_stamp(at, counted_stamp(count, now_s));
+    }
+
+    fn coldness_of(&self, placed: &Placed<'_>, now_s: u32) -> u32 {
+        if has_bit(self.counted_databases, placed.entry.space) {
+            (u8::MAX - count_in(placed.stamp, now_s)).into()
+        } else {
+            idle_s(placed.stamp, now_s)
+        }
+    }
+
+    /// Returns how little a key is used, if it has a value.
+    pub(crate) fn coldness(&self, hash: u64, key: &[u8], now_s: u32) -> Option<u32> {
+        let placed = read_entry(&self.arena, self.place(hash, key)?)?;
+        placed.lives_until_ms().map(|_| self.coldness_of(&placed, now_s))
+    }
+
+    /// Lets the stamps of these databases count uses, and those of all others tell the last one.
+    /// Where that is a change, all keys start again as new ones.
+    pub(crate) fn count_uses_of(&mut self, databases: u32, now_s: u32) {
+        let changed = std::mem::replace(&mut self.counted_databases, databases) ^ databases;
+        if changed == 0 {
+            return;
+        }
+        self.restamp(|&Placed { entry, stamp, .. }| {
+            match (has_bit(changed, entry.space), has_bit(databases, entry.space)) {
+                (false, _) => stamp,
+                (true, true) if entry.is_tombstone => counted_stamp(0, now_s),
+                (true, true) => counted_stamp(FIRST_COUNT, now_s),
+                (true, false) => time_bits(now_s),
+            }
+        });
+    }
+
+    /// Rewrites the stamps whose times would wrap around in the next hours.
+    pub(crate) fn age_stamps(&mut self, now_s: u32) {
+        let counted_databases = self.counted_databases;
+        self.restamp(|&Placed { entry, stamp, .. }| {
+            if has_bit(counted_databases, entry.space) {
+                return counted_stamp(count_in(stamp, now_s), now_s);
+            }
+            match idle_s(stamp, now_s) {
+                idle_s if stamp & OLD == 0 && idle_s >= RECENT_MAX_S => {
+                    OLD | time_bits(now_s.saturating_sub(idle_s) / OLD_UNIT_S)
+                }
+                _ => stamp,
+            }
+        });
+    }
+
+    fn restamp(&mut self, new_stamp: impl Fn(&Placed<'_>) -> u16) {
+        let mut at = 0;
+        while let Some(placed) = read_entry(&self.arena, at) {
+            let next = at + placed.len();
+            self.set_stamp(at, new_stamp(&placed));
+            at = next;
+        }
+    }
+
+    /// Returns up to `count` random keys that have a value, and that `is_wanted` accepts by their
+    /// database and by whether they expire.
+    pub(crate) fn sample(
+        &self,
+        count: usize,
+        random: u64,
+        now_s: u32,
+        is_wanted: impl Fn(u8, bool) -> bool,
+    ) -> impl Iterator<Item = Sampled> {
+        let places = self.index.shuffled(random).take(count.saturating_mul(LOOKS_PER_KEY));
+        let sampled = places.filter_map(move |place| {
+            let placed = read_entry(&self.arena, place as usize)?;
+            let Space::Database(database) = placed.entry.space else { return None };
+            let lives_until_ms = placed.lives_until_ms()?;
+            if !is_wanted(database, placed.entry.has_expiry) {
+                return None;
+            }
+            let pages_len = self.ledger.as_ref().map_or(0, |it| it.pages_len(placed.key));
+            Some(Sampled {
+                key: placed.key.to_vec(),
+                lsn: placed.entry.lsn,
+                len: placed.entry.live_len() + pages_len,
+                lives_until_ms,
+                coldness: self.coldness_of(&placed, now_s),
+            })
+        });
+        sampled.take(count)
+    }
+}

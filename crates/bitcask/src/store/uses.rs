@@ -1,0 +1,108 @@
+//! What a store does for a caller that evicts keys: it tells what each database takes (R93), and
+//! which keys are used least (R94).
+
+use std::cell::Cell;
+
+use crate::keydir::{Sampled, SlotGuard, Usage};
+use crate::reserved::{ANCHOR, PREFIX, Space};
+use crate::slot_id::SlotId;
+use crate::store::Store;
+
+/// Seconds between two passes over all stamps. A count wraps around first, after 256 minutes.
+const AGEING_EVERY_S: u32 = 3600;
+
+thread_local! {
+    static ARE_READS_USES: Cell<bool> = const { Cell::new(true) };
+}
+
+/// Calls `read`, whose reads of any store count as uses of their keys only if they `are_uses`. All
+/// other reads of values do.
+#[doc(hidden)]
+#[inline]
+pub fn counting_uses<T>(are_uses: bool, read: impl FnOnce() -> T) -> T {
+    let were_uses = ARE_READS_USES.replace(are_uses);
+    let result = read();
+    ARE_READS_USES.set(were_uses);
+    result
+}
+
+#[doc(hidden)]
+impl Store {
+    #[inline]
+    pub(super) fn note_read(&self, slot: &mut SlotGuard<'_>, hash: u64, key: &[u8]) {
+        if matches!(Space::of(key), Space::Database(_)) && ARE_READS_USES.get() {
+            slot.unmarked_table().note_read(hash, key, self.engine.keydir.use_time_s());
+        }
+    }
+
+    /// Tells the seconds since the opening, from 1 on. The caller does so at least once a second.
+    /// Once an hour the call looks at all keys.
+    pub fn set_use_time(&self, now_s: u32) {
+        let keydir = &self.engine.keydir;
+        if keydir.advance_use_time(now_s) / AGEING_EVERY_S < now_s / AGEING_EVERY_S {
+            for slot in SlotId::all() {
+                keydir.lock(slot).unmarked_table().age_stamps(now_s);
+            }
+        }
+    }
+
+    /// Returns how little a key is used here, if it has a value: the seconds since its last use, or
+    /// 255 less its count if its database [counts uses](Self::measure).
+    #[must_use]
+    pub fn coldness(&self, slot: SlotId, key: &[u8]) -> Option<u32> {
+        let keydir = &self.engine.keydir;
+        let hash = keydir.hash(key);
+        keydir.lock(slot).table.coldness(hash, key, keydir.use_time_s())
+    }
+
+    /// Brings a slot's [usage](Self::add_usage) up to date, for which it reads the anchors of new
+    /// collections. The databases with a bit in `counted_databases` count uses from now on.
+    pub fn measure(&self, slot: SlotId, counted_databases: u32) {
+        let keydir = &self.engine.keydir;
+        let Ok((_, mut locked)) = keydir.lock_living(slot) else { return };
+        // The tombstone of an evicted key takes another place than its value had.
+        if self.engine.memory_pressure.wants_memory() {
+            locked.table.compact_early(keydir.hasher());
+        }
+        let table = locked.unmarked_table();
+        table.count_uses_of(counted_databases, keydir.use_time_s());
+        let new_anchors = table.open_ledger();
+        drop(locked);
+        for id in new_anchors {
+            let anchor = [&PREFIX[..], &[ANCHOR], &id.to_be_bytes()].concat();
+            // The readers of a damaged collection report that. Its repair lists the anchor again.
+            let record = self.record(slot, &anchor).ok().flatten();
+            if let Some(owner) = record.and_then(|record| record.value) {
+                keydir.lock(slot).unmarked_table().note_owner(id, &owner);
+            }
+        }
+    }
+
+    /// Undoes [`measure`](Self::measure) for all slots.
+    pub fn stop_measuring(&self) {
+        let keydir = &self.engine.keydir;
+        for slot in SlotId::all() {
+            let mut locked = keydir.lock(slot);
+            locked.table.count_uses_of(0, keydir.use_time_s());
+            locked.table.close_ledger();
+        }
+    }
+
+    /// Adds what each database takes in a [measured](Self::measure) slot to `sums`.
+    pub fn add_usage(&self, slot: SlotId, sums: &mut [Usage]) {
+        self.engine.keydir.lock(slot).table.add_usage(sums);
+    }
+
+    /// Returns up to `count` random keys of a slot that have a value, which may have expired.
+    /// `is_wanted` gets a key's database, and whether its value expires.
+    pub fn sample(
+        &self,
+        slot: SlotId,
+        count: usize,
+        random: u64,
+        is_wanted: impl Fn(u8, bool) -> bool,
+    ) -> Vec<Sampled> {
+        let keydir = &self.engine.keydir;
+        keydir.lock(slot).table.sample(count, random, keydir.use_time_s(), is_wanted).collect()
+    }
+}

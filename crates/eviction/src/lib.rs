@@ -1,0 +1,30 @@
+//! Limits of a cluster's data, and which keys go when one is reached (R93, R94). It does no I/O.
+//!
+//! While any limit or policy is set, each server makes a *round* ten times a second:
+//!
+//! ```text
+//! read the Settings ─▶ exchange Reports ─▶ Planner ─▶ Plan ─▶ sample keys ─▶ choose ─▶ delete them
+//!                                                      └─▶ whose writes are refused, or wait
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `policy`, `settings` | Redis's policies; the rules of the cluster and of single databases |
+//! | `report` | what a server tells the others about its data, disk and memory |
+//! | `planner` | decides how much this server evicts, and what becomes of writes |
+//! | `victims` | decides how many keys are sampled, and which of them go |
+
+#[macro_use]
+extern crate mutant;
+
+mod planner;
+mod policy;
+mod report;
+mod settings;
+mod victims;
+
+pub use planner::{Admissions, Plan, Planner, Task};
+pub use policy::Policy;
+pub use report::{Amount, Amounts, Holdings, Report, Space, Tightness};
+pub use settings::{Databases, LEASE, Pool, Rule, Settings, parse_len};
+pub use victims::Candidate;

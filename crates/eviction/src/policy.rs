@@ -1,0 +1,104 @@
+//! Redis's values of `maxmemory-policy`.
+
+use serde::{Deserialize, Serialize};
+
+/// Which keys are evicted. A *volatile* policy takes only keys with a time to live.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Policy {
+    /// The least recently used that expire.
+    VolatileLru,
+    /// The least frequently used that expire.
+    VolatileLfu,
+    /// Any that expire.
+    VolatileRandom,
+    /// Those that expire soonest.
+    VolatileTtl,
+    /// The least recently used.
+    AllkeysLru,
+    /// The least frequently used.
+    AllkeysLfu,
+    /// Any.
+    AllkeysRandom,
+    /// None: writes are refused at the limit.
+    #[default]
+    Noeviction,
+}
+
+/// The keys that a policy may evict. Each case includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Reach {
+    None,
+    Expiring,
+    All,
+}
+
+impl Policy {
+    /// All policies, in Redis's order.
+    pub const ALL: [Self; 8] = [
+        Self::VolatileLru,
+        Self::VolatileLfu,
+        Self::VolatileRandom,
+        Self::VolatileTtl,
+        Self::AllkeysLru,
+        Self::AllkeysLfu,
+        Self::AllkeysRandom,
+        Self::Noeviction,
+    ];
+
+    /// Returns the policy's name in Redis.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::VolatileLru => "volatile-lru",
+            Self::VolatileLfu => "volatile-lfu",
+            Self::VolatileRandom => "volatile-random",
+            Self::VolatileTtl => "volatile-ttl",
+            Self::AllkeysLru => "allkeys-lru",
+            Self::AllkeysLfu => "allkeys-lfu",
+            Self::AllkeysRandom => "allkeys-random",
+            Self::Noeviction => "noeviction",
+        }
+    }
+
+    /// Returns the policy of this name, in letters of any case.
+    ///
+    /// # Errors
+    /// A text that lists all names.
+    pub fn parse(name: &[u8]) -> Result<Self, String> {
+        let found =
+            Self::ALL.into_iter().find(|it| it.name().as_bytes().eq_ignore_ascii_case(name));
+        found.ok_or_else(|| {
+            let names = Self::ALL.map(Self::name).join(", ");
+            format!("argument(s) must be one of the following: {names}")
+        })
+    }
+
+    pub(crate) fn reach(self) -> Reach {
+        match self {
+            Self::Noeviction => Reach::None,
+            Self::VolatileLru | Self::VolatileLfu | Self::VolatileRandom | Self::VolatileTtl => {
+                Reach::Expiring
+            }
+            Self::AllkeysLru | Self::AllkeysLfu | Self::AllkeysRandom => Reach::All,
+        }
+    }
+
+    /// Returns whether the policy evicts any keys.
+    #[must_use]
+    pub fn evicts(self) -> bool {
+        self.reach() != Reach::None
+    }
+
+    /// Returns whether the policy goes by how often keys are used.
+    #[must_use]
+    pub fn counts_uses(self) -> bool {
+        matches!(self, Self::VolatileLfu | Self::AllkeysLfu)
+    }
+
+    /// Returns whether the policy goes by how often or how lately keys are used.
+    #[must_use]
+    pub fn goes_by_use(self) -> bool {
+        self.counts_uses() || matches!(self, Self::VolatileLru | Self::AllkeysLru)
+    }
+}

@@ -1,0 +1,230 @@
+//! What a server tells the others in each round.
+//!
+//! A deleted key frees its space only later, through merges and sweeps. So caches may have only a
+//! part of the *room* that other data leaves on a disk or in memory:
+//!
+//! ```text
+//! ├─ kept data ─┼─ caches: 60 % ──────────┼─ dead ─┤ hurried: 75 %
+//!               ├─ room ───────────────────────────────┤ crowded: 87.5 %
+//! ```
+
+use bitcask::Usage;
+use names::DATABASE_COUNT;
+use serde::{Deserialize, Serialize};
+
+use crate::policy::Reach;
+use crate::settings::{Databases, Pool, Settings};
+
+/// Caches may have so many hundredths of the room.
+const CACHE_PERCENT: u64 = 60;
+
+/// With less than this part of the room free, space is won back sooner than usual.
+const HURRIED_PART: u64 = 4;
+
+/// With less than this part, writes to caches wait for that.
+const CROWDED_PART: u64 = 8;
+
+/// The unit of [`Report::surplus_ppm`].
+pub(crate) const MILLION: u64 = 1_000_000;
+
+/// What some keys take.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "[u64; 4]", into = "[u64; 4]")]
+pub struct Amount {
+    /// How many keys there are.
+    pub key_count: u64,
+    /// Those with a time to live.
+    pub expiring_count: u64,
+    /// The bytes of their records and pages.
+    pub len: u64,
+    /// The bytes of memory for both.
+    pub memory_len: u64,
+}
+
+impl From<[u64; 4]> for Amount {
+    fn from([key_count, expiring_count, len, memory_len]: [u64; 4]) -> Self {
+        Self { key_count, expiring_count, len, memory_len }
+    }
+}
+
+impl From<Amount> for [u64; 4] {
+    fn from(Amount { key_count, expiring_count, len, memory_len }: Amount) -> Self {
+        [key_count, expiring_count, len, memory_len]
+    }
+}
+
+impl From<Usage> for Amount {
+    fn from(Usage { key_count, expiring_count, len, memory_len }: Usage) -> Self {
+        Self { key_count, expiring_count, len, memory_len }
+    }
+}
+
+impl std::iter::Sum for Amount {
+    fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
+        all.fold(Self::default(), |sum, more| Self {
+            key_count: sum.key_count.saturating_add(more.key_count),
+            expiring_count: sum.expiring_count.saturating_add(more.expiring_count),
+            len: sum.len.saturating_add(more.len),
+            memory_len: sum.memory_len.saturating_add(more.memory_len),
+        })
+    }
+}
+
+/// Returns `whole * part / all`, rounded up; zero if `all` is.
+pub(crate) fn share(whole: u64, part: u64, all: u64) -> u64 {
+    if all == 0 {
+        return 0;
+    }
+    (u128::from(whole) * u128::from(part)).div_ceil(all.into()).try_into().unwrap_or(u64::MAX)
+}
+
+/// What each database takes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Amounts(pub [Amount; DATABASE_COUNT as usize]);
+
+impl Amounts {
+    /// Returns what some databases take together.
+    #[must_use]
+    pub fn of(&self, databases: Databases) -> Amount {
+        (0..).zip(self.0).filter(|(it, _)| databases.has(*it)).map(|(_, amount)| amount).sum()
+    }
+
+    /// Returns what a pool's policy may evict. Keys that expire count as average ones.
+    #[must_use]
+    pub fn evictable(&self, pool: Pool) -> Amount {
+        let all = self.of(pool.databases);
+        let expiring = |len| share(len, all.expiring_count, all.key_count);
+        match pool.rule.policy.reach() {
+            Reach::None => Amount::default(),
+            Reach::Expiring => Amount {
+                key_count: all.expiring_count,
+                len: expiring(all.len),
+                memory_len: expiring(all.memory_len),
+                ..all
+            },
+            Reach::All => all,
+        }
+    }
+}
+
+/// A disk, or the memory for keys, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Space {
+    /// At this much the server is full.
+    pub len_max: u64,
+    /// What is taken, by deleted keys too.
+    pub used_len: u64,
+}
+
+/// How short a server with caches is of space. Each case includes the one before it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Tightness {
+    /// Not at all.
+    #[default]
+    Roomy,
+    /// The space of deleted keys must be won back sooner than usual.
+    Hurried,
+    /// Writes to caches must wait for that.
+    Crowded,
+}
+
+impl Space {
+    fn room_len(self, live_len: u64, evictable_len: u64) -> u64 {
+        self.len_max.saturating_sub(live_len.saturating_sub(evictable_len))
+    }
+
+    /// Returns the millionths of the evictable data that must go, and how short the space is.
+    fn judge(self, live_len: u64, evictable_len: u64) -> (u64, Tightness) {
+        let room_len = self.room_len(live_len, evictable_len);
+        let surplus_len = evictable_len.saturating_sub(share(room_len, CACHE_PERCENT, 100));
+        let free_len = self.len_max.saturating_sub(self.used_len);
+        let tightness = if free_len < room_len / CROWDED_PART {
+            Tightness::Crowded
+        } else if free_len < room_len / HURRIED_PART {
+            Tightness::Hurried
+        } else {
+            Tightness::Roomy
+        };
+        (share(MILLION, surplus_len, evictable_len), tightness)
+    }
+}
+
+/// What a server has measured.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Holdings {
+    /// The data of the slots whose primary it is.
+    pub primary: Amounts,
+    /// The data of all its copies.
+    pub held: Amounts,
+    /// Its disk, if that tells its free space.
+    pub disk: Option<Space>,
+    /// Its memory for keys.
+    pub memory: Option<Space>,
+    /// The keys that it has evicted since its start.
+    pub evicted_count: u64,
+}
+
+/// What a server tells the others.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Report {
+    /// Its id.
+    pub server: u128,
+    /// The revision of the settings by which it has measured.
+    pub revision: u64,
+    /// The data of the slots whose primary it is.
+    pub primary: Amounts,
+    /// The millionths of its evictable data for which its disk or memory is too small.
+    pub surplus_ppm: u64,
+    /// How short it is of disk space.
+    pub disk: Tightness,
+    /// How short it is of memory.
+    pub memory: Tightness,
+    /// Above so many bytes for keys its memory is [crowded](Tightness::Crowded).
+    pub crowded_memory_len: u64,
+    /// The keys that it has evicted since its start.
+    pub evicted_count: u64,
+}
+
+impl Report {
+    /// Returns the report of a server.
+    #[must_use]
+    pub fn new(server: u128, settings: &Settings, holdings: &Holdings) -> Self {
+        let Holdings { primary, held, evicted_count, .. } = *holdings;
+        let live: Amount = held.0.into_iter().sum();
+        let evictable: Amount = settings.pools().map(|pool| held.evictable(pool)).sum();
+        let judge = |space: Option<Space>, live_len, evictable_len| match space {
+            Some(space) if settings.evicts() => space.judge(live_len, evictable_len),
+            _ => (0, Tightness::Roomy),
+        };
+        let (disk_ppm, disk) = judge(holdings.disk, live.len, evictable.len);
+        let (memory_ppm, memory) = judge(holdings.memory, live.memory_len, evictable.memory_len);
+        let surplus_ppm = disk_ppm.max(memory_ppm);
+        let crowded_memory_len = holdings.memory.map_or(u64::MAX, |space| {
+            space.len_max - space.room_len(live.memory_len, evictable.memory_len) / CROWDED_PART
+        });
+        Self {
+            server,
+            revision: settings.revision,
+            primary,
+            surplus_ppm,
+            disk,
+            memory,
+            crowded_memory_len,
+            evicted_count,
+        }
+    }
+
+    /// Returns the report's bytes between servers.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        // Numbers and names can always be written as JSON.
+        serde_json::to_vec(self).unwrap_or_default()
+    }
+
+    /// Returns the report in these bytes.
+    #[must_use]
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        serde_json::from_slice(bytes).ok()
+    }
+}

@@ -1,0 +1,212 @@
+//! The limit and the policy of the cluster, and those of single databases. They are stored as JSON.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use names::DATABASE_COUNT;
+use serde::{Deserialize, Serialize};
+
+use crate::policy::Policy;
+
+/// How long a server may evict by the settings that it has read, from before that read. A change
+/// that [protects](Settings::protects_more_than) keys is acknowledged only after this time (R93).
+pub const LEASE: Duration = Duration::from_secs(1);
+
+/// A set of databases.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Databases(pub u32);
+
+impl Databases {
+    /// Returns whether a database is in the set.
+    #[must_use]
+    #[inline]
+    pub fn has(self, database: u8) -> bool {
+        self.0.checked_shr(database.into()).unwrap_or(0) & 1 == 1
+    }
+
+    /// Returns the databases in rising order.
+    pub fn iter(self) -> impl Iterator<Item = u8> {
+        (0..DATABASE_COUNT).filter(move |database| self.has(*database))
+    }
+
+    fn of(is_member: impl Fn(u8) -> bool) -> Self {
+        Self((0..DATABASE_COUNT).filter(|it| is_member(*it)).map(|it| 1 << it).sum())
+    }
+}
+
+/// A limit, and what happens there.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rule {
+    /// The most live bytes of one copy of the data; zero for no limit.
+    pub len_max: u64,
+    /// Which keys go at that limit, or when a disk or memory is nearly full.
+    pub policy: Policy,
+}
+
+/// Databases that share a rule: one that has its own, or all others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Pool {
+    /// The databases.
+    pub databases: Databases,
+    /// Their rule.
+    pub rule: Rule,
+}
+
+/// All that decides about eviction in a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Settings {
+    /// Rises with each change.
+    pub revision: u64,
+    /// The rule of `CONFIG SET`, for all databases without their own.
+    pub cluster: Rule,
+    /// The databases that have their own. The cluster's limit does not count their data.
+    pub databases: BTreeMap<u8, Rule>,
+    /// Nothing is evicted before this time, in milliseconds since 1970.
+    pub paused_until_ms: u64,
+}
+
+impl Settings {
+    /// Returns the settings in a stored value, or the default ones if there is none.
+    ///
+    /// # Errors
+    /// The value is damaged, or of a later version.
+    pub fn from_stored(value: Option<&[u8]>) -> serde_json::Result<Self> {
+        value.map_or_else(|| Ok(Self::default()), serde_json::from_slice)
+    }
+
+    /// Returns the value that is stored.
+    #[must_use]
+    pub fn to_stored(&self) -> Vec<u8> {
+        // Numbers and names can always be written as JSON.
+        serde_json::to_vec(self).unwrap_or_default()
+    }
+
+    /// Returns the rule that holds for a database.
+    #[must_use]
+    pub fn rule_of(&self, database: u8) -> Rule {
+        match self.databases.get(&database) {
+            Some(own) if !mutant!("a database's own policy ignored") => *own,
+            _ => self.cluster,
+        }
+    }
+
+    /// Returns the pool of a database.
+    #[must_use]
+    pub fn pool_of(&self, database: u8) -> Pool {
+        let has_own = |database| self.databases.contains_key(&database);
+        let databases = if has_own(database) {
+            Databases::of(|other| other == database)
+        } else {
+            Databases::of(|other| !has_own(other))
+        };
+        Pool { databases, rule: self.rule_of(database) }
+    }
+
+    /// Returns all pools.
+    pub fn pools(&self) -> impl Iterator<Item = Pool> {
+        let first_shared = (0..DATABASE_COUNT).find(|it| !self.databases.contains_key(it));
+        self.databases.keys().copied().chain(first_shared).map(|database| self.pool_of(database))
+    }
+
+    /// Returns whether any limit or policy is set, so that servers must make rounds.
+    #[must_use]
+    pub fn is_active(&self) -> bool {
+        self.pools().any(|pool| pool.rule != Rule::default())
+    }
+
+    /// Returns whether any policy evicts.
+    #[must_use]
+    pub fn evicts(&self) -> bool {
+        self.pools().any(|pool| pool.rule.policy.evicts())
+    }
+
+    /// Returns the databases whose policies go by how often keys are used.
+    #[must_use]
+    pub fn counted_databases(&self) -> Databases {
+        Databases::of(|database| self.rule_of(database).policy.counts_uses())
+    }
+
+    /// Returns whether these settings keep any key that `earlier` ones may evict at `now_ms`.
+    #[must_use]
+    pub fn protects_more_than(&self, earlier: &Self, now_ms: u64) -> bool {
+        let is_paused = |settings: &Self| settings.paused_until_ms > now_ms;
+        (0..DATABASE_COUNT).any(|database| {
+            let reach = |settings: &Self| settings.rule_of(database).policy.reach();
+            let begins_pause = is_paused(self) && !is_paused(earlier);
+            reach(self) < reach(earlier)
+                || begins_pause && earlier.rule_of(database).policy.evicts()
+        })
+    }
+}
+
+/// Parses a number of bytes as Redis does: `1k` is 1,000 and `1kb` is 1,024. It also takes `KiB`,
+/// `MiB`, `GiB` and `TiB`, as the flags of the servers do.
+#[must_use]
+pub fn parse_len(text: &[u8]) -> Option<u64> {
+    let digit_count = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    let (digits, unit) = text.split_at(digit_count);
+    let factor: u64 = match &*unit.to_ascii_lowercase() {
+        b"" | b"b" => 1,
+        b"k" => 1_000,
+        b"m" => 1_000_000,
+        b"g" => 1_000_000_000,
+        b"kb" | b"kib" => 1 << 10,
+        b"mb" | b"mib" => 1 << 20,
+        b"gb" | b"gib" => 1 << 30,
+        b"tib" => 1 << 40,
+        _ => return None,
+    };
+    str::from_utf8(digits).ok()?.parse::<u64>().ok()?.checked_mul(factor)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_policy(policy: Policy) -> Settings {
+        Settings { cluster: Rule { len_max: 0, policy }, ..Settings::default() }
+    }
+
+    #[test]
+    fn the_stored_form_stays_readable() {
+        let stored = br#"{"revision":2,"cluster":{"len_max":9,"policy":"allkeys-lru"},"databases":{"0":{"len_max":0,"policy":"noeviction"}},"paused_until_ms":0}"#;
+        let settings = Settings::from_stored(Some(stored)).unwrap();
+        assert_eq!(settings.to_stored(), stored);
+        let pools: Vec<_> = settings.pools().map(|it| (it.databases.0, it.rule.len_max)).collect();
+        assert_eq!(pools, [(1, 0), (0xfffe, 9)]);
+    }
+
+    #[test]
+    fn a_change_waits_only_if_it_protects_keys_r93() {
+        use Policy::{AllkeysLfu, AllkeysLru, Noeviction, VolatileTtl};
+        for (before, after, protects) in [
+            (Noeviction, AllkeysLru, false),
+            (AllkeysLru, AllkeysLfu, false),
+            (AllkeysLru, VolatileTtl, true),
+            (VolatileTtl, Noeviction, true),
+        ] {
+            assert_eq!(with_policy(after).protects_more_than(&with_policy(before), 0), protects);
+        }
+        let paused = |policy, paused_until_ms| Settings { paused_until_ms, ..with_policy(policy) };
+        assert!(paused(AllkeysLru, 9).protects_more_than(&paused(AllkeysLru, 5), 5));
+        assert!(!paused(AllkeysLru, 9).protects_more_than(&paused(AllkeysLru, 6), 5));
+        assert!(!paused(Noeviction, 9).protects_more_than(&paused(Noeviction, 0), 5));
+    }
+
+    #[test]
+    fn lengths_have_the_units_of_redis_and_of_the_flags() {
+        for (text, len) in [
+            ("0", Some(0)),
+            ("2k", Some(2000)),
+            ("2KB", Some(2048)),
+            ("1GiB", Some(1 << 30)),
+            ("", None),
+            ("-1", None),
+            ("1.5gb", None),
+            ("99999999999gb", None),
+        ] {
+            assert_eq!(parse_len(text.as_bytes()), len, "{text}");
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Gives the keys that a round has chosen to the state machine.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use cluster::feed::Eviction;
+use cluster::{SlotId, Update};
+use eviction::Candidate;
+
+use crate::node::Node;
+use crate::request::batch::Batch;
+use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
+use crate::wall_clock;
+
+/// Most keys of one update, so that it holds the lock for a fraction of a millisecond.
+const UPDATE_COUNT_MAX: usize = 256;
+
+/// A round gives up waiting for its updates after this time. Their lease has long ended by then.
+const OUTCOME_MAX: Duration = Duration::from_secs(2);
+
+impl Program for Eviction {
+    fn to_update(&self, _: bool) -> Update {
+        Update(Arc::new(self.clone()))
+    }
+}
+
+#[doc(hidden)]
+impl Node {
+    /// Evicts keys, which come slot by slot, unless the time is `until_ms` or later. It waits for the
+    /// commits, and returns whether there was any.
+    pub fn evict(self: &Arc<Self>, victims: &[Candidate], until_ms: u64) -> bool {
+        let classes = self.event_classes();
+        // A tombstone is final, so a clock that has jumped forward must not call a value expired.
+        let now_ms = wall_clock::merge_ms();
+        let by_slot = victims.chunk_by(|one, next| one.slot == next.slot);
+        let updates = by_slot.flat_map(|all| all.chunks(UPDATE_COUNT_MAX)).filter_map(|some| {
+            let victims = some.iter().map(|it| (it.key.key.clone(), it.key.lsn)).collect();
+            Some((
+                SlotId::new(some.first()?.slot)?,
+                Eviction { victims, now_ms, until_ms, classes },
+            ))
+        });
+        let updates: Vec<_> = updates.collect();
+        // All are submitted before any is awaited, so that they share their syncs.
+        let batches: Vec<_> =
+            updates.chunks(BATCH_COUNT_MAX).map(|it| self.submit_all(it)).collect();
+        let begun_at = self.now();
+        let mut has_written = false;
+        for batch in batches {
+            while !batch.wait(OUTCOME_MAX / 8) && self.now().since(begun_at) < OUTCOME_MAX {}
+            batch.take(|_, outcome| {
+                let reply = outcome.into_reply();
+                has_written |= matches!(reply, cluster::Reply::Updated { has_written: true, .. });
+                self.cache.evicted_count.fetch_add(Eviction::evicted_count(&reply), Relaxed);
+            });
+        }
+        has_written
+    }
+
+    fn submit_all(self: &Arc<Self>, updates: &[(SlotId, Eviction)]) -> Arc<Batch> {
+        let batch = Batch::unordered(updates.len());
+        let operations = updates.iter().enumerate().map(|(index, (slot, program))| {
+            let key = program.victims.first().map_or(&[][..], |(name, _)| name);
+            let task = Task::Run { key, program, request: None, is_retry: false };
+            Operation { index, slot: *slot, task }
+        });
+        self.submit(operations, &batch);
+        batch
+    }
+
+    /// Returns how many keys this server has evicted since its start.
+    pub fn evicted_count(&self) -> u64 {
+        self.cache.evicted_count.load(Relaxed)
+    }
+
+    /// Says whether any server needs the memory of deleted keys soon.
+    pub fn note_memory_short(&self, is_short: bool) {
+        self.with_core(|core| core.note_memory_short(is_short));
+    }
+}

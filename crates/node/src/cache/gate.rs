@@ -1,0 +1,78 @@
+//! Tells requests what the last round of eviction has decided about writes that add data (R93).
+
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use eviction::{Admissions, Databases};
+
+use crate::clock;
+use crate::node::Node;
+
+/// How long writes wait while eviction is behind: about a round.
+const SLOWED_MAX: Duration = Duration::from_millis(100);
+
+/// How long they wait for space. The memory of tombstones comes back in steps of about that.
+const STOPPED_MAX: Duration = Duration::from_secs(5);
+
+const CHECK_EVERY: Duration = Duration::from_millis(10);
+
+/// [`Admissions`] that all threads read.
+#[derive(Debug, Default)]
+pub(super) struct Gate {
+    refused: AtomicU32,
+    slowed: AtomicU32,
+    stopped: AtomicU32,
+    /// It includes the slowed and the stopped ones.
+    watched: AtomicU32,
+    crowded_memory_len: AtomicU64,
+}
+
+#[doc(hidden)]
+impl Node {
+    /// Applies the admissions of a round.
+    pub fn set_admissions(&self, admissions: Admissions) {
+        let Admissions { refused, slowed, stopped, watched, crowded_memory_len } = admissions;
+        let gate = &self.cache.gate;
+        gate.refused.store(refused.0, Relaxed);
+        gate.slowed.store(slowed.0, Relaxed);
+        gate.stopped.store(stopped.0, Relaxed);
+        gate.crowded_memory_len
+            .store(if watched.0 == 0 { u64::MAX } else { crowded_memory_len }, Relaxed);
+        gate.watched.store(watched.0, Relaxed);
+    }
+
+    /// Returns the databases that have reached their limit, and cannot evict.
+    #[inline]
+    pub fn refused_databases(&self) -> Databases {
+        Databases(self.cache.gate.refused.load(Relaxed))
+    }
+
+    /// Returns whether writes to a database may have to wait. It is quick.
+    #[inline]
+    pub fn may_await_admission(&self, database: u8) -> bool {
+        Databases(self.cache.gate.watched.load(Relaxed)).has(database)
+    }
+
+    /// Returns how long they must [wait](Self::await_admission) at most, if at all.
+    pub fn admission_wait(&self, database: u8) -> Option<Duration> {
+        let gate = &self.cache.gate;
+        let has = |databases: &AtomicU32| Databases(databases.load(Relaxed)).has(database);
+        let is_crowded = || self.store.keys_len() > gate.crowded_memory_len.load(Relaxed);
+        if has(&gate.stopped) || has(&gate.watched) && is_crowded() {
+            return Some(STOPPED_MAX);
+        }
+        has(&gate.slowed).then_some(SLOWED_MAX)
+    }
+
+    /// Waits until eviction has made space in a database, or for as long as a client may wait. A
+    /// connection does so once for each read of its socket.
+    #[cold]
+    pub fn await_admission(&self, database: u8) {
+        let begun_at = clock::now();
+        while self.admission_wait(database).is_some_and(|limit| clock::since(begun_at) < limit)
+            && !self.is_ending()
+        {
+            clock::sleep(CHECK_EVERY);
+        }
+    }
+}

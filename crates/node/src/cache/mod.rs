@@ -1,0 +1,29 @@
+//! What a server does for a cluster that is used as a cache. The crate `eviction` decides.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `gate` | refuses or holds up writes at a limit |
+//! | `evictions` | deletes the keys that were chosen |
+//! | `hot_keys` | finds a key that takes most requests |
+//!
+//! **Owns** the admissions of the last round, the count of evictions, and a sample of requests.
+//!
+//! **May call** `host/` for the state machine, `request/` to write, and `feed/` for the classes of
+//! events.
+
+mod evictions;
+mod gate;
+pub(crate) mod hot_keys;
+
+use std::sync::atomic::AtomicU64;
+
+use gate::Gate;
+use hot_keys::HotKeys;
+
+/// What a server keeps for that, outside its state machine's lock.
+#[derive(Debug, Default)]
+pub(crate) struct Cache {
+    gate: Gate,
+    evicted_count: AtomicU64,
+    hot_keys: HotKeys,
+}

@@ -1,0 +1,82 @@
+//! One library: its source, its name, and the functions that it registers.
+
+use std::sync::Arc;
+
+use crate::call::{KnownScript, Outcome};
+use crate::script::{register_functions, sha1_hex};
+
+/// The flag of a function that only reads.
+pub(crate) const NO_WRITES: &str = "no-writes";
+
+/// A function that a library has registered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Function {
+    pub(crate) name: Vec<u8>,
+    pub(crate) description: Option<Vec<u8>>,
+    pub(crate) flags: Vec<String>,
+}
+
+impl Function {
+    pub(super) fn is_read_only(&self) -> bool {
+        self.flags.iter().any(|flag| flag == NO_WRITES)
+    }
+}
+
+/// A library.
+#[derive(Debug)]
+pub(super) struct Library {
+    pub(super) name: Vec<u8>,
+    pub(super) script: Arc<KnownScript>,
+    pub(super) functions: Vec<Function>,
+}
+
+impl Library {
+    pub(super) fn new(name: &[u8], source: &[u8], functions: Vec<Function>) -> Self {
+        let script = Arc::new(KnownScript::new(sha1_hex(source), source));
+        Self { name: name.to_vec(), script, functions }
+    }
+
+    /// Runs a source, and returns the library that it makes.
+    pub(super) fn load(source: &[u8]) -> Outcome<Self> {
+        let name = name_in(source)?;
+        let functions = register_functions(source)?;
+        if functions.is_empty() {
+            return Err("ERR No functions registered".into());
+        }
+        Ok(Self::new(name, source, functions))
+    }
+}
+
+fn shown(word: &[u8]) -> String {
+    format!("{:.128}", String::from_utf8_lossy(word))
+}
+
+/// Returns the name in a source's first line: `#!lua name=…`.
+fn name_in(source: &[u8]) -> Outcome<&[u8]> {
+    let rest = source.strip_prefix(b"#!").ok_or("ERR Missing library metadata")?;
+    let (line, _) =
+        rest.split_at(memchr::memchr(b'\n', rest).ok_or("ERR Invalid library metadata")?);
+    let mut words = line.split(u8::is_ascii_whitespace);
+    let engine = words.next().unwrap_or_default();
+    let mut name = None;
+    for word in words.filter(|word| !word.is_empty()) {
+        match word.split_at_checked("name=".len()) {
+            Some((start, _)) if start.eq_ignore_ascii_case(b"name=") && name.is_some() => {
+                return Err(
+                    "ERR Invalid metadata value, name argument was given multiple times".into()
+                );
+            }
+            Some((start, given)) if start.eq_ignore_ascii_case(b"name=") => name = Some(given),
+            _ => return Err(format!("ERR Invalid metadata value given: {}", shown(word)).into()),
+        }
+    }
+    let name = name.ok_or("ERR Library name was not given")?;
+    let name = name.strip_prefix(b"\"").and_then(|it| it.strip_suffix(b"\"")).unwrap_or(name);
+    if name.is_empty() || !name.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'_') {
+        return Err("ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long".into());
+    }
+    if !engine.eq_ignore_ascii_case(b"lua") {
+        return Err(format!("ERR Engine '{}' not found", shown(engine)).into());
+    }
+    Ok(name)
+}

@@ -1,0 +1,25 @@
+//! Libraries of functions: `FUNCTION` and `FCALL` (R96).
+//!
+//! All libraries are the value of one system key, and another key has a version that changes with
+//! it. Each server keeps a copy, and compares that version before it runs the calls of a pipeline.
+//! A call then is a script, whose source is the library.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `library` | one library: its first line, and the functions that it registers |
+//! | `catalog` | all libraries, and their stored form |
+//! | `store` | reads and changes the cluster's catalog |
+//! | `commands` | the commands |
+//!
+//! **Owns** this server's copy of the catalog.
+//!
+//! **May call** `script/` to run a library, `connection/` for the session, `commands/` for what
+//! scripts share with functions, and `peers/` to end long ones.
+
+mod catalog;
+pub(crate) mod commands;
+pub(crate) mod library;
+mod store;
+
+pub use catalog::sources_in;
+pub(crate) use store::{CheckedCatalog, KnownCatalog};

@@ -1,0 +1,127 @@
+//! Reads and changes the cluster's catalog, of which this server keeps a copy.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use super::catalog::Catalog;
+use super::commands::FCALL_OF_READ;
+use crate::call::{Call, Outcome};
+use crate::connection::session::{Context, Session};
+use crate::flag::Flag;
+use crate::server::Server;
+use crate::system_keys::{self, LIBRARIES_KEY, LIBRARIES_VERSION_KEY};
+
+/// Most bytes of all libraries. Each server has them in memory, and each change writes them all.
+const LEN_MAX: usize = 8 << 20;
+
+/// The catalog that this server has read last.
+#[derive(Debug, Default)]
+pub(crate) struct KnownCatalog(Mutex<Arc<Catalog>>);
+
+/// How much a catalog has.
+pub(crate) struct Size {
+    pub(crate) library_count: usize,
+    pub(crate) function_count: usize,
+    /// The bytes of the sources.
+    pub(crate) len: usize,
+}
+
+impl KnownCatalog {
+    fn get(&self) -> Arc<Catalog> {
+        Arc::clone(&self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn set(&self, catalog: Catalog) -> Arc<Catalog> {
+        let catalog = Arc::new(catalog);
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&catalog);
+        catalog
+    }
+
+    pub(crate) fn size(&self) -> Size {
+        let catalog = self.get();
+        Size {
+            library_count: catalog.libraries().count(),
+            function_count: catalog.function_count(),
+            len: catalog.libraries().map(|library| library.script.source.len()).sum(),
+        }
+    }
+}
+
+/// The catalog by which the calls of one read of a socket go.
+#[derive(Debug)]
+pub(crate) struct CheckedCatalog {
+    /// The time of arrival of those calls.
+    arrived_at_ms: u64,
+    catalog: Arc<Catalog>,
+}
+
+impl Session {
+    /// Returns the cluster's present catalog.
+    pub(super) fn read_catalog(&mut self, server: &mut dyn Server) -> Outcome<Arc<Catalog>> {
+        self.checked_catalog = None;
+        let known = self.shared.functions.get();
+        if !self.cx.has_newer_commands
+            || system_keys::read(server, self.cx, LIBRARIES_VERSION_KEY)? == known.version
+        {
+            return Ok(known);
+        }
+        let stored = system_keys::read(server, self.cx, LIBRARIES_KEY)?;
+        let catalog = stored.map_or(Some(Catalog::default()), |it| Catalog::from_stored(&it));
+        Ok(self.shared.functions.set(catalog.ok_or("ERR the stored functions cannot be read")?))
+    }
+
+    /// Gives an `FCALL` its library. Calls that have arrived together share one look at the version.
+    pub(crate) fn attach_library(
+        &mut self,
+        call: &mut Call<'_>,
+        server: &mut dyn Server,
+    ) -> Outcome<()> {
+        let arrived_at_ms = self.cx.now_ms;
+        let catalog = match &self.checked_catalog {
+            Some(checked) if checked.arrived_at_ms == arrived_at_ms => Arc::clone(&checked.catalog),
+            _ => self.read_catalog(server)?,
+        };
+        self.checked_catalog =
+            Some(CheckedCatalog { arrived_at_ms, catalog: Arc::clone(&catalog) });
+        let (library, function) = catalog.find(call.arg(1)).ok_or("ERR Function not found")?;
+        match (call.command.is(Flag::ReadOnly), function.is_read_only()) {
+            (true, false) => {
+                return Err(
+                    "ERR Can not execute a script with write flag using *_ro command.".into()
+                );
+            }
+            (false, true) => call.command = &FCALL_OF_READ,
+            (true, true) | (false, false) => {}
+        }
+        call.script = Some(Arc::clone(&library.script));
+        Ok(())
+    }
+}
+
+/// Changes the cluster's catalog, unless `change` fails.
+pub(super) fn change(
+    cx: &mut Context<'_>,
+    change: impl Fn(&mut Catalog) -> Outcome<()>,
+) -> Outcome<()> {
+    system_keys::until_written(|| {
+        let old = cx.session.read_catalog(cx.server)?;
+        let mut new = Catalog::clone(&old);
+        change(&mut new)?;
+        // Applications load their libraries whenever they start.
+        if new.has_sources_of(&old) {
+            return Ok(Some(()));
+        }
+        let version = format!("{:032x}", fastrand::u128(..)).into_bytes();
+        new.version = Some(version.clone());
+        let stored = new.to_stored();
+        let len_max = LEN_MAX.min(cx.session.cx.value_len_max);
+        if stored.len() > len_max {
+            return Err(format!("ERR all libraries have at most {len_max} bytes together").into());
+        }
+        let pairs = [[LIBRARIES_VERSION_KEY, &version], [LIBRARIES_KEY, &stored]];
+        if !system_keys::write_if(cx.server, cx.session.cx, old.version.as_deref(), &pairs)? {
+            return Ok(None);
+        }
+        cx.session.shared.functions.set(new);
+        Ok(Some(()))
+    })
+}

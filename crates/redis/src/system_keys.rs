@@ -1,0 +1,128 @@
+//! The keys in which servers keep what holds for the whole cluster.
+//!
+//! They are strings in [`SYSTEM_DATABASE`], which no client can select. So they are replicated,
+//! moved, repaired and backed up like any other record, and no flush or listing meets them.
+//!
+//! | key | value |
+//! |---|---|
+//! | `e` | the settings of eviction |
+//! | `f` | all libraries of functions |
+//! | `v` | a random text that changes with `f` |
+
+use names::SYSTEM_DATABASE;
+use resp::{Protocol, Reply, Writer, read_reply};
+
+use crate::call::{Call, CallContext, Failure, Outcome};
+use crate::command::Run::{Keys, One};
+use crate::command::{Command, command};
+use crate::execution::change::{Change, Current};
+use crate::execution::keyspace::Keyspace;
+use crate::execution::request::Request;
+use crate::flag::Flag::{ReadOnly, Write};
+use crate::flag::{Flag, Origin};
+use crate::server::Server;
+
+/// The key of the settings of eviction.
+pub const EVICTION_KEY: &[u8] = b"e";
+pub(crate) const LIBRARIES_KEY: &[u8] = b"f";
+pub(crate) const LIBRARIES_VERSION_KEY: &[u8] = b"v";
+
+/// A change gives up after so many others have come between its read and its write.
+const TRY_COUNT_MAX: usize = 100;
+
+/// `peek key` is a `GET` that counts as no hit and no use. Only servers can send it.
+pub(crate) static PEEK: Command =
+    command("peek", 2, &[ReadOnly], (1, 1, 1), One(peek), Origin::INTERNAL, "")
+        .with_all(&[Flag::AnyType, Flag::NoTouch]);
+
+/// `exchange <old value> key value …` sets the keys if the first has the old value, which is empty
+/// for none. It works on a full disk, because the change may be the one that frees it.
+pub(crate) static EXCHANGE: Command =
+    command("exchange", -4, &[Write], (2, -1, 2), Keys(exchange), Origin::INTERNAL, "");
+
+fn peek(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+    match current {
+        Some(current) => out.bulk(current.value),
+        None => out.null(),
+    }
+    Ok(Change::Same)
+}
+
+fn exchange(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+    let mut is_unchanged = false;
+    keyspace.look_at(&call.cx.name(call.arg(2)), &mut |current| {
+        is_unchanged = current.map_or(&[][..], |current| current.value) == call.arg(1);
+        Change::Same
+    })?;
+    if is_unchanged {
+        for [key, value] in call.args_from(2).as_chunks().0 {
+            keyspace.put(&call.cx.name(key), Some((value.to_vec(), None)))?;
+        }
+    }
+    out.integer(is_unchanged.into());
+    Ok(())
+}
+
+/// Returns the context of a server's own request.
+fn own_context(database: u8, cx: CallContext) -> CallContext {
+    CallContext {
+        database,
+        protocol: Protocol::Resp2,
+        key_len_max: usize::MAX,
+        is_noloop: false,
+        ..cx
+    }
+}
+
+impl<'a> Request<'a> {
+    /// Returns a server's own read of a key. [`peeked_value`] parses the reply.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn peek(database: u8, key: &'a [u8], cx: CallContext) -> Self {
+        Self::of(Call::of(&PEEK, [key], own_context(database, cx)))
+    }
+}
+
+fn parse(reply: &[u8]) -> Outcome<Reply<'_>> {
+    match read_reply(reply) {
+        Ok(Some((Reply::Error(text), _))) => Err(String::from_utf8_lossy(text).into_owned().into()),
+        Ok(Some((reply, _))) => Ok(reply),
+        Ok(None) | Err(_) => Err("ERR another server's answer cannot be read".into()),
+    }
+}
+
+/// Returns the value in the reply to a [`Request::peek`].
+///
+/// # Errors
+/// The reply is an error.
+pub fn peeked_value(reply: &[u8]) -> Outcome<Option<Vec<u8>>> {
+    Ok(if let Reply::Bulk(value) = parse(reply)? { Some(value.to_vec()) } else { None })
+}
+
+/// Returns the present value of a system key. It does not wait for the connection's other requests.
+pub(crate) fn read(
+    server: &mut dyn Server,
+    cx: CallContext,
+    key: &[u8],
+) -> Outcome<Option<Vec<u8>>> {
+    peeked_value(&server.read_apart(Request::peek(SYSTEM_DATABASE, key, cx)))
+}
+
+/// Sets system keys, unless the first one no longer has the `old` value. Returns whether it has.
+pub(crate) fn write_if(
+    server: &mut dyn Server,
+    cx: CallContext,
+    old: Option<&[u8]>,
+    pairs: &[[&[u8]; 2]],
+) -> Outcome<bool> {
+    let args = [old.unwrap_or_default()].into_iter().chain(pairs.iter().flatten().copied());
+    let request = Request::of(Call::of(&EXCHANGE, args, own_context(SYSTEM_DATABASE, cx)));
+    let reply = server.execute(vec![request]).pop().unwrap_or_default();
+    Ok(parse(&reply)? == Reply::Integer(1))
+}
+
+/// Repeats a read and a [conditional write](write_if) until `attempt` returns a result.
+pub(crate) fn until_written<T>(mut attempt: impl FnMut() -> Outcome<Option<T>>) -> Outcome<T> {
+    let done = (0..TRY_COUNT_MAX).find_map(|_| attempt().transpose());
+    done.unwrap_or(Err(Failure::from("ERR too many clients change this at once; try again")))
+}

@@ -1,0 +1,25 @@
+//! `CLIENT TRACKING`: tells clients when the keys in their own caches change (R95).
+//!
+//! ```text
+//! a client reads a key ─▶ Registry ◀─ the feed: a key has changed at any server
+//!                            │    ◀─ a write at this server, before its reply
+//!                            └─▶ Tracker ─▶ the client, or the connection that it redirects to
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `commands`, `options` | `CLIENT TRACKING`, `CACHING`, `GETREDIR` and `TRACKINGINFO` |
+//! | `session` | notes the keys that a connection reads |
+//! | `registry` | who tracks which keys and prefixes at this server |
+//! | `tracker` | sends one client's invalidations, behind the replies that they outdate |
+//!
+//! **Owns** the tracked keys and prefixes.
+//!
+//! **May call** `connection/` for clients, `pubsub/` for the way to them, and `events/` and
+//! `execution/` for the keys that have changed.
+
+pub(crate) mod commands;
+mod options;
+pub(crate) mod registry;
+pub(crate) mod session;
+mod tracker;

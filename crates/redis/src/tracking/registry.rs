@@ -1,0 +1,339 @@
+//! Who tracks which keys and prefixes at this server.
+//!
+//! A key is tracked until its first invalidation. The feed tells of a change some milliseconds after
+//! the writer's reply, so it may name a write that a reader has seen already. The registry keeps the
+//! version from before the read, and leaves out an invalidation while the key still has that.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bitcask::reserved::is_clearing;
+use lru::LruCache;
+use resp::parse_integer;
+
+use super::tracker::{Invalidation, Tracker};
+use crate::events::KeyEvent;
+use crate::execution::request::Request;
+use crate::flag::Flag;
+use crate::server::Shared;
+
+/// Most memory of tracked keys: about Redis's million. Beyond it the oldest are invalidated.
+const LEN_MAX: usize = 160 << 20;
+
+/// About the memory of a tracked key besides its name, and of each of its clients.
+const KEY_HEAD_LEN: usize = 128;
+const CLIENT_LEN: usize = size_of::<i64>();
+
+/// Returns the version of the key of a name, if this server knows it without asking another.
+pub type VersionOf<'a> = &'a dyn Fn(&[u8]) -> Option<u64>;
+
+/// The tracked keys and prefixes of a server.
+#[derive(Debug)]
+pub(crate) struct Registry {
+    table: Mutex<Table>,
+    /// Whether the table has a client. Writes look at nothing else without one.
+    has_clients: AtomicBool,
+    /// Whether it has had one since somebody last asked.
+    was_used: AtomicBool,
+    len_max: usize,
+}
+
+#[derive(Debug)]
+struct Table {
+    clients: BTreeMap<i64, Arc<Tracker>>,
+    /// By [name](names). A client that has gone stays here until the key changes.
+    keys: LruCache<Vec<u8>, Tracked>,
+    keys_len: usize,
+    item_count: usize,
+    prefixes: BTreeMap<Vec<u8>, BTreeSet<i64>>,
+}
+
+#[derive(Debug)]
+struct Tracked {
+    /// The version that the key had before all of these clients read it, if that is known.
+    version: Option<u64>,
+    /// In rising order.
+    ids: Vec<i64>,
+}
+
+/// How much is tracked.
+pub(crate) struct Size {
+    pub(crate) client_count: usize,
+    pub(crate) key_count: usize,
+    pub(crate) item_count: usize,
+    pub(crate) prefix_count: usize,
+}
+
+/// The invalidations that a change has caused, by client.
+#[derive(Default)]
+struct Due(BTreeMap<i64, (Arc<Tracker>, Vec<Invalidation>)>);
+
+impl Due {
+    fn add(&mut self, id: i64, tracker: &Arc<Tracker>, invalidation: Invalidation) {
+        self.0.entry(id).or_insert_with(|| (Arc::clone(tracker), Vec::new())).1.push(invalidation);
+    }
+
+    /// Sends them. Those of the client with the number in `own` go behind its next reply.
+    fn send(self, shared: &Shared, mut own: Option<(i64, &mut Vec<u8>)>) {
+        for (id, (tracker, invalidations)) in self.0 {
+            for invalidation in invalidations {
+                match &mut own {
+                    Some((own_id, out)) if *own_id == id => {
+                        tracker.invalidate_behind_reply(invalidation, shared, out);
+                    }
+                    _ => tracker.invalidate(invalidation, shared),
+                }
+            }
+            tracker.flush(shared);
+        }
+    }
+}
+
+impl Default for Registry {
+    fn default() -> Self {
+        Self::within(usize::MAX)
+    }
+}
+
+impl Table {
+    fn take(&mut self, name: &[u8]) -> Option<Tracked> {
+        let tracked = self.keys.pop(name)?;
+        self.keys_len -= KEY_HEAD_LEN + name.len() + CLIENT_LEN * tracked.ids.len();
+        self.item_count -= tracked.ids.len();
+        Some(tracked)
+    }
+
+    fn put(&mut self, name: &[u8], tracked: Tracked) {
+        self.keys_len += KEY_HEAD_LEN + name.len() + CLIENT_LEN * tracked.ids.len();
+        self.item_count += tracked.ids.len();
+        self.keys.put(name.to_vec(), tracked);
+    }
+
+    fn forget_keys(&mut self) {
+        self.keys = LruCache::unbounded();
+        self.keys_len = 0;
+        self.item_count = 0;
+    }
+
+    /// Returns whether any client may have another value of a key than the present one.
+    fn is_outdated(&self, name: &[u8], version_of: VersionOf<'_>) -> bool {
+        let Some(tracked) = self.keys.peek(name) else { return false };
+        tracked.version.is_none() || tracked.version != version_of(name)
+    }
+
+    /// Ends the tracking of a key. A `writer` with `NOLOOP` hears nothing, and goes on tracking it:
+    /// it may have read the key again since its write.
+    fn invalidate(&mut self, name: &[u8], writer: Option<i64>, due: &mut Due) {
+        let (Some(tracked), Some((_, key))) = (self.take(name), names::key_in(name)) else {
+            return;
+        };
+        for id in tracked.ids {
+            let Some(tracker) = self.clients.get(&id) else { continue };
+            if writer == Some(id) && tracker.is_noloop() {
+                self.put(name, Tracked { version: None, ids: vec![id] });
+            } else {
+                due.add(id, tracker, Some(vec![key.to_vec()]));
+            }
+        }
+    }
+
+    fn invalidate_all(&mut self, due: &mut Due) {
+        self.forget_keys();
+        for (id, tracker) in &self.clients {
+            due.add(*id, tracker, None);
+        }
+    }
+
+    /// Adds a changed key to the lists of the clients that have a prefix of it.
+    fn broadcast(
+        &self,
+        name: &[u8],
+        writer: Option<i64>,
+        lists: &mut BTreeMap<i64, BTreeSet<Vec<u8>>>,
+    ) {
+        let Some((database, key)) = names::users_key_in(name) else { return };
+        for (_, ids) in self.prefixes.iter().filter(|(prefix, _)| key.starts_with(prefix)) {
+            for id in ids {
+                let Some(tracker) = self.clients.get(id) else { continue };
+                let is_own = writer == Some(*id) && tracker.is_noloop();
+                if !is_own && tracker.may_hear_of(database, key) {
+                    lists.entry(*id).or_default().insert(key.to_vec());
+                }
+            }
+        }
+    }
+}
+
+impl Registry {
+    /// Returns an empty registry whose keys take their usual memory, or `len` bytes if that is less.
+    pub(crate) fn within(len: usize) -> Self {
+        let table = Table {
+            clients: BTreeMap::new(),
+            keys: LruCache::unbounded(),
+            keys_len: 0,
+            item_count: 0,
+            prefixes: BTreeMap::new(),
+        };
+        Self {
+            table: Mutex::new(table),
+            has_clients: AtomicBool::new(false),
+            was_used: AtomicBool::new(false),
+            len_max: LEN_MAX.min(len),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    #[inline]
+    fn has_clients(&self) -> bool {
+        self.has_clients.load(Ordering::SeqCst)
+    }
+
+    /// Adds a client, or more prefixes of one.
+    pub(super) fn add(&self, id: i64, tracker: &Arc<Tracker>, prefixes: &BTreeSet<Vec<u8>>) {
+        let mut table = self.lock();
+        table.clients.insert(id, Arc::clone(tracker));
+        for prefix in prefixes {
+            table.prefixes.entry(prefix.clone()).or_default().insert(id);
+        }
+        self.has_clients.store(true, Ordering::SeqCst);
+        self.was_used.store(true, Ordering::SeqCst);
+    }
+
+    pub(super) fn remove(&self, id: i64, prefixes: &BTreeSet<Vec<u8>>) {
+        let mut table = self.lock();
+        table.clients.remove(&id);
+        for prefix in prefixes {
+            if table.prefixes.get_mut(prefix).is_some_and(|ids| ids.remove(&id) && ids.is_empty()) {
+                table.prefixes.remove(prefix);
+            }
+        }
+        if table.clients.is_empty() {
+            table.forget_keys();
+            self.has_clients.store(false, Ordering::SeqCst);
+        }
+    }
+
+    /// Tracks a key that a client is about to read.
+    pub(super) fn track(&self, id: i64, name: &[u8], version_of: VersionOf<'_>, shared: &Shared) {
+        let mut due = Due::default();
+        let mut table = self.lock();
+        // An older version stays, so that the clients who have read it still hear of the change.
+        let mut tracked = table
+            .take(name)
+            .unwrap_or_else(|| Tracked { version: version_of(name), ids: Vec::new() });
+        if let Err(index) = tracked.ids.binary_search(&id) {
+            tracked.ids.insert(index, id);
+        }
+        table.put(name, tracked);
+        while table.keys_len > self.len_max
+            && let Some((oldest, _)) = table.keys.peek_lru()
+        {
+            let oldest = oldest.clone();
+            table.invalidate(&oldest, None, &mut due);
+        }
+        drop(table);
+        due.send(shared, None);
+    }
+
+    /// Has all clients empty their caches.
+    pub(crate) fn invalidate_all(&self, shared: &Shared) {
+        let mut due = Due::default();
+        self.lock().invalidate_all(&mut due);
+        due.send(shared, None);
+    }
+
+    pub(crate) fn size(&self) -> Size {
+        let table = self.lock();
+        Size {
+            client_count: table.clients.len(),
+            key_count: table.keys.len(),
+            item_count: table.item_count,
+            prefix_count: table.prefixes.len(),
+        }
+    }
+}
+
+#[doc(hidden)]
+impl Shared {
+    /// Takes the feed's events of changed keys.
+    pub fn invalidate(
+        &self,
+        events: &mut dyn Iterator<Item = KeyEvent<'_>>,
+        version_of: VersionOf<'_>,
+    ) {
+        if !self.tracking.has_clients() {
+            return;
+        }
+        let mut due = Due::default();
+        let mut lists = BTreeMap::new();
+        let mut has_clearing = false;
+        let mut table = self.tracking.lock();
+        for KeyEvent { what, name, .. } in events {
+            let writer = parse_integer(what);
+            has_clearing |= is_clearing(name);
+            if table.is_outdated(name, version_of) {
+                table.invalidate(name, writer, &mut due);
+            }
+            table.broadcast(name, writer, &mut lists);
+        }
+        for (id, keys) in lists {
+            if let Some(tracker) = table.clients.get(&id) {
+                due.add(id, tracker, Some(keys.into_iter().collect()));
+            }
+        }
+        if has_clearing {
+            table.invalidate_all(&mut due);
+        }
+        drop(table);
+        due.send(self, None);
+    }
+
+    /// Returns whether any client of this server tracks keys.
+    #[inline]
+    #[must_use]
+    pub fn has_tracking_clients(&self) -> bool {
+        self.tracking.has_clients()
+    }
+
+    /// Invalidates the keys that a client of this server has written, before it gets its reply. So
+    /// it reads its own writes from any of its caches. Returns what must follow that reply.
+    #[must_use]
+    pub fn invalidate_written(&self, request: &Request<'_>, version_of: VersionOf<'_>) -> Vec<u8> {
+        let writer = request.call.cx.client_id;
+        let mut due = Due::default();
+        let mut table = self.tracking.lock();
+        for call in request.calls().filter(|call| !call.command.is(Flag::ReadOnly)) {
+            for name in call.named_keys().map(|key| call.cx.name(key)) {
+                if table.is_outdated(&name, version_of) {
+                    table.invalidate(&name, Some(writer), &mut due);
+                }
+            }
+        }
+        drop(table);
+        let mut behind_reply = Vec::new();
+        due.send(self, Some((writer, &mut behind_reply)));
+        behind_reply
+    }
+
+    /// Disconnects the clients that track keys, because they may have missed a change.
+    pub fn disconnect_tracking_clients(&self) {
+        let trackers: Vec<_> = self.tracking.lock().clients.values().cloned().collect();
+        for tracker in &trackers {
+            tracker.disconnect(self);
+        }
+        if !trackers.is_empty() {
+            let count = trackers.len();
+            log::warn!("disconnected {count} clients with caches, because changes may be lost");
+        }
+    }
+
+    /// Returns whether any client has tracked keys since the last call.
+    pub fn take_tracking_use(&self) -> bool {
+        let _table = self.tracking.lock();
+        self.tracking.was_used.swap(self.tracking.has_clients(), Ordering::SeqCst)
+    }
+}

@@ -1,0 +1,153 @@
+//! One connection's side of tracking: its options, and the keys that it reads.
+
+use std::sync::Arc;
+
+use super::options::{Mode, Options};
+use super::registry::Registry;
+use super::tracker::{Client, Tracker};
+use crate::call::Outcome;
+use crate::command::Command;
+use crate::connection::session::{Context, Session};
+use crate::execution::request::Request;
+use crate::flag::Flag;
+use crate::memory_limits::Claim;
+use crate::pubsub::subscriptions::subscription_len;
+use crate::server::Server;
+
+/// The tracking of one connection. It ends with this value.
+#[derive(Debug)]
+pub(crate) struct Tracking {
+    registry: Arc<Registry>,
+    id: i64,
+    pub(super) tracker: Arc<Tracker>,
+    pub(super) options: Options,
+    /// Whether `CLIENT CACHING` holds for the next command, or for the open transaction.
+    pub(super) is_caching_given: bool,
+    /// Whether invalidations are held for the replies to reads.
+    is_holding: bool,
+    /// The memory of the prefixes.
+    claim: Claim,
+}
+
+impl Drop for Tracking {
+    fn drop(&mut self) {
+        self.registry.remove(self.id, &self.options.prefixes);
+    }
+}
+
+impl Session {
+    fn tracked_client(&self, options: &Options) -> Client {
+        let Options { is_noloop, redirect, .. } = *options;
+        Client { protocol: self.cx.protocol, login: self.login.clone(), is_noloop, redirect }
+    }
+
+    /// Tracks keys with these options from now on.
+    pub(super) fn track_with(&mut self, options: Options, server: &mut dyn Server) -> Outcome<()> {
+        let client = self.tracked_client(&options);
+        let id = self.registration.info.id;
+        let tracking = self.tracking.get_or_insert_with(|| {
+            Box::new(Tracking {
+                registry: Arc::clone(&self.shared.tracking),
+                id,
+                tracker: Arc::new(Tracker::new(server.outlet(), client.clone())),
+                options: Options::default(),
+                is_caching_given: false,
+                is_holding: false,
+                claim: Claim::default(),
+            })
+        });
+        let len = options.prefixes.iter().map(|prefix| subscription_len(prefix)).sum();
+        tracking.claim.replace(tracking.claim.len(), len, &self.shared.client_budget)?;
+        tracking.tracker.set_client(client);
+        // The client comes first, so that it is disconnected if another server ends the feed now.
+        tracking.registry.add(id, &tracking.tracker, &options.prefixes);
+        self.cx.is_noloop = options.is_noloop;
+        tracking.options = options;
+        self.registration.change(|info| info.is_tracking = true);
+        server.begin_tracking()
+    }
+
+    pub(crate) fn end_tracking(&mut self) {
+        self.tracking = None;
+        self.cx.is_noloop = false;
+        self.registration.change(|info| info.is_tracking = false);
+    }
+
+    /// Gives the tracker the connection's new protocol or user.
+    pub(crate) fn follow_tracking(&self) {
+        if let Some(tracking) = &self.tracking {
+            tracking.tracker.set_client(self.tracked_client(&tracking.options));
+        }
+    }
+
+    /// Tracks the keys that a request is about to read. For a script these are the declared ones.
+    pub(crate) fn track_reads(&mut self, request: &Request<'_>, server: &dyn Server) {
+        let Some(tracking) = &mut self.tracking else { return };
+        let is_tracked = match tracking.options.mode {
+            Mode::AllReads => true,
+            Mode::OptIn => tracking.is_caching_given,
+            Mode::OptOut => !tracking.is_caching_given,
+            Mode::Broadcast => false,
+        };
+        if !is_tracked {
+            return;
+        }
+        for call in request.calls().filter(|it| it.command.is_any(&[Flag::ReadOnly, Flag::Script]))
+        {
+            if !std::mem::replace(&mut tracking.is_holding, true) {
+                tracking.tracker.hold();
+            }
+            for name in call.named_keys().map(|key| call.cx.name(key)) {
+                let version_of = |name: &[u8]| server.known_version(name);
+                tracking.registry.track(tracking.id, &name, &version_of, &self.shared);
+            }
+        }
+    }
+
+    /// Ends the effect of `CLIENT CACHING` after the next command, unless a transaction is open.
+    pub(crate) fn note_tracked_command(&mut self, command: Option<&Command>) {
+        let is_caching = command.is_some_and(|command| command.name == "client|caching");
+        if let Some(tracking) = &mut self.tracking
+            && !is_caching
+            && self.queue.count().is_none()
+        {
+            tracking.is_caching_given = false;
+        }
+    }
+
+    /// Returns whether [`release_invalidations`](Self::release_invalidations) is due.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn holds_invalidations(&self) -> bool {
+        self.tracking.as_ref().is_some_and(|tracking| tracking.is_holding)
+    }
+
+    /// Sends the invalidations that have waited for replies. All replies so far must be ahead of
+    /// the messages of an outlet.
+    #[doc(hidden)]
+    pub fn release_invalidations(&mut self) {
+        if let Some(tracking) = &mut self.tracking {
+            tracking.is_holding = false;
+            tracking.tracker.release(&self.shared);
+        }
+    }
+
+    /// Answers the requests so far, and sends their invalidations. A command does so before it waits.
+    pub(crate) fn settle_invalidations(&mut self, server: &mut dyn Server) {
+        if self.holds_invalidations() {
+            server.settle();
+            drop(server.outlet());
+            self.release_invalidations();
+        }
+    }
+}
+
+impl Context<'_> {
+    /// Has this server's clients empty their caches, because a flush begins. The feed tells of the
+    /// keys that they read meanwhile, and tells the clients of other servers.
+    pub(crate) fn invalidate_all(&self) {
+        let shared = &self.session.shared;
+        shared.tracking.invalidate_all(shared);
+    }
+}

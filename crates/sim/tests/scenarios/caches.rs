@@ -1,0 +1,34 @@
+//! Eviction takes no protected key (R93), and no connected client keeps a stale value (R95).
+
+use cluster::{CACHE_MUTANTS, Planted};
+use sim::plan::Plan;
+use sim::run::{run, run_told};
+
+/// Each defect, with the first seed that finds it.
+const FOUND: &[(&str, u64)] = &[
+    ("a database's own policy ignored", 1),
+    ("a key evicted without a second look", 1),
+    ("an eviction after its lease", 1),
+    ("caches miss the changes of an older setting", 1),
+];
+
+#[test]
+fn after_any_fault_protected_keys_are_there_and_caches_are_right_r93_r95() {
+    let mut eviction_count = 0;
+    for seed in 1..=30 {
+        let report = run_told(&Plan::with_caches(seed));
+        assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
+        eviction_count += report.evictions;
+    }
+    assert!(eviction_count > 100, "{eviction_count}");
+}
+
+#[test]
+fn every_planted_defect_of_eviction_and_caches_is_found() {
+    assert!(FOUND.iter().map(|it| it.0).eq(CACHE_MUTANTS.iter().map(|it| it.0)));
+    for (name, first) in FOUND {
+        let _planted = Planted::new(name);
+        let is_found = |seed| run(&Plan::with_caches(seed)).violation.is_some();
+        assert!((*first..first + 2000).any(is_found), "{name}");
+    }
+}
