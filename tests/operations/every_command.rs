@@ -53,6 +53,7 @@ const SCRIPT: &[(&str, &str)] = &[
     ("cluster plan rebalance", "copied"),
     ("cluster rebalance", "levelled"),
     ("cluster spread", "placed by zones"),
+    ("cluster raise-level", "the format level rises"),
     ("cluster recover", "slot"),
     ("cluster verify", "all copies are whole and equal"),
     ("cluster join THIRD", "joins"),

@@ -23,6 +23,7 @@ mod refusals;
 pub(crate) mod replies;
 mod routing;
 pub(crate) mod scripts;
+mod sentinel_port;
 mod surveys;
 pub(crate) mod sweeps;
 mod tools;

@@ -33,6 +33,11 @@ impl Process {
 
     /// Stops the process, and starts it with the programs in `binaries`, or else with today's.
     fn restart(self, cluster: &mut Cluster, binaries: Option<&Path>) {
+        self.restart_with(cluster, binaries, None);
+    }
+
+    /// Does the same, with one more flag.
+    fn restart_with(self, cluster: &mut Cluster, binaries: Option<&Path>, flag: Option<&str>) {
         let mut launch = match self {
             Self::Server(_) => cluster.launch(),
             Self::Node(index) => cluster.joining(cluster.node(index).given_address()),
@@ -41,7 +46,7 @@ impl Process {
             launch = launch.of_version(binaries);
         }
         assert_eq!(self.of(cluster).terminate().code(), Some(0), "{self:?}");
-        self.of(cluster).start_again_as(launch);
+        self.of(cluster).start_again_as(launch.with_flags(flag.map(String::from)));
     }
 }
 
@@ -130,4 +135,38 @@ fn a_connection_gets_strings_in_pages_and_newer_commands_with_level_6_r91() {
     eventually("the string has pages", || edit(&cluster, client));
     assert_eq!(client.last_of("GEOADD places 1 2 a"), ":1");
     assert_eq!(client.last_of("ZSCORE scores a"), "0.1");
+}
+
+#[test]
+#[ignore = "heavy: builds the released version"]
+fn a_held_cluster_is_upgraded_used_and_taken_back_server_by_server_r48() {
+    let Some(old) = released(RELEASED[3]) else {
+        return skip("this clone has no history to build the released version from");
+    };
+    let mut cluster = released_group(&old);
+    let all = [[0, 1, 2].map(Process::Server), [0, 1, 2].map(Process::Node)].concat();
+    assert_serves_while(&mut cluster, DEADLINE, |cluster, progress| {
+        for process in &all {
+            let hold = matches!(process, Process::Node(_)).then_some("--max-format-level=5");
+            process.restart_with(cluster, None, hold);
+            wait_until_healthy(cluster);
+            progress.wait_for(20);
+        }
+        let client = &mut Resp::connect(cluster.servers[0].address());
+        ask(client, &format!("SETRANGE large 0 {}", "x".repeat(100_000)));
+        ask(client, "XADD jobs 1-1 f v");
+        ask(client, "XGROUP CREATE jobs workers 0");
+        ask(client, "XGROUP CREATECONSUMER jobs workers idle");
+        assert!(client.last_of("CONFIG SET maxmemory 1gb").contains("needs Ringcask 0.1.13"));
+        assert_eq!(cluster.status().level, Some(Level::EVENTS));
+
+        for process in all.iter().rev() {
+            process.restart(cluster, Some(&old));
+            wait_until_healthy(cluster);
+            progress.wait_for(20);
+        }
+    });
+    let client = &mut Resp::connect(cluster.servers[1].address());
+    assert_eq!(client.last_of("STRLEN large"), ":100000");
+    assert!(client.last_of("XINFO CONSUMERS jobs workers").starts_with("name idle pending :0"));
 }

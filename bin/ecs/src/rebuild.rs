@@ -45,7 +45,7 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
     }
     let secret =
         args.secret_file.as_deref().map(|path| read_secret(path, Secret::new)).transpose()?;
-    let queries = ServerQueries { tls: args.tls.connector().map_err(Error::Access)?, secret };
+    let queries = ServerQueries::new(args.tls.connector().map_err(Error::Access)?, secret);
     let mut maps = Vec::new();
     for address in &args.from {
         match query_when_disconnected(&queries, address, out) {

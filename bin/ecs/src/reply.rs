@@ -17,14 +17,17 @@ const ECHO_LEN_MAX: usize = 64;
 /// A reply without its line end, or why there is none.
 pub(crate) type Reply = Result<String, Unanswered>;
 
-/// Returns the server called `name`: an id, an unambiguous beginning of one, or an address.
+/// Returns the server called `name`: an id, an unambiguous beginning of one, or an address
+/// with its IP address or its host name.
 pub(crate) fn find_server(map: &Map, name: &str) -> Result<ServerId, String> {
     let servers = map.servers().iter();
-    let is_named = |id: &ServerId, address: &str| {
-        address == name || (!name.is_empty() && id.to_string().starts_with(name))
+    let is_named = |id: &ServerId, server: &cluster::ServerInfo| {
+        server.address == name
+            || server.names.own.as_ref().is_some_and(|own| own.to_string() == name)
+            || (!name.is_empty() && id.to_string().starts_with(name))
     };
     let found: Vec<_> =
-        servers.filter(|(id, server)| is_named(id, &server.address)).map(|(id, _)| *id).collect();
+        servers.filter(|(id, server)| is_named(id, server)).map(|(id, _)| *id).collect();
     match *found {
         [id] => Ok(id),
         [] => Err("no such server".to_owned()),

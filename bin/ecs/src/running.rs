@@ -87,7 +87,7 @@ impl Running {
         let is_alone = stored.state().is_some_and(|state| state.members.voters.len() == 1);
         let node = Node::new(clock::now(), settings, stored);
         let ((failing, failed), (writing, writes)) = (bounded(1), unbounded());
-        let queries = ServerQueries { tls: security.connector(), secret: secret.clone() };
+        let queries = ServerQueries::new(security.connector(), secret.clone());
         let open_ports = OpenPorts::new(address, &security);
         let host = Arc::new(Host::new(node, writing, failing, queries, open_ports));
         let (end_ticks, ending) = bounded(0);
@@ -200,6 +200,7 @@ fn node_settings(args: &Serve, address: SocketAddr) -> Result<consensus::Setting
         min_copies: args.min_copies,
         // Checked with the command line.
         elastic: args.elastic().unwrap_or_default(),
+        level_max: args.max_format_level.map(cluster::Level),
         ..Settings::default()
     };
     Ok(consensus::Settings {

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use access::CLUSTER_USER;
 use client::{Config, Coordinator, Credentials, Tls};
+use cluster::Map;
 use cluster::lines::{DELTA_LEN_MAX, Secret};
 use protocol::{AUTH_REQUIRED, TLS_REQUIRED, TOO_MANY_CONNECTIONS};
 use serde::de::DeserializeOwned;
@@ -81,9 +83,29 @@ impl From<client::Error> for QueryError {
 pub(crate) struct ServerQueries {
     pub(crate) tls: Option<Tls>,
     pub(crate) secret: Option<Secret>,
+    /// The host names that the certificates at some addresses must have.
+    hosts: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 impl ServerQueries {
+    pub(crate) fn new(tls: Option<Tls>, secret: Option<Secret>) -> Self {
+        Self { tls, secret, hosts: Arc::default() }
+    }
+
+    /// Notes the host names of a map's servers.
+    pub(crate) fn note_names(&self, map: &Map) {
+        let hosts = map.servers().values().filter_map(|server| {
+            Some((server.address.clone(), server.names.own.as_ref()?.host.clone()))
+        });
+        *self.hosts.lock().unwrap_or_else(PoisonError::into_inner) = hosts.collect();
+    }
+
+    fn tls_for(&self, address: &str) -> Option<Tls> {
+        let tls = self.tls.as_ref()?;
+        let hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
+        Some(hosts.get(address).map_or_else(|| tls.clone(), |host| tls.for_host(host)))
+    }
+
     /// Sends `verb` to the server at `address`, and returns the JSON of its answer or the reason for the failure.
     pub(crate) fn json<T: DeserializeOwned>(
         &self,
@@ -139,7 +161,7 @@ impl ServerQueries {
             timeout: ANSWER_TIMEOUT,
             connect_timeout: CONNECT_TIMEOUT,
             reply_len_max: ANSWER_LEN_MAX,
-            tls: self.tls.clone(),
+            tls: self.tls_for(address),
             credentials,
             ..Config::default()
         };

@@ -75,6 +75,7 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
 
 fn connected_runs(host: &Host) -> Vec<Run> {
     let runs = host.peek_leader(|coordinator, now| {
+        host.queries.note_names(coordinator.map());
         let run =
             |(id, address)| Some((id, coordinator.map().servers().get(&id)?.incarnation, address));
         coordinator.witnesses(now).into_iter().filter_map(run).collect()

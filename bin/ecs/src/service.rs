@@ -16,7 +16,7 @@ use cluster::ServerId;
 use cluster::coordinator::{self, ConnectionId};
 use cluster::lines::{
     Fault, GroupOpening, LineError, Opening, Secret, TO_ECS_LEN_MAX, read_belongs, read_level,
-    read_opening, read_to_ecs, read_zone, write_refusal,
+    read_names, read_opening, read_to_ecs, read_zone, write_refusal,
 };
 use consensus::{Event, MESSAGE_LEN_MAX, Message};
 use net::{Next, Peer, Refusal, Replies, refuse_http};
@@ -194,6 +194,10 @@ impl Session {
         }
         if let Some(zone) = read_zone(line) {
             self.host.handle(Event::Coordinator(coordinator::Event::Zone(connection, zone)));
+            return Next::Continue;
+        }
+        if let Some(names) = read_names(line) {
+            self.host.handle(Event::Coordinator(coordinator::Event::Names(connection, names)));
             return Next::Continue;
         }
         if let Some(cluster) = read_belongs(line) {

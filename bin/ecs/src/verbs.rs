@@ -67,6 +67,7 @@ fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
         }
         ("remove_node", [node]) => remove_node(host, node)?,
         ("spread", []) => spread::answer(host)?,
+        ("raise_level", []) => outcome(verb, "", decide(host, Command::RaiseLevel)?),
         ("recover", words) => recover::answer(host, words)?,
         ("rebalance", by) => match parse_level_by(by) {
             Some(by) => outcome(verb, "", decide(host, Command::Rebalance(by))?),
@@ -141,11 +142,11 @@ fn usage_error(verb: &str) -> String {
         "recover" => "[lose_data <number>] [<server> ...]",
         "force_complete" => "<server> lose_data (acknowledged writes may be lost)",
         "status" | "ring" | "map" | "keyrange" | "keyrange_read" | "ecs" | "nodes" | "ping"
-        | "spread" | "quit" => "",
+        | "spread" | "raise_level" | "quit" => "",
         _ => {
             return format!(
                 "error unknown verb {}: status, ring, plan, map, join, leave, rebalance, recover, force_complete, keyrange, \
-                 keyrange_read, nodes, remove_node, spread, ecs, ping, quit",
+                 keyrange_read, nodes, remove_node, spread, raise_level, ecs, ping, quit",
                 printable(verb)
             );
         }

@@ -204,7 +204,7 @@ pub(crate) enum OneShot {
     Compare(CompareArgs),
     /// Add a user to a file for `--users`, or change a user's password. Needs no server.
     ///
-    /// It asks for the password, or reads it from standard input. To change only rights or to remove a user, edit the file.
+    /// It takes the password from RINGCASK_NEW_PASSWORD, asks for it, or reads it from standard input. To change only rights or to remove a user, edit the file.
     Passwd {
         /// The file of users; created if it does not exist.
         file: PathBuf,

@@ -3,7 +3,6 @@
 //! Everything that can be checked without a disk or socket is checked here and reported as wrong usage (exit 2).
 
 use std::ffi::OsString;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
@@ -12,6 +11,7 @@ use bitcask::SyncPolicy;
 use clap::Parser;
 use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use clap::error::ErrorKind;
+use cluster::Endpoint;
 use log::LevelFilter;
 use node::EcsAddress;
 use process::flags::{long_form, parse_count, parse_level, parse_size};
@@ -51,6 +51,18 @@ pub struct Args {
     /// Name under which Sentinel clients find a server; for several, repeat the flag or use commas
     #[arg(long, value_name = "NAME", default_value = "mymaster", value_delimiter = ',', value_parser = parse_sentinel_name)]
     pub sentinel_name: Vec<String>,
+
+    /// A TCP port that is only a Sentinel; the other ports then are none. 0 lets the system choose
+    #[arg(long, value_name = "PORT")]
+    pub sentinel_port: Option<u16>,
+
+    /// Where clients reach --sentinel-port [default: that port of the host for Redis clients]
+    #[arg(long, value_name = "HOST:PORT", requires = "sentinel_port")]
+    pub sentinel_advertise: Option<Endpoint>,
+
+    /// Have clients of --sentinel-port log in as one of --users [default: they need no password]
+    #[arg(long, requires_all = ["sentinel_port", "users"])]
+    pub sentinel_login: bool,
 
     /// In a cluster, execute all commands of a Redis client's pipeline in order [default: a series of equal commands may overlap on different keys]
     #[arg(long)]
@@ -99,6 +111,10 @@ pub struct Args {
     #[arg(long, value_name = "SECONDS", default_value = "600", value_parser = parse_some_seconds)]
     pub leave_timeout_s: Duration,
 
+    /// After `kvclient cluster leave`, wait for a signal instead of exiting. For supervisors that would start it again, so that it joins
+    #[arg(long)]
+    pub wait_after_leave: bool,
+
     /// File whose first line is the secret that servers and ECS share, 1 to 256 bytes
     #[arg(long, value_name = "FILE", requires = "bootstrap")]
     pub secret_file: Option<PathBuf>,
@@ -137,9 +153,13 @@ pub struct Args {
     #[arg(long, value_name = "BYTES", default_value = "64MiB", value_parser = parse_rate)]
     pub move_rate: u64,
 
-    /// Address that `keyrange` tells clients, `ip:port` [default: the one they connected to]
-    #[arg(long, value_name = "IP:PORT")]
-    pub advertise: Option<SocketAddr>,
+    /// Where other servers and clients reach this one, by IP address or host name [default: the one they connected to]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub advertise: Option<Endpoint>,
+
+    /// Where Redis clients reach it, if that is elsewhere: a published port or a load balancer [default: the advertised host]
+    #[arg(long, value_name = "HOST:PORT")]
+    pub redis_advertise: Option<Endpoint>,
 
     /// File to append the log to [default: standard error]
     #[arg(short, long, value_name = "FILE")]

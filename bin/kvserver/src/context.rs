@@ -1,6 +1,7 @@
 //! The state that all client connections of a server share: the store, the limits, the counts and the facts for `info`.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use access::Security;
 use bitcask::Store;
@@ -26,6 +27,8 @@ pub(crate) struct ServerContext {
     pub(crate) redis: Arc<redis::Shared>,
     pub(crate) key_counts: KeyCountCache,
     pub(crate) rounds: SharedRounds,
+    /// Whether it has once had all the copies that the ring asks of it, since its start.
+    pub(crate) has_caught_up: AtomicBool,
     pub(crate) counts: Counts,
     pub(crate) latencies: Latencies,
     pub(crate) facts: ServerFacts,

@@ -8,6 +8,7 @@
 //! | module | |
 //! |---|---|
 //! | `args` | the command line |
+//! | `addresses` | what the server tells others of its addresses |
 //! | `running` | start and stop, without the process around them |
 //! | `shutdown` | what stops a server, and whether it leaves the ring first |
 //! | `first_line` | tells the connections of clients and servers apart |
@@ -18,6 +19,7 @@
 //! | `cache` | runs the rounds of eviction |
 //! | `timed_service` | measures how long requests take |
 
+mod addresses;
 mod args;
 mod cache;
 mod context;

@@ -5,10 +5,12 @@
 //! | `/metrics` | the fields of `info`, and how long requests take, for Prometheus |
 //! | `/healthz` | 200 while the process runs |
 //! | `/readyz` | 200 while it serves at least half of its slots; otherwise 503 and why not |
+//! | `/readyz?caught-up` | the same, but 503 from its start until it has all its copies |
 //!
 //! A metric is a field of `info` under another name, so both always say the same. The port is open before the store is, because a large
 //! one takes minutes to open.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use net::{HttpReply, METRICS_TYPE, MetricsText, Site};
@@ -251,6 +253,23 @@ impl Monitoring {
 }
 
 impl Site for Monitoring {
+    fn get_with_query(&self, path: &str, query: &str) -> Option<HttpReply> {
+        let is_asked = query.split('&').any(|it| it.split('=').next() == Some("caught-up"));
+        match self.server.get() {
+            Some((common, node))
+                if path == "/readyz"
+                    && is_asked
+                    && !common.has_caught_up.load(Ordering::Relaxed) =>
+            {
+                let count = node.awaited_copy_count();
+                Some(HttpReply::unavailable(&format!(
+                    "it is catching up, and lacks {count} copies"
+                )))
+            }
+            _ => self.get(path),
+        }
+    }
+
     fn get(&self, path: &str) -> Option<HttpReply> {
         let is_starting = || HttpReply::unavailable("the server is starting");
         let server = self.server.get();

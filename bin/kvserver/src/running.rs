@@ -19,6 +19,7 @@ use node::{DiskWatch, End, Metadata, Node, Start, Threads, highest_epoch, sync_t
 use process::read_secret;
 use protocol::Limits;
 
+use crate::addresses::{Addresses, Listening};
 use crate::args::{Args, RedisMode};
 use crate::cache::{Evictor, SharedRounds};
 use crate::context::ServerContext;
@@ -28,6 +29,7 @@ use crate::idle_timeouts::IdleTimeouts;
 use crate::info::sync_name;
 use crate::memory::{MemoryWatch, Sizes, THREAD_STACK_LEN};
 use crate::monitoring::Monitoring;
+use crate::resp::Port;
 use crate::resp::{EventSubscribers, FieldRemover, KeyCountCache, RedisService, Watchers};
 use crate::server_facts::ServerFacts;
 use crate::timed_service::TimedService;
@@ -58,12 +60,17 @@ const PEER_QUEUE_LEN_MAX: usize = 1 << 30;
 /// Clients' ids stay exact as numbers of JavaScript and Lua, which have 53 bits.
 const CLIENT_ID_BASE_END: i64 = 1 << 52;
 
+/// The longest request to a Sentinel has a user and a password.
+const SENTINEL_REQUEST_LEN_MAX: usize = 4096;
+
 /// A running server.
 #[derive(Debug)]
 pub struct Running {
     server: Server,
     /// The port for Redis clients only.
     redis_server: Option<Server>,
+    /// The port that is only a Sentinel.
+    sentinel_server: Option<Server>,
     /// The port for monitors.
     metrics_server: Option<HttpServer>,
     common: Arc<ServerContext>,
@@ -110,12 +117,21 @@ impl Running {
         let listener = bind(args.port, config)?;
         let bind_redis = |port| bind(port, redis_port_config(config, &security));
         let redis_listener = args.redis_port.map(bind_redis).transpose()?;
+        let bind_sentinel = |port| bind(port, sentinel_port_config(config, &security));
+        let sentinel_listener = args.sentinel_port.map(bind_sentinel).transpose()?;
+        let listening = Listening {
+            main: listener.address(),
+            redis: redis_listener.as_ref().map(Listener::address),
+            sentinel: sentinel_listener.as_ref().map(Listener::address),
+        };
         // Opening a large store takes minutes, in which monitors must see that the process runs.
         let monitoring = Arc::new(Monitoring::default());
         let metrics_server = start_monitoring(args, &security, &monitoring)?;
+        let addresses = Addresses::of(args, listening, is_ending)?;
         let (store, recovery) = open_store(args, &sizes)?;
         let common = Arc::new(ServerContext {
             rounds: SharedRounds::new(&store),
+            has_caught_up: AtomicBool::new(args.bootstrap.is_none()),
             store,
             security,
             dialect: args.dialect,
@@ -127,7 +143,13 @@ impl Running {
             memory: Arc::default(),
             counts: Counts::default(),
             latencies: Latencies::default(),
-            facts: facts(args, config.connection_count_max, &listener, redis_listener.as_ref()),
+            facts: facts(
+                args,
+                &addresses,
+                config.connection_count_max,
+                &listener,
+                redis_listener.as_ref(),
+            ),
         });
         let no_thread = |cause| Error::System { what: "start a thread", cause };
         let disk_watch =
@@ -143,16 +165,18 @@ impl Running {
             args.dir.display(),
             sync_name(args.sync),
         );
-        let redis_address = redis_listener.as_ref().map(Listener::address);
-        let watchers =
-            Watchers::start(&common, &node, redis_address, args.grace_ms).map_err(no_thread)?;
+        let watchers = Watchers::start(&common, &node, addresses.for_sentinel, args.grace_ms)
+            .map_err(no_thread)?;
         let evictor = Evictor::start(&common, &node).map_err(no_thread)?;
         let redis_server =
             redis_listener.map(|it| serve_redis_port(it, &common, &node)).transpose()?;
+        let serve_sentinel = |it| serve_sentinel_port(it, args, &common, &node);
+        let sentinel_server = sentinel_listener.map(serve_sentinel).transpose()?;
         monitoring.begin(&common, &node);
         Ok(Self {
             server,
             redis_server,
+            sentinel_server,
             metrics_server,
             common,
             disk_watch,
@@ -207,6 +231,7 @@ impl Running {
         let Self {
             server,
             redis_server,
+            sentinel_server,
             metrics_server,
             common,
             disk_watch,
@@ -215,7 +240,7 @@ impl Running {
             ..
         } = self;
         drop(metrics_server);
-        for server in redis_server.into_iter().chain([server]) {
+        for server in sentinel_server.into_iter().chain(redis_server).chain([server]) {
             warn_of_closed(server.stop(PEER_DRAIN), PEER_DRAIN);
         }
         disk_watch.stop();
@@ -251,6 +276,7 @@ impl Running {
 /// Returns what a server that starts now reports about itself.
 fn facts(
     args: &Args,
+    addresses: &Addresses,
     connection_count_max: usize,
     listener: &Listener,
     redis_listener: Option<&Listener>,
@@ -258,7 +284,8 @@ fn facts(
     ServerFacts {
         started_at: Instant::now(),
         address: listener.address(),
-        advertise: args.advertise,
+        advertise: addresses.advertised,
+        names: addresses.names.clone(),
         dir: args.dir.clone(),
         backup_dir: args.backup_dir.clone(),
         sync: args.sync,
@@ -305,11 +332,12 @@ fn start_node(
         dir: args.dir.clone(),
         store: store.clone(),
         config: args.cluster_config(),
-        address: args.advertise.unwrap_or(listener.address()).to_string(),
+        address: common.facts.advertise.unwrap_or(listener.address()).to_string(),
         ecs_address: args.bootstrap.clone(),
         secret,
         tls: common.security.connector(),
         zone: args.zone.clone(),
+        names: common.facts.names.clone(),
         is_standby: args.standby,
         has_strict_pipelines: args.ordered_pipelines,
         long_run_max: Duration::from_millis(args.max_script_ms),
@@ -357,10 +385,23 @@ fn serve_redis_port(
     common: &Arc<ServerContext>,
     node: &Arc<Node>,
 ) -> Result<Server, Error> {
-    let service = RedisService::new(Arc::clone(common), Arc::clone(node));
+    let service = RedisService::new(Arc::clone(common), Arc::clone(node), Port::Data);
     let server =
         listener.start(Arc::new(TimedService::new(service, common))).map_err(Error::Net)?;
     log::info!("listening for Redis clients on {}", server.address());
+    Ok(server)
+}
+
+fn serve_sentinel_port(
+    listener: Listener,
+    args: &Args,
+    common: &Arc<ServerContext>,
+    node: &Arc<Node>,
+) -> Result<Server, Error> {
+    let port = if args.sentinel_login { Port::Sentinel } else { Port::OpenSentinel };
+    let service = RedisService::new(Arc::clone(common), Arc::clone(node), port);
+    let server = listener.start(Arc::new(service)).map_err(Error::Net)?;
+    log::info!("listening for Sentinel clients on {}", server.address());
     Ok(server)
 }
 
@@ -376,6 +417,7 @@ fn appearance(args: &Args) -> redis::Appearance {
     redis::Appearance {
         is_cluster_mode: args.redis_mode.map_or(has_cluster, |mode| mode == RedisMode::Cluster),
         sentinel_names,
+        has_sentinel_port: args.sentinel_port.is_some(),
         // `CLIENT LIST` shows the clients of all servers, so their ids must differ.
         client_id_base: if has_cluster { fastrand::i64(0..CLIENT_ID_BASE_END) } else { 0 },
     }
@@ -437,6 +479,11 @@ fn net_config(args: &Args, limits: &Limits, sizes: &Sizes) -> net::Config {
 fn redis_port_config(config: net::Config, security: &Security) -> net::Config {
     let reserved_count = if security.acceptor().is_some() { config.reserved_count } else { 0 };
     net::Config { reserved_count, ..config }
+}
+
+/// Returns the settings of `--sentinel-port`. Its clients may be anybody, so they get little memory.
+fn sentinel_port_config(config: net::Config, security: &Security) -> net::Config {
+    net::Config { line_len_max: SENTINEL_REQUEST_LEN_MAX, ..redis_port_config(config, security) }
 }
 
 fn open_store(args: &Args, sizes: &Sizes) -> Result<(Store, Recovery), Error> {

@@ -18,6 +18,7 @@ pub(crate) struct ServerFacts {
     pub(crate) address: SocketAddr,
     /// The address for `keyrange`, if it differs from the one that clients connected to.
     pub(crate) advertise: Option<SocketAddr>,
+    pub(crate) names: cluster::Names,
     pub(crate) dir: PathBuf,
     /// The folder for backups, if it was set.
     pub(crate) backup_dir: Option<PathBuf>,
@@ -64,6 +65,7 @@ mod tests {
             started_at: Instant::now(),
             address: address.parse().unwrap(),
             advertise: None,
+            names: cluster::Names::default(),
             dir: PathBuf::new(),
             backup_dir: backup_dir.map(PathBuf::from),
             sync: SyncPolicy::Always,

@@ -48,7 +48,14 @@ pub(crate) fn wait(
                 return stay(args, running, signals, ends);
             }
         }
-        recv(ends) -> end => return ended(args, end.ok()),
+        recv(ends) -> end => {
+            if args.wait_after_leave && matches!(end, Ok(End::StateMachine(StopReason::Left))) {
+                log::info!("left the ring; waiting for a signal");
+                _ = signals.requests().recv();
+                return Ok(());
+            }
+            return ended(args, end.ok());
+        }
     }
     leave(args, running, signals, ends)
 }

@@ -78,6 +78,12 @@ impl Login {
         login
     }
 
+    /// Returns the login of a connection that needs none, whatever users the process has.
+    #[must_use]
+    pub fn open(remote: SocketAddr) -> Self {
+        Self::new(None, remote)
+    }
+
     /// Returns whether the process has users.
     #[must_use]
     #[inline]

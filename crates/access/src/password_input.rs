@@ -12,6 +12,9 @@ use crate::text_file;
 /// The environment variable with the password.
 pub(crate) const PASSWORD_VARIABLE: &str = "RINGCASK_PASSWORD";
 
+/// The one with a new password, for a container that has no shell.
+const NEW_PASSWORD_VARIABLE: &str = "RINGCASK_NEW_PASSWORD";
+
 /// Returns the password with which `user` logs in.
 pub(crate) fn read_password(user: &str, file: Option<&Path>) -> Result<Vec<u8>, Error> {
     match (file, std::env::var_os(PASSWORD_VARIABLE)) {
@@ -26,19 +29,22 @@ pub(crate) fn read_password(user: &str, file: Option<&Path>) -> Result<Vec<u8>, 
     }
 }
 
-/// Asks twice for a new password on a terminal. Otherwise it is the first line of standard input.
+/// Returns a new password from the environment, or asks twice on a terminal. Otherwise it is the first line of standard input.
 ///
 /// # Errors
 /// If it is empty or too long, or the two differ.
 pub(crate) fn read_new_password() -> Result<String, Error> {
-    let password = match io::stdin().is_terminal() {
-        true => prompt("New password: ")?,
-        false => first_line(&text_file::decode(io::stdin()).map_err(unread)?).to_owned(),
+    let given = std::env::var(NEW_PASSWORD_VARIABLE).ok();
+    let is_asked = given.is_none() && io::stdin().is_terminal();
+    let password = match given {
+        Some(password) => password,
+        None if is_asked => prompt("New password: ")?,
+        None => first_line(&text_file::decode(io::stdin()).map_err(unread)?).to_owned(),
     };
     if !(1..=PASSWORD_LEN_MAX).contains(&password.len()) {
         return Err(Error::Invalid(format!("a password has 1 to {PASSWORD_LEN_MAX} bytes")));
     }
-    if io::stdin().is_terminal() && prompt("Once more: ")? != password {
+    if is_asked && prompt("Once more: ")? != password {
         return Err(Error::Invalid("the two passwords differ".to_owned()));
     }
     Ok(password)

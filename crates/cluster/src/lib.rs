@@ -91,6 +91,7 @@ pub use heartbeats::Heartbeats;
 pub use map::feature::Feature;
 pub use map::level::{Guarded, Level};
 pub use map::listed::{Server as ServerInfo, Slot, Standing};
+pub use map::names::{Endpoint, EndpointError, Names};
 pub use map::zone::{Zone, ZoneError};
 pub use map::{Delta, DeltaError, Map};
 pub use message::{

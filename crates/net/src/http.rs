@@ -61,6 +61,11 @@ pub trait Site: Send + Sync + 'static {
     /// Returns the reply to a GET of `path`, which has no query; `None` if there is no such path.
     fn get(&self, path: &str) -> Option<HttpReply>;
 
+    /// Does the same for a path with a query, which most sites ignore.
+    fn get_with_query(&self, path: &str, _query: &str) -> Option<HttpReply> {
+        self.get(path)
+    }
+
     /// Returns whether it is for browsers. These could show it to a page from elsewhere that has its own name point here.
     fn is_for_browsers(&self) -> bool {
         false
@@ -266,8 +271,11 @@ impl HttpSession {
             let why = "open this page by its IP address or as localhost: under another name, a web page from elsewhere could read it";
             return HttpReply::refusal("403 Forbidden", why);
         }
-        let path = request.path.unwrap_or_default().split('?').next().unwrap_or_default();
-        self.site.get(path).unwrap_or_else(|| HttpReply::refusal("404 Not Found", "no such page"))
+        let target = request.path.unwrap_or_default();
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        self.site
+            .get_with_query(path, query)
+            .unwrap_or_else(|| HttpReply::refusal("404 Not Found", "no such page"))
     }
 }
 

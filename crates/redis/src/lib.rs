@@ -87,6 +87,7 @@ pub use execution::run_time::RunTime;
 #[doc(hidden)]
 pub use names::FieldExpiry;
 #[doc(hidden)]
+pub use peers::address::{HostPort, SentinelAddresses};
 pub use peers::sentinel::Sentinel;
 pub use pubsub::envelope::Notices;
 pub use pubsub::exchange::{Exchange, Peers};

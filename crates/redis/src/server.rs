@@ -35,6 +35,8 @@ pub struct Appearance {
     pub is_cluster_mode: bool,
     /// The names under which Sentinel clients find the master.
     pub sentinel_names: Vec<String>,
+    /// Whether it has a port that is only a Sentinel. Its other ports then are none.
+    pub has_sentinel_port: bool,
     /// Its clients get the ids above this one.
     pub client_id_base: i64,
 }
@@ -285,6 +287,12 @@ pub trait Server {
 
     /// Returns the servers that take commands now.
     fn members(&self) -> Vec<Member>;
+
+    /// Returns where Redis clients reach a member, if not at its IP address.
+    #[doc(hidden)]
+    fn name_of(&self, _member: &Member) -> Option<crate::HostPort> {
+        None
+    }
 
     /// Returns how many slots cannot take writes, and how many there are.
     fn unavailable_slots(&self) -> (usize, usize);

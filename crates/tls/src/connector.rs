@@ -43,6 +43,13 @@ impl Connector {
         Ok(Self { name: Some(server_name(name)?), ..self })
     }
 
+    /// Returns a connector that expects this host's name, unless it has been given one for all hosts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_host(&self, host: &str) -> Self {
+        Self { name: self.name.clone().or_else(|| server_name(host).ok()), ..self.clone() }
+    }
+
     /// Reads the files again, for new connections.
     ///
     /// # Errors

@@ -119,6 +119,8 @@ pub(crate) enum Verb {
     },
     /// Spread each slot's copies over the servers' zones, if all servers have the space.
     Spread,
+    /// End the hold of `ecs --max-format-level`. The upgrade can then no longer be taken back.
+    RaiseLevel,
     /// Recover slots whose servers have all lost their disks: shows what would be lost, and asks before it acts.
     Recover {
         /// Do not ask.
@@ -201,6 +203,11 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
         Verb::Spread => {
             let done = "copies are placed by zones; `cluster watch` shows what is still moving";
             order(&mut find(args, session)?, "spread", done)
+        }
+        Verb::RaiseLevel => {
+            let done =
+                "the format level rises when all processes know a higher one; see `cluster status`";
+            order(&mut find(args, session)?, "raise_level", done)
         }
         Verb::Verify => verify::run(args, session),
         Verb::Recover { yes, lost } => recover::run(&mut find(args, session)?, lost, *yes),

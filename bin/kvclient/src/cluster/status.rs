@@ -49,7 +49,7 @@ fn servers(status: &Status, names: &Names) -> Vec<String> {
     let rows = status.servers.iter().filter(|server| !has_left(server)).map(|server| {
         vec![
             names.of(server.id),
-            printable(&server.address),
+            printable(server.name.as_deref().unwrap_or(&server.address)),
             state(server).to_owned(),
             percent(server.owned, usize::from(status.slot_count)),
             number(server.primary),
@@ -98,7 +98,7 @@ fn level_obstacles(status: &Status) -> Vec<String> {
         Some(Level::COLLECTIONS) => "zones",
         Some(Level::ZONES) => "large transactions and drains of full disks",
         Some(Level::BACKLOGS) => "keyspace notifications and expiring fields",
-        Some(Level::EVENTS) => "repairs of single records and comparisons of copies",
+        Some(Level::EVENTS) => "repairs of single records, eviction and newer commands",
         // The ECS is newer than this program.
         Some(_) => "new features",
     };

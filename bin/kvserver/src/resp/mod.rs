@@ -18,7 +18,7 @@
 //! | `watchers`, `key_counts` | keep Sentinel's answers and `INFO keyspace` recent |
 //! | `field_remover` | removes the expired fields of hashes |
 //! | `scheduling` | the priority of clients' threads |
-//! | `service` | the port `--redis-port` |
+//! | `service` | the ports `--redis-port` and `--sentinel-port` |
 //!
 //! **Owns** the connections of Redis clients, the order and wording of their replies, and the form
 //! of forwarded requests.
@@ -60,6 +60,6 @@ pub(crate) use field_remover::FieldRemover;
 pub(crate) use forwarded::ForwardedSession;
 pub(crate) use key_counts::KeyCountCache;
 pub(crate) use questions::peek;
-pub(crate) use service::RedisService;
+pub(crate) use service::{Port, RedisService};
 pub(crate) use session::RespSession;
 pub(crate) use watchers::Watchers;

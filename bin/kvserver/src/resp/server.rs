@@ -239,6 +239,16 @@ impl redis::Server for ServerFor<'_, '_, '_> {
         node.live_primaries().into_keys().filter_map(member).collect()
     }
 
+    fn name_of(&self, member: &Member) -> Option<redis::HostPort> {
+        let Reach { node, common, .. } = self.reach();
+        let map = node.map();
+        let id = cluster::ServerId(member.id);
+        // A standalone server's map has no names.
+        let is_own = id == node.identity().0;
+        let names = if is_own { &common.facts.names } else { &map.servers().get(&id)?.names };
+        names.for_redis.clone().or(names.own.clone()).map(crate::addresses::for_redis)
+    }
+
     fn unavailable_slots(&self) -> (usize, usize) {
         let node = &self.reach().node;
         (node.unavailable_count(), node.map().slot_count().into())

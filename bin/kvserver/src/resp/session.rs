@@ -17,6 +17,7 @@ use super::connection::Connection;
 use super::job::set_level;
 use super::replies::error;
 use super::server::ServerFor;
+use super::service::Port;
 use super::window::Window;
 use crate::context::ServerContext;
 
@@ -51,15 +52,31 @@ impl RespSession {
         peer: &Peer,
         replies: &mut Replies,
     ) -> Self {
+        Self::at(Port::Data, common, node, number, peer, replies)
+    }
+
+    /// Does the same for any port.
+    pub(super) fn at(
+        port: Port,
+        common: &Arc<ServerContext>,
+        node: &Arc<Node>,
+        number: u64,
+        peer: &Peer,
+        replies: &mut Replies,
+    ) -> Self {
         super::scheduling::stop_preempting();
         replies.frame_by_session();
         replies.limit_idle(common.idle_timeouts.redis);
-        let login = common.security.login(peer.remote);
+        let login = match port {
+            Port::OpenSentinel => access::Login::open(peer.remote),
+            Port::Data | Port::Sentinel => common.security.login(peer.remote),
+        };
         replies.limit_stranger(login.is_pending());
         replies.mark_client();
         let endpoints =
             Endpoints { remote: peer.remote, local: peer.local, close: Arc::new(replies.closer()) };
-        let session = redis::Session::new(&common.redis, login, common.call_context, endpoints);
+        let mut session = redis::Session::new(&common.redis, login, common.call_context, endpoints);
+        session.is_sentinel = port != Port::Data;
         let arg_len_max = common.limits.value_len_max.max(common.call_context.newer_key_len_max);
         Self {
             reader: RequestReader::new(Limits { arg_count_max: ARG_COUNT_MAX, arg_len_max }),

@@ -1,15 +1,15 @@
 //! The threads that keep Sentinel's answers and `INFO keyspace` recent in a cluster.
 
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use node::Node;
 use node::wall_clock::now_ms;
-use redis::Exchange;
+use redis::{Exchange, SentinelAddresses};
 
 use super::key_counts;
 use super::messages::Peers;
@@ -25,6 +25,9 @@ const QUICK_CHECK_EVERY: Duration = Duration::from_millis(100);
 /// What another server's failover may take beyond the failure timeout, with an election of the ECS.
 const FAILOVER_MARGIN: Duration = Duration::from_secs(2);
 
+/// New clients are sent elsewhere while less than this part of the connections is free.
+const SPARE_PART: u64 = 10;
+
 /// Does a thread's work once, and returns the pause until the next time.
 type Round = fn(&ServerContext, &Node, &Exchange) -> Duration;
 
@@ -36,25 +39,28 @@ pub(crate) struct Watchers {
 }
 
 impl Watchers {
-    /// Offers this server to Sentinel clients, at `--redis-port` if it has one.
+    /// Offers this server to Sentinel clients.
     pub(crate) fn start(
         common: &Arc<ServerContext>,
         node: &Arc<Node>,
-        redis_address: Option<SocketAddr>,
+        addresses: SentinelAddresses,
         failure_timeout: Duration,
     ) -> io::Result<Self> {
-        let mut address = common.facts.advertise.unwrap_or(common.facts.address);
-        address.set_port(redis_address.unwrap_or(address).port());
+        let connections =
+            common.facts.redis_connections.as_ref().unwrap_or(&common.facts.connections);
+        let connections = Arc::clone(connections);
+        let count_max = common.facts.connection_count_max as u64;
+        let has_room = move || connections.read().open < count_max - count_max / SPARE_PART;
         let (id, run_number) = node.identity();
         let run_id = id.0 ^ u128::from(run_number);
         let sentinel = common.redis.sentinel();
         let (stop, stopped) = bounded(0);
         if node.cluster().is_none() {
-            sentinel.begin(run_id, address, Duration::MAX);
+            sentinel.begin(run_id, addresses, Duration::MAX, has_room);
             sentinel.note_ready(now_ms());
             return Ok(Self { stop, threads: Vec::new() });
         }
-        sentinel.begin(run_id, address, failure_timeout + FAILOVER_MARGIN);
+        sentinel.begin(run_id, addresses, failure_timeout + FAILOVER_MARGIN, has_room);
         let spawn = |name: &str, round: Round| {
             let common = Arc::clone(common);
             let node = Arc::clone(node);
@@ -88,6 +94,9 @@ fn check(common: &ServerContext, node: &Node, exchange: &Exchange) -> Duration {
     let is_ready = why_not_ready(common.store.poison_cause().is_some(), &node.info()).is_none();
     if is_ready {
         common.redis.sentinel().note_ready(now_ms());
+    }
+    if is_ready && !common.has_caught_up.load(Relaxed) && node.awaited_copy_count() == 0 {
+        common.has_caught_up.store(true, Relaxed);
     }
     let has_listeners = exchange.watch_master();
     if is_ready && !has_listeners { CHECK_EVERY } else { QUICK_CHECK_EVERY }

@@ -33,6 +33,7 @@ impl Coordinator {
                 draft.set_ring(self.ring_planner.rebalance(self.map.ring(), by));
                 ("rebalance", None)
             }
+            Command::RaiseLevel => return self.raise_hold(),
             Command::Retire(server) => ("retire", self.command_retire(server, &mut draft)),
             Command::ForceComplete(server) => {
                 ("force complete", self.command_force(now, server, &mut draft))
@@ -46,7 +47,7 @@ impl Coordinator {
             | Command::Leave(id)
             | Command::Retire(id)
             | Command::ForceComplete(id) => format!(" {id}"),
-            Command::Rebalance(By::Bytes) => String::new(),
+            Command::Rebalance(By::Bytes) | Command::RaiseLevel => String::new(),
             Command::Rebalance(By::Operations) => " by operations".to_owned(),
         };
         let who = if matches!(command, Command::Retire(_)) { "elastic" } else { "operator" };

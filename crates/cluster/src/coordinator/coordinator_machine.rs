@@ -45,6 +45,8 @@ pub struct Coordinator {
     pub(super) lost_copies: BTreeSet<(SlotId, ServerId)>,
     /// The highest format level that all nodes of the ECS can store.
     pub(super) storable_level: Level,
+    /// The format level at which an operator holds the cluster.
+    pub(super) level_max: Option<Level>,
 }
 
 /// How a slot's learners have failed.
@@ -141,6 +143,7 @@ impl Coordinator {
     }
 
     pub(super) fn with_map(settings: Settings, map: Map) -> Self {
+        let level_max = settings.level_max;
         let ring_planner = RingPlanner::new(settings.slot_count, settings.token_count);
         let push_state = PushState { pushed_version: map.version(), next_server: ServerId(0) };
         let lost_copies = full_disks::possibly_lost_copies(&map);
@@ -161,6 +164,7 @@ impl Coordinator {
             removed_when_full: BTreeSet::new(),
             lost_copies,
             storable_level: Level::OWN,
+            level_max,
         }
     }
 
@@ -198,6 +202,10 @@ impl Coordinator {
             }
             Event::Zone(connection, zone) => {
                 self.peers.state_zone(connection, zone);
+                None
+            }
+            Event::Names(connection, names) => {
+                self.peers.state_names(connection, names);
                 None
             }
             Event::Closed(connection) => {

@@ -12,6 +12,7 @@ use super::elastic::{By, Elastic};
 use crate::map::Delta;
 use crate::map::json_ids;
 use crate::map::level::Level;
+use crate::map::names::Names;
 use crate::map::zone::Zone;
 use crate::message::{FromEcs, ToEcs};
 use crate::slot_copies::SlotCopy;
@@ -44,6 +45,8 @@ pub struct Settings {
     pub push_count_max: Option<usize>,
     /// Growing, shrinking and levelling.
     pub elastic: Elastic,
+    /// The format level at which the cluster is held, unless it has a hold already.
+    pub level_max: Option<Level>,
 }
 
 impl Default for Settings {
@@ -61,6 +64,7 @@ impl Default for Settings {
             learner_max: Duration::from_secs(30),
             push_count_max: Some(3),
             elastic: Elastic::default(),
+            level_max: None,
         }
     }
 }
@@ -86,6 +90,8 @@ pub enum Command {
     Retire(ServerId),
     /// Treat a server's copies as complete although they may lack acknowledged writes: **may lose data**.
     ForceComplete(ServerId),
+    /// Let a held format level rise to the highest that this version knows.
+    RaiseLevel,
 }
 
 /// The reply to an operator's command.
@@ -121,6 +127,8 @@ pub enum Event {
     Level(ConnectionId, Level),
     /// The server on a connection has stated its zone.
     Zone(ConnectionId, Zone),
+    /// The server on a connection has stated its names.
+    Names(ConnectionId, Names),
     /// A connection ended.
     Closed(ConnectionId),
     /// A message of a server arrived.

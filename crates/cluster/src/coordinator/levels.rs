@@ -2,10 +2,13 @@
 //!
 //! A server states its level on each connection. That is not logged, so after an election a server
 //! counts as old until it is heard. Only a server that has left and holds no slot does not count.
+//!
+//! An operator may hold the level. The hold is in the ECS's [memory](super::Memory), so the flag of a
+//! later leader does not change it.
 
 use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
-use super::event::{Action, ConnectionId};
+use super::event::{Action, Answer, ConnectionId};
 use super::register::Objection;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Standing};
@@ -34,10 +37,11 @@ impl Coordinator {
 
     /// Adds the highest common level to a decision, which may register a `newcomer`.
     pub(super) fn draft_level(&self, newcomer: Option<ServerId>, draft: &mut Draft<'_>) {
-        if self.storable_level > self.map.level() {
+        let level_max = self.storable_level.min(self.level_max.unwrap_or(Level::OWN));
+        if level_max > self.map.level() {
             let servers = self.counted_servers().map(|(id, _)| id).chain(newcomer);
             if let Some((level, server)) = servers.map(|id| (self.stated_level(id), id)).min() {
-                draft.raise_level(level.min(self.storable_level), server);
+                draft.raise_level(level.min(level_max), server);
             }
         }
     }
@@ -51,7 +55,22 @@ impl Coordinator {
                 "{id} ({address}) is not seen: upgrade and start it, or run `kvclient cluster leave {id}` if it will never come back"
             ),
         };
-        self.counted_servers().filter(|(id, _)| is_old(*id)).map(sentence).collect()
+        let hold = self.level_max.filter(|level| self.map.level().max(*level) < Level::OWN);
+        let hold = hold.map(|Level(level)| {
+            format!("the cluster is held at level {level}: run `kvclient cluster raise-level` when you will not go back")
+        });
+        self.counted_servers().filter(|(id, _)| is_old(*id)).map(sentence).chain(hold).collect()
+    }
+
+    /// Moves the hold to this version's level. So the next upgrade is held too.
+    pub(super) fn raise_hold(&mut self) -> Answer {
+        match &mut self.level_max {
+            Some(level) if *level < Level::OWN => {
+                *level = Level::OWN;
+                Answer::Done
+            }
+            _ => Answer::Already,
+        }
     }
 
     fn counted_servers(&self) -> impl Iterator<Item = (ServerId, &Server)> {

@@ -8,6 +8,7 @@ use super::coordinator_machine::Coordinator;
 use super::event::Settings;
 use crate::map::Map;
 use crate::map::json_ids;
+use crate::map::level::Level;
 use crate::types::{ServerId, SlotId, Time};
 
 /// The facts that an election or a restart must not lose.
@@ -18,6 +19,9 @@ pub struct Memory {
     pub removed_when_full: Vec<ServerId>,
     /// Slots whose copies are being merged after `recover`.
     pub merging: BTreeSet<u16>,
+    /// The format level at which an operator holds the cluster. Older nodes ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub level_max: Option<Level>,
 }
 
 impl Coordinator {
@@ -28,6 +32,7 @@ impl Coordinator {
         let mut coordinator =
             Self::with_map(Settings { slot_count, replica_count, ..settings }, map);
         coordinator.removed_when_full.extend(&memory.removed_when_full);
+        coordinator.level_max = memory.level_max.or(coordinator.level_max);
         let merging = memory.merging.iter().filter_map(|index| SlotId::new(*index));
         coordinator.recovered_at.extend(merging.map(|slot| (slot, now)));
         if mutant!("no failure timeout after an election") {
@@ -43,6 +48,7 @@ impl Coordinator {
         Memory {
             removed_when_full: self.removed_when_full.iter().copied().collect(),
             merging: merging.map(|slot| slot.index()).collect(),
+            level_max: self.level_max,
         }
     }
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use super::event::ConnectionId;
 use crate::map::level::Level;
+use crate::map::names::Names;
 use crate::map::zone::Zone;
 use crate::rules::old_messages;
 use crate::types::{Incarnation, Number, ServerId, Time, Version};
@@ -40,6 +41,8 @@ pub(super) struct Peer {
     pub(super) level: Level,
     /// The zone that it stated there.
     pub(super) zone: Option<Zone>,
+    /// The names that it stated there.
+    pub(super) names: Names,
 }
 
 /// All servers' connections.
@@ -51,6 +54,8 @@ pub(super) struct Peers {
     levels: BTreeMap<ConnectionId, Level>,
     /// The zones that were stated on open connections.
     zones: BTreeMap<ConnectionId, Zone>,
+    /// The same for names.
+    names: BTreeMap<ConnectionId, Names>,
     /// Since when one of a new cluster's first servers is seen.
     pub(super) gathering_since: Option<Time>,
 }
@@ -84,6 +89,12 @@ impl Peers {
         }
     }
 
+    pub(super) fn state_names(&mut self, connection: ConnectionId, names: Names) {
+        if self.is_open(connection) {
+            self.names.insert(connection, names);
+        }
+    }
+
     pub(super) fn level_of(&self, connection: ConnectionId) -> Level {
         self.levels.get(&connection).copied().unwrap_or_default()
     }
@@ -92,6 +103,7 @@ impl Peers {
     pub(super) fn close(&mut self, connection: ConnectionId) {
         self.levels.remove(&connection);
         self.zones.remove(&connection);
+        self.names.remove(&connection);
         let Some(Some(server)) = self.connections.remove(&connection) else { return };
         if let Some(peer) = self.servers.get_mut(&server)
             && peer.connection == Some(connection)
@@ -131,6 +143,7 @@ impl Peers {
         }
         peer.sent = version;
         peer.zone = self.zones.get(&connection).cloned();
+        peer.names = self.names.get(&connection).cloned().unwrap_or_default();
         peer.unanimous_suspects.clear();
         peer.newest = Some(connection);
         peer.connection.replace(connection)

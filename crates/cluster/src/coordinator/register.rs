@@ -20,6 +20,7 @@ use super::draft::Draft;
 use super::event::{Action, ConnectionId, Entry};
 use super::slot_changes::{self, Life};
 use crate::map::SERVER_COUNT_KEPT;
+use crate::map::feature::Feature;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Slot, Standing};
 use crate::message::ToEcs;
@@ -147,6 +148,7 @@ impl Coordinator {
         let server = Server {
             address: said.address.clone(),
             zone: known.and_then(|known| known.zone.clone()),
+            names: known.map(|known| known.names.clone()).unwrap_or_default(),
             incarnation: if is_same { before } else { before.next() },
             life: said.life,
             standing: standing.unwrap_or(Standing::Standby),
@@ -158,6 +160,7 @@ impl Coordinator {
         // Zones need the level, and a join needs the zones.
         self.draft_level(Some(said.server), &mut draft);
         self.draft_stated_zone(said.server, &mut draft);
+        self.draft_stated_names(said.server, &mut draft);
         self.draft_first_zones(&mut draft);
         if !is_same {
             self.replace_life(now, life, said.is_complete, &mut draft);
@@ -179,6 +182,16 @@ impl Coordinator {
         }
         let completeness = if said.is_complete { "complete" } else { "incomplete" };
         draft.finish(&format!("{} registered, {completeness}, as life {}", life.0, life.1))
+    }
+
+    /// Writes the names that a server has stated into its entry, if the format level allows it.
+    pub(super) fn draft_stated_names(&self, id: ServerId, draft: &mut Draft<'_>) {
+        if draft.level().allows(Feature::Names)
+            && let (Some(peer), Some(server)) = (self.peers.get(id), draft.server(id))
+            && server.names != peer.names
+        {
+            draft.set_server(id, Server { names: peer.names.clone(), ..server.clone() });
+        }
     }
 
     /// Returns whether a server holds a slot, or was the last to hold a slot that has no primary now.

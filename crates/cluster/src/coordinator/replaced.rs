@@ -1,4 +1,4 @@
-//! Forgets a server whose address another one has taken (R85).
+//! Forgets a server whose address or host name another one has taken (R85).
 //!
 //! A machine that loses its disk comes back as a new server. The old one would stay in the status as
 //! *away* for good, and hold back the format level. So it leaves as by an operator's `leave`, when
@@ -13,6 +13,11 @@ use super::register::set_standing;
 use super::status::ServerStatus;
 use crate::map::listed::{Server, Standing};
 use crate::types::{ServerId, Time};
+
+/// Returns a server's address, and its host name with its port.
+fn places_of(server: &Server) -> impl Iterator<Item = String> {
+    server.names.own.iter().map(ToString::to_string).chain([server.address.clone()])
+}
 
 impl Coordinator {
     /// Lets the replaced servers leave, if all slots have their copies.
@@ -44,15 +49,18 @@ impl Coordinator {
             return Vec::new();
         }
         let seen = servers.iter().filter(|(id, _)| self.is_seen(now, **id));
-        let taken: BTreeSet<_> = seen.map(|(_, server)| &server.address).collect();
-        let replaced = absent.into_iter().filter(|(_, server)| taken.contains(&server.address));
+        let taken: BTreeSet<_> = seen.flat_map(|(_, server)| places_of(server)).collect();
+        let replaced = absent
+            .into_iter()
+            .filter(|(_, server)| places_of(server).any(|it| taken.contains(&it)));
         replaced.map(|(id, _)| *id).collect()
     }
 
     /// Returns whether every slot has all its copies. A cluster with few addresses has fewer.
     fn has_all_copies(&self) -> bool {
         let servers = self.map.servers().values().filter(|server| server.is_on_ring_or_away());
-        let addresses: BTreeSet<_> = servers.map(|server| &server.address).collect();
+        let addresses: BTreeSet<_> =
+            servers.filter_map(|server| places_of(server).next()).collect();
         let copy_count = self.map.replica_count().min(addresses.len());
         self.map.slots().all(|(_, slot)| slot.members().count() >= copy_count)
             || mutant!("a replaced server forgotten while copies are missing")
@@ -61,12 +69,14 @@ impl Coordinator {
 
 /// Drops the servers that have left, and whose address belongs to another one now.
 pub(super) fn without_replaced(mut servers: Vec<ServerStatus>) -> Vec<ServerStatus> {
+    let places =
+        |server: &ServerStatus| server.name.clone().into_iter().chain([server.address.clone()]);
     let staying = servers.iter().filter(|server| server.standing != Standing::Leaving);
-    let taken: BTreeSet<_> = staying.map(|server| server.address.clone()).collect();
+    let taken: BTreeSet<_> = staying.flat_map(places).collect();
     servers.retain(|server| {
         let holds = server.primary + server.backup + server.learner > 0;
         let has_left = server.standing == Standing::Leaving && !server.is_seen && !holds;
-        !(has_left && taken.contains(&server.address))
+        !(has_left && places(server).any(|it| taken.contains(&it)))
     });
     servers
 }

@@ -109,6 +109,9 @@ pub struct ServerStatus {
     pub id: ServerId,
     /// Where it listens.
     pub address: String,
+    /// Its `--advertise`, if that has a host name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// Its zone. Empty from an ECS before version 0.1.7.
     #[serde(default)]
     pub zone: String,
@@ -417,6 +420,7 @@ impl Coordinator {
             ServerStatus {
                 id: *id,
                 address: known.address.clone(),
+                name: known.names.own.as_ref().map(ToString::to_string),
                 zone: self.zone_of(*id).to_owned(),
                 standing: known.standing,
                 is_seen: self.is_seen(now, *id),

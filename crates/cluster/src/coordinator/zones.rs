@@ -52,7 +52,7 @@ impl Coordinator {
         }
     }
 
-    /// Brings the zones of the map up to date, as far as that moves no data.
+    /// Brings the names and the zones of the map up to date, as far as that moves no data.
     pub(super) fn follow_zones(&mut self, now: Time, actions: &mut Vec<Action>) {
         if self.zones_compared_at == Some(self.map.version()) {
             return;
@@ -60,6 +60,7 @@ impl Coordinator {
         let mut draft = Draft::new(&self.map);
         for id in self.map.servers().keys() {
             self.draft_stated_zone(*id, &mut draft);
+            self.draft_stated_names(*id, &mut draft);
         }
         self.draft_first_zones(&mut draft);
         let mut names = self.map.ring().zones().into_iter().flat_map(|zones| &zones.names);

@@ -6,11 +6,13 @@
 //!
 //! A server answers a leader that names a level with its own, before any message: `level 1` (R48).
 //! If the leader knows zones, a server with `--zone` adds `zone <name>` (R59).
+//! If it knows level 6, a server with host names adds `names {"own":"server1:5153"}`.
 
 use serde::{Deserialize, Serialize};
 
 use super::limits::ADDRESS_LEN_MAX;
 use crate::map::level::Level;
+use crate::map::names::Names;
 use crate::map::zone::Zone;
 
 /// The most nodes of an ECS: five voters, and two learners that are to replace some.
@@ -85,6 +87,20 @@ pub fn write_zone(out: &mut Vec<u8>, zone: &Zone) {
 #[must_use]
 pub fn read_zone(line: &[u8]) -> Option<Zone> {
     str::from_utf8(line.strip_prefix(b"zone ")?).ok()?.parse().ok()
+}
+
+/// Appends the line by which a server states its names.
+pub fn write_names(out: &mut Vec<u8>, names: &Names) {
+    out.extend_from_slice(b"names ");
+    // Our own types can always be written as JSON.
+    out.extend(serde_json::to_vec(names).unwrap_or_default());
+    out.push(b'\n');
+}
+
+/// Parses such a line without its end. Returns `None` if it is none.
+#[must_use]
+pub fn read_names(line: &[u8]) -> Option<Names> {
+    serde_json::from_slice(line.strip_prefix(b"names ")?).ok()
 }
 
 /// Returns whether a text can stand for a node's address in a list and in a line of a log.

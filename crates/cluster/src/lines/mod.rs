@@ -61,6 +61,7 @@
 //! |---|---|---|
 //! | `level <level>`, first, if the announcement names a level | | [`write_level`] |
 //! | `zone <name>`, next, if that level is 3 or more | | [`write_zone`] |
+//! | `names <JSON>`, next, if that level is 6 or more | | [`write_names`] |
 //! | `register <server> <life> <version> <marks> <address> [<epoch>]` | `complete`, `standby` | `Register` |
 //! | `request <server> <incarnation> <number> <version> <marks> <changes> <loads>` | `full` | `Request` |
 //! | `doubts <server> <incarnation> <servers>`, sorted | | `UnanimousSuspects` |
@@ -110,8 +111,8 @@ mod welcome;
 mod words;
 
 pub use announcement::{
-    Announcement, Leadership, NODE_COUNT_MAX, is_address, read_level, read_zone, write_level,
-    write_zone,
+    Announcement, Leadership, NODE_COUNT_MAX, is_address, read_level, read_names, read_zone,
+    write_level, write_names, write_zone,
 };
 pub use ecs_lines::{read_from_ecs, read_to_ecs, write_from_ecs, write_to_ecs};
 pub use error::{Fault, LineError};

@@ -370,6 +370,7 @@ mod tests {
         Server {
             address: "a:1".to_owned(),
             zone: None,
+            names: crate::Names::default(),
             incarnation: Incarnation(1),
             life: 9,
             standing,

@@ -50,6 +50,8 @@ pub enum Feature {
     DatabaseClearings,
     /// Limits of data, and eviction (R93).
     Eviction,
+    /// The host names of servers.
+    Names,
 }
 
 impl Level {
@@ -77,7 +79,8 @@ impl Level {
             | Feature::NewerCommands
             | Feature::Redis74Replies
             | Feature::DatabaseClearings
-            | Feature::Eviction => Self::REPAIRS,
+            | Feature::Eviction
+            | Feature::Names => Self::REPAIRS,
         }
     }
 }

@@ -105,6 +105,7 @@ mod tests {
         let server = Server {
             address: "127.0.0.1:7".to_owned(),
             zone: None,
+            names: crate::Names::default(),
             incarnation: Incarnation(3),
             life: u64::MAX,
             standing: Standing::Away,

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::map::json_ids;
+use crate::map::names::Names;
 use crate::map::zone::{Zone, host_of};
 use crate::types::{Epoch, Incarnation, ServerId, Version};
 
@@ -28,6 +29,9 @@ pub struct Server {
     /// Its `--zone`, from format level 3 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<Zone>,
+    /// Its other addresses, from format level 6 on.
+    #[serde(default, skip_serializing_if = "Names::is_empty")]
+    pub names: Names,
     /// Its newest incarnation.
     pub incarnation: Incarnation,
     /// The random number that its process drew at its start. It shows that a repeated registration comes from the same process.

@@ -17,6 +17,7 @@ pub(crate) mod json_ids;
 pub(crate) mod json_map;
 pub(crate) mod level;
 pub(crate) mod listed;
+pub(crate) mod names;
 pub(crate) mod zone;
 
 pub use cluster_map::{Delta, DeltaError, Map};

@@ -192,6 +192,7 @@ fn a_server_that_was_forgotten_comes_back_in_a_life_that_it_never_had() {
         let server = cluster::ServerInfo {
             address: "gone:1".to_owned(),
             zone: None,
+            names: cluster::Names::default(),
             incarnation: Incarnation(1),
             life: 1,
             standing: Standing::Away,

@@ -49,7 +49,16 @@ fn alive(of: usize, refutation: u32, version: u64) -> Rumor {
 fn info(incarnation: u64, standing: Standing, changed: Version) -> ServerInfo {
     let address = "10.0.0.1:5153".to_owned();
     let incarnation = Incarnation(incarnation);
-    ServerInfo { address, zone: None, incarnation, life: 1, standing, is_stopping: false, changed }
+    ServerInfo {
+        address,
+        zone: None,
+        names: cluster::Names::default(),
+        incarnation,
+        life: 1,
+        standing,
+        is_stopping: false,
+        changed,
+    }
 }
 
 impl One {

@@ -216,6 +216,7 @@ fn the_whole_map_of_the_largest_cluster_fits_its_limit_twice() {
     let largest = |number: u64| ServerInfo {
         address: format!("a-rather-long-name-of-a-server-{number}.example.org:65535"),
         zone: None,
+        names: cluster::Names::default(),
         incarnation: Incarnation(u64::MAX),
         life: u64::MAX,
         standing: Standing::Leaving,

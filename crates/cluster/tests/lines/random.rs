@@ -153,6 +153,7 @@ impl Maker {
         ServerInfo {
             address: String::from_utf8_lossy(&self.bytes(1, 20)).into_owned(),
             zone: None,
+            names: cluster::Names::default(),
             incarnation: self.incarnation(),
             life: self.number(),
             standing: standings[self.0.usize(..4)],

@@ -49,6 +49,7 @@ pub(crate) fn delta() -> (Delta, &'static str) {
     let info = ServerInfo {
         address: "127.0.0.1:5153".to_owned(),
         zone: None,
+        names: cluster::Names::default(),
         incarnation: Incarnation(4),
         life: 77,
         standing: Standing::Serving,

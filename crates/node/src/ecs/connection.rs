@@ -17,10 +17,10 @@ use std::time::Duration;
 
 use cluster::leader_search::{Action, Event as SearchEvent, KnownGroup, LeaderSearch, LinkId};
 use cluster::lines::{
-    Announcement, Fault, read_from_ecs, read_welcome, write_belongs, write_level, write_refusal,
-    write_to_ecs, write_zone,
+    Announcement, Fault, read_from_ecs, read_welcome, write_belongs, write_level, write_names,
+    write_refusal, write_to_ecs, write_zone,
 };
-use cluster::{Event, Level, ToEcs, Version, Zone};
+use cluster::{Event, Level, Names, ToEcs, Version, Zone};
 use net::{Next, Peer, Refusal, Replies};
 
 use crate::clock;
@@ -64,6 +64,8 @@ struct EcsLinks {
     open: BTreeMap<LinkId, OpenLink>,
     /// The zone that this server states to each leader.
     zone: Option<Zone>,
+    /// The same for its names.
+    names: Names,
 }
 
 #[derive(Debug)]
@@ -86,10 +88,15 @@ enum Chore {
 
 impl EcsConnections {
     /// Returns the state before the first connection. A standalone server has no `address`.
-    pub(crate) fn new(address: Option<&EcsAddress>, known: KnownGroup, zone: Option<Zone>) -> Self {
+    pub(crate) fn new(
+        address: Option<&EcsAddress>,
+        known: KnownGroup,
+        zone: Option<Zone>,
+        names: Names,
+    ) -> Self {
         let links = address.map(|address| {
             let given = address.nodes().map(str::to_owned).collect();
-            EcsLinks { search: LeaderSearch::new(given, known), open: BTreeMap::new(), zone }
+            EcsLinks { search: LeaderSearch::new(given, known), open: BTreeMap::new(), zone, names }
         });
         Self { leader: None, links }
     }
@@ -188,6 +195,11 @@ impl Core {
                         && let Some(zone) = &links.zone
                     {
                         link.sender.queue(|line| write_zone(line, zone));
+                    }
+                    if let Some(link) = link.filter(|link| link.level >= Some(Level::REPAIRS))
+                        && !links.names.is_empty()
+                    {
+                        link.sender.queue(|line| write_names(line, &links.names));
                     }
                     self.ecs.leader = link.map(|link| link.sender.clone());
                     self.step(Event::EcsConnected);

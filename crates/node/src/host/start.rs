@@ -68,6 +68,8 @@ pub struct Start {
     pub tls: Option<tls::Connector>,
     /// Its zone, if an operator has named one.
     pub zone: Option<cluster::Zone>,
+    /// Its other addresses.
+    pub names: cluster::Names,
     /// Whether it joins the ring only when an operator asks.
     pub is_standby: bool,
     /// The counters that show whether the accept loop works.
@@ -147,7 +149,7 @@ impl Start {
             keeper,
             unsynced_replies: unsynced_replies.clone(),
             heartbeats: Arc::clone(&heartbeats),
-            ecs: EcsConnections::new(self.ecs_address.as_ref(), known, self.zone),
+            ecs: EcsConnections::new(self.ecs_address.as_ref(), known, self.zone, self.names),
             standalone_ecs: is_standalone.then(|| StandaloneEcs::new(clock::now())),
         });
 

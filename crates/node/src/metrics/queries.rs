@@ -106,6 +106,19 @@ impl Node {
         primaries
     }
 
+    /// Returns how many copies the ring asks of this server that it lacks, and that a running primary
+    /// can supply.
+    #[doc(hidden)]
+    pub fn awaited_copy_count(&self) -> usize {
+        let map = self.map();
+        let dead = self.dead_servers();
+        let awaited = map.slots().filter(|(id, slot)| {
+            let can_be_supplied = slot.primary_id().is_some_and(|it| !dead.contains(&it));
+            map.ideal(*id).contains(&self.id) && !slot.is_member(self.id) && can_be_supplied
+        });
+        awaited.count()
+    }
+
     /// Returns the servers that are the primary of some slot, each with the first of these. One that
     /// gossip has found dead is left out if `is_alive`.
     pub fn primaries(&self, is_alive: bool) -> BTreeMap<ServerId, SlotId> {

@@ -100,9 +100,21 @@ impl Node {
         let Target { purpose, to, address } = &dialer.target;
         let service = Arc::clone(&dialer);
         let of_failure = Arc::clone(&dialer);
-        let fail = move |error| of_failure.fail(&error);
-        let started =
-            net::dial(address, self.tls.clone(), &purpose.config(), CONNECT_TIMEOUT, service, fail);
+        let name = self.map().servers().get(to).and_then(|server| server.names.own.clone());
+        let tls = match (&self.tls, &name) {
+            (Some(tls), Some(name)) => Some(tls.for_host(&name.host)),
+            (tls, _) => tls.clone(),
+        };
+        let used = self.peers.moved.address_of(*to, address);
+        let tried = used.clone();
+        let fail = move |error| {
+            of_failure.fail(&error);
+            if let Some(name) = name {
+                let Target { to, address, .. } = &of_failure.target;
+                of_failure.node.peers.moved.look_up(*to, address, &tried, &name);
+            }
+        };
+        let started = net::dial(&used, tls, &purpose.config(), CONNECT_TIMEOUT, service, fail);
         if let Err(error) = started {
             if *purpose == Purpose::Gossip {
                 log::warn!("cannot connect to server {to} for gossip: {error}");

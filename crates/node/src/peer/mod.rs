@@ -24,6 +24,7 @@ pub(crate) mod dialer;
 pub(crate) mod forwarding;
 pub(crate) mod gossip;
 pub(crate) mod heartbeats;
+mod moved;
 pub(crate) mod replication;
 pub(crate) mod step_link;
 pub(crate) mod unreachable;
@@ -51,6 +52,7 @@ pub(crate) struct Peers {
     links: Links,
     broadcasts: Broadcasts,
     unreachable: UnreachablePeers,
+    moved: moved::MovedPeers,
     /// The number of the last request with steps.
     last_tag: AtomicU64,
 }
@@ -62,6 +64,7 @@ impl Peers {
             gossip: GossipState::default(),
             links: Links::default(),
             broadcasts: Broadcasts::default(),
+            moved: moved::MovedPeers::default(),
             unreachable: UnreachablePeers::default(),
             last_tag: AtomicU64::new(0),
         }

@@ -407,6 +407,7 @@ mod tests {
         let server = ServerInfo {
             address: format!("127.0.0.1:{to}"),
             zone: None,
+            names: cluster::Names::default(),
             incarnation: Incarnation(1),
             life: to,
             standing: Standing::Standby,

@@ -3,7 +3,6 @@
 //! A key's server depends on its MD5 here, and in Redis on its CRC-16. So these clients cannot know it. They are told that Redis's 16,384 hash slots are
 //! spread evenly over the servers, so they load all of them, and each server forwards what is not its own. No reply ever sends them elsewhere.
 
-use std::net::SocketAddr;
 use std::ops::{ControlFlow, Range};
 
 use crc::{CRC_16_XMODEM, Crc};
@@ -16,6 +15,7 @@ use crate::command::{Command, command};
 use crate::connection::session::Context;
 use crate::flag::Flag::{Fast, Loading, Stale};
 use crate::flag::{Flag, Group};
+use crate::peers::address::HostPort;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -39,7 +39,7 @@ const HASH_SLOT_COUNT: usize = 16_384;
 struct Share {
     /// 40 hexadecimal digits.
     id: String,
-    address: SocketAddr,
+    address: HostPort,
     hash_slots: Range<usize>,
 }
 
@@ -49,7 +49,7 @@ fn shares(cx: &Context<'_>) -> Vec<Share> {
     let start = |index: usize| index * HASH_SLOT_COUNT / members.len();
     let shares = members.iter().enumerate().map(|(index, member)| Share {
         id: redis_id(member.id),
-        address: cx.reachable(member.address),
+        address: cx.reachable(cx.server.name_of(member).unwrap_or_else(|| member.address.into())),
         hash_slots: start(index)..start(index + 1),
     });
     shares.collect()
@@ -130,8 +130,8 @@ fn write_slots(members: &[Share], writer: &mut Writer<'_>) {
         writer.integer(count(hash_slots.start));
         writer.integer(count(hash_slots.end) - 1);
         writer.array(4);
-        writer.bulk(address.ip().to_string());
-        writer.integer(i64::from(address.port()));
+        writer.bulk(&address.host);
+        writer.integer(i64::from(address.port));
         writer.bulk(id);
         writer.array(0);
     }
@@ -148,12 +148,13 @@ fn write_shards(members: &[Share], writer: &mut Writer<'_>) {
         writer.bulk("nodes");
         writer.array(1);
         writer.map(7);
-        let ip = address.ip().to_string();
         writer.bulk("id");
         writer.bulk(id);
         writer.bulk("port");
-        writer.integer(i64::from(address.port()));
-        for (name, value) in [("ip", ip.as_str()), ("endpoint", &ip), ("role", "master")] {
+        writer.integer(i64::from(address.port));
+        for (name, value) in
+            [("ip", &*address.host), ("endpoint", &address.host), ("role", "master")]
+        {
             writer.bulk(name);
             writer.bulk(value);
         }
@@ -169,9 +170,7 @@ fn node_line(member: &Share, own_id: &str) -> String {
     let Share { id, address, hash_slots } = member;
     let flags = if id == own_id { "myself,master" } else { "master" };
     let (first, last) = (hash_slots.start, hash_slots.end - 1);
-    // Redis puts no brackets around an address of IPv6.
-    let (ip, port) = (address.ip(), address.port());
-    format!("{id} {ip}:{port}@0 {flags} - 0 0 1 connected {first}-{last}\n")
+    format!("{id} {address}@0 {flags} - 0 0 1 connected {first}-{last}\n")
 }
 
 /// Returns the hash slot of a key in Redis: the CRC-16 of the key, or of what stands in its first braces.
@@ -191,8 +190,11 @@ mod tests {
 
     #[test]
     fn an_address_of_ipv6_has_no_brackets() {
-        let share =
-            Share { id: "a".into(), address: "[::1]:7000".parse().unwrap(), hash_slots: 0..9 };
+        let share = Share {
+            id: "a".into(),
+            address: HostPort { host: "::1".into(), port: 7000 },
+            hash_slots: 0..9,
+        };
         assert_eq!(node_line(&share, "a"), "a ::1:7000@0 myself,master - 0 0 1 connected 0-8\n");
     }
 

@@ -99,7 +99,8 @@ fn hello(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     };
     take_hello_options(call, cx)?;
     let (number, mut out) = (set_protocol(cx, protocol), Writer::new(out.buffer(), protocol));
-    let mode = cx.session.shared.appearance.mode();
+    let mode =
+        if cx.session.is_sentinel { "sentinel" } else { cx.session.shared.appearance.mode() };
     out.map(7);
     let version = call.cx.redis_version();
     ["server", "redis", "version", version, "proto"].iter().for_each(|text| out.bulk(text));

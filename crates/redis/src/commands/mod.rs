@@ -28,7 +28,7 @@ mod multi_key;
 mod numbers;
 mod pubsub;
 pub(crate) mod scripting;
-mod sentinel;
+pub(crate) mod sentinel;
 mod server;
 mod sets;
 mod sort;

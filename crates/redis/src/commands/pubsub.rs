@@ -14,7 +14,7 @@ use crate::events::channels::is_for_events;
 use crate::execution::keyspace::Keyspace;
 use crate::flag::Flag::{Fast, Loading, NoScript, PubSub, Stale};
 use crate::flag::{Flag, Group};
-use crate::peers::sentinel::SWITCH_CHANNEL;
+use crate::peers::sentinel::{hears_of_changes, is_for_sentinels};
 use crate::pubsub::envelope::NO_COUNT;
 use crate::pubsub::subscriptions::Kind::{self, Channel, Pattern, Shard};
 use crate::pubsub::subscriptions::{Message, Subscriptions, subscription_len};
@@ -98,7 +98,13 @@ pub(super) fn change<T>(cx: &mut Context<'_>, change: impl FnOnce(&mut Subscript
     let subscriptions = session.subscriptions.get_or_insert_with(|| {
         let (id, client) =
             (session.registration.info.id, (session.cx.protocol, session.login.clone()));
-        Box::new(Subscriptions::new(&session.shared.subscriptions, (id, outlet), client))
+        let shared = &session.shared;
+        let registry = if session.is_sentinel {
+            &shared.sentinel.subscriptions
+        } else {
+            &shared.subscriptions
+        };
+        Box::new(Subscriptions::new(registry, (id, outlet), client))
     });
     let outcome = change(subscriptions);
     subscriptions.flush();
@@ -113,6 +119,8 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
         // Each event is checked against the permissions for its key.
         let need = if is_for_events(kind, name) {
             Need::ReadSome
+        } else if kind != Shard && is_for_sentinels(name) {
+            Need::Login
         } else {
             Need::Read(kind.literal_part(name))
         };
@@ -124,7 +132,7 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
             format!("ERR a connection has at most {SUBSCRIPTION_COUNT_MAX} subscriptions").into()
         );
     }
-    if call.cx.has_peer_questions && names.iter().any(|name| **name == *SWITCH_CHANNEL) {
+    if call.cx.has_peer_questions && names.iter().any(|name| hears_of_changes(kind, name)) {
         // Changes are announced from the present master on.
         cx.server.exchange().look_up_master();
     }

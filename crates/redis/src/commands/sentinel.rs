@@ -1,7 +1,7 @@
 //! `SENTINEL` and `ROLE`: what Sentinel clients ask to find a server.
 //!
 //! Every server is a Sentinel and a master. None is listed as a replica, because clients check that
-//! a replica calls itself one.
+//! a replica calls itself one. With `--sentinel-port`, only that port is a Sentinel, and nothing else.
 
 use resp::Writer;
 
@@ -11,24 +11,61 @@ use crate::command::{Command, command};
 use crate::connection::session::Context;
 use crate::flag::Flag::{Fast, Loading, NoScript, Stale};
 use crate::flag::Group;
+use crate::peers::address::HostPort;
 use crate::peers::master::Candidate;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
     command("role", 1, &[NoScript, Loading, Stale, Fast], (0, 0, 0), Session(role), Group::Server.since("2.8.12"), "Says that the server is a master"),
+    command("sentinel|ckquorum", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(ckquorum), Group::Server.since("2.8.4"), "Says whether a server can be named"),
     command("sentinel|get-master-addr-by-name", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(master_address), Group::Server.since("2.8.4"), "Returns the address of the server to use"),
     command("sentinel|master", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(master), Group::Server.since("2.8.4"), "Describes the server to use"),
     command("sentinel|masters", 2, &[NoScript, Loading, Stale], (0, 0, 0), Session(masters), Group::Server.since("2.8.4"), "Describes the server to use, under each of its names"),
+    command("sentinel|myid", 2, &[NoScript, Loading, Stale], (0, 0, 0), Session(myid), Group::Server.since("6.2.0"), "Returns the id of this Sentinel"),
     command("sentinel|replicas", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(replicas), Group::Server.since("5.0.0"), "Returns an empty list"),
     command("sentinel|sentinels", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(sentinels), Group::Server.since("2.8.4"), "Describes the other servers"),
     command("sentinel|slaves", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(replicas), Group::Server.since("2.8.4"), "Returns an empty list"),
 ];
 
+/// The commands of the port that is only a Sentinel.
+pub(crate) const SENTINEL_COMMANDS: [&str; 14] = [
+    "auth",
+    "client",
+    "command",
+    "hello",
+    "info",
+    "ping",
+    "psubscribe",
+    "punsubscribe",
+    "quit",
+    "reset",
+    "role",
+    "sentinel",
+    "subscribe",
+    "unsubscribe",
+];
+
+/// Refuses the subcommands that concern other connections, because that port may have no login.
+pub(crate) fn check_at_sentinel(command: &Command) -> Outcome<()> {
+    match command.name.strip_prefix("client|") {
+        None | Some("getname" | "id" | "setinfo" | "setname") => Ok(()),
+        Some(name) => Err(format!("ERR unknown subcommand '{name}'. Try CLIENT HELP.").into()),
+    }
+}
+
 const UNKNOWN_NAME: &str = "ERR No such master with that name";
 
 type Fields = Vec<(&'static str, String)>;
 
-fn role(_: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn role(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    if cx.session.is_sentinel {
+        let names = &cx.session.shared.appearance.sentinel_names;
+        out.array(2);
+        out.bulk("sentinel");
+        out.array(names.len());
+        names.iter().for_each(|name| out.bulk(name));
+        return Ok(());
+    }
     out.array(3);
     out.bulk("master");
     out.integer(0);
@@ -47,10 +84,10 @@ fn known_name<'c>(call: &Call<'_>, cx: &'c Context<'_>) -> Outcome<Option<&'c St
 fn master_address(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     match known_name(call, cx)?.and_then(|_| cx.server.exchange().look_up_master().master) {
         Some(master) => {
-            let address = cx.reachable(master.address);
+            let address = cx.reachable(master.addresses.server);
             out.array(2);
-            out.bulk(address.ip().to_string());
-            out.bulk(address.port().to_string());
+            out.bulk(address.host);
+            out.bulk(address.port.to_string());
         }
         None => out.null_array(),
     }
@@ -61,7 +98,7 @@ fn master(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
     let name = known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
     let master = cx.server.exchange().look_up_master().master;
     let master = master.ok_or("MASTERDOWN this server reaches no server that is ready")?;
-    write_fields(master_fields(name, master, cx), out);
+    write_fields(master_fields(name, &master, cx), out);
     Ok(())
 }
 
@@ -74,8 +111,55 @@ fn masters(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
     let names = &cx.session.shared.appearance.sentinel_names;
     out.array(names.len());
     for name in names {
-        write_fields(master_fields(name, master, cx), out);
+        write_fields(master_fields(name, &master, cx), out);
     }
+    Ok(())
+}
+
+/// `SENTINEL CKQUORUM`. Any one Sentinel that reaches a ready server can name it.
+fn ckquorum(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
+    let found = cx.server.exchange().look_up_master();
+    let count = found.peers.len() + 1;
+    if found.master.is_none() {
+        return Err(format!("NOQUORUM {count} usable Sentinels. No server is ready").into());
+    }
+    out.simple(&format!(
+        "OK {count} usable Sentinels. Quorum and failover authorization can be reached"
+    ));
+    Ok(())
+}
+
+fn myid(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let facts = cx.server.facts();
+    out.bulk(format!("{:040x}", facts.id ^ u128::from(facts.run_id)));
+    Ok(())
+}
+
+/// `INFO` at the port that is only a Sentinel. It tells nothing of the data.
+pub(super) fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let facts = cx.server.facts();
+    let mut lines = vec![
+        "# Server".to_owned(),
+        format!("redis_version:{}", call.cx.redis_version()),
+        "redis_mode:sentinel".to_owned(),
+        format!("run_id:{:040x}", facts.id ^ u128::from(facts.run_id)),
+        format!("uptime_in_seconds:{}", facts.uptime_s),
+        String::new(),
+        "# Sentinel".to_owned(),
+    ];
+    let found = call.cx.has_peer_questions.then(|| cx.server.exchange().look_up_master());
+    let master = found.and_then(|found| found.master);
+    let names = master.as_ref().map_or(&[][..], |_| &cx.session.shared.appearance.sentinel_names);
+    lines.push(format!("sentinel_masters:{}", names.len()));
+    for ((index, name), master) in names.iter().enumerate().zip(master.iter().cycle()) {
+        let address = cx.reachable(master.addresses.server.clone());
+        let count = cx.server.peer_count() + 1;
+        lines.push(format!(
+            "master{index}:name={name},status=ok,address={address},slaves=0,sentinels={count}"
+        ));
+    }
+    out.verbatim(&(lines.join("\r\n") + "\r\n"));
     Ok(())
 }
 
@@ -88,27 +172,31 @@ fn replicas(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outc
 fn sentinels(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
     let mut peers = cx.server.exchange().look_up_master().peers;
-    peers.sort_by_key(|peer| peer.address);
+    peers.sort_by_key(|peer| peer.addresses.ip_address);
     out.array(peers.len());
     for peer in peers {
-        write_fields(fields(&format!("{:040x}", peer.run_id), "sentinel", peer, cx), out);
+        let address = cx.reachable(peer.addresses.sentinel);
+        write_fields(
+            fields(&format!("{:040x}", peer.run_id), "sentinel", peer.run_id, address),
+            out,
+        );
     }
     Ok(())
 }
 
-fn fields(name: &str, flags: &str, server: Candidate, cx: &Context<'_>) -> Fields {
-    let address = cx.reachable(server.address);
+fn fields(name: &str, flags: &str, run_id: u128, address: HostPort) -> Fields {
     vec![
         ("name", name.to_owned()),
-        ("ip", address.ip().to_string()),
-        ("port", address.port().to_string()),
-        ("runid", format!("{:040x}", server.run_id)),
+        ("ip", address.host),
+        ("port", address.port.to_string()),
+        ("runid", format!("{run_id:040x}")),
         ("flags", flags.to_owned()),
     ]
 }
 
-fn master_fields(name: &str, master: Candidate, cx: &Context<'_>) -> Fields {
-    let mut fields = fields(name, "master", master, cx);
+fn master_fields(name: &str, master: &Candidate, cx: &Context<'_>) -> Fields {
+    let mut fields =
+        fields(name, "master", master.run_id, cx.reachable(master.addresses.server.clone()));
     fields.extend([
         ("role-reported", "master".to_owned()),
         ("num-slaves", "0".to_owned()),

@@ -7,8 +7,8 @@
 //!
 //! **Owns** each connection's user, database, protocol and queued transaction.
 //!
-//! **May call** `commands/`, `execution/`, `blocking/`, `functions/`, `pubsub/`, `script/`, `survey/`
-//! and `tracking/`.
+//! **May call** `commands/`, `execution/`, `blocking/`, `functions/`, `peers/`, `pubsub/`,
+//! `script/`, `survey/` and `tracking/`.
 
 mod activity;
 pub(crate) mod clients;

@@ -1,6 +1,5 @@
 //! A connection of a Redis client: checks each command, and answers it or makes a request of it.
 
-use std::net::SocketAddr;
 use std::ptr;
 use std::sync::Arc;
 
@@ -9,6 +8,7 @@ use resp::{Arg, Protocol, Writer};
 
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::{Command, Run};
+use crate::commands::sentinel::{SENTINEL_COMMANDS, check_at_sentinel};
 use crate::commands::transactions::Queue;
 use crate::connection::clients::{Endpoints, Registration};
 use crate::connection::monitors::Monitoring;
@@ -18,6 +18,7 @@ use crate::execution::request::{Request, Scope, Transaction};
 use crate::flag::Flag;
 use crate::functions::CheckedCatalog;
 use crate::memory_limits::Claim;
+use crate::peers::address::HostPort;
 use crate::pubsub::subscriptions::{Kind, Subscriptions};
 use crate::server::{Server, Shared};
 use crate::table;
@@ -64,6 +65,9 @@ pub struct Session {
     listed_command: Option<&'static Command>,
     /// What the present command has left for the server to execute.
     pub(crate) request: Option<Request<'static>>,
+    /// Whether it has come to the port that is only a Sentinel.
+    #[doc(hidden)]
+    pub is_sentinel: bool,
     pub(crate) is_closing: bool,
     is_http: bool,
 }
@@ -76,9 +80,10 @@ pub(crate) struct Context<'a> {
 
 impl Context<'_> {
     /// Returns a server's address for this client. A standalone server may listen on 0.0.0.0.
-    pub(crate) fn reachable(&self, mut address: SocketAddr) -> SocketAddr {
-        if address.ip().is_unspecified() {
-            address.set_ip(self.session.registration.info.endpoints.local.ip().to_canonical());
+    pub(crate) fn reachable(&self, mut address: HostPort) -> HostPort {
+        if address.is_unspecified() {
+            let local = self.session.registration.info.endpoints.local;
+            address.host = local.ip().to_canonical().to_string();
         }
         address
     }
@@ -124,6 +129,7 @@ impl Session {
             last_command: None,
             listed_command: None,
             request: None,
+            is_sentinel: false,
             is_closing: false,
             is_http: false,
         }
@@ -201,9 +207,22 @@ impl Session {
         self.cx.only_listens = self.is_subscribed() && self.cx.protocol == Protocol::Resp2;
     }
 
+    /// Returns whether its port has the command of this name.
+    #[inline]
+    fn offers(&self, name: &[u8]) -> bool {
+        if self.is_sentinel {
+            SENTINEL_COMMANDS.iter().any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
+        } else {
+            !self.shared.appearance.has_sentinel_port || !name.eq_ignore_ascii_case(b"sentinel")
+        }
+    }
+
     /// Checks that the connection may give a command now.
     fn check(&self, call: &Call<'_>) -> Outcome<()> {
         call.check_lengths()?;
+        if self.is_sentinel {
+            check_at_sentinel(call.command)?;
+        }
         permissions::check(&self.login, call)?;
         call.check_level()?;
         if self.cx.only_listens && !call.command.is(Flag::ForSubscribers) {
@@ -393,12 +412,14 @@ impl Session {
         let name = args.first().map_or(&[][..], |name| name);
         // The table has subcommands behind a bar, which is no part of a name.
         let found = Some(name).filter(|name| !name.contains(&b'|')).and_then(table::find);
+        let is_offered = self.offers(name);
+        let found = found.filter(|_| is_offered);
         let is_plain = |found: &&Command| !found.is(Flag::HasSubs);
         if let Some(found) = found.filter(is_plain) {
             self.last_command = Some(found);
             return Ok(found);
         }
-        let error = match (args.get(1), table::has_subcommands(name)) {
+        let error = match (args.get(1), is_offered && table::has_subcommands(name)) {
             (None, true) => {
                 return found.ok_or_else(|| (None, wrong_arity(&name.to_ascii_lowercase())));
             }

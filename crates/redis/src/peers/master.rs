@@ -4,41 +4,55 @@
 //! Each server states that time itself, so all who hear the same servers name the same one. A server
 //! that starts or recovers is the youngest, and takes no clients from the master.
 
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use super::address::{HostPort, SentinelAddresses};
+
 /// What a server says about itself.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Candidate {
     /// The `run_id` of its `INFO`.
     pub(crate) run_id: u128,
-    /// Its address for Redis clients.
-    pub(crate) address: SocketAddr,
+    pub(crate) addresses: SentinelAddresses,
     /// In milliseconds since 1970-01-01 UTC; `None` if it is not ready.
     pub(crate) ready_since_ms: Option<u64>,
+    /// Whether it takes more clients.
+    pub(crate) has_room: bool,
 }
 
 impl Candidate {
-    /// Returns `<run id> <address> <ready since, or ->`.
-    pub(super) fn to_text(self) -> String {
+    /// Returns `<run id> <IP address> <ready since, or -> <server> <sentinel> <room, or full>`. Older
+    /// servers write and read only the first three.
+    pub(super) fn to_text(&self) -> String {
+        let SentinelAddresses { ip_address, server, sentinel } = &self.addresses;
         let since = self.ready_since_ms.map_or("-".to_owned(), |ms| ms.to_string());
-        format!("{} {} {since}", self.run_id, self.address)
+        let room = if self.has_room { "room" } else { "full" };
+        format!("{} {ip_address} {since} {server} {sentinel} {room}", self.run_id)
     }
 
     pub(super) fn parse(text: &str) -> Option<Self> {
         let mut words = text.split(' ');
-        Some(Self {
-            run_id: words.next()?.parse().ok()?,
-            address: words.next()?.parse().ok()?,
-            ready_since_ms: words.next()?.parse().ok(),
-        })
+        let run_id = words.next()?.parse().ok()?;
+        let ip_address = words.next()?.parse().ok()?;
+        let ready_since_ms = words.next()?.parse().ok();
+        let mut next_address = || words.next().and_then(HostPort::parse);
+        let addresses = match (next_address(), next_address()) {
+            (Some(server), Some(sentinel)) => SentinelAddresses { ip_address, server, sentinel },
+            _ => ip_address.into(),
+        };
+        Some(Self { run_id, addresses, ready_since_ms, has_room: words.next() != Some("full") })
     }
 }
 
 /// Returns the master, if any server is ready.
-pub(super) fn choose(candidates: impl Iterator<Item = Candidate>) -> Option<Candidate> {
+pub(super) fn choose<'c>(candidates: impl Iterator<Item = &'c Candidate>) -> Option<&'c Candidate> {
     let ready = candidates.filter(|it| it.ready_since_ms.is_some());
     ready.min_by_key(|it| (it.ready_since_ms, it.run_id))
+}
+
+/// Returns the server for one more client: the master, or while that is full the next with room.
+pub(super) fn choose_with_room(candidates: &[Candidate]) -> Option<&Candidate> {
+    choose(candidates.iter().filter(|it| it.has_room)).or_else(|| choose(candidates.iter()))
 }
 
 /// Since when this server is ready.
@@ -83,22 +97,24 @@ impl Readiness {
 
 /// The master that this server has named last, and when the look-up began that has found it.
 #[derive(Debug, Default)]
-pub(super) struct Named(Option<(SocketAddr, Instant)>);
+pub(super) struct Named(Option<(HostPort, Instant)>);
 
 impl Named {
     /// Takes the result of a look-up, and returns the old master if that is a change. Look-ups
     /// overlap, so one that began before the last is ignored.
-    pub(super) fn update(&mut self, master: SocketAddr, begun_at: Instant) -> Option<SocketAddr> {
-        if self.0.is_some_and(|(_, last_at)| begun_at < last_at) {
+    pub(super) fn update(&mut self, master: &HostPort, begun_at: Instant) -> Option<HostPort> {
+        if self.0.as_ref().is_some_and(|(_, last_at)| begun_at < *last_at) {
             return None;
         }
-        let (old, _) = self.0.replace((master, begun_at))?;
-        (old != master).then_some(old)
+        let (old, _) = self.0.replace((master.clone(), begun_at))?;
+        (old != *master).then_some(old)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::net::SocketAddr;
+
     use super::*;
 
     const LAPSE_MAX_MS: u64 = 3000;
@@ -132,12 +148,32 @@ mod tests {
                     _ => {}
                 }
                 let ready_since_ms = server.since_ms(now);
-                let own = Candidate { run_id: id.into(), address: address(id), ready_since_ms };
+                let own = Candidate {
+                    run_id: id.into(),
+                    addresses: address(id).into(),
+                    ready_since_ms,
+                    has_room: id > 0,
+                };
                 heard.push(Candidate::parse(&own.to_text()).unwrap());
             }
-            let chosen = choose(heard.iter().copied());
-            assert_eq!(chosen.map(|it| it.address), master.map(address), "at {now_ms}");
-            assert_eq!(choose(heard.into_iter().rev()), chosen);
+            let chosen = choose(heard.iter());
+            assert_eq!(
+                chosen.map(|it| it.addresses.ip_address),
+                master.map(address),
+                "at {now_ms}"
+            );
+            assert_eq!(choose(heard.iter().rev()), chosen);
+        }
+    }
+
+    #[test]
+    fn a_new_client_gets_the_oldest_server_with_room_r72() {
+        let old = Candidate::parse("1 [::1]:1 20").unwrap();
+        assert_eq!((&old.addresses, old.has_room), (&address(1).into(), true));
+        for (rooms, chosen) in [(["room"; 2], 1), (["full", "room"], 2), (["full"; 2], 1)] {
+            let texts = [0, 1].map(|it| format!("{} [::1]:1 {it} a:1 b:2 {}", it + 1, rooms[it]));
+            let all = texts.map(|text| Candidate::parse(&text).unwrap());
+            assert_eq!(choose_with_room(&all).map(|it| it.run_id), Some(chosen));
         }
     }
 
@@ -147,7 +183,10 @@ mod tests {
         let mut named = Named::default();
         for (begun_s, master, old) in [(0, 1, None), (2, 2, Some(1)), (1, 1, None), (3, 2, None)] {
             let begun_at = start + Duration::from_secs(begun_s);
-            assert_eq!(named.update(address(master), begun_at), old.map(address));
+            assert_eq!(
+                named.update(&address(master).into(), begun_at),
+                old.map(|old| address(old).into())
+            );
         }
     }
 }

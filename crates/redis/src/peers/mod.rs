@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `requests` | what servers ask each other, besides pub/sub |
 //! | `master`, `sentinel` | decide which server Sentinel clients use; ask the servers, and announce a change |
+//! | `address` | the addresses that clients are told |
 //! | `key_counts` | the other servers' counts for `INFO keyspace` |
 //! | `receivers` | all servers' subscribers, for `PUBLISH` in a script |
 //!
@@ -11,6 +12,7 @@
 //!
 //! **May call** `pubsub/` to reach servers and subscribers, and `commands/` and `script/` for answers.
 
+pub(crate) mod address;
 pub(crate) mod key_counts;
 pub(crate) mod master;
 pub(crate) mod receivers;

@@ -3,19 +3,45 @@
 //! Each look-up asks all servers, so a killed master is not named again, and a cluster without
 //! Sentinel clients sends nothing.
 
-use std::net::SocketAddr;
+use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::master::{Candidate, Named, Readiness, choose};
+use super::address::{HostPort, SentinelAddresses};
+use super::master::{Candidate, Named, Readiness, choose, choose_with_room};
 use super::requests::CANDIDATE;
+use crate::glob;
 use crate::pubsub::exchange::Exchange;
-use crate::pubsub::subscriptions::{Kind, Message};
+use crate::pubsub::subscriptions::{Kind, Message, Registry};
 use crate::server::Shared;
 
-/// The channel on which a change of the master is announced.
-pub(crate) const SWITCH_CHANNEL: &[u8] = b"+switch-master";
+/// The channels on which a change of the master is announced, in that order.
+const CHANNELS: [&[u8]; 3] = [b"+sdown", b"+odown", b"+switch-master"];
+
+/// What go-redis and node-redis subscribe to besides. No such event happens here.
+const OTHER_NAMES: [&[u8]; 8] = [
+    b"+replica-reconf-done",
+    b"+slave-reconf-done",
+    b"+sentinel",
+    b"+slave",
+    b"switch-master",
+    b"[-+]sdown",
+    b"[-+]odown",
+    b"-sdown",
+];
+
+/// Returns whether Sentinel clients subscribe to a channel or a pattern. Any user may.
+pub(crate) fn is_for_sentinels(name: &[u8]) -> bool {
+    CHANNELS.contains(&name) || OTHER_NAMES.contains(&name)
+}
+
+/// Returns whether a subscription hears of changes of the master.
+pub(crate) fn hears_of_changes(kind: Kind, name: &[u8]) -> bool {
+    kind != Kind::Shard
+        && is_for_sentinels(name)
+        && CHANNELS.iter().any(|it| glob::matches(name, it))
+}
 
 /// A server's state as a Sentinel.
 #[derive(Debug, Default)]
@@ -25,17 +51,26 @@ pub struct Sentinel {
     named: Mutex<Named>,
     /// Whether any server has looked the master up. Until then `PSUBSCRIBE *` hears of no change.
     is_used: AtomicBool,
+    /// The subscribers at `--sentinel-port`. No message of a client reaches them.
+    pub(crate) subscriptions: Arc<Registry>,
 }
 
-#[derive(Debug)]
 struct Own {
     run_id: u128,
-    address: SocketAddr,
+    addresses: SentinelAddresses,
     readiness: Readiness,
+    has_room: Box<dyn Fn() -> bool + Send>,
+}
+
+impl fmt::Debug for Own {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Own").field("readiness", &self.readiness).finish_non_exhaustive()
+    }
 }
 
 /// The result of a look-up.
 pub(crate) struct Found {
+    /// The server for one more client.
     pub(crate) master: Option<Candidate>,
     /// The other servers that have answered.
     pub(crate) peers: Vec<Candidate>,
@@ -46,10 +81,17 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Sentinel {
-    /// Says that this server takes Redis clients at `address`. It counts as ready for `lapse_max`
+    /// Says that this server takes Redis clients at `addresses`. It counts as ready for `lapse_max`
     /// after each call of [`note_ready`](Self::note_ready).
-    pub fn begin(&self, run_id: u128, address: SocketAddr, lapse_max: Duration) {
-        *lock(&self.own) = Some(Own { run_id, address, readiness: Readiness::new(lapse_max) });
+    pub fn begin(
+        &self,
+        run_id: u128,
+        addresses: SentinelAddresses,
+        lapse_max: Duration,
+        has_room: impl Fn() -> bool + Send + 'static,
+    ) {
+        let readiness = Readiness::new(lapse_max);
+        *lock(&self.own) = Some(Own { run_id, addresses, readiness, has_room: Box::new(has_room) });
     }
 
     /// Says that this server is ready, at this time of day.
@@ -76,7 +118,8 @@ impl Sentinel {
         self.is_used.store(true, Relaxed);
         lock(&self.own).as_ref().map(|own| Candidate {
             run_id: own.run_id,
-            address: own.address,
+            addresses: own.addresses.clone(),
+            has_room: (own.has_room)(),
             ready_since_ms: own.readiness.since_ms(Instant::now()),
         })
     }
@@ -89,23 +132,23 @@ impl Exchange {
         let begun_at = Instant::now();
         let answers = self.texts_of_peers(CANDIDATE, &[]);
         let peers: Vec<_> = answers.iter().filter_map(|text| Candidate::parse(text)).collect();
-        let master = choose(peers.iter().copied().chain(sentinel.offer()));
+        let all: Vec<_> = peers.iter().cloned().chain(sentinel.offer()).collect();
         // The lock keeps announcements in order. Their delivery never waits.
         let mut named = lock(&sentinel.named);
-        if let Some(new) = master
-            && let Some(old) = named.update(new.address, begun_at)
+        if let Some(new) = choose(all.iter()).map(|master| &master.addresses.server)
+            && let Some(old) = named.update(new, begun_at)
         {
-            self.shared.announce_switch(old, new.address);
+            self.shared.announce_switch(&old, new);
         }
-        Found { master, peers }
+        Found { master: choose_with_room(&all).cloned(), peers }
     }
 
     /// Looks the master up if a client of this server listens for a change. Returns whether one does.
     #[doc(hidden)]
     pub fn watch_master(&self) -> bool {
-        let Shared { sentinel, subscriptions, .. } = &*self.shared;
-        let has_listeners =
-            sentinel.is_used() && subscriptions.receiver_count(Kind::Channel, SWITCH_CHANNEL) > 0;
+        let subscriptions = self.shared.sentinel_subscriptions();
+        let is_heard = |channel| subscriptions.receiver_count(Kind::Channel, channel) > 0;
+        let has_listeners = self.shared.sentinel.is_used() && CHANNELS.into_iter().any(is_heard);
         if has_listeners {
             self.look_up_master();
         }
@@ -123,21 +166,39 @@ impl Shared {
     /// Returns whether Sentinel clients would take a message for a change of their master. They
     /// would send their passwords to the address in it, so they must not get it from a client.
     pub(crate) fn is_announcement(&self, message: Message<'_>) -> bool {
-        if message.kind != Kind::Channel || message.channel != SWITCH_CHANNEL {
+        if message.kind != Kind::Channel || !CHANNELS.contains(&message.channel) {
             return false;
         }
         // Some clients trim the message, or ignore the case of names.
         let mut words = message.payload.trim_ascii_start().split(u8::is_ascii_whitespace);
-        let first = words.next().unwrap_or_default();
-        self.appearance.sentinel_names.iter().any(|it| first.eq_ignore_ascii_case(it.as_bytes()))
+        let first = words.find(|word| *word != b"master").unwrap_or_default();
+        let is_named = |name: &String| {
+            first.eq_ignore_ascii_case(name.as_bytes()) || name.eq_ignore_ascii_case("master")
+        };
+        self.appearance.sentinel_names.iter().any(is_named)
     }
 
-    fn announce_switch(&self, old: SocketAddr, new: SocketAddr) {
+    fn sentinel_subscriptions(&self) -> &Registry {
+        if self.appearance.has_sentinel_port {
+            &self.sentinel.subscriptions
+        } else {
+            &self.subscriptions
+        }
+    }
+
+    /// Announces a change as a Sentinel does. Some clients listen only for the old master's failure.
+    fn announce_switch(&self, old: &HostPort, new: &HostPort) {
         for name in &self.appearance.sentinel_names {
-            let text = format!("{name} {} {} {} {}", old.ip(), old.port(), new.ip(), new.port());
-            let payload = text.as_bytes();
-            let message = Message { kind: Kind::Channel, channel: SWITCH_CHANNEL, payload };
-            self.subscriptions.deliver(&[message], |_| true);
+            let master = format!("{name} {} {}", old.host, old.port);
+            let texts = [
+                format!("master {master}"),
+                format!("master {master} #quorum 1/1"),
+                format!("{master} {} {}", new.host, new.port),
+            ];
+            for (channel, text) in CHANNELS.into_iter().zip(&texts) {
+                let message = Message { kind: Kind::Channel, channel, payload: text.as_bytes() };
+                self.sentinel_subscriptions().announce(message);
+            }
         }
     }
 }

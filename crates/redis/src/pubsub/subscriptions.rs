@@ -13,6 +13,7 @@ use resp::{Protocol, Writer};
 use crate::call::count;
 use crate::glob;
 use crate::memory_limits::Claim;
+use crate::peers::sentinel::is_for_sentinels;
 
 /// More than the bytes around a word of a message.
 const WORD_HEAD_LEN: usize = 16;
@@ -162,6 +163,28 @@ impl Registry {
         messages: &[Message<'_>],
         is_allowed: impl Fn(Message<'_>) -> bool,
     ) -> Vec<i64> {
+        // Any user may subscribe to Sentinel's channels, but clients' messages there need a permission.
+        self.deliver_to(messages, is_allowed, |login, channel| match login.may_read(channel) {
+            true => Admission::Hears,
+            false if is_for_sentinels(channel) && !login.is_pending() => Admission::Skips,
+            false => Admission::Goes,
+        })
+    }
+
+    /// Sends a message of the server itself, which any user may hear.
+    pub(crate) fn announce(&self, message: Message<'_>) {
+        let admit = |login: &Login, _: &[u8]| {
+            if login.is_pending() { Admission::Goes } else { Admission::Hears }
+        };
+        self.deliver_to(&[message], |_| true, admit);
+    }
+
+    fn deliver_to(
+        &self,
+        messages: &[Message<'_>],
+        is_allowed: impl Fn(Message<'_>) -> bool,
+        admit: impl Fn(&Login, &[u8]) -> Admission,
+    ) -> Vec<i64> {
         let mut reached = Subscribers::new();
         let deliver = |&message: &Message<'_>| {
             if !is_allowed(message) {
@@ -170,9 +193,7 @@ impl Registry {
             let Message { kind, channel, payload } = message;
             let names = self.read();
             let head = [kind.prefix(), b"message"].concat();
-            let admit = &|login: &Login| {
-                if login.may_read(channel) { Admission::Hears } else { Admission::Goes }
-            };
+            let admit = &|login: &Login| admit(login, channel);
             let named = names.get(kind).get(channel);
             let mut sum =
                 named.map_or(0, |all| queue(all, &[&head, channel, payload], admit, &mut reached));

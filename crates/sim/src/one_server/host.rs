@@ -393,6 +393,7 @@ pub fn info(id: ServerId, standing: Standing, incarnation: u64) -> ServerInfo {
     ServerInfo {
         address: format!("a:{}", id.0),
         zone: None,
+        names: cluster::Names::default(),
         incarnation: Incarnation(incarnation),
         life: if id == ME { 9 } else { incarnation },
         standing,

@@ -96,6 +96,7 @@ impl Process {
             secret: None,
             tls: None,
             zone: None,
+            names: cluster::Names::default(),
             is_standby: false,
             connections: Arc::default(),
             run_id: rng.u64(1..),

@@ -141,6 +141,7 @@ fn info(index: usize, incarnation: u64, standing: Standing, changed: Version) ->
     ServerInfo {
         address: format!("10.0.{}.{}:5153", index / 250, index % 250 + 1),
         zone: None,
+        names: cluster::Names::default(),
         incarnation: Incarnation(incarnation),
         life: incarnation,
         standing,

@@ -29,7 +29,7 @@ use info::{info, memory_stats, totals};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("info", -1, &[Loading, Stale], (0, 0, 0), Session(|call, cx, out| info(call, &cx.inquiry(), out)), Group::Server.since("1.0.0"), "Describes the server").surveyed(|view, call, keyspace, out| view.reply(info, call, keyspace, out)),
+    command("info", -1, &[Loading, Stale], (0, 0, 0), Session(info_of_port), Group::Server.since("1.0.0"), "Describes the server").surveyed(|view, call, keyspace, out| view.reply(info, call, keyspace, out)),
     command("lastsave", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(lastsave), Group::Server.since("1.0.0"), "Returns the time of the last write to disk"),
     command("config|resetstat", 2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(resetstat), Group::Server.since("2.0.0"), "Resets the statistics of INFO"),
     command("latency|history", 3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(nothing), Group::Server.since("2.8.13"), "Returns no samples, because the latency monitor is off"),
@@ -71,6 +71,13 @@ fn number(value: impl TryInto<i64>) -> i64 {
 fn lastsave(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     out.integer(number(call.cx.now_ms / 1000));
     Ok(())
+}
+
+fn info_of_port(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    if cx.session.is_sentinel {
+        return super::sentinel::info(call, cx, out);
+    }
+    info(call, &cx.inquiry(), out)
 }
 
 /// `WAIT`: all copies have every acknowledged write already.

@@ -1,0 +1,97 @@
+//! Where other servers are now, by their host names.
+//!
+//! A connection goes to the IP address in the map, so it needs no resolver. After a failure the
+//! server's name is looked up, on the thread that has failed and after the state machine has heard of
+//! that. If the name leads elsewhere, the next connections go there.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use cluster::{Endpoint, ServerId};
+
+/// The servers whose names lead to other addresses than the map has.
+#[derive(Debug, Default)]
+pub(super) struct MovedPeers(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// The address in the map, and the one that is used instead.
+    moves: BTreeMap<ServerId, (String, SocketAddr)>,
+    /// A resolver that hangs keeps only one thread for each server.
+    looked_up: BTreeSet<ServerId>,
+}
+
+impl MovedPeers {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns where to connect to a server that the map has at `listed`.
+    pub(super) fn address_of(&self, server: ServerId, listed: &str) -> String {
+        match self.state().moves.get(&server) {
+            Some((from, to)) if from == listed => to.to_string(),
+            _ => listed.to_owned(),
+        }
+    }
+
+    /// Looks a server's name up, because a connection to `failed` could not be made. It may take long.
+    pub(super) fn look_up(&self, server: ServerId, listed: &str, failed: &str, name: &Endpoint) {
+        self.note_failure(server, listed, failed, || {
+            name.to_string().to_socket_addrs().map(Vec::from_iter).unwrap_or_default()
+        });
+    }
+
+    fn note_failure(
+        &self,
+        server: ServerId,
+        listed: &str,
+        failed: &str,
+        resolve: impl FnOnce() -> Vec<SocketAddr>,
+    ) {
+        let mut state = self.state();
+        // The two addresses take turns, because the resolver may be the one that is out of date.
+        if failed != listed {
+            state.moves.remove(&server);
+            return;
+        }
+        if !state.looked_up.insert(server) {
+            return;
+        }
+        drop(state);
+        let found = resolve();
+        let mut state = self.state();
+        state.looked_up.remove(&server);
+        if let Some(first) = found.first()
+            && found.iter().all(|address| address.to_string() != listed)
+        {
+            state.moves.insert(server, (listed.to_owned(), *first));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_failure_connections_go_where_the_name_leads_until_that_fails_too() {
+        let peers = MovedPeers::default();
+        let server = ServerId(1);
+        let [listed, other] = ["10.0.0.1:1", "10.0.0.2:1"];
+        for (failed, found, next) in [
+            (listed, &[][..], listed),
+            (listed, &[other, listed], listed),
+            (listed, &[other], other),
+            (other, &[other], listed),
+            (listed, &[other], other),
+        ] {
+            peers.note_failure(server, listed, failed, || {
+                peers.note_failure(server, listed, listed, || panic!("a second look-up"));
+                found.iter().map(|it| it.parse().unwrap()).collect()
+            });
+            assert_eq!(peers.address_of(server, listed), next);
+        }
+        assert_eq!(peers.address_of(server, "10.0.0.3:1"), "10.0.0.3:1", "it has registered anew");
+    }
+}

@@ -1,0 +1,57 @@
+//! The addresses that clients are told.
+
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+
+/// A host name or an IP address, with a port.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HostPort {
+    /// The name or the address, without brackets.
+    pub host: String,
+    /// The port.
+    pub port: u16,
+}
+
+/// Where clients reach one server.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SentinelAddresses {
+    /// Its port for Redis clients, for Sentinels that know no names.
+    pub ip_address: SocketAddr,
+    /// Where they send commands.
+    pub server: HostPort,
+    /// Where they ask it as a Sentinel.
+    pub sentinel: HostPort,
+}
+
+impl HostPort {
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let (host, port) = text.rsplit_once(':')?;
+        Some(Self { host: host.to_owned(), port: port.parse().ok()? })
+    }
+
+    /// Returns whether it stands for all addresses of a machine.
+    pub(crate) fn is_unspecified(&self) -> bool {
+        self.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
+    }
+}
+
+impl From<SocketAddr> for HostPort {
+    fn from(address: SocketAddr) -> Self {
+        Self { host: address.ip().to_string(), port: address.port() }
+    }
+}
+
+impl From<SocketAddr> for SentinelAddresses {
+    fn from(ip_address: SocketAddr) -> Self {
+        Self { ip_address, server: ip_address.into(), sentinel: ip_address.into() }
+    }
+}
+
+impl fmt::Display for HostPort {
+    /// Redis puts no brackets around an address of IPv6.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.host, self.port)
+    }
+}

@@ -1,0 +1,62 @@
+//! What a supervisor needs to update and shrink a cluster, and an operator to take an upgrade back.
+
+use cluster::Level;
+use harness::http::{get, site_of};
+use harness::resp::Resp;
+use harness::tool::kvclient_succeeds;
+use harness::{Launch, Server, Setup, eventually};
+
+fn status_code(server: &Server, path: &str) -> u16 {
+    get(site_of(server, "monitors"), path).0
+}
+
+#[test]
+fn a_server_has_caught_up_when_it_has_all_its_copies_and_stays_so() {
+    let flags = ["--metrics-port=0", "--sync=never", "--move-rate=1MiB"];
+    let mut cluster = Setup::of(3).with_servers(&flags).start();
+    let caught_up = |server: &Server| status_code(server, "/readyz?caught-up") == 200;
+    eventually("all have caught up", || cluster.running().all(caught_up));
+
+    cluster.servers[2].kill();
+    let client = &mut Resp::connect(cluster.servers[0].address());
+    for number in 0..300 {
+        let request = format!("SET k{number} {}", "v".repeat(10_000));
+        eventually("it is stored", || client.last_of(&request) == "+OK");
+    }
+    eventually("nobody waits for the absent server", || cluster.running().all(caught_up));
+
+    cluster.servers[2].start_again();
+    eventually("it has caught up", || caught_up(&cluster.servers[2]));
+    assert_eq!(harness::figure(&cluster.servers[2].ask("info"), "keys"), 300);
+
+    cluster.servers.iter_mut().for_each(Server::kill);
+    cluster.servers.iter_mut().for_each(Server::start_again);
+    eventually("a cluster that starts at once is ready", || cluster.running().all(caught_up));
+}
+
+#[test]
+fn a_server_that_has_left_can_wait_for_its_signal() {
+    let mut cluster = Setup::of(3).with_launch(2, Launch::new(&["--wait-after-leave"])).start();
+    let address = cluster.servers[2].address().to_string();
+    kvclient_succeeds(&cluster.servers[0], &["cluster", "leave", &address]);
+    let server = &mut cluster.servers[2];
+    eventually("it has left", || server.log().contains("left the ring; waiting for a signal"));
+    assert_eq!(server.terminate().code(), Some(0));
+}
+
+#[test]
+fn a_held_format_level_outlasts_the_flag_until_an_operator_raises_it_r48() {
+    let mut cluster = Setup::of(3).with_ecs(&["--max-format-level", "5"]).start();
+    let launch = Launch::new(&[]).of("ecs").at(cluster.ecs.address());
+    cluster.node_mut(0).kill();
+    cluster.node_mut(0).start_again_as(launch);
+    cluster.wait_until_level();
+    let server = &cluster.servers[0];
+    let status = kvclient_succeeds(server, &["cluster", "status"]).stdout;
+    assert!(status.contains("the cluster is held at level 5"), "{status}");
+    assert_eq!(cluster.status().level, Some(Level::EVENTS));
+
+    kvclient_succeeds(server, &["cluster", "raise-level"]);
+    eventually("the level rises", || cluster.status().level == Some(Level::OWN));
+    assert_eq!(cluster.status().level_obstacles, [""; 0]);
+}
