@@ -16,14 +16,15 @@ kinds=()
 
 usage() {
     cat <<TXT
-Usage: scripts/package.sh [OPTIONS] [deb] [tar]
+Usage: scripts/package.sh [OPTIONS] [deb] [tar] [image]
 
 Builds (with the profile dist) and writes, for this machine's architecture ($machine):
 
   deb    ringcask_VERSION-REVISION_ARCHITECTURE.deb, for Debian and Ubuntu
   tar    ringcask-VERSION-$machine-linux.tar.gz, with static programs; also for containers
+  image  the container image ringcask:VERSION, in Podman or else in Docker
 
-Without a word it makes both. docs/guide/install.md says how to install them.
+Without a word it makes the first two. docs/guide/install.md says how to install them.
 
 Options:
   --out FOLDER     where to write them [default: target/packages]
@@ -42,7 +43,7 @@ fail() {
 parse() {
     while [ $# -gt 0 ]; do
         case $1 in
-        deb | tar) kinds+=("$1") ;;
+        deb | tar | image) kinds+=("$1") ;;
         --out | --revision)
             [ -n "${2-}" ] || fail "$1 needs a value" 2
             printf -v "${1#--}" '%s' "$2"
@@ -187,6 +188,22 @@ make_tar() {
     chmod -R u=rwX,go=rX "$root"
     tar -C "$dir" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -czf "$out/$name.tar.gz" "$name"
     echo "$out/$name.tar.gz"
+}
+
+# The programs need not be static here: the image gets the libraries that they use.
+make_image() {
+    local root=$dir/image engine library
+    engine=$(command -v podman || command -v docker) || fail "an image needs podman or docker"
+    build
+    ask_programs
+    install_programs "$root/bin"
+    mkdir -p "$root/volume/data"
+    for library in $(ldd "$root"/bin/* 2>/dev/null | grep -oP '\s\K/\S+' | sort -u); do
+        install -D "$library" "$root/volume$library"
+    done
+    chmod -R u=rwX,go=rX "$root"
+    "$engine" build --quiet --tag "ringcask:$version" --tag ringcask --file "$sources/container/Dockerfile" "$root" >/dev/null
+    echo "ringcask:$version"
 }
 
 parse "$@"

@@ -2,8 +2,9 @@
 
 use harness::cluster::free_address;
 use harness::resp::Resp;
+use harness::secrets::Secrets;
 use harness::tool::kvclient_succeeds;
-use harness::{Launch, Setup, eventually};
+use harness::{Launch, Setup, eventually, run};
 
 /// Returns a server that is known as `localhost` with this port, and at `front` to Redis clients.
 fn named(front: Option<&str>) -> (Launch, String) {
@@ -41,4 +42,31 @@ fn maps_status_sentinel_and_cluster_carry_a_name_and_keyrange_keeps_the_address(
 
     kvclient_succeeds(first, &["cluster", "leave", third]);
     eventually("it has left", || !client.last_of("CLUSTER NODES").contains("front.test"));
+}
+
+#[test]
+fn kvclient_reaches_all_servers_although_their_certificates_have_no_addresses() {
+    let secrets = Secrets::new(&[]);
+    secrets.sign_itself_as("localhost", (-1, 100), false);
+    let tls = secrets.config().tls.map(|tls| tls.with_name("localhost").unwrap());
+    let config = client::Config { tls, credentials: None, ..secrets.config() };
+    let servers = [named(None), named(None), named(None)];
+    let mut setup =
+        Setup::steady(3).with_all(secrets.flags("TLS --tls-name=localhost")).with_clients(config);
+    for (index, (launch, _)) in servers.iter().enumerate() {
+        setup = setup.with_launch(index, launch.clone());
+    }
+    let cluster = setup.start();
+    let kvclient = |server: &str, words: &str| {
+        run(&mut secrets.command(&format!("kvclient -s {server} --tls-ca certs/ca.pem {words}")))
+    };
+
+    let name = &servers[0].1;
+    for key in 0..10 {
+        kvclient(name, &format!("put key{key} value")).succeeded();
+    }
+    kvclient(name, "backup --to all.backup").succeeded();
+    kvclient(name, "restore --cluster --replace all.backup").succeeded();
+    let by_address = kvclient(&cluster.servers[0].address().to_string(), "ping");
+    assert!(by_address.stderr.contains("not valid for name"), "{by_address:?}");
 }

@@ -79,7 +79,7 @@ fn libraries_travel_in_imports_backups_and_dumps_r96() {
     load(client, 8);
     let payload = client.ask(&["FUNCTION", "DUMP"]);
     let Ok(Some((resp::Reply::Bulk(payload), _))) = resp::read_reply(&payload) else { panic!() };
-    assert_eq!(redis.ask(&[b"FUNCTION", &b"RESTORE"[..], &payload, b"REPLACE"]), b"+OK\r\n");
+    assert_eq!(redis.ask(&[b"FUNCTION", &b"RESTORE"[..], payload, b"REPLACE"]), b"+OK\r\n");
     assert_eq!(redis.last_of("DEL k,FCALL add 1 k"), ":8");
 }
 

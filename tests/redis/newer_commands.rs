@@ -119,7 +119,7 @@ fn restore_takes_a_payload_that_is_longer_than_any_value() {
     let Ok(Some((resp::Reply::Bulk(payload), _))) = resp::read_reply(&dumped) else { panic!() };
     for server in cluster.running().chain([&server]) {
         let client = &mut Resp::connect(server.address());
-        let restore: [&[u8]; 5] = [b"RESTORE", b"copy", b"0", &payload, b"REPLACE"];
+        let restore: [&[u8]; 5] = [b"RESTORE", b"copy", b"0", payload, b"REPLACE"];
         assert_eq!(String::from_utf8_lossy(&client.ask(&restore)), "+OK\r\n");
         assert_eq!(client.ask(&["DUMP", "copy"]), dumped);
     }

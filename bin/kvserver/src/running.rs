@@ -108,27 +108,15 @@ impl Running {
         let security = Security::start(&args.access, args.bootstrap.is_some(), password);
         let security = security.map_err(Error::Access)?;
         security.share_connections(config.connection_count_max);
-        let bind = |port, config| {
-            let listener = Listener::bind(&args.address, port, config).map_err(Error::Net)?;
-            check_open(args, listener.address())?;
-            security.warn_if_open(listener.address());
-            Ok::<_, Error>(listener.with_tls(security.acceptor()))
-        };
-        let listener = bind(args.port, config)?;
-        let bind_redis = |port| bind(port, redis_port_config(config, &security));
-        let redis_listener = args.redis_port.map(bind_redis).transpose()?;
-        let bind_sentinel = |port| bind(port, sentinel_port_config(config, &security));
-        let sentinel_listener = args.sentinel_port.map(bind_sentinel).transpose()?;
-        let listening = Listening {
-            main: listener.address(),
-            redis: redis_listener.as_ref().map(Listener::address),
-            sentinel: sentinel_listener.as_ref().map(Listener::address),
-        };
+        let listeners = Listeners::bind(args, config, &security)?;
         // Opening a large store takes minutes, in which monitors must see that the process runs.
         let monitoring = Arc::new(Monitoring::default());
         let metrics_server = start_monitoring(args, &security, &monitoring)?;
-        let addresses = Addresses::of(args, listening, is_ending)?;
+        let addresses = Addresses::of(args, listeners.addresses(), is_ending)?;
+        let Listeners { main: listener, redis: redis_listener, sentinel } = listeners;
         let (store, recovery) = open_store(args, &sizes)?;
+        let count_max = config.connection_count_max;
+        let facts = facts(args, &addresses, count_max, &listener, redis_listener.as_ref());
         let common = Arc::new(ServerContext {
             rounds: SharedRounds::new(&store),
             has_caught_up: AtomicBool::new(args.bootstrap.is_none()),
@@ -143,13 +131,7 @@ impl Running {
             memory: Arc::default(),
             counts: Counts::default(),
             latencies: Latencies::default(),
-            facts: facts(
-                args,
-                &addresses,
-                config.connection_count_max,
-                &listener,
-                redis_listener.as_ref(),
-            ),
+            facts,
         });
         let no_thread = |cause| Error::System { what: "start a thread", cause };
         let disk_watch =
@@ -159,19 +141,15 @@ impl Running {
                 .map_err(no_thread)?;
         let (server, node, threads) =
             start_node(args, secret, listener, &common, &recovery, is_ending, ends)?;
-        log::info!(
-            "listening on {}, data in {}, sync {}",
-            server.address(),
-            args.dir.display(),
-            sync_name(args.sync),
-        );
+        let (dir, sync) = (args.dir.display(), sync_name(args.sync));
+        log::info!("listening on {}, data in {dir}, sync {sync}", server.address());
         let watchers = Watchers::start(&common, &node, addresses.for_sentinel, args.grace_ms)
             .map_err(no_thread)?;
         let evictor = Evictor::start(&common, &node).map_err(no_thread)?;
         let redis_server =
             redis_listener.map(|it| serve_redis_port(it, &common, &node)).transpose()?;
         let serve_sentinel = |it| serve_sentinel_port(it, args, &common, &node);
-        let sentinel_server = sentinel_listener.map(serve_sentinel).transpose()?;
+        let sentinel_server = sentinel.map(serve_sentinel).transpose()?;
         monitoring.begin(&common, &node);
         Ok(Self {
             server,
@@ -270,6 +248,39 @@ impl Running {
         servers().for_each(Server::begin_drain);
         let deadline = Instant::now() + DRAIN;
         warn_of_closed(servers().map(|server| server.finish_drain(deadline)).sum(), DRAIN);
+    }
+}
+
+/// The ports for clients and other servers.
+struct Listeners {
+    main: Listener,
+    redis: Option<Listener>,
+    sentinel: Option<Listener>,
+}
+
+impl Listeners {
+    fn bind(args: &Args, config: net::Config, security: &Security) -> Result<Self, Error> {
+        let bind = |port, config| {
+            let listener = Listener::bind(&args.address, port, config).map_err(Error::Net)?;
+            check_open(args, listener.address())?;
+            security.warn_if_open(listener.address());
+            Ok::<_, Error>(listener.with_tls(security.acceptor()))
+        };
+        let bind_redis = |port| bind(port, redis_port_config(config, security));
+        let bind_sentinel = |port| bind(port, sentinel_port_config(config, security));
+        Ok(Self {
+            main: bind(args.port, config)?,
+            redis: args.redis_port.map(bind_redis).transpose()?,
+            sentinel: args.sentinel_port.map(bind_sentinel).transpose()?,
+        })
+    }
+
+    fn addresses(&self) -> Listening {
+        Listening {
+            main: self.main.address(),
+            redis: self.redis.as_ref().map(Listener::address),
+            sentinel: self.sentinel.as_ref().map(Listener::address),
+        }
     }
 }
 

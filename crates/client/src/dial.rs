@@ -2,8 +2,9 @@
 //!
 //! No request is sent before the server has let the client in. So a refusal never leaves the outcome of a write unknown.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::net::{TcpStream, ToSocketAddrs as _};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
 
 use protocol::{AUTH_SUCCESS, Reply, Request};
 use tls::Socket;
@@ -18,6 +19,53 @@ pub(crate) fn open(
     config: &Config,
     deadline: &Deadline,
 ) -> Result<Connection, Error> {
+    match open_once(server, config, deadline) {
+        Err(Error::Unreachable { source, .. }) if learn_name(server, &source, config, deadline) => {
+            open_once(server, config, deadline)
+        }
+        opened => opened,
+    }
+}
+
+/// Returns whether a connection to `server` that failed with `why` should be tried again, because its host name is known now.
+#[doc(hidden)]
+#[must_use]
+pub fn has_learnt_name(server: &str, why: &io::Error, config: &Config) -> bool {
+    learn_name(server, why, config, &Deadline::after(config.timeout, config.interrupt.as_ref()))
+}
+
+/// `keyrange` has only IP addresses, and certificates may have only names. So after a failed handshake this asks a server that has proved
+/// its own name for those of the others. Returns whether another handshake may succeed.
+fn learn_name(server: &str, why: &io::Error, config: &Config, deadline: &Deadline) -> bool {
+    let Some(hosts) = config.tls.as_ref().map(tls::Connector::hosts) else { return false };
+    if why.kind() != io::ErrorKind::InvalidData || server.parse::<SocketAddr>().is_err() {
+        return false;
+    }
+    let Some(names) = hosts.proven().iter().find_map(|asked| ask_names(asked, config, deadline))
+    else {
+        return false;
+    };
+    // Another thread may have learnt it since the handshake, so a name counts also if it is not new.
+    let is_worth_trying = names.contains_key(server) || hosts.name_of(server).is_some();
+    hosts.set_names(names);
+    is_worth_trying
+}
+
+fn ask_names(
+    server: &str,
+    config: &Config,
+    deadline: &Deadline,
+) -> Option<BTreeMap<String, String>> {
+    let mut connection = open_once(server, config, deadline).ok()?;
+    connection.queue(|out| Request::Info.encode_into(out));
+    let line = connection.line(&deadline.within(config.attempt_timeout)).ok()?;
+    let Reply::Info { pairs } = line.reply(&[])? else { return None };
+    let (_, names) = pairs.iter().find(|(field, _)| field == "server_names")?;
+    let names = names.split(',').filter_map(|entry| entry.split_once('/'));
+    Some(names.map(|(name, address)| (address.to_owned(), name.to_owned())).collect())
+}
+
+fn open_once(server: &str, config: &Config, deadline: &Deadline) -> Result<Connection, Error> {
     let unreachable = |source| Error::Unreachable { server: server.to_owned(), source };
     let socket = Socket::from(connect(server, config, deadline).map_err(unreachable)?);
     // The kernel accepts a connection, but from here on the server itself must answer, as for a request.

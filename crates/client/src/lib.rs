@@ -113,6 +113,8 @@ pub use config::{
     ATTEMPT_TIMEOUT_DEFAULT, CONNECT_TIMEOUT_DEFAULT, Config, PutOptions, TIMEOUT_DEFAULT,
 };
 pub use coordinator::Coordinator;
+#[doc(hidden)]
+pub use dial::has_learnt_name;
 pub use entries::Entries;
 pub use error::{Error, ServerState};
 pub use interrupt::Interrupt;

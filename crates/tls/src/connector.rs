@@ -1,6 +1,7 @@
 //! The client's side of TLS.
 
 use std::io;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,6 +13,7 @@ use rustls::{ClientConfig, ClientConnection};
 use crate::error::Error;
 use crate::files::{Identity, authorities, provider};
 use crate::handshake::{self, ALERT_BYTE, HANDSHAKE_BYTE};
+use crate::hosts::Hosts;
 use crate::reloadable::{Loaded, Reloadable};
 use crate::socket::Socket;
 
@@ -22,6 +24,7 @@ pub struct Connector {
     identity: Option<Identity>,
     name: Option<ServerName<'static>>,
     config: Reloadable<ClientConfig>,
+    hosts: Hosts,
 }
 
 impl Connector {
@@ -32,7 +35,7 @@ impl Connector {
     pub fn new(authority: impl Into<PathBuf>, identity: Option<Identity>) -> Result<Self, Error> {
         let authority = authority.into();
         let config = Reloadable::new(load(&authority, identity.as_ref())?);
-        Ok(Self { authority, identity, name: None, config })
+        Ok(Self { authority, identity, name: None, config, hosts: Hosts::default() })
     }
 
     /// Expects `name` in the certificate of every server, instead of the server's address.
@@ -48,6 +51,13 @@ impl Connector {
     #[must_use]
     pub fn for_host(&self, host: &str) -> Self {
         Self { name: self.name.clone().or_else(|| server_name(host).ok()), ..self.clone() }
+    }
+
+    /// Returns the names that it expects of servers at IP addresses.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hosts(&self) -> &Hosts {
+        &self.hosts
     }
 
     /// Reads the files again, for new connections.
@@ -66,10 +76,14 @@ impl Connector {
     pub fn connect(&self, socket: &Socket, address: &str, timeout: Duration) -> io::Result<()> {
         let until = Instant::now() + timeout;
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        let name = match &self.name {
-            Some(name) => name.clone(),
-            None => server_name(host.trim_matches(['[', ']'])).map_err(io::Error::other)?,
+        let learnt = self.hosts.name_of(address);
+        let name = match (&self.name, &learnt) {
+            (Some(name), _) => Ok(name.clone()),
+            (None, Some(name)) => server_name(name),
+            (None, None) => server_name(host.trim_matches(['[', ']'])),
         };
+        let name = name.map_err(io::Error::other)?;
+        let is_by_name = self.name.is_none() && address.parse::<SocketAddr>().is_err();
         let (config, _) = self.config.get();
         let mut connection = ClientConnection::new(config, name).map_err(io::Error::other)?.into();
         handshake::flush(socket.tcp(), &mut connection)?;
@@ -81,6 +95,9 @@ impl Connector {
             return Err(io::Error::new(io::ErrorKind::InvalidData, why));
         }
         handshake::complete(socket, connection, until)?;
+        if is_by_name {
+            self.hosts.add_proven(address);
+        }
         socket.tcp().set_read_timeout(None)
     }
 }

@@ -11,6 +11,7 @@ mod connector;
 mod error;
 mod files;
 mod handshake;
+mod hosts;
 mod reloadable;
 mod session;
 mod socket;
@@ -20,6 +21,8 @@ pub use acceptor::{Accepted, Acceptor};
 pub use connector::Connector;
 pub use error::Error;
 pub use files::Identity;
+#[doc(hidden)]
+pub use hosts::Hosts;
 pub use session::RECEIVED_LEN_MAX;
 pub use socket::Socket;
 pub use terms::Terms;

@@ -24,8 +24,8 @@ x-other: &other
   pull_policy: never
   depends_on: [ecs]
 
-# The nodes of the ECS advertise their names, because a container's address can change when it is restarted.
-# All have the same --join. They found a cluster only when all are empty, so one that has lost its volume joins the others.
+# All advertise their names, because a container's address can change when it is restarted.
+# The nodes of the ECS have the same --join. They found a cluster only when all are empty, so one that has lost its volume joins the others.
 # --zone names the machine, which a container's address does not show. On several machines, give each its own name.
 services:
   ecs:
@@ -49,19 +49,19 @@ services:
     ports: ["127.0.0.1:8150:8152", "127.0.0.1:9150:9152"]
   server1:
     <<: *other
-    command: ["kvserver", "--address", "server1", "--bootstrap", "ecs:5152,ecs2:5152,ecs3:5152", "--stay", "--zone", "machine1", "--insecure", "--metrics-port", "9153", "--metrics-address", "server1"]
+    command: ["kvserver", "--address", "server1", "--advertise", "server1:5153", "--bootstrap", "ecs:5152,ecs2:5152,ecs3:5152", "--stay", "--zone", "machine1", "--insecure", "--metrics-port", "9153", "--metrics-address", "server1"]
     environment: {"RINGCASK_SERVERS": "server1:5153"}
     volumes: ["server1:/data"]
     ports: ["127.0.0.1:5153:5153", "127.0.0.1:9153:9153"]
   server2:
     <<: *other
-    command: ["kvserver", "--address", "server2", "--bootstrap", "ecs:5152,ecs2:5152,ecs3:5152", "--stay", "--zone", "machine1", "--insecure", "--metrics-port", "9153", "--metrics-address", "server2"]
+    command: ["kvserver", "--address", "server2", "--advertise", "server2:5153", "--bootstrap", "ecs:5152,ecs2:5152,ecs3:5152", "--stay", "--zone", "machine1", "--insecure", "--metrics-port", "9153", "--metrics-address", "server2"]
     environment: {"RINGCASK_SERVERS": "server2:5153"}
     volumes: ["server2:/data"]
     ports: ["127.0.0.1:5154:5153", "127.0.0.1:9154:9153"]
   server3:
     <<: *other
-    command: ["kvserver", "--address", "server3", "--bootstrap", "ecs:5152,ecs2:5152,ecs3:5152", "--stay", "--zone", "machine1", "--insecure", "--metrics-port", "9153", "--metrics-address", "server3"]
+    command: ["kvserver", "--address", "server3", "--advertise", "server3:5153", "--bootstrap", "ecs:5152,ecs2:5152,ecs3:5152", "--stay", "--zone", "machine1", "--insecure", "--metrics-port", "9153", "--metrics-address", "server3"]
     environment: {"RINGCASK_SERVERS": "server3:5153"}
     volumes: ["server3:/data"]
     ports: ["127.0.0.1:5155:5153", "127.0.0.1:9155:9153"]

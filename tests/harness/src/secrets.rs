@@ -73,9 +73,13 @@ impl Secrets {
     }
 
     /// Replaces the server's certificate and the authority with a self-signed certificate that is valid between two days from now.
-    pub fn sign_itself(&self, (from_day, to_day): (i32, i32), is_authority: bool) {
-        let mut params =
-            rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("it is a name");
+    pub fn sign_itself(&self, days: (i32, i32), is_authority: bool) {
+        self.sign_itself_as("127.0.0.1", days, is_authority);
+    }
+
+    /// Does the same for another host.
+    pub fn sign_itself_as(&self, host: &str, (from_day, to_day): (i32, i32), is_authority: bool) {
+        let mut params = rcgen::CertificateParams::new([host.to_owned()]).expect("it is a name");
         let now = rcgen::date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().expect("it is later");
         let at = |day: i32| {
             let span = Duration::from_secs(86_400 * u64::from(day.unsigned_abs()));

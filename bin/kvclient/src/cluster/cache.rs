@@ -4,7 +4,7 @@
 use std::io;
 use std::time::Duration;
 
-use client::{Client, Config};
+use client::{Client, Config, Tls};
 use cluster::coordinator::Status;
 use eviction::{Policy, Rule, parse_len};
 use resp::Reply;
@@ -171,7 +171,10 @@ pub(super) fn hot_key_lines(status: &Status, config: &Config) -> Vec<String> {
             printable(&String::from_utf8_lossy(server)),
         ))
     };
-    let config = Config { timeout: config.timeout.min(HOT_KEYS_WAIT_MAX), ..config.clone() };
+    let host = server.name.as_deref().and_then(|name| name.rsplit_once(':'));
+    let for_host = |tls: &Tls| host.map_or_else(|| tls.clone(), |(host, _)| tls.for_host(host));
+    let tls = config.tls.as_ref().map(for_host);
+    let config = Config { timeout: config.timeout.min(HOT_KEYS_WAIT_MAX), tls, ..config.clone() };
     let lines = RedisConnection::to(&server.address, &config).and_then(|mut connection| {
         connection.call(&[b"CACHE", b"HOTKEYS"], |reply| match reply {
             Reply::Array(rows) => rows.iter().map(line).collect(),

@@ -118,8 +118,12 @@ impl RedisConnection {
 
     /// Connects to a Ringcask server with the TLS and the user of `config`.
     pub(crate) fn to(server: &str, config: &Config) -> io::Result<Self> {
-        let mut connection =
-            Self::open(server, config.timeout, config.tls.as_ref(), config.credentials.as_ref())?;
+        let open =
+            || Self::open(server, config.timeout, config.tls.as_ref(), config.credentials.as_ref());
+        let mut connection = match open() {
+            Err(why) if client::has_learnt_name(server, &why, config) => open()?,
+            opened => opened?,
+        };
         connection.call(&[b"PING"], |_| Some(())).map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData => io::Error::other(format!(
                 "this needs Redis's protocol, which {server} does not speak on this port: it has version 0.1.0 or another --dialect"

@@ -1,7 +1,7 @@
 //! This crate's part of the reply to `info`.
 
 use cluster::execution::Exit;
-use cluster::{Role, SlotId, Standing};
+use cluster::{Map, Role, SlotId, Standing};
 
 use crate::host::machine::Core;
 use crate::node::Node;
@@ -92,6 +92,7 @@ impl Node {
             pair("incarnation", machine.incarnation().to_string()),
             pair("map_version", machine.map().version().to_string()),
             pair("format_level", machine.map().level().0.to_string()),
+            pair("server_names", server_names(machine.map())),
             pair("ecs", self.ecs_address().unwrap_or_default()),
             pair("ecs_nodes", core.ecs.nodes()),
             pair("ecs_connected", if core.ecs.has_leader() { "yes" } else { "no" }.into()),
@@ -122,4 +123,13 @@ impl Node {
             pair("reads_deferred_us_max", read_waits.longest.as_micros().to_string()),
         ]
     }
+}
+
+/// Returns `name/ip:port` for each server that has a host name, with commas between them.
+fn server_names(map: &Map) -> String {
+    let named = map.servers().values().filter_map(|server| {
+        Some(format!("{}/{}", server.names.own.as_ref()?.host, server.address))
+    });
+    let named: Vec<String> = named.collect();
+    if named.is_empty() { "-".to_owned() } else { named.join(",") }
 }

@@ -646,6 +646,29 @@ impl<'a> Request<'a> {
         overlay
     }
 
+    /// Returns whether the run leaves for a batch, because blocked clients wait for what it has changed.
+    /// Fails if it has added to a database that is over its limit.
+    fn leaves_with_changes(
+        &self,
+        overlay: &mut Overlay<'_>,
+        has_added: bool,
+        now_ms: u64,
+    ) -> Outcome<bool> {
+        for (name, written) in &overlay.changes {
+            let records = &*overlay.source.records;
+            if has_added
+                && written.is_some()
+                && names::key_in(name).is_some_and(|(database, _)| records.is_over_limit(database))
+            {
+                return Err(Failure::OVER_LIMIT);
+            }
+            if holds::leaves_for_waiters(self, name, written, now_ms, overlay.source.records)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Executes its commands, and gives their changes to `records` if the run counts.
     fn run_on_overlay(
         &self,
@@ -715,19 +738,8 @@ impl<'a> Request<'a> {
             return Ok(());
         }
         check_replies(self.steps().next(), out.get(reply_start..).unwrap_or_default())?;
-        let has_added = !drains.is_drain();
-        for (name, written) in &overlay.changes {
-            let records = &*overlay.source.records;
-            if has_added
-                && written.is_some()
-                && names::key_in(name).is_some_and(|(database, _)| records.is_over_limit(database))
-            {
-                return Err(Failure::OVER_LIMIT);
-            }
-            if holds::leaves_for_waiters(self, name, written, time.now_ms, overlay.source.records)?
-            {
-                return Ok(());
-            }
+        if self.leaves_with_changes(&mut overlay, !drains.is_drain(), time.now_ms)? {
+            return Ok(());
         }
         if drains.is_drain() {
             overlay.source.records.mark_as_drain();

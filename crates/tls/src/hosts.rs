@@ -1,0 +1,42 @@
+//! The host names of servers that a client knows only by their IP addresses.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// What the clones of a connector have learnt of names.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Hosts(Arc<Mutex<Known>>);
+
+#[derive(Debug, Default)]
+struct Known {
+    proven: BTreeSet<String>,
+    names: BTreeMap<String, String>,
+}
+
+impl Hosts {
+    /// Returns each `name:port` whose certificate has proved its name. These can be asked for the names of others.
+    #[must_use]
+    pub fn proven(&self) -> Vec<String> {
+        self.known().proven.iter().cloned().collect()
+    }
+
+    /// Returns the name that the certificate of the server at `ip:port` must have, if it has one.
+    #[must_use]
+    pub fn name_of(&self, address: &str) -> Option<String> {
+        self.known().names.get(address).cloned()
+    }
+
+    /// Replaces all names, each of which follows its `ip:port`.
+    pub fn set_names(&self, names: BTreeMap<String, String>) {
+        self.known().names = names;
+    }
+
+    pub(crate) fn add_proven(&self, address: &str) {
+        self.known().proven.insert(address.to_owned());
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

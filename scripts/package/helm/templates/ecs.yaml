@@ -1,0 +1,56 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ include "ringcask.name" . }}-ecs
+  labels: {{- include "ringcask.selector" (list . "ecs") | nindent 4 }}
+spec:
+  replicas: {{ .Values.ecs.replicas }}
+  serviceName: {{ include "ringcask.name" . }}-pods
+  # The first pod is not ready without the others. Updates still go one by one.
+  podManagementPolicy: Parallel
+  minReadySeconds: 5
+  selector:
+    matchLabels: {{- include "ringcask.selector" (list . "ecs") | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "ringcask.selector" (list . "ecs") | nindent 8 }}
+    spec:
+      {{- include "ringcask.pod" . | nindent 6 }}
+      {{- include "ringcask.placement" (list . "ecs" .Values.ecs) | nindent 6 }}
+      terminationGracePeriodSeconds: 90
+      initContainers: {{- include "ringcask.users" . | nindent 8 }}
+      containers:
+        - name: ecs
+          {{- include "ringcask.container" . | nindent 10 }}
+          command: [ecs]
+          args:
+            {{- include "ringcask.memberArgs" . | nindent 12 }}
+            - --advertise=$(POD_NAME).{{ include "ringcask.domain" . }}:5152
+            - --join={{ include "ringcask.ecsNodes" . }}
+            - --metrics-port=9152
+            - --rejoin-grace-ms={{ mul .Values.ecs.rejoinGraceSeconds 1000 }}
+            {{- if not (kindIs "invalid" .Values.ecs.maxFormatLevel) }}
+            - --max-format-level={{ .Values.ecs.maxFormatLevel }}
+            {{- end }}
+            {{- range .Values.ecs.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          env: {{- include "ringcask.memberEnv" . | nindent 12 }}
+          ports:
+            - {name: ecs, containerPort: 5152}
+            - {name: metrics, containerPort: 9152}
+          {{- include "ringcask.probes" (list . "/readyz") | nindent 10 }}
+          resources: {{ toJson .Values.ecs.resources }}
+          volumeMounts: {{- include "ringcask.memberMounts" . | nindent 12 }}
+      volumes: {{- include "ringcask.memberVolumes" . | nindent 8 }}
+  volumeClaimTemplates: {{- include "ringcask.claim" .Values.ecs.storage | nindent 4 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ include "ringcask.name" . }}-ecs
+  labels: {{- include "ringcask.selector" (list . "ecs") | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "ringcask.selector" (list . "ecs") | nindent 6 }}

@@ -1,0 +1,60 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ include "ringcask.name" . }}-server
+  labels: {{- include "ringcask.selector" (list . "server") | nindent 4 }}
+spec:
+  replicas: {{ .Values.servers.replicas }}
+  serviceName: {{ include "ringcask.name" . }}-pods
+  # The first pod is not ready without the others. Updates still go one by one.
+  podManagementPolicy: Parallel
+  minReadySeconds: 5
+  selector:
+    matchLabels: {{- include "ringcask.selector" (list . "server") | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "ringcask.selector" (list . "server") | nindent 8 }}
+    spec:
+      {{- include "ringcask.pod" . | nindent 6 }}
+      {{- include "ringcask.placement" (list . "server" .Values.servers) | nindent 6 }}
+      terminationGracePeriodSeconds: 90
+      initContainers: {{- include "ringcask.users" . | nindent 8 }}
+      containers:
+        - name: server
+          {{- include "ringcask.container" . | nindent 10 }}
+          command: [kvserver]
+          args:
+            {{- include "ringcask.memberArgs" . | nindent 12 }}
+            - --advertise=$(POD_NAME).{{ include "ringcask.domain" . }}:5153
+            - --bootstrap={{ include "ringcask.ecsNodes" . }}
+            - --metrics-port=9153
+            - --backup-dir=/data/backups
+            - --redis-mode=standalone
+            - --sentinel-port=26379
+            - --sentinel-name={{ .Values.servers.sentinelName }}
+            # An update and a scale-down send the same signal, so only the hook makes a server leave.
+            - --stay
+            - --wait-after-leave
+            {{- range .Values.servers.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          env: {{- include "ringcask.memberEnv" . | nindent 12 }}
+          ports:
+            - {name: data, containerPort: 5153}
+            - {name: sentinel, containerPort: 26379}
+            - {name: metrics, containerPort: 9153}
+          {{- include "ringcask.probes" (list . "/readyz?caught-up") | nindent 10 }}
+          resources: {{ toJson .Values.servers.resources }}
+          volumeMounts: {{- include "ringcask.memberMounts" . | nindent 12 }}
+      volumes: {{- include "ringcask.memberVolumes" . | nindent 8 }}
+  volumeClaimTemplates: {{- include "ringcask.claim" .Values.servers.storage | nindent 4 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ include "ringcask.name" . }}-server
+  labels: {{- include "ringcask.selector" (list . "server") | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "ringcask.selector" (list . "server") | nindent 6 }}

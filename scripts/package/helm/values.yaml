@@ -1,0 +1,69 @@
+# docs/guide/kubernetes.md says how to use the chart.
+
+image:
+  # `scripts/package.sh image` builds it. Push it to a registry of yours.
+  repository: ringcask
+  # The default is the chart's version.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# hard: no two servers, and no two nodes of the ECS, share a host. soft: only as far as possible.
+spread: hard
+clusterDomain: cluster.local
+
+servers:
+  # Change it only with `helm upgrade`. The chart then lets surplus servers leave first.
+  replicas: 3
+  # `--max-memory` follows from the limit.
+  resources:
+    requests: {cpu: 500m, memory: 1Gi}
+    limits: {memory: 1Gi}
+  storage:
+    size: 10Gi
+    className: ""
+  # The name under which Sentinel clients find a server.
+  sentinelName: mymaster
+  # How long the hook waits until surplus servers have handed over their data. Give `helm --timeout` more.
+  leaveSeconds: 3600
+  extraArgs: []
+  nodeSelector: {}
+  tolerations: []
+
+ecs:
+  replicas: 3
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 256Mi}
+  storage:
+    size: 1Gi
+    className: ""
+  # How long a server may be away before its data is copied to the others.
+  rejoinGraceSeconds: 120
+  # Holds the format level, so that an upgrade can be taken back.
+  maxFormatLevel: null
+  extraArgs: []
+  nodeSelector: {}
+  tolerations: []
+
+auth:
+  # The user `default` may read and write all keys, and `admin` may do anything.
+  enabled: true
+  # A secret of yours with the keys `password`, `admin-password` and `cluster-secret`. Without it they are generated.
+  existingSecret: ""
+
+tls:
+  enabled: false
+  # A secret of yours with the keys `tls.crt`, `tls.key` and `ca.crt`. Without it they are generated, for ten years.
+  existingSecret: ""
+
+# A ServiceMonitor and the alerts, for the Prometheus operator.
+monitoring:
+  enabled: false
+  labels: {}
+
+# A CronJob that writes one file for each backup to a claim of yours. It deletes none.
+backup:
+  enabled: false
+  schedule: "0 3 * * *"
+  existingClaim: ""
