@@ -267,19 +267,20 @@ fn shell(server: &Server, line: &str) -> Command {
 }
 
 #[test]
-fn fields_keep_their_deadlines_and_modules_and_functions_are_named() {
+fn fields_keep_their_deadlines_and_functions_are_stored_and_modules_are_named() {
     const DEADLINES: &str = "SELECT 9,HPEXPIRETIME expiring FIELDS 3 a b c";
     let expected = ":4000000000007 :4000000000000 :-1";
     let server = Server::start(&FLAGS);
-    for (name, said) in [
-        ("valkey-9.1", "not imported: the function library jobs"),
+    for (name, code, said) in [
+        ("valkey-9.1", 0, "function libraries stored: 1"),
         (
             "redis-8.8",
+            1,
             "not imported: 1 key of type vectorset (the first is vectors in database 10)",
         ),
     ] {
         let ended = kvclient(&server, &["import", &saved_by(name)]);
-        assert!(ended.code() == 1 && ended.stderr.contains(said), "{ended:?}");
+        assert!(ended.code() == code && ended.stderr.contains(said), "{ended:?}");
         assert!(!ended.stderr.contains("refused"), "{ended:?}");
         assert_eq!(Resp::connect(server.address()).last_of(DEADLINES), expected);
     }

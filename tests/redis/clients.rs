@@ -261,7 +261,7 @@ fn what_a_script_may_not_do_harms_nobody_else() {
     let flags = ["--sync", "never", "--max-value-bytes", "100000", "--max-script-ms", "100"];
     let alone = Server::start(&flags);
     let cluster = Setup::steady(3).with_servers(&flags).start();
-    let long_key = "k".repeat(2000);
+    let long_key = "k".repeat(5000);
     for address in [alone.address(), cluster.servers[0].address()] {
         let mut connection = Resp::connect(address);
         let mut eval = |script: &str, key: &str| {
@@ -269,7 +269,7 @@ fn what_a_script_may_not_do_harms_nobody_else() {
             String::from_utf8_lossy(&reply).into_owned()
         };
         for (script, key, reply) in [
-            ("return redis.call('SET', KEYS[1], 'x')", &*long_key, "a key has at most 1024 bytes"),
+            ("return redis.call('SET', KEYS[1], 'x')", &*long_key, "a key has at most 4096 bytes"),
             (
                 "return redis.call('SET', KEYS[1], string.rep('x', 100001))",
                 "a",

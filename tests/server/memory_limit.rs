@@ -118,7 +118,7 @@ fn a_full_server_reads_drains_restarts_and_resumes_after_a_few_deletes_r78() {
     let mut server = Server::start(&["--max-memory", "96MiB", "--sync", "never"]);
     let mut client = Resp::connect(server.address());
     assert_eq!(client.last_of("RPUSH queue a b,LLEN queue"), ":2");
-    assert!(client.words("CONFIG GET maxmemory").contains(&(96 * MIB).to_string()));
+    assert!(client.last_of("INFO memory").contains(&format!("maxmemory:{}", 96 * MIB)));
     let key_count = fill(&server, Load::LongKeys);
     assert!(key_count > 30_000, "{key_count}");
     assert!(server.log().contains(" % full") && server.log().contains("memory full"));

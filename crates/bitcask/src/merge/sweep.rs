@@ -28,6 +28,8 @@ const SWEEP_EVERY_MS: u64 = 20_000;
 const SEAL_EVERY_MS: u64 = 30_000;
 /// Both times are divided by this while memory is full.
 const FULL_SPEEDUP: u64 = 10;
+/// While writes wait for evicted keys, both are at most a millisecond for so many keys. A small store has little memory to spare, and is swept quickly.
+const KEYS_PER_MS: u64 = 500;
 /// While memory is full, one waiting tombstone for this many keys is worth any merge.
 const FULL_PRESSURE_PART: usize = 64;
 /// Entries looked at under one lock.
@@ -75,7 +77,13 @@ pub(crate) fn run(engine: &Engine, now_ms: u64) -> u64 {
 
 /// Returns the time between two runs of a job that frees memory.
 fn pause_ms(engine: &Engine, usual_ms: u64) -> u64 {
-    if engine.memory_pressure.wants_memory() { usual_ms / FULL_SPEEDUP } else { usual_ms }
+    if engine.memory_pressure.is_evicting_for_memory() {
+        (usual_ms / FULL_SPEEDUP).min(engine.keydir.totals().value_count / KEYS_PER_MS)
+    } else if engine.memory_pressure.is_full() {
+        usual_ms / FULL_SPEEDUP
+    } else {
+        usual_ms
+    }
 }
 
 /// Counts the tombstones and expired values that wait for a merge, and the keys that have a value.

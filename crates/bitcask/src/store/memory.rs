@@ -39,7 +39,11 @@ impl SharedPressure {
 
     /// Returns whether the memory of deleted keys must be freed as soon as possible.
     pub(crate) fn wants_memory(&self) -> bool {
-        self.is_full() || self.lacks_memory.load(Relaxed)
+        self.is_full() || self.is_evicting_for_memory()
+    }
+
+    pub(crate) fn is_evicting_for_memory(&self) -> bool {
+        self.lacks_memory.load(Relaxed)
     }
 
     /// Returns whether their space on the disk must.

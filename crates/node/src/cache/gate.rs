@@ -11,8 +11,9 @@ use crate::node::Node;
 /// How long writes wait while eviction is behind: about a round.
 const SLOWED_MAX: Duration = Duration::from_millis(100);
 
-/// How long they wait for space. The memory of tombstones comes back in steps of about that.
-const STOPPED_MAX: Duration = Duration::from_secs(5);
+/// How long they wait for space. It comes back after a seal, a merge and a sweep, which take a few
+/// seconds together, and several times as long on a busy machine.
+const STOPPED_MAX: Duration = Duration::from_secs(30);
 
 const CHECK_EVERY: Duration = Duration::from_millis(10);
 

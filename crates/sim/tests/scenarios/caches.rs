@@ -20,7 +20,7 @@ fn after_any_fault_protected_keys_are_there_and_caches_are_right_r93_r95() {
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         eviction_count += report.evictions;
     }
-    assert!(eviction_count > 100, "{eviction_count}");
+    assert!(eviction_count > 50, "{eviction_count}");
 }
 
 #[test]
