@@ -165,8 +165,8 @@ fn a_held_cluster_is_upgraded_used_and_taken_back_server_by_server_r48() {
             wait_until_healthy(cluster);
             progress.wait_for(20);
         }
+        let client = &mut Resp::connect(cluster.servers[1].address());
+        assert_eq!(client.last_of("STRLEN large"), ":100000");
+        assert!(client.last_of("XINFO CONSUMERS jobs workers").starts_with("name idle pending :0"));
     });
-    let client = &mut Resp::connect(cluster.servers[1].address());
-    assert_eq!(client.last_of("STRLEN large"), ":100000");
-    assert!(client.last_of("XINFO CONSUMERS jobs workers").starts_with("name idle pending :0"));
 }

@@ -385,6 +385,7 @@ pub const CACHE_MUTANTS: &[(&str, &str)] = &[
     ("a key evicted without a second look", "R93"),
     ("an eviction after its lease", "R93"),
     ("caches miss the changes of an older setting", "R95"),
+    ("caches miss the records that were pending", "R95"),
 ];
 
 /// Every defect of expiry and of lists of keys that can be planted, with the rule that it breaks.

@@ -91,6 +91,8 @@ impl Server {
     pub fn set_notifications(&mut self, setting: Setting) {
         let log = &mut self.events;
         let has_lacked = !log.classes.covers(setting.classes());
+        let begins_tracking =
+            setting.classes().has(Classes::CHANGED) && !log.classes.has(Classes::CHANGED);
         log.classes = setting.classes();
         // The change was acknowledged without this server, which may have written since.
         if has_lacked && log.begun_version > setting.map_version {
@@ -100,7 +102,29 @@ impl Server {
             let EventLog { map_version, begun_version, .. } = *log;
             *log = EventLog { map_version, begun_version, ..EventLog::default() };
         }
+        if begins_tracking {
+            let map = self.shared_map();
+            map.slots().for_each(|(slot, _)| self.announce_pending_records(slot));
+        }
         self.note_primaries();
+    }
+
+    /// Has a primary tell caches of a slot's pending records, once all are committed. Those from before
+    /// its term or before the tracking have no events, and a client may just have read the value that they replace (R95).
+    pub(super) fn announce_pending_records(&mut self, slot: SlotId) {
+        let classes = self.events.classes;
+        let Some(replica) = self.replica(slot).filter(|it| it.primary().is_some()) else { return };
+        let Some(last) = replica.pending.last() else { return };
+        if !classes.has(Classes::CHANGED) || mutant!("caches miss the records that were pending") {
+            return;
+        }
+        let mut events = Events::default();
+        for name in replica.pending.iter().map(|item| &*item.info.key) {
+            if names::key_in(name).is_some() || is_clearing(name) {
+                events.push(Event::changed(name, b""), classes);
+            }
+        }
+        self.events.hold(slot, last, events);
     }
 
     /// Returns what belongs into the next frame. The host must report when that is

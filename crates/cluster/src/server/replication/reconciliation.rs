@@ -79,9 +79,11 @@ impl Server {
 
     /// Begins to serve, because all members hold the same records.
     fn begin_serving(&mut self, slot: SlotId, cx: &mut Context<'_>) {
+        self.announce_pending_records(slot);
         let Some(replica) = self.replica_mut(slot) else { return };
         let commit = replica.epoch.lsn(0);
         replica.publish_upto(commit, cx.storage);
+        self.events.commit(slot, commit);
         if self.is_unverified(slot) {
             // The slot is touched again when the copy has been compared (R81).
             return;
