@@ -15,6 +15,9 @@ const LAG_PART: u64 = 10;
 /// What the fastest writers store in a few rounds. A smaller excess is no sign of a backlog.
 const LAG_LEN_MIN: u64 = 64 << 20;
 
+/// Until their next rounds, all servers together let caches have this part of the fullest disk's free space.
+const CREDIT_PART: u64 = 4;
+
 /// What becomes of writes that add data, by their databases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Admissions {
@@ -29,6 +32,9 @@ pub struct Admissions {
     pub watched: Databases,
     /// That limit, in bytes.
     pub crowded_memory_len: u64,
+    /// After so many bytes of writes to the watched databases, further ones wait for the next round.
+    /// Otherwise a fast writer fills a small disk while a round is late.
+    pub credit_len: u64,
 }
 
 /// What this server must evict from one pool.
@@ -108,6 +114,9 @@ impl Planner {
             ..Plan::default()
         };
         plan.admissions.crowded_memory_len = own.crowded_memory_len;
+        let free_len = self.reports.values().filter_map(|report| report.disk_free_len).min();
+        let part_count = CREDIT_PART * self.reports.len() as u64;
+        plan.admissions.credit_len = free_len.unwrap_or(u64::MAX) / part_count;
         for pool in settings.pools() {
             self.plan_pool(pool, &own, &mut plan);
         }
@@ -235,6 +244,7 @@ mod tests {
             assert_eq!((&*lens(&plan), own.disk), (evicted, disk));
             assert_eq!(plan.admissions.stopped.has(1), disk == Tightness::Crowded);
             assert!(!plan.admissions.stopped.has(0));
+            assert_eq!(plan.admissions.credit_len, (10_000 - used_len) / CREDIT_PART);
         }
     }
 }

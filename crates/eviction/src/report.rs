@@ -178,6 +178,8 @@ pub struct Report {
     pub surplus_ppm: u64,
     /// How short it is of disk space.
     pub disk: Tightness,
+    /// The bytes that puts may still take of its disk, if that tells.
+    pub disk_free_len: Option<u64>,
     /// How short it is of memory.
     pub memory: Tightness,
     /// Above so many bytes for keys its memory is [crowded](Tightness::Crowded).
@@ -209,6 +211,7 @@ impl Report {
             primary,
             surplus_ppm,
             disk,
+            disk_free_len: holdings.disk.map(|space| space.len_max.saturating_sub(space.used_len)),
             memory,
             crowded_memory_len,
             evicted_count,

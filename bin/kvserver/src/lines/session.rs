@@ -421,7 +421,7 @@ impl LineSession {
             if value.is_some() { request_counts::Kind::Put } else { request_counts::Kind::Delete };
         self.common.counts.add(self.number, counted);
         self.node.note_request(&key);
-        if value.is_some() && !self.is_admitted(&key, requests, replies) {
+        if value.as_ref().is_some_and(|it| !self.is_admitted(&key, it.len(), requests, replies)) {
             return;
         }
         let has_echo = self.common.dialect == protocol::Dialect::Toronto;
@@ -451,12 +451,14 @@ impl LineSession {
     fn is_admitted(
         &mut self,
         key: &[u8],
+        value_len: usize,
         requests: &mut ClientRequests<'_>,
         replies: &mut Replies,
     ) -> bool {
         if self.node.may_await_admission(0)
-            && !std::mem::replace(&mut self.has_waited, true)
-            && self.node.admission_wait(0).is_some()
+            && (self.node.overdraws_credit(key.len() + value_len)
+                || !std::mem::replace(&mut self.has_waited, true)
+                    && self.node.admission_wait(0).is_some())
         {
             self.submit(requests, replies);
             self.node.await_admission(0);

@@ -133,7 +133,7 @@ impl<'a, 'c> Window<'a, 'c> {
             self.last_kind = kind;
         }
         self.uncounted_count += 1;
-        if self.connection.reach.node.may_await_admission(request.database()) && !self.is_admitted {
+        if self.connection.reach.node.may_await_admission(request.database()) {
             self.await_admission(&request);
         }
         self.jobs_len += request.byte_len();
@@ -152,12 +152,16 @@ impl<'a, 'c> Window<'a, 'c> {
         }
     }
 
-    /// Lets the window's first write to a cache wait until eviction has made space (R93).
-    #[cold]
+    /// Lets a write to a cache wait until eviction has made space (R93). Only the window's first one
+    /// does, unless the round's credit is used up.
+    #[inline(never)]
     fn await_admission(&mut self, request: &Request<'_>) {
         let Some(database) = request.growing_database() else { return };
-        self.is_admitted = true;
-        if self.connection.reach.node.admission_wait(database).is_none() {
+        let node = &self.connection.reach.node;
+        let is_first = !std::mem::replace(&mut self.is_admitted, true);
+        let must_wait = node.overdraws_credit(request.byte_len())
+            || is_first && node.admission_wait(database).is_some();
+        if !must_wait {
             return;
         }
         self.flush();

@@ -26,20 +26,35 @@ pub(super) struct Gate {
     /// It includes the slowed and the stopped ones.
     watched: AtomicU32,
     crowded_memory_len: AtomicU64,
+    /// The bytes that writes to the watched ones may take in this round, and those that they have taken.
+    credit_len: AtomicU64,
+    spent_len: AtomicU64,
+    round_count: AtomicU64,
 }
 
 #[doc(hidden)]
 impl Node {
     /// Applies the admissions of a round.
     pub fn set_admissions(&self, admissions: Admissions) {
-        let Admissions { refused, slowed, stopped, watched, crowded_memory_len } = admissions;
+        let Admissions { refused, slowed, stopped, watched, crowded_memory_len, credit_len } =
+            admissions;
         let gate = &self.cache.gate;
         gate.refused.store(refused.0, Relaxed);
         gate.slowed.store(slowed.0, Relaxed);
         gate.stopped.store(stopped.0, Relaxed);
         gate.crowded_memory_len
             .store(if watched.0 == 0 { u64::MAX } else { crowded_memory_len }, Relaxed);
+        gate.credit_len.store(credit_len, Relaxed);
+        gate.spent_len.store(0, Relaxed);
+        gate.round_count.fetch_add(1, Relaxed);
         gate.watched.store(watched.0, Relaxed);
+    }
+
+    /// Counts a write that [may have to wait](Self::may_await_admission). Returns whether the round's
+    /// credit was used up before it. It must [wait](Self::await_admission) then.
+    pub fn overdraws_credit(&self, len: usize) -> bool {
+        let gate = &self.cache.gate;
+        gate.spent_len.fetch_add(len as u64, Relaxed) > gate.credit_len.load(Relaxed)
     }
 
     /// Returns the databases that have reached their limit, and cannot evict.
@@ -65,14 +80,19 @@ impl Node {
         has(&gate.slowed).then_some(SLOWED_MAX)
     }
 
-    /// Waits until eviction has made space in a database, or for as long as a client may wait. A
-    /// connection does so once for each read of its socket.
+    /// Waits until eviction has made space in a database, and for the next round if this one's credit
+    /// is used up. It gives up after as long as a client may wait.
     #[cold]
     pub fn await_admission(&self, database: u8) {
-        let begun_at = clock::now();
-        while self.admission_wait(database).is_some_and(|limit| clock::since(begun_at) < limit)
-            && !self.is_ending()
-        {
+        let gate = &self.cache.gate;
+        let (begun_at, round_count) = (clock::now(), gate.round_count.load(Relaxed));
+        let wait_max = || {
+            let lacks_credit = gate.round_count.load(Relaxed) == round_count
+                && gate.spent_len.load(Relaxed) > gate.credit_len.load(Relaxed)
+                && self.may_await_admission(database);
+            lacks_credit.then_some(STOPPED_MAX).or_else(|| self.admission_wait(database))
+        };
+        while wait_max().is_some_and(|limit| clock::since(begun_at) < limit) && !self.is_ending() {
             clock::sleep(CHECK_EVERY);
         }
     }
