@@ -73,7 +73,11 @@ impl Node {
     pub fn admission_wait(&self, database: u8) -> Option<Duration> {
         let gate = &self.cache.gate;
         let has = |databases: &AtomicU32| Databases(databases.load(Relaxed)).has(database);
-        let is_crowded = || self.store.keys_len() > gate.crowded_memory_len.load(Relaxed);
+        // A store stays full until the next reading of memory, also when its keys have shrunk.
+        let is_crowded = || {
+            self.store.is_memory_full()
+                || self.store.keys_len() > gate.crowded_memory_len.load(Relaxed)
+        };
         if has(&gate.stopped) || has(&gate.watched) && is_crowded() {
             return Some(STOPPED_MAX);
         }
