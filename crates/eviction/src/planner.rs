@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::policy::Policy;
 use crate::report::{Amount, Amounts, MILLION, Report, Tightness, share};
 use crate::settings::{Databases, Pool, Settings};
 
@@ -142,6 +143,10 @@ impl Planner {
             if excess_len > 0 {
                 admissions.refused.0 |= pool.databases.0;
             }
+            // An empty cache can fill a small memory before the next round sees its keys.
+            if pool.rule.policy != Policy::Noeviction && own.memory == Tightness::Roomy {
+                admissions.watched.0 |= pool.databases.0;
+            }
             return;
         }
         admissions.watched.0 |= pool.databases.0;
@@ -166,7 +171,7 @@ impl Planner {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Holdings, Policy, Rule, Space};
+    use crate::{Holdings, Rule, Space};
 
     /// Database 0 is protected, and all others have this rule.
     fn settings(len_max: u64, policy: Policy) -> Settings {
@@ -209,6 +214,13 @@ mod tests {
                 "{policy:?}"
             );
         }
+    }
+
+    #[test]
+    fn an_empty_cache_is_watched_and_a_protected_database_is_not_r93() {
+        let settings = settings(0, Policy::AllkeysLru);
+        let plan = Planner::default().step(0, &settings, report(1, [5, 0]), vec![], &[1]);
+        assert_eq!(plan.admissions.watched.0, 0xfffe);
     }
 
     #[test]
