@@ -28,7 +28,7 @@ pub struct Admissions {
     pub slowed: Databases,
     /// They wait until a server has won space back, or for some seconds.
     pub stopped: Databases,
-    /// They wait likewise while this server's keys take more than `crowded_memory_len`. A fast
+    /// They wait likewise while this server is full, or its keys take more than `crowded_memory_len`. A fast
     /// writer can fill a small memory between two rounds.
     pub watched: Databases,
     /// That limit, in bytes.
