@@ -214,8 +214,9 @@ fn with_tls_and_users_a_node_needs_the_secret_and_only_an_admin_removes_one() {
     crowd.run(&mut cluster, lose_a_server);
     crowd.assert_all_done();
     crowd.judge(&cluster);
-    let seen = group(&cluster);
-    assert_eq!((ids(&seen), seen.spare_count), (members.clone(), 0));
+    // A killed node counts as seen for 1.5 s or more, and a fast machine gets here sooner.
+    eventually("nobody stands in for the lost node", || group(&cluster).spare_count == 0);
+    assert_eq!(ids(&group(&cluster)), members);
     drop(stranger);
 
     let bob = Config { credentials: Some(Credentials::new("bob", "bob-word")), ..secrets.config() };
