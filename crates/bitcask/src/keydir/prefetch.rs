@@ -78,9 +78,11 @@ impl Keydir {
         for lookup in lookups.iter_mut().flatten().filter(|lookup| lookup.needs_entry) {
             lookup.place = lookup.slot.table.guess_place(lookup.hash);
         }
-        for Lookup { slot, key_len, place, .. } in lookups.iter().flatten() {
+        for Lookup { slot, hash, key_len, place, .. } in lookups.iter().flatten() {
             if let Some(place) = place {
                 slot.table.prefetch_entry(*place, *key_len);
+            } else if intent == Intent::Write {
+                slot.table.prefetch_insert(*hash);
             }
         }
     }

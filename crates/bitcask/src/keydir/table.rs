@@ -221,6 +221,12 @@ impl Table {
         black_box((byte(0), byte(ENTRY_LEN + key_len - 1), self.live_len));
     }
 
+    /// Makes the processor fetch what a new key with this hash changes.
+    pub(crate) fn prefetch_insert(&self, hash: u64) {
+        let last_byte = self.arena.last().copied();
+        black_box((last_byte, self.index.neighbour_of(hash), self.live_len, self.key_count()));
+    }
+
     /// Keeps the record of `key`, which was read at `entry`, if that is still the newest. What was merged meanwhile is kept by
     /// the next read.
     pub(crate) fn cache_record(

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `open` | builds the keydir from the files in a folder |
 //! | `passes` | plans that within a limit of memory |
+//! | `loader` | puts one file's records into the keydir |
 //! | `survey` | checks a data file, and tells damage from a torn tail |
 //! | `verify` | checks a store that is not open, without changing it |
 //!
@@ -12,6 +13,7 @@
 //! **May call** `disk/`, `format/`, `keydir/` and `rules/`; `append/` to begin the log, and the
 //! writer of `merge/` to copy records, and its sweep; `damage/` to list what cannot be read.
 
+mod loader;
 pub(crate) mod open;
 mod passes;
 pub(crate) mod survey;

@@ -34,6 +34,7 @@ use crate::format::record_info::RecordInfo;
 use crate::format::scan::{Item, Scan};
 use crate::merge::data_file_writer::{DataFileWriter, remove_file};
 use crate::merge::sweep;
+use crate::recovery::loader::Loader;
 use crate::recovery::passes::{Estimate, Pass};
 use crate::recovery::survey::{Damage, Survey, damage, survey, survey_once_sealed};
 use crate::rules;
@@ -220,9 +221,10 @@ fn load(engine: &Engine, file: &Arc<DataFile>, footer: &Footer, pass: Pass) -> R
     if file.is_damaged() {
         recovery.damage.push(damage(file, 0, FILE_HEADER_LEN, "file header"));
     }
-    let load_record = |info: &RecordInfo<'_>| {
+    let mut loader = Loader::new(engine, file);
+    let mut load_record = |info: &RecordInfo<'_>| {
         if pass.loads(info.generation.slot()) {
-            engine.load(info, file);
+            loader.push(info);
         }
     };
     let mut count = 0;
@@ -232,6 +234,7 @@ fn load(engine: &Engine, file: &Arc<DataFile>, footer: &Footer, pass: Pass) -> R
     };
     if hint_file::read(&engine.disk, engine.id, file, footer, visit).is_ok() {
         (recovery.hint_count, recovery.record_count) = (1, count);
+        loader.flush();
         return Ok(recovery);
     }
     let mut scan = Scan::new(file, footer.data_end);
@@ -251,6 +254,7 @@ fn load(engine: &Engine, file: &Arc<DataFile>, footer: &Footer, pass: Pass) -> R
             }
         }
     }
+    loader.flush();
     Ok(recovery)
 }
 

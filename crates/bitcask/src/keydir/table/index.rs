@@ -7,6 +7,11 @@
 
 use hashbrown::HashTable;
 
+use crate::format::codec::to_usize;
+
+/// So many buckets share a line of the processor's cache, however the table is aligned.
+const NEIGHBOUR_COUNT: usize = 4;
+
 /// A smaller index is rehashed at once, in about a millisecond.
 const INCREMENTAL_COUNT_MIN: usize = 1 << 13;
 
@@ -40,6 +45,12 @@ impl Index {
             Some(place) => Some(*place),
             None => self.old.as_ref()?.places.find(hash, is_wanted).copied(),
         }
+    }
+
+    /// Returns a place that lies near the bucket of this hash. Empty buckets cannot be read.
+    pub(super) fn neighbour_of(&self, hash: u64) -> Option<u32> {
+        let bucket = to_usize(hash & (self.places.num_buckets() as u64).saturating_sub(1));
+        (0..NEIGHBOUR_COUNT).find_map(|step| self.places.get_bucket(bucket ^ step).copied())
     }
 
     /// Adds a new place. `hash_of` returns the hash of any place's key.

@@ -1,0 +1,54 @@
+//! Loads a file's records into the keydir, a few at a time.
+//!
+//! Each record has another slot than the one before, so it misses the processor's cache several
+//! times. These misses are most of a restart, and [prefetching](crate::keydir::Keydir::prefetch)
+//! lets those of several records overlap.
+
+use std::ops::Range;
+
+use crate::engine::Engine;
+use crate::format::data_file::DataFile;
+use crate::format::record_info::RecordInfo;
+use crate::keydir::{Intent, PREFETCH_COUNT};
+
+/// A record whose key is kept apart.
+struct Waiting {
+    info: RecordInfo<'static>,
+    key: Range<usize>,
+}
+
+/// The records of a file that are read and not loaded yet.
+pub(super) struct Loader<'e> {
+    engine: &'e Engine,
+    file: &'e DataFile,
+    waiting: Vec<Waiting>,
+    keys: Vec<u8>,
+}
+
+impl<'e> Loader<'e> {
+    pub(super) fn new(engine: &'e Engine, file: &'e DataFile) -> Self {
+        Self { engine, file, waiting: Vec::new(), keys: Vec::new() }
+    }
+
+    /// Takes the next record. A [`flush`](Self::flush) must follow the last.
+    pub(super) fn push(&mut self, info: &RecordInfo<'_>) {
+        let key = self.keys.len()..self.keys.len() + info.key.len();
+        self.keys.extend_from_slice(info.key);
+        self.waiting.push(Waiting { info: RecordInfo { key: &[], bytes: None, ..*info }, key });
+        if self.waiting.len() == PREFETCH_COUNT {
+            self.flush();
+        }
+    }
+
+    /// Loads the records that wait, in their order.
+    pub(super) fn flush(&mut self) {
+        let key_of = |record: &Waiting| self.keys.get(record.key.clone()).unwrap_or_default();
+        let keys = self.waiting.iter().map(|it| (it.info.generation.slot(), key_of(it)));
+        self.engine.keydir.prefetch(keys, Intent::Write);
+        for record in &self.waiting {
+            self.engine.load(&RecordInfo { key: key_of(record), ..record.info }, self.file);
+        }
+        self.waiting.clear();
+        self.keys.clear();
+    }
+}
