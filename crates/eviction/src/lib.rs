@@ -27,4 +27,4 @@ pub use planner::{Admissions, Plan, Planner, Task};
 pub use policy::Policy;
 pub use report::{Amount, Amounts, Holdings, Report, Space, Tightness};
 pub use settings::{Databases, LEASE, Pool, Rule, Settings, parse_len};
-pub use victims::Candidate;
+pub use victims::{Candidate, SampleProgress};

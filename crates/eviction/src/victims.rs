@@ -17,8 +17,23 @@ const SAMPLE_COUNT_MIN: u64 = 128;
 /// The memory of a round's sample, by what its keys take in the keydir.
 const SAMPLE_LEN_MAX: u64 = 2 << 20;
 
-/// A slot gives at least so many keys if it has them. A small sample then needs few slots.
+/// A sampled slot gives at least so many keys if it has them. A small sample then needs few slots.
 const SLOT_SAMPLE_COUNT_MIN: u64 = 16;
+
+/// A large sample comes from about so many slots, because the victims of a slot share one update.
+const SAMPLED_SLOT_COUNT: u64 = 256;
+
+/// This part of a task may wait for the next regular round.
+const SHORTFALL_PART: u64 = 8;
+
+/// How far a sample has come on its way through the slots.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SampleProgress {
+    /// The evictable keys of the slots so far.
+    pub passed_count: u64,
+    /// Those that are in the sample.
+    pub taken_count: u64,
+}
 
 /// A sampled key, and its slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,28 +81,50 @@ impl Task {
         victim_count.saturating_mul(SAMPLE_FACTOR).min(fitting_count).max(SAMPLE_COUNT_MIN)
     }
 
-    /// Returns how many to take from a slot that has `key_count` evictable keys.
+    /// Returns how many keys to take from the next slot, which has `key_count` evictable ones. The
+    /// slots come in random order. Each key has the same chance, however large its slot is.
     #[must_use]
-    pub fn slot_sample_count(&self, key_count: u64) -> u64 {
-        let fair_count = share(self.sample_count(), key_count, self.evictable.key_count);
-        fair_count.max(SLOT_SAMPLE_COUNT_MIN).min(key_count)
+    pub fn slot_sample_count(&self, key_count: u64, progress: SampleProgress) -> u64 {
+        let wanted_count = self.sample_count();
+        let passed_count = progress.passed_count + key_count;
+        let due_count = share(wanted_count, passed_count, self.evictable.key_count);
+        let count_min = SLOT_SAMPLE_COUNT_MIN.max(wanted_count / SAMPLED_SLOT_COUNT);
+        match due_count.min(wanted_count).saturating_sub(progress.taken_count) {
+            0 => 0,
+            lacking_count => lacking_count.max(count_min).min(key_count),
+        }
     }
 
     /// Returns the keys of a sample that go now, slot by slot. They may free less than the task
     /// asks for, and then the next round takes another sample.
     #[must_use]
-    pub fn choose(&self, mut sample: Vec<Candidate>, now_ms: u64) -> Vec<Candidate> {
+    pub fn choose(&self, sample: &[Candidate], now_ms: u64) -> Vec<Candidate> {
         let count_max = (sample.len() as u64).div_ceil(SAMPLE_FACTOR);
-        sample.sort_unstable_by_key(|it| Reverse(it.rank(self.pool.rule.policy, now_ms)));
+        let count_max = usize::try_from(count_max).unwrap_or(usize::MAX);
+        let policy = self.pool.rule.policy;
+        let mut ranked: Vec<_> =
+            sample.iter().map(|it| (Reverse(it.rank(policy, now_ms)), it)).collect();
+        if count_max < ranked.len() {
+            ranked.select_nth_unstable_by_key(count_max, |(rank, _)| *rank);
+            ranked.truncate(count_max);
+        }
+        ranked.sort_unstable_by_key(|(rank, _)| *rank);
         let mut freed_len = 0;
-        let needed = sample.into_iter().zip(0..count_max).take_while(|(candidate, _)| {
+        ranked.retain(|(_, candidate)| {
             let is_needed = freed_len < self.len;
             freed_len += candidate.key.len;
             is_needed
         });
-        let mut victims: Vec<_> = needed.map(|(candidate, _)| candidate).collect();
-        victims.sort_by_key(|victim| victim.slot);
-        victims
+        ranked.sort_by_key(|(_, victim)| victim.slot);
+        ranked.into_iter().map(|(_, victim)| victim.clone()).collect()
+    }
+
+    /// Returns whether these victims free so little that the next round should begin at once. A
+    /// sample is sized by the average key, so half of all samples fall a little short.
+    #[must_use]
+    pub fn is_behind_after(&self, victims: &[Candidate]) -> bool {
+        let freed_len: u64 = victims.iter().map(|victim| victim.key.len).sum();
+        freed_len < self.len - self.len / SHORTFALL_PART
     }
 }
 
@@ -99,10 +136,28 @@ mod tests {
     use crate::{Amount, Databases, Pool, Rule};
 
     #[test]
+    fn a_slot_with_half_of_all_keys_gives_half_of_a_sample_wherever_it_comes_r94() {
+        let rule = Rule { len_max: 0, policy: Policy::AllkeysLru };
+        let pool = Pool { databases: Databases(1), rule };
+        let task = Task { pool, len: 1, evictable: [400_000, 0, 40_000_000, 20_000_000].into() };
+        for large_slot in [0, 1234, 4000] {
+            let mut progress = SampleProgress::default();
+            for slot in 0..=4000 {
+                let key_count = if slot == large_slot { 200_000 } else { 50 };
+                let count = task.slot_sample_count(key_count, progress);
+                assert!(slot != large_slot || (48..=65).contains(&count), "{count}");
+                progress.passed_count += key_count;
+                progress.taken_count += count;
+            }
+            assert!((128..144).contains(&progress.taken_count), "{progress:?}");
+        }
+    }
+
+    #[test]
     fn expired_keys_go_first_then_those_of_the_policy_and_never_most_of_a_sample_r94() {
         let candidate = |number: u8| {
             let key = Sampled {
-                key: vec![number],
+                key: vec![number].into(),
                 lsn: Lsn(number.into()),
                 len: 10,
                 lives_until_ms: 100 + u64::from(number),
@@ -120,7 +175,8 @@ mod tests {
         ] {
             let pool = Pool { databases: Databases(1), rule: Rule { len_max: 0, policy } };
             let task = Task { pool, len, evictable: Amount::default() };
-            let victims = task.choose(sample.clone(), 50);
+            let victims = task.choose(&sample, 50);
+            assert_eq!(task.is_behind_after(&victims), len == 1000);
             assert_eq!(victims.iter().map(|it| it.slot).collect::<Vec<_>>(), expected);
         }
     }

@@ -208,9 +208,8 @@ impl Rounds {
         let mut is_behind = false;
         for task in &plan.tasks {
             let victims =
-                task.choose(sampling::sample(&common, &node, task), wall_clock::merge_ms());
-            let is_enough = victims.iter().map(|victim| victim.key.len).sum::<u64>() >= task.len;
-            is_behind |= node.evict(&victims, until_ms) && !is_enough;
+                task.choose(&sampling::sample(&common, &node, task), wall_clock::merge_ms());
+            is_behind |= node.evict(&victims, until_ms) && task.is_behind_after(&victims);
         }
         if is_behind {
             Duration::ZERO

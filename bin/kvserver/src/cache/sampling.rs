@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use eviction::{Candidate, Task};
+use eviction::{Candidate, SampleProgress, Task};
 use node::{Node, engine_slot};
 
 use super::holdings::{amounts, primary_slots};
@@ -13,17 +13,18 @@ use crate::context::ServerContext;
 pub(super) fn sample(common: &ServerContext, node: &Arc<Node>, task: &Task) -> Vec<Candidate> {
     let mut slots: Vec<_> = primary_slots(&node.map(), node.identity().0).collect();
     fastrand::shuffle(&mut slots);
-    let wanted_count = task.sample_count();
+    let mut progress = SampleProgress::default();
     let mut sample = Vec::new();
     for slot in slots {
         let key_count = amounts(common, std::iter::once(slot)).evictable(task.pool).key_count;
-        let count = task.slot_sample_count(key_count).try_into().unwrap_or(usize::MAX);
-        let is_wanted = |database, has_expiry| task.takes(database, has_expiry);
-        let keys = common.store.sample(engine_slot(slot), count, fastrand::u64(..), is_wanted);
-        sample.extend(keys.into_iter().map(|key| Candidate { slot: slot.index(), key }));
-        if sample.len() as u64 >= wanted_count {
-            break;
+        let count = task.slot_sample_count(key_count, progress).try_into().unwrap_or(usize::MAX);
+        if count > 0 {
+            let is_wanted = |database, has_expiry| task.takes(database, has_expiry);
+            let keys = common.store.sample(engine_slot(slot), count, fastrand::u64(..), is_wanted);
+            sample.extend(keys.into_iter().map(|key| Candidate { slot: slot.index(), key }));
         }
+        progress.passed_count += key_count;
+        progress.taken_count = sample.len() as u64;
     }
     if task.pool.rule.policy.goes_by_use() && !node.is_standalone() {
         let names = sample.iter().map(|candidate| (candidate.slot, &*candidate.key.key));

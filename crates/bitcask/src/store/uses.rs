@@ -103,6 +103,9 @@ impl Store {
         is_wanted: impl Fn(u8, bool) -> bool,
     ) -> Vec<Sampled> {
         let keydir = &self.engine.keydir;
-        keydir.lock(slot).table.sample(count, random, keydir.use_time_s(), is_wanted).collect()
+        let locked = keydir.lock(slot);
+        let mut sample = Vec::with_capacity(count.min(locked.table.value_count()));
+        sample.extend(locked.table.sample(count, random, keydir.use_time_s(), is_wanted));
+        sample
     }
 }

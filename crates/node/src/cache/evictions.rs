@@ -35,7 +35,7 @@ impl Node {
         let now_ms = wall_clock::merge_ms();
         let by_slot = victims.chunk_by(|one, next| one.slot == next.slot);
         let updates = by_slot.flat_map(|all| all.chunks(UPDATE_COUNT_MAX)).filter_map(|some| {
-            let victims = some.iter().map(|it| (it.key.key.clone(), it.key.lsn)).collect();
+            let victims = some.iter().map(|it| (it.key.key.to_vec(), it.key.lsn)).collect();
             Some((
                 SlotId::new(some.first()?.slot)?,
                 Eviction { victims, now_ms, until_ms, classes },

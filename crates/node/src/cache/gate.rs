@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
+use cluster::Time;
 use eviction::{Admissions, Databases};
 
 use crate::clock;
@@ -17,6 +18,9 @@ const STOPPED_MAX: Duration = Duration::from_secs(30);
 
 const CHECK_EVERY: Duration = Duration::from_millis(10);
 
+/// The keydir grows by fewer bytes than this in a nanosecond, because each key is also written.
+const GROWTH_LEN_PER_NS: u64 = 2;
+
 /// [`Admissions`] that all threads read.
 #[derive(Debug, Default)]
 pub(super) struct Gate {
@@ -26,6 +30,8 @@ pub(super) struct Gate {
     /// It includes the slowed and the stopped ones.
     watched: AtomicU32,
     crowded_memory_len: AtomicU64,
+    /// The keys cannot reach that limit before this [`Time`].
+    uncrowded_until: AtomicU64,
     /// The bytes that writes to the watched ones may take in this round, and those that they have taken.
     credit_len: AtomicU64,
     spent_len: AtomicU64,
@@ -44,6 +50,7 @@ impl Node {
         gate.stopped.store(stopped.0, Relaxed);
         gate.crowded_memory_len
             .store(if watched.0 == 0 { u64::MAX } else { crowded_memory_len }, Relaxed);
+        gate.uncrowded_until.store(0, Relaxed);
         gate.credit_len.store(credit_len, Relaxed);
         gate.spent_len.store(0, Relaxed);
         gate.round_count.fetch_add(1, Relaxed);
@@ -74,14 +81,25 @@ impl Node {
         let gate = &self.cache.gate;
         let has = |databases: &AtomicU32| Databases(databases.load(Relaxed)).has(database);
         // A store stays full until the next reading of memory, also when its keys have shrunk.
-        let is_crowded = || {
-            self.store.is_memory_full()
-                || self.store.keys_len() > gate.crowded_memory_len.load(Relaxed)
-        };
+        let is_crowded = || self.store.is_memory_full() || self.are_keys_crowded();
         if has(&gate.stopped) || has(&gate.watched) && is_crowded() {
             return Some(STOPPED_MAX);
         }
         has(&gate.slowed).then_some(SLOWED_MAX)
+    }
+
+    /// Returns whether the keys take more memory than caches may fill. Measuring them locks each slot
+    /// that has changed, so that is left out for as long as they need to grow to the limit.
+    fn are_keys_crowded(&self) -> bool {
+        let gate = &self.cache.gate;
+        let now = clock::now();
+        if now < Time(gate.uncrowded_until.load(Relaxed)) {
+            return false;
+        }
+        let len_max = gate.crowded_memory_len.load(Relaxed);
+        let Some(free_len) = len_max.checked_sub(self.store.keys_len()) else { return true };
+        gate.uncrowded_until.store(now.0.saturating_add(free_len / GROWTH_LEN_PER_NS), Relaxed);
+        false
     }
 
     /// Waits until eviction has made space in a database, and for the next round if this one's credit

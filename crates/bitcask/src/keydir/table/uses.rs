@@ -11,10 +11,13 @@
 //!
 //! A count rises and falls as in Redis with its default settings.
 
+use smallvec::SmallVec;
+
 use super::{Placed, STAMP_AT, Table, read_entry};
 use crate::format::codec::put_at;
+use crate::keydir::PREFETCH_COUNT;
 use crate::lsn::Lsn;
-use crate::reserved::Space;
+use crate::reserved::{PREFIX, Space};
 
 const OLD: u16 = 1 << 15;
 
@@ -38,8 +41,8 @@ const LOOKS_PER_KEY: usize = 256;
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sampled {
-    /// The key, with the prefix of its database.
-    pub key: Vec<u8>,
+    /// The key, with the prefix of its database. Most need no allocation.
+    pub key: SmallVec<[u8; 64]>,
     /// The lsn of its record.
     pub lsn: Lsn,
     /// The bytes of that record, and of its pages if the table has a ledger.
@@ -190,8 +193,17 @@ impl Table {
         now_s: u32,
         is_wanted: impl Fn(u8, bool) -> bool,
     ) -> impl Iterator<Item = Sampled> {
-        let places = self.index.shuffled(random).take(count.saturating_mul(LOOKS_PER_KEY));
-        let sampled = places.filter_map(move |place| {
+        let mut places = self.index.shuffled(random).take(count.saturating_mul(LOOKS_PER_KEY));
+        // Each entry misses the processor's cache, so several are fetched together.
+        let fetched = std::iter::from_fn(move || {
+            let next: SmallVec<[u32; PREFETCH_COUNT]> =
+                places.by_ref().take(PREFETCH_COUNT).collect();
+            for place in &next {
+                self.prefetch_entry(*place, PREFIX.len());
+            }
+            if next.is_empty() { None } else { Some(next) }
+        });
+        let sampled = fetched.flatten().filter_map(move |place| {
             let placed = read_entry(&self.arena, place as usize)?;
             let Space::Database(database) = placed.entry.space else { return None };
             let lives_until_ms = placed.lives_until_ms()?;
@@ -200,7 +212,7 @@ impl Table {
             }
             let pages_len = self.ledger.as_ref().map_or(0, |it| it.pages_len(placed.key));
             Some(Sampled {
-                key: placed.key.to_vec(),
+                key: SmallVec::from_slice(placed.key),
                 lsn: placed.entry.lsn,
                 len: placed.entry.live_len() + pages_len,
                 lives_until_ms,

@@ -120,8 +120,13 @@ impl World {
             let amount = &mut report.primary.0[usize::from(database_of(name))];
             *amount = [*amount, Amount::from([1, 0, 10, 0])].into_iter().sum();
             let lsn = truth.newest(name).unwrap();
-            let key =
-                Sampled { key: name.to_vec(), lsn, len: 10, lives_until_ms: u64::MAX, coldness: 0 };
+            let key = Sampled {
+                key: name[..].into(),
+                lsn,
+                len: 10,
+                lives_until_ms: u64::MAX,
+                coldness: 0,
+            };
             sample.push(Candidate { slot: slot.index(), key });
         }
         let now_ms = self.now / MS;
@@ -129,7 +134,7 @@ impl World {
         for task in Planner::default().step(now_ms, &settings, report, Vec::new(), &[id.0]).tasks {
             let mut own = sample.clone();
             own.retain(|it| task.takes(database_of(&it.key.key), false));
-            for victim in task.choose(own, now_ms) {
+            for victim in task.choose(&own, now_ms) {
                 self.send_eviction(node, victim.key, rng);
             }
         }
@@ -143,7 +148,7 @@ impl World {
         let chosen_run = super::workload::run_in(self.truth_of(slot).value(&name).unwrap());
         let now_ms = self.now / MS;
         let eviction = Eviction {
-            victims: vec![(victim.key, victim.lsn)],
+            victims: vec![(victim.key.to_vec(), victim.lsn)],
             now_ms,
             until_ms: self.plan.protected_at_ms().map_or(u64::MAX, |_| now_ms + LEASE_MS),
             classes: self.feeds.classes_at(node),
