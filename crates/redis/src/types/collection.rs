@@ -9,6 +9,7 @@
 use std::rc::Rc;
 
 use names::{Cut, FieldExpiry, PagesId, Subtree, is_head, token_of};
+use smallvec::SmallVec;
 
 use crate::call::{CallContext, Failure, Outcome};
 use crate::connection::hits;
@@ -20,7 +21,7 @@ use crate::pubsub::envelope::Notice;
 use crate::types::deadlines::Deadlines;
 use crate::types::source::{Access, DAMAGED};
 pub(crate) use crate::types::tree::{Head, Kind};
-use crate::types::tree::{NodeCache, Pages, Tree};
+use crate::types::tree::{NodeCache, Pages, ROOT_NUMBERS, Tree};
 
 /// Most bytes of a leaf, and so of a collection without pages. A change writes the whole leaf.
 pub(crate) const LEAF_LEN_MAX: usize = 1024;
@@ -64,7 +65,8 @@ pub(crate) struct Collection<'d> {
 
 struct Opened {
     count: usize,
-    meta: Vec<u8>,
+    /// Only a stream has more bytes than fit here.
+    meta: SmallVec<[u8; 16]>,
 }
 
 /// Records subtrees of the pages `id` for the sweep (R64).
@@ -108,7 +110,7 @@ impl Collection<'_> {
         let count = self.opened.as_ref().map_or(0, |opened| opened.count);
         match self.kind {
             Kind::List | Kind::SortedSet => count == 0,
-            Kind::Stream => self.opened.as_ref().is_none_or(|opened| opened.meta != self.meta),
+            Kind::Stream => self.opened.as_ref().is_none_or(|opened| *opened.meta != self.meta),
             Kind::Hash | Kind::Set | Kind::String => false,
         }
     }
@@ -167,8 +169,8 @@ impl<'k> Database<'k> {
     /// Opens a collection of one of these types. A key without a value gets the first.
     pub(crate) fn open_any(&self, key: &[u8], kinds: &[Kind]) -> Outcome<Collection<'_>> {
         let name = self.cx.name(key).into_owned();
-        let empty = kinds.first().map(|kind| (Head::new(*kind), None));
-        let found = self.head(&name)?.or(empty).filter(|(head, _)| kinds.contains(&head.kind));
+        let empty = || kinds.first().map(|kind| (Head::new(*kind), None));
+        let found = self.head(&name)?.or_else(empty).filter(|(head, _)| kinds.contains(&head.kind));
         let (head, expires_at_ms) = found.ok_or(Failure::WRONG_TYPE)?;
         Ok(self.opened(name, head, expires_at_ms))
     }
@@ -184,9 +186,10 @@ impl<'k> Database<'k> {
     }
 
     fn opened(&self, name: Vec<u8>, head: Head, expires_at_ms: Option<u64>) -> Collection<'_> {
-        let collection = self.collection(name, head, expires_at_ms);
-        let opened = Some(Opened { count: collection.len(), meta: collection.meta.clone() });
-        Collection { opened, ..collection }
+        let mut collection = self.collection(name, head, expires_at_ms);
+        let meta = SmallVec::from_slice(&collection.meta);
+        collection.opened = Some(Opened { count: collection.len(), meta });
+        collection
     }
 
     /// Returns an empty collection that replaces a key's value and expiry when it is saved.
@@ -218,7 +221,9 @@ impl<'k> Database<'k> {
             pages.cut_count_min = self.cx.cut_count_min.into();
         }
         let pages = Rc::new(pages);
-        let [main, second] = roots.map(|root| Tree::new(root, &pages));
+        let [main, second] = roots;
+        let main = Tree::new(main, ROOT_NUMBERS[0], &pages);
+        let second = Tree::new(second, ROOT_NUMBERS[1], &pages);
         let deadlines = Deadlines::default();
         let mut collection = Collection {
             main,
@@ -241,7 +246,7 @@ impl<'k> Database<'k> {
     /// version stands for all pages.
     pub(crate) fn save(&self, mut collection: Collection<'_>) -> Outcome<()> {
         self.access.check()?;
-        let is_same = |opened: &Opened| opened.meta == collection.meta;
+        let is_same = |opened: &Opened| *opened.meta == collection.meta;
         if !collection.pages.has_changed.get() && collection.opened.as_ref().is_some_and(is_same) {
             return Ok(());
         }
@@ -272,6 +277,11 @@ impl<'k> Database<'k> {
         let last_page = if id.is_some() { pages.last.get() } else { 0 };
         let head =
             Head { kind, id, last_page, page_count, meta, roots: [main.root, second.root], expiry };
+        if let Some(id) = id {
+            for (number, root) in ROOT_NUMBERS.into_iter().zip(&head.roots) {
+                NodeCache::keep(id, number, root);
+            }
+        }
         let expires_at_ms = expiry.map_or(expires_at_ms, FieldExpiry::record_ms);
         keyspace.put(&name, exists.then(|| (head.to_bytes(), expires_at_ms)))?;
         if let Some(key) = keyspace.event_log().and_then(EventLog::last_change) {

@@ -109,11 +109,12 @@ impl<'d> Collection<'d> {
             self.expand();
             hashed(member)
         });
-        // A set that gets a member again has not changed, so it does not abort a transaction.
-        if self.kind == Kind::Set && self.main.find(&key).1.is_some() {
-            return false;
-        }
-        let is_new = self.main.put(&key, value).is_none();
+        let mut is_new = false;
+        self.main.update(&key, |old| {
+            is_new = old.is_none();
+            // A set that gets a member again has not changed, so it does not abort a transaction.
+            if is_new || self.kind != Kind::Set { Some(value) } else { None }
+        });
         if self.is_compact() && self.main.len() > COMPACT_COUNT_MAX {
             self.expand();
         }

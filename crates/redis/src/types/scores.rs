@@ -42,12 +42,29 @@ impl Collection<'_> {
 
     /// Adds a member to a sorted set, or changes its score.
     pub(crate) fn put_score(&mut self, member: &[u8], score: f64) {
-        let score = stored(score);
-        if let Some(old) = self.second.put(&hashed(member), &score) {
-            self.main.remove(&[&old, member].concat());
+        self.update_score(member, |_| Some(score));
+    }
+
+    /// Gives a member's score to `decide`, and stores the score that this returns, if any.
+    pub(crate) fn update_score(
+        &mut self,
+        member: &[u8],
+        decide: impl FnOnce(Option<f64>) -> Option<f64>,
+    ) {
+        let mut old = None;
+        let mut new = None;
+        self.second.update(&hashed(member), |value| {
+            old = value.map(decode);
+            new = decide(old).map(stored);
+            new
+        });
+        let Some(new) = new else { return };
+        if let Some(old) = old {
+            self.main.remove(&[&encode(old), member].concat());
         }
-        self.main.put(&[&score, member].concat(), &[]);
-        if self.len() > COMPACT_COUNT_MAX || member.len() > COMPACT_ITEM_LEN_MAX {
+        self.main.put(&[&new, member].concat(), &[]);
+        let is_large = self.len() > COMPACT_COUNT_MAX || member.len() > COMPACT_ITEM_LEN_MAX;
+        if is_large && self.is_compact() {
             self.meta = LARGE.to_vec();
         }
     }

@@ -95,6 +95,12 @@ impl Source for Stored<'_, '_> {
         node
     }
 
+    fn release(&self, number: u64) {
+        if let Some(id) = self.id {
+            NodeCache::release(id, number);
+        }
+    }
+
     fn read_ahead(&self, numbers: &[u64]) {
         if let Some(id) = self.id {
             self.access.keyspace.borrow_mut().read_ahead(id, numbers);

@@ -49,7 +49,6 @@ pub(crate) struct OpenString<'d, 'k> {
 }
 
 /// What a key has.
-#[expect(clippy::large_enum_variant, reason = "most are heads, and a box would allocate for each")]
 enum Stored {
     Nothing,
     Plain(Vec<u8>),

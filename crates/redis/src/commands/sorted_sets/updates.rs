@@ -89,12 +89,14 @@ pub(super) fn zadd(
     let pairs: Vec<_> = pairs.collect::<Outcome<_>>()?;
     let (mut set, mut counted, mut last) = (db.open(call.key(), Kind::SortedSet)?, 0, None);
     for (member, given) in pairs {
-        let old = set.score_of(member);
-        last = options.new_score(old, given)?;
-        if let Some(new) = last.filter(|new| Some(*new) != old) {
-            set.put_score(member, new);
+        let mut decided = Ok(None);
+        set.update_score(member, |old| {
+            decided = options.new_score(old, given);
+            let new = decided.as_ref().ok()?.filter(|new| Some(*new) != old)?;
             counted += usize::from(old.is_none() || options.counts_updates);
-        }
+            Some(new)
+        });
+        last = decided?;
     }
     match last {
         _ if !options.is_increment => out.integer(count(counted)),

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use names::Subtree;
 
-use super::node::{Child, Node};
-use super::{Place, Tree, part_of};
+use super::node::{Child, Entry, Node};
+use super::{Path, Place, Step, Tree, part_of};
 
 /// The end of the tree at which an entry is added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,12 +20,18 @@ enum End {
     Back,
 }
 
-/// An entry that is to be stored.
-struct Insertion<'e> {
-    key: &'e [u8],
-    value: &'e [u8],
-    is_replacing: bool,
-    end: Option<End>,
+/// What becomes of the entry at the end of a path, when a new one is stored there.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Present {
+    Stays,
+    IsReplaced,
+}
+
+/// A child whose place is taken, with its node if that is still known.
+#[derive(Clone, Copy)]
+struct Replaced<'n> {
+    child: Child,
+    node: Option<&'n Node>,
 }
 
 /// The pages that a removal takes as a whole.
@@ -40,72 +46,111 @@ struct Dropped {
 impl Tree<'_> {
     /// Stores a key's value, and returns the old one.
     pub(crate) fn put(&mut self, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
-        let (rank, old) = self.find(key);
-        self.insert((Place::Key(key), rank), (key, value), old.is_some());
+        let mut old = None;
+        self.update(key, |present| {
+            old = present.map(<[u8]>::to_vec);
+            Some(value)
+        });
         old
+    }
+
+    /// Gives a key's value to `decide`, and stores the value that this returns, if any.
+    pub(crate) fn update<V: AsRef<[u8]>>(
+        &mut self,
+        key: &[u8],
+        decide: impl FnOnce(Option<&[u8]>) -> Option<V>,
+    ) {
+        let Some(path) = self.path_to(Place::Key(key)) else { return };
+        let old = path.value_of(key);
+        let present = if old.is_some() { Present::IsReplaced } else { Present::Stays };
+        if let Some(value) = decide(old) {
+            self.insert(path, Entry { key, value: value.as_ref() }, present);
+        }
     }
 
     /// Removes a key, and returns its value.
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<Vec<u8>> {
-        let (rank, old) = self.find(key);
-        old.inspect(|_| self.remove_range(rank..rank + 1))
+        let path = self.path_to(Place::Key(key))?;
+        let old = path.value_of(key)?.to_vec();
+        self.remove_at(path);
+        Some(old)
     }
 
     /// Inserts a value into a list, before the one at `index` or at the end.
     pub(crate) fn insert_at(&mut self, index: usize, value: &[u8]) {
-        self.insert((Place::Index(index), index), (&[], value), false);
+        if let Some(path) = self.path_to(Place::Index(index)) {
+            self.insert(path, Entry { key: &[], value }, Present::Stays);
+        }
     }
 
     /// Replaces a value of a list.
     pub(crate) fn set_at(&mut self, index: usize, value: &[u8]) {
-        self.insert((Place::Index(index), index), (&[], value), true);
+        if let Some(path) = self.path_to(Place::Index(index)) {
+            self.insert(path, Entry { key: &[], value }, Present::IsReplaced);
+        }
     }
 
-    fn insert(
-        &mut self,
-        (place, rank): (Place<'_>, usize),
-        (key, value): (&[u8], &[u8]),
-        is_replacing: bool,
-    ) {
-        let ends = [(self.len(), End::Back), (0, End::Front)];
-        let end = ends.into_iter().find(|it| it.0 == rank && !is_replacing).map(|it| it.1);
+    fn insert(&mut self, path: Path, new: Entry<'_>, present: Present) {
         self.pages.has_changed.set(true);
-        let new = Insertion { key, value, is_replacing, end };
-        let Some(mut root) = self.insert_below(&self.root, place, &new) else { return };
-        while !self.fits_the_head(&root) {
-            let mut above = Node::with_capacity(root.level + 1, 0, 0);
-            self.store(&mut above, &[], root, None, end);
-            root = above;
+        let Step { node: ref leaf, index } = path.leaf;
+        let is_replacing = present == Present::IsReplaced && index < leaf.entry_count();
+        if is_replacing && leaf.entry(index).value == new.value {
+            return;
         }
-        self.root = root;
+        let end = match path.rank {
+            _ if is_replacing => None,
+            rank if rank == self.len() => Some(End::Back),
+            0 => Some(End::Front),
+            _ => None,
+        };
+        let replaced = index..index + usize::from(is_replacing);
+        let len = new.key.len() + new.value.len();
+        let changed = leaf.spliced(replaced, len, |leaf| leaf.push(new.key, new.value));
+        self.replace_leaf(path, changed, end);
     }
 
-    /// Returns a node with the new entry below it, unless the node itself stays as it is.
-    fn insert_below(&self, node: &Node, place: Place<'_>, new: &Insertion<'_>) -> Option<Node> {
-        let index = place.index_in(node);
-        let entry = node.entry(index);
-        if node.level == 0 {
-            let is_replacing = new.is_replacing && index < node.entry_count();
-            if is_replacing && entry.value == new.value {
-                return None;
+    /// Stores a new leaf at the end of a path, and changes the nodes above it as far as needed.
+    fn replace_leaf(&mut self, mut path: Path, leaf: Node, end: Option<End>) {
+        let mut changed = Arc::new(leaf);
+        // What `changed` has been, unless it was edited in place.
+        let mut old = Some(path.leaf.node);
+        while let Some(Step { node: mut parent, index }) = path.inner.pop() {
+            let entry = parent.entry(index);
+            let child = entry.child();
+            if changed.is_overfull(self.pages.len_max(&changed)) {
+                let replaced = Replaced { child, node: old.as_deref() };
+                changed = Arc::new(parent.spliced(index..index + 1, 0, |parent| {
+                    self.store(parent, entry.key, changed, Some(replaced), end);
+                }));
+                old = Some(parent);
+                continue;
             }
-            let replaced = index..index + usize::from(is_replacing);
-            let len = new.key.len() + new.value.len();
-            return Some(node.spliced(replaced, len, |leaf| leaf.push(new.key, new.value)));
+            let count = self.pages.store(Some(child.page), changed).count;
+            if count == child.count {
+                return;
+            }
+            self.release_below(path.inner.last());
+            Arc::make_mut(&mut parent).set_count(index, count);
+            changed = parent;
+            old = None;
         }
-        let child = entry.child();
-        let old = self.pages.load(child, node.level)?;
-        let changed = self.insert_below(&old, place.after(node.count_before(index)), new)?;
-        if changed.is_overfull(self.pages.len_max(&changed)) {
-            return Some(node.spliced(index..index + 1, 0, |parent| {
-                self.store(parent, entry.key, changed, Some((child, &old)), new.end);
-            }));
+        while !self.fits_the_head(&changed) {
+            let mut above = Node::with_capacity(changed.level + 1, 0, 0);
+            self.store(&mut above, &[], changed, None, end);
+            changed = Arc::new(above);
         }
-        let stored = self.pages.store(Some(child.page), changed);
-        if stored.count == child.count {
-            return None;
+        self.root = changed;
+    }
+
+    /// Drops the references to the node below a step, or to the root. An edit then copies that node
+    /// only while another command reads it. The caller must store it again.
+    fn release_below(&mut self, step: Option<&Step>) {
+        if let Some(Step { node, index }) = step {
+            self.pages.release(node.entry(*index).child().page);
+        } else {
+            self.root = Node::empty();
+            self.pages.source.release(self.root_number);
         }
-        Some(node.spliced(index..index + 1, 0, |parent| parent.push_child(entry.key, stored)))
     }
 
     fn fits_the_head(&self, root: &Node) -> bool {
@@ -121,18 +166,18 @@ impl Tree<'_> {
         &self,
         parent: &mut Node,
         key: &[u8],
-        node: Node,
-        old: Option<(Child, &Node)>,
+        node: Arc<Node>,
+        old: Option<Replaced<'_>>,
         end: Option<End>,
     ) {
         let mut parts = Vec::new();
-        self.split(key.to_vec(), node, end, &mut parts);
-        let same = parts.iter().position(|(_, part)| old.is_some_and(|(_, old)| old == part));
-        let mut page = old.filter(|_| same.is_none()).map(|(child, _)| child.page);
+        self.split(key.to_vec(), Arc::unwrap_or_clone(node), end, &mut parts);
+        let same = parts.iter().position(|(_, part)| old.is_some_and(|old| old.node == Some(part)));
+        let mut page = old.filter(|_| same.is_none()).map(|old| old.child.page);
         for (index, (key, part)) in parts.into_iter().enumerate() {
             let child = match old {
-                Some((child, _)) if same == Some(index) => child,
-                _ => self.pages.store(page.take(), part),
+                Some(old) if same == Some(index) => old.child,
+                _ => self.pages.store(page.take(), Arc::new(part)),
             };
             parent.push_child(&key, child);
         }
@@ -153,13 +198,37 @@ impl Tree<'_> {
     pub(crate) fn remove_range(&mut self, range: Range<usize>) {
         let Some(range) = part_of(&range, &(0..self.len())) else { return };
         let mut dropped = Dropped::default();
-        let mut root = self.remove_below(&self.root, &range, &mut dropped);
+        self.root = Arc::new(self.remove_below(&self.root, &range, &mut dropped));
         self.free(dropped);
-        while let Some((page, only)) = self.only_child(&root) {
-            self.pages.free(page);
-            root = Arc::unwrap_or_clone(only);
+        self.end_removal();
+    }
+
+    /// Removes the entry at the end of a path.
+    fn remove_at(&mut self, path: Path) {
+        let Step { node: ref leaf, index } = path.leaf;
+        let rest = leaf.spliced(index..index + 1, 0, |_| ());
+        if rest.entry_count() == 0 || self.has_become_small(leaf, &rest) {
+            // The leaf goes, or may join a neighbour.
+            return self.remove_range(path.rank..path.rank + 1);
         }
-        self.root = if root.entry_count() == 0 { Node::default() } else { root };
+        self.replace_leaf(path, rest, None);
+        self.end_removal();
+    }
+
+    fn has_become_small(&self, old: &Node, new: &Node) -> bool {
+        let quarter = self.pages.len_max(new) / 4;
+        new.len() < quarter && old.len() >= quarter
+    }
+
+    /// Drops the levels that the tree no longer needs.
+    fn end_removal(&mut self) {
+        while let Some((page, only)) = self.only_child(&self.root) {
+            self.pages.free(page);
+            self.root = only;
+        }
+        if self.root.entry_count() == 0 {
+            self.root = Node::empty();
+        }
         self.pages.has_changed.set(true);
     }
 
@@ -198,11 +267,10 @@ impl Tree<'_> {
                     continue;
                 };
                 let changed = self.remove_below(&old, &part, dropped);
-                let quarter = self.pages.len_max(&changed) / 4;
-                if changed.len() < quarter && old.len() >= quarter {
+                if self.has_become_small(&old, &changed) {
                     shrunk_pages.push(child.page);
                 }
-                rest.push_child(entry.key, self.pages.store(Some(child.page), changed));
+                rest.push_child(entry.key, self.pages.store(Some(child.page), Arc::new(changed)));
             }
         });
         for page in shrunk_pages {
@@ -256,7 +324,7 @@ impl Tree<'_> {
             return None;
         }
         self.pages.free(next.child().page);
-        let child = self.pages.store(Some(first.child().page), joined);
+        let child = self.pages.store(Some(first.child().page), Arc::new(joined));
         Some(node.spliced(index..index + 2, 0, |parent| parent.push_child(first.key, child)))
     }
 }

@@ -7,10 +7,13 @@
 //! The last three stand behind their lengths. A small collection has no pages, and its id is zero.
 //! A hash with expiring fields has a type of its own and always an id, and adds its [`FieldExpiry`].
 
+use std::sync::Arc;
+
 use bitcask::reserved::{EXPIRING_HASH, PAGED_STRING, PREFIX};
 use names::{FieldExpiry, PagesId};
 
 use super::node::{Node, put_bytes, put_number, take_bytes, take_number};
+use super::node_cache::{NodeCache, ROOT_NUMBERS};
 
 /// The type of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,14 +48,15 @@ pub(crate) struct Head {
     pub(crate) last_page: u64,
     pub(crate) page_count: u64,
     pub(crate) meta: Vec<u8>,
-    pub(crate) roots: [Node; 2],
+    pub(crate) roots: [Arc<Node>; 2],
     pub(crate) expiry: Option<FieldExpiry>,
 }
 
 impl Head {
     /// Returns the head of a collection without elements.
     pub(crate) fn new(kind: Kind) -> Self {
-        let (meta, roots) = Default::default();
+        let meta = Vec::new();
+        let roots = [Node::empty(), Node::empty()];
         Self { kind, id: None, last_page: 0, page_count: 0, meta, roots, expiry: None }
     }
 
@@ -66,9 +70,13 @@ impl Head {
         let rest = &mut rest.get(size_of::<PagesId>()..)?;
         let (last_page, page_count) = (take_number(rest)?, take_number(rest)?);
         let meta = take_bytes(rest)?.to_vec();
-        let roots = [Node::parse(take_bytes(rest)?)?, Node::parse(take_bytes(rest)?)?];
+        let id = PagesId::in_head(value);
+        // A head without an id has only leaves, which the cache does not keep.
+        let mut take_root =
+            |number| NodeCache::parse(id.unwrap_or(PagesId(0)), number, take_bytes(rest)?);
+        let roots = [take_root(ROOT_NUMBERS[0])?, take_root(ROOT_NUMBERS[1])?];
         let expiry = FieldExpiry::parse(rest);
-        Some(Self { kind, id: PagesId::in_head(value), last_page, page_count, meta, roots, expiry })
+        Some(Self { kind, id, last_page, page_count, meta, roots, expiry })
     }
 
     /// Returns how many elements are stored.
@@ -80,7 +88,7 @@ impl Head {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let id = self.id.map_or(0, |id| id.0).to_be_bytes();
         let number = if self.expiry.is_some() { EXPIRING_HASH } else { self.kind as u8 };
-        let roots_len: usize = self.roots.iter().map(Node::stored_len).sum();
+        let roots_len: usize = self.roots.iter().map(|root| root.stored_len()).sum();
         let mut out = Vec::with_capacity(FIXED_LEN_MAX + self.meta.len() + roots_len);
         out.extend_from_slice(&PREFIX);
         out.push(number);

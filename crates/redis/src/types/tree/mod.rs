@@ -12,6 +12,7 @@
 //! | `node_cache` | keeps inner nodes ready for a search |
 //! | `head` | the bytes of a collection's head, which has the roots |
 //! | `pages` | loads pages, and collects their changes |
+//! | `page_map` | finds them by their numbers |
 //!
 //! **No function returns an error.** If a page cannot be read, or memory is refused, the [`Source`]
 //! has failed. No page is loaded from then on, so each function returns at once, and the caller must
@@ -25,6 +26,7 @@ mod edit;
 mod head;
 mod node;
 mod node_cache;
+mod page_map;
 mod pages;
 mod scan;
 #[cfg(test)]
@@ -35,15 +37,20 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 pub(crate) use head::{Head, Kind};
 pub(crate) use node::{Node, put_bytes, put_number, take_bytes, take_number};
-pub(crate) use node_cache::NodeCache;
+pub(crate) use node_cache::{NodeCache, ROOT_NUMBERS};
 pub(crate) use pages::{Pages, Source};
 pub(crate) use scan::RESULT_LEN_MAX;
 
 /// Searches in the order of their keys read ahead if they look for one entry in so many. They then
 /// need a good part of all leaves.
 const DENSE_SHARE: usize = 32;
+
+/// The levels of a tree with millions of entries.
+const USUAL_LEVEL_COUNT: usize = 6;
 
 /// The direction of a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,9 +66,34 @@ enum Place<'k> {
     Index(usize),
 }
 
+/// A node on a path, and the index of the entry that the path takes there.
+struct Step {
+    node: Arc<Node>,
+    index: usize,
+}
+
+/// The nodes from the root to a place. Any other change of the tree makes a path useless.
+struct Path {
+    inner: SmallVec<[Step; USUAL_LEVEL_COUNT]>,
+    leaf: Step,
+    /// The number of entries before the place.
+    rank: usize,
+}
+
+impl Path {
+    /// Returns the value at the path's end, if that has this key.
+    fn value_of(&self, key: &[u8]) -> Option<&[u8]> {
+        let Step { node, index } = &self.leaf;
+        let entry = node.entry(*index);
+        if *index < node.entry_count() && entry.key == key { Some(entry.value) } else { None }
+    }
+}
+
 /// A tree. Its root is no page: it is stored in the collection's head.
 pub(crate) struct Tree<'s> {
-    pub(crate) root: Node,
+    pub(crate) root: Arc<Node>,
+    /// One of the [`ROOT_NUMBERS`].
+    root_number: u64,
     pages: Rc<Pages<'s>>,
     /// Whether a search announces the pages behind those that it needs.
     is_reading_ahead: Cell<bool>,
@@ -86,8 +118,8 @@ impl Place<'_> {
 }
 
 impl<'s> Tree<'s> {
-    pub(crate) fn new(root: Node, pages: &Rc<Pages<'s>>) -> Self {
-        Self { root, pages: Rc::clone(pages), is_reading_ahead: false.into() }
+    pub(crate) fn new(root: Arc<Node>, root_number: u64, pages: &Rc<Pages<'s>>) -> Self {
+        Self { root, root_number, pages: Rc::clone(pages), is_reading_ahead: false.into() }
     }
 
     /// Returns the number of entries.
@@ -97,26 +129,31 @@ impl<'s> Tree<'s> {
 
     /// Returns the number of entries with lower keys, and the key's value if it has one.
     pub(crate) fn find(&self, key: &[u8]) -> (usize, Option<Vec<u8>>) {
+        let Some(path) = self.path_to(Place::Key(key)) else { return (0, None) };
+        (path.rank, path.value_of(key).map(<[u8]>::to_vec))
+    }
+
+    /// Returns the path to a place, unless a page cannot be read.
+    fn path_to(&self, place: Place<'_>) -> Option<Path> {
         let mut rank = 0;
-        let mut loaded = None::<Arc<Node>>;
+        let mut inner = SmallVec::new();
+        let mut node = Arc::clone(&self.root);
         loop {
-            let node = loaded.as_deref().unwrap_or(&self.root);
-            let index = Place::Key(key).index_in(node);
-            let entry = node.entry(index);
+            let index = place.after(rank).index_in(&node);
             rank += node.count_before(index);
             if node.level == 0 {
-                let is_found = index < node.entry_count() && entry.key == key;
-                return (rank, is_found.then(|| entry.value.to_vec()));
+                return Some(Path { inner, leaf: Step { node, index }, rank });
             }
-            if mutant!("a rank counted from the leaves") {
+            if mutant!("a rank counted from the leaves") && matches!(place, Place::Key(_)) {
                 self.each(0..rank, Order::Ascending, |_, _| ());
             }
-            let child = entry.child();
+            let child = node.entry(index).child();
             if self.is_reading_ahead.get() && self.pages.loaded(child.page).is_none() {
                 self.pages.read_ahead(node.children_from(index));
             }
-            let Some(below) = self.pages.load(child, node.level) else { return (rank, None) };
-            loaded = Some(below);
+            let below = self.pages.load(child, node.level)?;
+            inner.push(Step { node, index });
+            node = below;
         }
     }
 

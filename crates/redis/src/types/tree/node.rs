@@ -10,9 +10,12 @@
 //! means nothing. The sweep reads inner nodes too (`names/cut.rs`).
 //!
 //! In memory a node also has the offsets of its entries and the sums of its children's counts, so a
-//! search is binary. A node is built once, from the left. An edit makes a new one.
+//! search is binary. A node is built once, from the left. An edit makes a new one, unless it only
+//! changes a child's count.
 
+use std::cmp::Ordering;
 use std::ops::Range;
+use std::sync::Arc;
 
 /// An inner node has room for so many children, however long their keys are.
 const CHILD_COUNT_MIN: usize = 4;
@@ -27,6 +30,11 @@ const USUAL_ENTRY_LEN: usize = 4;
 
 /// Most entries for which room is made on such a guess.
 const GUESSED_COUNT_MAX: usize = 128;
+
+thread_local! {
+    /// Threads do not share it, because they would contend for its reference count.
+    static EMPTY: Arc<Node> = Arc::default();
+}
 
 /// A leaf or an inner node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -61,6 +69,11 @@ pub(crate) fn put_number(mut number: u64, out: &mut Vec<u8>) {
         number >>= 7;
     }
     out.push(number.to_le_bytes()[0]);
+}
+
+/// Returns how many bytes [`put_number`] appends.
+fn number_len(number: u64) -> usize {
+    (number | 1).ilog2() as usize / 7 + 1
 }
 
 /// Takes a number from the front of `bytes`.
@@ -119,10 +132,16 @@ fn to_end(offset: usize) -> u32 {
     offset as u32
 }
 
-/// Compares keys. Most differ within a few bytes, which is too soon for `memcmp` to pay.
+/// Returns the first eight bytes of a key as a number, with zeros for those that it lacks. `bytes`
+/// begins with the key. Keys with different prefixes are ordered as these are.
 #[inline(always)]
-fn is_before(a: &[u8], b: &[u8]) -> bool {
-    a.iter().zip(b).find(|(a, b)| a != b).map_or(a.len() < b.len(), |(a, b)| a < b)
+fn prefix_of(bytes: &[u8], key_len: usize) -> u64 {
+    if let Some(first) = bytes.first_chunk() {
+        let behind_key = if key_len < first.len() { u64::MAX >> (8 * key_len) } else { 0 };
+        return u64::from_be_bytes(*first) & !behind_key;
+    }
+    let key = bytes.iter().take(key_len).enumerate();
+    key.map(|(index, byte)| u64::from(*byte) << (56 - 8 * index)).sum()
 }
 
 impl Entry<'_> {
@@ -136,6 +155,11 @@ impl Entry<'_> {
 }
 
 impl Node {
+    /// Returns a leaf without entries, and allocates nothing.
+    pub(super) fn empty() -> Arc<Self> {
+        EMPTY.with(Arc::clone)
+    }
+
     /// Returns a node without entries, with room for `count` that have `len` bytes in all.
     pub(super) fn with_capacity(level: u8, count: usize, len: usize) -> Self {
         Self {
@@ -240,22 +264,33 @@ impl Node {
 
     /// Returns the index of a leaf's first entry whose key is not before this one.
     pub(super) fn place_of(&self, key: &[u8]) -> usize {
-        if self.ends.is_empty() || !is_before(self.entry_at(0).key, key) {
-            return 0;
-        }
-        1 + self.count_later_keys(|other| is_before(other, key))
+        self.search(0, key).unwrap_or_else(|index| index)
     }
 
     /// Returns the index of the child to which a key belongs.
     pub(super) fn child_of(&self, key: &[u8]) -> usize {
-        self.count_later_keys(|other| !is_before(key, other))
+        self.search(1, key).unwrap_or_else(|index| index - 1)
     }
 
-    /// Counts the entries behind the first whose keys meet a condition. Those come first.
+    /// Searches the entries from index `low` on, with the result of [`slice::binary_search`].
     #[inline(always)]
-    fn count_later_keys(&self, is_met: impl Fn(&[u8]) -> bool) -> usize {
-        let starts = self.ends.split_last().map_or(&[][..], |(_, starts)| starts);
-        starts.partition_point(|start| is_met(self.entry_at(*start as usize).key))
+    fn search(&self, mut low: usize, key: &[u8]) -> Result<usize, usize> {
+        let prefix = prefix_of(key, key.len());
+        let mut high = self.entry_count();
+        while low < high {
+            let middle = (low + high) / 2;
+            let mut rest = self.bytes.get(self.offset_of(middle)..).unwrap_or_default();
+            let key_len = take_len(&mut rest).unwrap_or(0);
+            let _value_len = take_len(&mut rest);
+            // Most keys differ in their prefixes, which is too soon for `memcmp` to pay.
+            let by_prefix = prefix_of(rest, key_len).cmp(&prefix);
+            match by_prefix.then_with(|| rest.get(..key_len).unwrap_or_default().cmp(key)) {
+                Ordering::Less => low = middle + 1,
+                Ordering::Equal => return Ok(middle),
+                Ordering::Greater => high = middle,
+            }
+        }
+        Err(low)
     }
 
     /// Returns the index of the child that has the element at a position, or of the last.
@@ -287,15 +322,36 @@ impl Node {
     /// Appends a child to an inner node.
     pub(super) fn push_child(&mut self, key: &[u8], child: Child) {
         let numbers = [child.page, child.count as u64];
-        let value_len: u32 = numbers.iter().map(|it| (it | 1).ilog2() / 7 + 1).sum();
+        let value_len: usize = numbers.into_iter().map(number_len).sum();
         put_number(key.len() as u64, &mut self.bytes);
-        put_number(value_len.into(), &mut self.bytes);
+        put_number(value_len as u64, &mut self.bytes);
         self.bytes.extend_from_slice(key);
         for number in numbers {
             put_number(number, &mut self.bytes);
         }
         self.sums.push(self.count().saturating_add(child.count));
         self.ends.push(to_end(self.bytes.len()));
+    }
+
+    /// Changes the number of elements below a child.
+    pub(super) fn set_count(&mut self, index: usize, count: usize) {
+        let old_count = self.positions(index).len();
+        let len = number_len(count as u64);
+        if len != number_len(old_count as u64) {
+            let entry = self.entry(index);
+            let child = Child { count, ..entry.child() };
+            *self = self.spliced(index..index + 1, 0, |node| node.push_child(entry.key, child));
+            return;
+        }
+        // The count ends its entry. The high bits of its bytes only tell its length, so they stay.
+        let end = self.offset_of(index + 1);
+        let digits = self.bytes.get_mut(end.saturating_sub(len)..end).unwrap_or_default();
+        for (position, digit) in digits.iter_mut().enumerate() {
+            *digit = *digit & 0x80 | (count >> (7 * position)).to_le_bytes()[0] & 0x7f;
+        }
+        for sum in self.sums.get_mut(index..).unwrap_or_default() {
+            *sum = sum.wrapping_sub(old_count).wrapping_add(count);
+        }
     }
 
     /// Appends some entries of another node of its level.

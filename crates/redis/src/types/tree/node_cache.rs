@@ -16,6 +16,9 @@ const PLACE_COUNT: usize = 2048;
 /// Only long keys make an inner node larger.
 const KEPT_LEN_MAX: usize = 1024;
 
+/// The numbers under which the two roots of a head are kept. No page has them.
+pub(crate) const ROOT_NUMBERS: [u64; 2] = [u64::MAX, u64::MAX - 1];
+
 static PLACES: [Mutex<Option<Arc<Node>>>; PLACE_COUNT] = [const { Mutex::new(None) }; PLACE_COUNT];
 
 /// The inner nodes that this process has used lately.
@@ -32,6 +35,9 @@ fn place_of(id: PagesId, number: u64) -> MutexGuard<'static, Option<Arc<Node>>> 
 impl NodeCache {
     /// Returns the node of a page's bytes, if they are one.
     pub(crate) fn parse(id: PagesId, number: u64, bytes: &[u8]) -> Option<Arc<Node>> {
+        if bytes == [0] {
+            return Some(Node::empty());
+        }
         let is_inner = bytes.first().is_some_and(|level| *level > 0);
         if is_inner
             && let Some(kept) = &*place_of(id, number)
@@ -49,6 +55,11 @@ impl NodeCache {
         if node.level > 0 && node.len() <= KEPT_LEN_MAX {
             *place_of(id, number) = Some(Arc::clone(node));
         }
+    }
+
+    /// Drops a page's node, so that a command can edit it without a copy.
+    pub(crate) fn release(id: PagesId, number: u64) {
+        *place_of(id, number) = None;
     }
 }
 

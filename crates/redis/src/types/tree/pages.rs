@@ -3,15 +3,18 @@
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
-use foldhash::HashMap;
 use names::Subtree;
 
 use super::node::{Child, Node};
+use super::page_map::PageMap;
 
 /// Where stored pages and memory come from.
 pub(crate) trait Source {
     /// Returns a stored page, if it can be read.
     fn read(&self, number: u64) -> Option<Arc<Node>>;
+
+    /// Drops whatever it keeps of a page or a root, because that is about to change.
+    fn release(&self, number: u64);
 
     /// Says that these pages will probably be read next, in this order.
     fn read_ahead(&self, numbers: &[u64]);
@@ -31,9 +34,6 @@ pub(crate) trait Source {
 
 /// Most bytes of unchanged pages that stay in memory, besides the last one.
 const KEPT_LEN_MAX: usize = 4 << 20;
-
-/// The pages that a command for one element uses at most, in a collection of a usual size.
-const USUAL_PAGE_COUNT: usize = 14;
 
 /// What a page in memory takes besides its entries.
 const PAGE_HEAD_LEN: usize = 64;
@@ -60,20 +60,13 @@ pub(crate) struct Pages<'s> {
     pub(crate) cut_count_min: usize,
     pub(crate) cut_off: RefCell<Vec<Subtree>>,
     /// Unchanged pages that may be needed again, and their bytes.
-    kept: RefCell<HashMap<u64, Arc<Node>>>,
+    kept: RefCell<PageMap<Arc<Node>>>,
     kept_len: Cell<usize>,
     /// `None` deletes a page.
-    changes: RefCell<HashMap<u64, Option<Arc<Node>>>>,
+    changes: RefCell<PageMap<Option<Arc<Node>>>>,
     changes_len: Cell<usize>,
     /// Other bytes that the command needs for this collection.
     held_len: Cell<usize>,
-}
-
-/// Gives a table its first memory: enough for the paths of a usual command, so it need not grow.
-fn make_room<T>(table: &mut HashMap<u64, T>) {
-    if table.capacity() == 0 {
-        table.reserve(USUAL_PAGE_COUNT);
-    }
 }
 
 fn memory_len(node: Option<&Arc<Node>>) -> usize {
@@ -116,8 +109,8 @@ impl<'s> Pages<'s> {
 
     /// Returns a page if it is in memory.
     pub(super) fn loaded(&self, page: u64) -> Option<Arc<Node>> {
-        let changed = self.changes.borrow().get(&page).cloned().flatten();
-        changed.or_else(|| self.kept.borrow().get(&page).cloned())
+        let changed = self.changes.borrow().get(page).cloned().flatten();
+        changed.or_else(|| self.kept.borrow().get(page).cloned())
     }
 
     /// Returns a child of a node on `level`, and keeps it for a while.
@@ -157,11 +150,13 @@ impl<'s> Pages<'s> {
         // The lowest levels go first, because their pages are needed again least often.
         if self.kept_len.get() > KEPT_LEN_MAX {
             for level in (0..=u8::MAX).take_while(|_| self.kept_len.get() > KEPT_LEN_MAX / 2) {
-                kept.retain(|_, node| node.level > level);
-                self.kept_len.set(kept.values().map(Some).map(memory_len).sum());
+                self.kept_len.set(0);
+                for (page, node) in kept.take_all().into_iter().filter(|(_, it)| it.level > level) {
+                    self.kept_len.set(self.kept_len.get() + memory_len(Some(&node)));
+                    kept.insert(page, node);
+                }
             }
         }
-        make_room(&mut kept);
         kept.insert(page, Arc::clone(node));
         self.grow(&self.kept_len, memory_len(Some(node)));
     }
@@ -187,24 +182,30 @@ impl<'s> Pages<'s> {
 
     fn change(&self, page: u64, node: Option<Arc<Node>>) {
         let len = memory_len(node.as_ref());
-        let mut changes = self.changes.borrow_mut();
-        make_room(&mut changes);
-        if let Some(old) = changes.insert(page, node) {
+        if let Some(old) = self.changes.borrow_mut().insert(page, node) {
             self.changes_len.set(self.changes_len.get() - memory_len(old.as_ref()));
         }
-        drop(changes);
         self.grow(&self.changes_len, len);
     }
 
     fn remove_change(&self, page: u64) {
-        if let Some(old) = self.changes.borrow_mut().remove(&page) {
+        if let Some(old) = self.changes.borrow_mut().remove(page) {
             self.changes_len.set(self.changes_len.get() - memory_len(old.as_ref()));
+        }
+    }
+
+    /// Drops all references to a page's node, even if it has changed. The caller must store it again.
+    pub(super) fn release(&self, page: u64) {
+        self.remove_change(page);
+        if let Some(old) = self.kept.borrow_mut().remove(page) {
+            self.kept_len.set(self.kept_len.get() - memory_len(Some(&old)));
+            self.source.release(page);
         }
     }
 
     /// Takes the changes, in the order of their pages. `None` deletes a page.
     pub(crate) fn take_changes(&self) -> Vec<(u64, Option<Arc<Node>>)> {
-        let mut changes = Vec::from_iter(self.changes.take());
+        let mut changes = self.changes.borrow_mut().take_all();
         changes.sort_unstable_by_key(|(page, _)| *page);
         self.changes_len.set(0);
         self.grow(&self.changes_len, 0);
@@ -212,14 +213,14 @@ impl<'s> Pages<'s> {
     }
 
     /// Stores a node, in a new page unless it has one.
-    pub(super) fn store(&self, page: Option<u64>, node: Node) -> Child {
+    pub(super) fn store(&self, page: Option<u64>, node: Arc<Node>) -> Child {
         let page = page.unwrap_or_else(|| {
             self.count.set(self.count.get() + 1);
             self.last.set(self.last.get() + 1);
             self.last.get()
         });
         let child = Child { page, count: node.count() };
-        self.change(page, Some(Arc::new(node)));
+        self.change(page, Some(node));
         child
     }
 

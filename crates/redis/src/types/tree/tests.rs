@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use fastrand::Rng;
 
-use super::{Node, Order, Pages, Source, Tree};
+use super::{Node, Order, Pages, Place, Source, Tree};
 
 /// A stored tree, which each operation opens anew.
 #[derive(Default)]
 struct Stored {
     pages: RefCell<BTreeMap<u64, Vec<u8>>>,
-    root: RefCell<Node>,
+    root: RefCell<Arc<Node>>,
     numbers: Cell<(u64, u64)>,
     leaf_len_max: usize,
     has_short_leaves: bool,
@@ -27,6 +27,8 @@ impl Source for &Stored {
         self.read_count.set(self.read_count.get() + 1);
         Node::parse(self.pages.borrow().get(&number)?).map(Arc::new)
     }
+
+    fn release(&self, _: u64) {}
 
     fn read_ahead(&self, _: &[u64]) {}
 
@@ -51,7 +53,7 @@ impl Stored {
     fn with<T>(&self, run: impl FnOnce(&mut Tree<'_>) -> T) -> T {
         let leaves = (self.leaf_len_max, self.has_short_leaves);
         let pages = Rc::new(Pages::new(self, self.numbers.get(), leaves));
-        let mut tree = Tree::new(self.root.borrow().clone(), &pages);
+        let mut tree = Tree::new(self.root.borrow().clone(), 0, &pages);
         let (damage_count, result) = (self.damage_count.get(), run(&mut tree));
         if self.damage_count.get() == damage_count {
             for (number, node) in pages.take_changes() {
@@ -198,6 +200,33 @@ fn a_large_element_is_not_written_again_for_its_neighbours() {
     stored.written_len.set(0);
     [1, 0].into_iter().for_each(|index| stored.with(|tree| tree.insert_at(index, b"small")));
     assert!(stored.written_len.get() < 100);
+}
+
+#[test]
+fn a_count_changes_in_place_unless_another_command_reads_the_node() {
+    let stored = list_of(2005, &[0; 100]);
+    stored.with(|tree| {
+        let shared = Arc::clone(&tree.root);
+        tree.insert_at(2005, b"a");
+        assert_eq!((shared.count(), tree.len()), (2005, 2006));
+        let addresses = |tree: &Tree<'_>| {
+            let path = tree.path_to(Place::Index(2005)).unwrap();
+            path.inner.iter().map(|step| Arc::as_ptr(&step.node)).collect::<Vec<_>>()
+        };
+        let before = addresses(tree);
+        tree.insert_at(2006, b"b");
+        assert_eq!((before.len(), addresses(tree)), (2, before));
+    });
+}
+
+#[test]
+fn a_count_is_stored_right_when_its_length_changes() {
+    let mut node = Node::parse(&[1, 1, 2, b'a', 7, 1, 1, 2, b'b', 8, 5]).unwrap();
+    for count in [127, 128, 300, 16_383, 16_384, 20_000, 127, 1] {
+        node.set_count(0, count);
+        assert_eq!((node.count(), node.entry(0).child().page), (count + 5, 7));
+        assert_eq!(Node::parse(&node.to_bytes()).as_ref(), Some(&node));
+    }
 }
 
 #[test]
