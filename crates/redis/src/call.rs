@@ -437,6 +437,18 @@ impl<'a> Call<'a> {
         self.key_indexes().chain(declared).map(|index| self.arg(index))
     }
 
+    /// Returns the position of its only key, for the usual commands and scripts that name just one.
+    #[inline]
+    pub(crate) fn only_key_index(&self) -> Option<u8> {
+        if self.command.has_fixed_key() {
+            Some(1)
+        } else if self.is_script() && self.arg(2) == b"1" && self.args.len() > 3 {
+            Some(3)
+        } else {
+            None
+        }
+    }
+
     fn key_indexes(&self) -> impl Iterator<Item = usize> {
         let more = self.command.more_keys.map_or(0..0, |more_keys| more_keys(self));
         let step = if self.command.is(Flag::KeysWithValues) { 2 } else { 1 };
@@ -463,7 +475,11 @@ impl<'a> Call<'a> {
     /// Checks the lengths of keys and of all other arguments, wherever the command comes from.
     pub(crate) fn check_lengths(&self) -> Outcome<()> {
         let CallContext { key_len_max, value_len_max, .. } = self.cx;
-        self.key_indexes().try_for_each(|at| self.cx.check_key_len(self.arg(at)))?;
+        if self.command.has_fixed_key() {
+            self.cx.check_key_len(self.key())?;
+        } else {
+            self.key_indexes().try_for_each(|at| self.cx.check_key_len(self.arg(at)))?;
+        }
         match self.args.iter().all(|arg| arg.len() <= value_len_max.max(key_len_max)) {
             true => Ok(()),
             // A payload holds a whole collection. Its elements are checked when they are read.

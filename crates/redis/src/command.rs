@@ -283,8 +283,9 @@ impl Command {
     }
 
     /// Returns whether it has any of these flags.
+    #[inline]
     pub(crate) fn is_any(&self, flags: &[Flag]) -> bool {
-        flags.iter().any(|flag| self.is(*flag))
+        self.flag_bits & flags.iter().fold(0, |bits, flag| bits | flag.bit()) != 0
     }
 
     /// Returns the names of its flags in Redis.
@@ -305,6 +306,12 @@ impl Command {
             Some((one, Merge::Sum)) if arg_count == 2 => one,
             _ => self,
         }
+    }
+
+    /// Returns whether its first argument is always its only key.
+    #[inline]
+    pub(crate) fn has_fixed_key(&self) -> bool {
+        self.keys == (1, 1, 1) && self.more_keys.is_none() && !self.is(Flag::Sub)
     }
 
     /// Returns the positions of the keys among this many arguments of a [`Call`], which has a subcommand as its first one.

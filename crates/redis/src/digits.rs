@@ -3,6 +3,9 @@
 /// Whole numbers up to this one are written without an exponent.
 const WHOLE_MAX: f64 = (1_u64 << 62) as f64;
 
+/// The digits of that number.
+const WHOLE_DIGIT_COUNT: usize = 19;
+
 /// How many digits a float gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Digits {
@@ -25,7 +28,7 @@ impl Digits {
 /// Returns the shortest digits of a finite number, with an exponent where Redis 7.4 has one.
 fn shortest(number: f64) -> String {
     if number.fract() == 0.0 && number.abs() <= WHOLE_MAX {
-        return format!("{number:.0}");
+        return format_digits(number, WHOLE_DIGIT_COUNT);
     }
     let scientific = format!("{number:e}");
     let (digits, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));

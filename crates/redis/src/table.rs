@@ -3,6 +3,7 @@
 //! Arity, flags and positions of keys are those of Redis. A subcommand has a row of its own:
 //! `object|encoding`.
 
+use std::ptr;
 use std::sync::LazyLock;
 
 use foldhash::HashMap;
@@ -18,6 +19,10 @@ static ALL: LazyLock<Vec<&'static Command>> = LazyLock::new(|| {
 
 static POSITIONS: LazyLock<HashMap<&'static [u8], usize>> =
     LazyLock::new(|| all().iter().map(|command| command.name.as_bytes()).zip(0..).collect());
+
+/// The positions by the addresses of the rows, which are quicker to find than names.
+static ROW_POSITIONS: LazyLock<HashMap<usize, usize>> =
+    LazyLock::new(|| all().iter().map(|row| ptr::from_ref(*row).addr()).zip(0..).collect());
 
 /// No command has a longer name, with that of its subcommand.
 const NAME_LEN_MAX: usize = 32;
@@ -35,6 +40,12 @@ pub(crate) fn position(name: &[u8]) -> Option<usize> {
         *lower = letter.to_ascii_lowercase();
     }
     POSITIONS.get(&*lowercase).copied()
+}
+
+/// Returns the position in [`all`] of a row, or of the command whose form for one key it is.
+pub(crate) fn position_of(row: &Command) -> Option<usize> {
+    let known = ROW_POSITIONS.get(&ptr::from_ref(row).addr()).copied();
+    known.or_else(|| position(row.name.as_bytes()))
 }
 
 /// Returns the command of this name, in letters of any case. A subcommand stands behind a bar.

@@ -116,14 +116,14 @@ fn profile_of(request: &Request<'_>, slot: SlotId, shape: u64, node: &Node) -> P
 impl<'a> Job<'a> {
     /// Returns the job for a request of one of this server's own clients.
     pub(super) fn of_client(reach: &Arc<Reach>, request: Request<'a>) -> Self {
-        let mut job = Self::new(&reach.node, request);
-        if job.may_run_long() {
-            job.reach = Some(Arc::clone(reach));
-        }
-        job
+        Self::with_reach(&reach.node, Some(reach), request)
     }
 
     pub(super) fn new(node: &Node, request: Request<'a>) -> Self {
+        Self::with_reach(node, None, request)
+    }
+
+    fn with_reach(node: &Node, reach: Option<&Arc<Reach>>, request: Request<'a>) -> Self {
         // A request that clears a slot names the slot instead of a key.
         let token = match request.cleared_position().and_then(SlotId::new) {
             Some(slot) => slot.first_token(),
@@ -159,7 +159,7 @@ impl<'a> Job<'a> {
             is_retry: false,
             choice,
             may_put_blindly: !needs_run && node.allows_blind_puts(slot),
-            reach: None,
+            reach: if may_run_long { reach.cloned() } else { None },
             event_classes: node.event_classes(),
             fixed_time: None,
             locked_at: None,

@@ -93,6 +93,9 @@ impl RespSession {
         session.cx.now_ms = now_ms();
         session.login.refresh();
         let next = loop {
+            if input.is_empty() {
+                break Next::Continue;
+            }
             let mut args = window.take_args();
             match reader.read(input, &mut args) {
                 Ok(Some(len)) => *input = input.get(len..).unwrap_or_default(),

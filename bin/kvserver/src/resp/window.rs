@@ -19,9 +19,9 @@ use crate::recycle;
 /// Bytes of each buffer that is kept between windows.
 const KEPT_LEN_MAX: usize = 16 * 1024;
 
-/// Most lists of arguments that are kept, and the longest one. That is 6 KiB.
+/// Most lists of arguments that are kept, and the longest one. That is 12 KiB.
 const SPARE_COUNT_MAX: usize = 32;
-const SPARE_ARG_COUNT_MAX: usize = 8;
+const SPARE_ARG_COUNT_MAX: usize = 16;
 
 /// The memory of windows that have ended.
 static SPARE: Pool<Spare> = Pool::empty();
@@ -53,7 +53,7 @@ pub(super) struct Window<'a, 'c> {
     /// Whether it has waited for eviction already.
     is_admitted: bool,
     read_buf: Vec<u8>,
-    spare_args: Vec<Vec<Arg<'a>>>,
+    spare_args: Vec<Vec<Arg<'static>>>,
 }
 
 impl<'a, 'c> Window<'a, 'c> {
@@ -83,7 +83,7 @@ impl<'a, 'c> Window<'a, 'c> {
 
     /// Keeps the memory of these arguments for a later command.
     pub(super) fn keep_args(&mut self, args: Vec<Arg<'a>>) {
-        self.spare_args.push(args);
+        keep_short(&mut self.spare_args, args);
     }
 
     /// Adds a reply that is known already.
@@ -220,7 +220,10 @@ impl<'a, 'c> Window<'a, 'c> {
         );
         self.messages.clear();
 
-        self.spare_args.extend(self.jobs.drain(..).map(|job| job.request.into_args()));
+        for job in &mut self.jobs {
+            keep_short(&mut self.spare_args, job.request.take_args());
+        }
+        self.jobs.clear();
         self.jobs_len = 0;
         self.texts.clear();
         self.wait_count += 1;
@@ -230,14 +233,21 @@ impl<'a, 'c> Window<'a, 'c> {
     /// Executes what is left, and gives its memory back.
     pub(super) fn finish(mut self) {
         self.flush();
-        let Self { connection, jobs, read_buf, spare_args, .. } = self;
+        let Self { connection, jobs, read_buf, mut spare_args, .. } = self;
         connection.meter.charge(None);
-        let short = spare_args.into_iter().filter(|args| args.capacity() <= SPARE_ARG_COUNT_MAX);
+        spare_args.truncate(SPARE_COUNT_MAX);
         SPARE.put(Spare {
             read_buf: if read_buf.capacity() > KEPT_LEN_MAX { Vec::new() } else { read_buf },
             jobs: recycle(jobs),
-            args: short.take(SPARE_COUNT_MAX).map(recycle).collect(),
+            args: spare_args,
         });
+    }
+}
+
+/// Keeps the memory of a list of arguments, unless it is long.
+fn keep_short(spare: &mut Vec<Vec<Arg<'static>>>, args: Vec<Arg<'_>>) {
+    if args.capacity() <= SPARE_ARG_COUNT_MAX {
+        spare.push(recycle(args));
     }
 }
 

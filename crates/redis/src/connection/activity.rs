@@ -27,7 +27,7 @@ impl Activity {
 
     /// Notes a command that differs from the one before.
     pub(crate) fn note_command(&self, command: &Command) {
-        let position = table::position(command.name.as_bytes());
+        let position = table::position_of(command);
         self.command_number.store(position.map_or(0, |position| position + 1), Relaxed);
     }
 

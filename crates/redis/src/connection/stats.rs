@@ -134,9 +134,7 @@ impl Meter {
     fn add(&mut self, command: &'static Command, counts: Counts) {
         match self.noted.iter_mut().rfind(|(noted, ..)| std::ptr::eq(*noted, command)) {
             Some((_, _, sums)) => sums.iter_mut().zip(counts).for_each(|(sum, more)| *sum += more),
-            None => self
-                .noted
-                .extend(table::position(command.name.as_bytes()).map(|at| (command, at, counts))),
+            None => self.noted.extend(table::position_of(command).map(|at| (command, at, counts))),
         }
     }
 

@@ -46,8 +46,8 @@ pub struct Request<'a> {
     scope: Scope,
     /// The [names] of its keys, if any is not in database 0. Otherwise they are the keys themselves.
     names: Box<[Vec<u8>]>,
-    /// Whether it is a command whose first argument is its only key.
-    has_fixed_key: bool,
+    /// As [`Call::only_key_index`].
+    only_key_index: Option<u8>,
     survey: KeptSurvey,
 }
 
@@ -92,12 +92,10 @@ impl<'a> Request<'a> {
         transaction: Option<Box<Transaction<'a>>>,
         scope: Scope,
     ) -> Self {
-        let command = call.command;
-        let has_fixed_key =
-            command.keys == (1, 1, 1) && command.more_keys.is_none() && !command.is(Flag::Sub);
+        let only_key_index = call.only_key_index();
         let names = Box::default();
         let survey = KeptSurvey::default();
-        let mut request = Self { call, transaction, scope, names, has_fixed_key, survey };
+        let mut request = Self { call, transaction, scope, names, only_key_index, survey };
         // An empty argument is rare, and quicker to find than the keys.
         let may_have_names =
             |call: &Call<'_>| call.cx.database > 0 || call.args.iter().any(|arg| arg.is_empty());
@@ -137,6 +135,13 @@ impl<'a> Request<'a> {
         self.call.args
     }
 
+    /// Does the same without moving the request, which may only be dropped afterwards.
+    #[doc(hidden)]
+    #[inline]
+    pub fn take_args(&mut self) -> Vec<Arg<'a>> {
+        std::mem::take(&mut self.call.args)
+    }
+
     fn steps(&self) -> impl Iterator<Item = &Step<'a>> {
         self.transaction.iter().flat_map(|transaction| &transaction.steps)
     }
@@ -156,14 +161,12 @@ impl<'a> Request<'a> {
         std::iter::from_fn(move || several.as_mut().map_or_else(|| only.take(), Iterator::next))
     }
 
-    /// Returns the name of its key, if it is a command that always has exactly one. Most requests
-    /// are, and they are asked for their keys several times.
+    /// Returns the name of its key, if it plainly has exactly one. Most requests
+    /// have, and they are asked for their keys several times.
     #[inline]
     fn only_key(&self) -> Option<&[u8]> {
-        if !self.has_fixed_key {
-            return None;
-        }
-        Some(self.names.first().map_or_else(|| self.call.arg(1), Vec::as_slice))
+        let index = self.only_key_index?.into();
+        Some(self.names.first().map_or_else(|| self.call.arg(index), Vec::as_slice))
     }
 
     fn all_keys(&self) -> impl Iterator<Item = &[u8]> {
@@ -288,7 +291,7 @@ impl<'a> Request<'a> {
     #[must_use]
     #[inline]
     pub fn has_one_key(&self) -> bool {
-        if self.is_simple() || self.has_fixed_key {
+        if self.is_simple() || self.only_key_index.is_some() {
             return true;
         }
         let mut keys = self.all_keys();
@@ -382,7 +385,7 @@ impl<'a> Request<'a> {
     #[inline]
     pub fn shape(&self) -> u64 {
         let row = |call: &Call<'_>| std::ptr::from_ref::<Command>(call.command).addr() as u64;
-        if self.is_simple() || self.has_fixed_key {
+        if self.is_simple() || self.call.command.has_fixed_key() {
             return row(&self.call);
         }
         let mut hasher = FixedState::default().build_hasher();
@@ -460,7 +463,7 @@ impl<'a> Request<'a> {
             transaction,
             scope,
             names,
-            has_fixed_key: self.has_fixed_key,
+            only_key_index: self.only_key_index,
             survey: self.survey.clone(),
         }
     }
