@@ -16,6 +16,7 @@
 mod cut;
 mod field_expiry;
 mod paged_string;
+mod token_cache;
 
 use std::borrow::Cow;
 use std::ops::Deref;
@@ -30,6 +31,8 @@ pub use cut::{Cut, Subtree};
 pub use field_expiry::{Deadlines, FieldExpiry};
 #[doc(hidden)]
 pub use paged_string::{PagedString, ReadPage, StringLayout};
+#[doc(hidden)]
+pub use token_cache::TokenCache;
 
 /// The number of databases.
 pub const DATABASE_COUNT: u8 = 16;

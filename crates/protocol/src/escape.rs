@@ -24,6 +24,9 @@ const BLOCK_LEN: usize = 32;
 /// The same for shorter pieces, such as keys.
 const WORD_LEN: usize = 8;
 
+/// The most memory that a text's bytes get before they are counted.
+const UNMEASURED_LEN_MAX: usize = 4096;
+
 /// Where the text stands. In keys a space must be escaped too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
@@ -57,7 +60,9 @@ pub fn unescape(text: &[u8], place: Place, len_max: usize) -> Result<Cow<'_, [u8
 }
 
 fn unescape_copy(text: &[u8], place: Place, len_max: usize) -> Result<Vec<u8>, Refusal> {
-    let len = unescaped_len(text, place)?;
+    // A short text is not measured first: its own length is about right.
+    let is_short = text.len() <= UNMEASURED_LEN_MAX.min(len_max);
+    let len = if is_short { text.len() } else { unescaped_len(text, place)? };
     if len > len_max {
         return Err(Refusal::TooLong(len));
     }
@@ -65,7 +70,8 @@ fn unescape_copy(text: &[u8], place: Place, len_max: usize) -> Result<Vec<u8>, R
     let mut rest = text;
     while let Some(at) = next_escape(rest) {
         let (plain, escape) = rest.split_at(at);
-        let (byte, escape_len) = read_escape(escape, place).ok_or(Refusal::BadEscape(at))?;
+        let refusal = Refusal::BadEscape(text.len() - escape.len());
+        let (byte, escape_len) = read_escape(escape, place).ok_or(refusal)?;
         if !plain.is_empty() {
             bytes.extend_from_slice(plain);
         }

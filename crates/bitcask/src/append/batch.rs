@@ -53,6 +53,12 @@ impl Batch {
         Self { bytes, records, has_put: false, uses_reserve: false, version: Version::Plain }
     }
 
+    /// Makes room for `count` more records of `len` bytes in all.
+    pub(crate) fn reserve(&mut self, count: usize, len: usize) {
+        self.bytes.reserve(len + HEADER_LEN * count);
+        self.records.reserve(count);
+    }
+
     pub(crate) fn push(&mut self, write: &Write<'_>, generation: Generation) {
         if mutant!("overwrite in two records") && write.op != Op::Delete {
             let lsn = Lsn(write.lsn.0 - 1);

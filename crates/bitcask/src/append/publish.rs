@@ -185,7 +185,7 @@ impl Engine {
             slot,
             &RecordInfo { generation, content, entry, expires_at_ms, request, key, bytes: None },
         );
-        if content == Content::Key && !slot.table.is_cleared(&entry) {
+        if copy_count > 0 && content == Content::Key && !slot.table.is_cleared(&entry) {
             slot.table.add_older_value_count(self.keydir.hash(key), key, copy_count);
         }
         effect

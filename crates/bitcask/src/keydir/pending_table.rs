@@ -115,7 +115,7 @@ impl Map {
 
     /// Takes in a record that is not here.
     fn insert(&mut self, lsn: Lsn, key: &[u8], new: Pending) {
-        let at = (lsn, Name::from(key));
+        let at = (lsn, Name::from_slice(key));
         match self {
             Self::Queue(queue) if queue.back().is_none_or(|(last, _)| *last < at) => {
                 queue.push_back((at, new))

@@ -124,11 +124,16 @@ impl RecordCache {
         }
     }
 
-    /// Overwrites the record kept under `hash`, if there is one, or forgets it if `record` does not fit into its place. So
-    /// writes never push out what is read.
+    /// Overwrites the record kept under `hash`, if there is one, or forgets it if `record` fits neither into its place
+    /// nor into space that the ring has never used. So writes never push out what is read.
     pub(crate) fn overwrite(&mut self, hash: u64, record: &[u8]) {
         let Some(place) = self.place(hash) else { return };
         let Some(old) = self.range(place).filter(|old| record.len() <= old.len()) else {
+            // A leaf grows with each push, and the next push reads it under the server's lock.
+            let has_space = self.position + record.len() as u64 <= self.ring.len() as u64;
+            if has_space && record.len() <= RECORD_LEN_MAX {
+                return self.append(hash, record);
+            }
             return self.forget(hash);
         };
         put_at(&mut self.ring, old.start, record);

@@ -55,7 +55,18 @@ impl Store {
     pub fn prepare(&self, writes: &[Write<'_>]) -> Result<Prepared> {
         let len = self.check_limits(writes)?;
         let mut prepared = Prepared { batch: Batch::with_capacity(writes.len(), len) };
-        writes.iter().try_for_each(|write| self.encode(&mut prepared, write))?;
+        self.encode(&mut prepared, writes)?;
+        Ok(prepared)
+    }
+
+    /// Does the same behind the writes of `prepared`, and in their memory.
+    ///
+    /// # Errors
+    /// As [`prepare`](Self::prepare).
+    #[doc(hidden)]
+    pub fn prepare_behind(&self, mut prepared: Prepared, writes: &[Write<'_>]) -> Result<Prepared> {
+        prepared.batch.reserve(writes.len(), self.check_limits(writes)?);
+        self.encode(&mut prepared, writes)?;
         Ok(prepared)
     }
 
@@ -64,18 +75,24 @@ impl Store {
     /// # Errors
     /// As [`prepare`](Self::prepare); `prepared` is as it was.
     pub fn prepare_more(&self, prepared: &mut Prepared, write: &Write<'_>) -> Result<()> {
-        self.check_limits(std::slice::from_ref(write))?;
-        self.encode(prepared, write)
+        let writes = std::slice::from_ref(write);
+        self.check_limits(writes)?;
+        self.encode(prepared, writes)
     }
 
-    fn encode(&self, prepared: &mut Prepared, write: &Write<'_>) -> Result<()> {
-        let (generation, slot) = self.engine.keydir.lock_living(write.slot)?;
-        if slot.table.is_full() {
-            let max = slot.table.memory_len() as u64;
-            return Err(Error::Limit { what: "slot", len: max, max });
+    fn encode(&self, prepared: &mut Prepared, writes: &[Write<'_>]) -> Result<()> {
+        for of_slot in writes.chunk_by(|one, next| one.slot == next.slot) {
+            let Some(first) = of_slot.first() else { continue };
+            let (generation, slot) = self.engine.keydir.lock_living(first.slot)?;
+            if slot.table.is_full() {
+                let max = slot.table.memory_len() as u64;
+                return Err(Error::Limit { what: "slot", len: max, max });
+            }
+            drop(slot);
+            for write in of_slot {
+                prepared.batch.push(write, generation);
+            }
         }
-        drop(slot);
-        prepared.batch.push(write, generation);
         Ok(())
     }
 

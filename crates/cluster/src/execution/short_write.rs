@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use budget::{Allowance, Exit, Spent};
-use names::{Deadlines, FieldExpiry, is_page, token_of};
+use names::{Deadlines, FieldExpiry, TokenCache, is_page};
 use smallvec::SmallVec;
 
 use crate::event::{Outcome, Refusal};
@@ -24,6 +24,9 @@ use crate::write::Write;
 
 /// Shorter values do not count against [`READ_LEN_MAX`]: all keys of an update have 4 MiB of them.
 const COUNTED_LEN_MIN: usize = 4096;
+
+/// An update with several changes usually has the paths of one collection.
+const USUAL_CHANGE_COUNT: usize = 12;
 
 /// A change of one key.
 #[derive(Debug)]
@@ -60,6 +63,7 @@ struct Run<'a> {
     /// The slot and the key of the operation.
     own_slot: SlotId,
     own_key: &'a [u8],
+    tokens: TokenCache,
     ran: Ran,
     announcements: BTreeMap<SlotId, Announcement>,
     refusal: Option<Refusal>,
@@ -232,7 +236,7 @@ impl Records for Run<'_> {
         if key == self.own_key {
             self.own_slot
         } else {
-            self.server.map().ring().slot_of(token_of(key))
+            self.server.map().ring().slot_of(self.tokens.token_of(key))
         }
     }
 
@@ -292,6 +296,9 @@ impl Records for Run<'_> {
         if state != NewState::Same && self.check(slot, key, Intent::Write).is_ok() {
             let is_own = slot == self.own_slot && key == self.own_key;
             let key = if is_own { None } else { Some(key.into()) };
+            if self.ran.changes.len() == 1 {
+                self.ran.changes.grow(USUAL_CHANGE_COUNT);
+            }
             self.ran.changes.push(KeyChange { slot, key, state });
         }
     }
@@ -402,6 +409,7 @@ impl Server {
             storage,
             own_slot: slot,
             own_key: key,
+            tokens: TokenCache::default(),
             ran: Ran::default(),
             announcements: BTreeMap::new(),
             refusal: None,

@@ -15,6 +15,10 @@ const DIGIT_COUNT_MAX: usize = 20;
 /// Appends the decimal digits of a number.
 #[inline]
 pub(super) fn digits(out: &mut Vec<u8>, mut value: u64) {
+    // Epochs and counts mostly have one digit.
+    if let Ok(digit @ ..10) = u8::try_from(value) {
+        return out.push(b'0' + digit);
+    }
     let mut digits = [b'0'; DIGIT_COUNT_MAX];
     let mut start = DIGIT_COUNT_MAX;
     // Two at a time, which halves the number of dependent divisions.

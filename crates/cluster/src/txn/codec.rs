@@ -11,6 +11,9 @@
 
 use crate::types::{Bytes, Lsn, SlotId};
 
+/// Most steps and votes have fewer bytes, so their buffers need not grow.
+const USUAL_LEN: usize = 256;
+
 /// A type with a form in bytes.
 pub trait Wire: Sized {
     /// Appends its bytes.
@@ -21,7 +24,7 @@ pub trait Wire: Sized {
 
     /// Returns its bytes.
     fn to_bytes(&self) -> Vec<u8> {
-        let mut out = Vec::new();
+        let mut out = Vec::with_capacity(USUAL_LEN);
         self.put(&mut out);
         out
     }

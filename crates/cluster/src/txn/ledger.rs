@@ -78,7 +78,7 @@ fn key(kind: u8, number: u64) -> Vec<u8> {
 }
 
 pub(crate) fn vote_key(place: usize) -> Bytes {
-    key(VOTE, place as u64).into()
+    if place == 0 { FIRST_VOTE.into() } else { key(VOTE, place as u64).into() }
 }
 
 pub(crate) fn commit_key(place: usize) -> Bytes {
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn the_records_of_transactions_keep_their_bytes() {
-        assert_eq!(*vote_key(0), FIRST_VOTE);
+        assert_eq!(key(VOTE, 0), FIRST_VOTE);
         assert_eq!(commit_key(300)[PREFIX.len()..], *b"c\xac\x02");
         let reply = reply_record(RequestId { client: 5, number: 130 }, b":1", 9);
         assert_eq!(reply.key[PREFIX.len()..], *b"r\x05\x02");

@@ -190,7 +190,8 @@ impl Stage {
             let points = points.map(|(slot, lsn)| (engine_slot(slot), lsn));
             let is_persisted =
                 |(slot, _): &_| !self.is_standalone || store.commit_point(*slot).is_some();
-            let points: Vec<_> = points.filter(is_persisted).collect();
+            let mut points: Vec<_> = points.collect();
+            points.retain(is_persisted);
             // The commit points may include records that a failed write has lost.
             if !self.has_failed {
                 store.set_commit_points(&points);

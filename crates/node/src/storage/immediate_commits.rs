@@ -64,11 +64,12 @@ impl ImmediateCommits {
         store: &Store,
         writes: &[Write<'_>],
     ) -> Result<(), Error> {
-        let mut batch = store.prepare(writes)?;
+        self.flush(store)?;
+        let memory = self.prepared.take().unwrap_or_else(Prepared::none);
+        let mut batch = store.prepare_behind(memory, writes)?;
         if !mutant!("a batch committed record by record") {
             batch.group(0..writes.len());
         }
-        self.flush(store)?;
         self.prepared = Some(batch);
         simulation::with(|it| it.note_staged(writes));
         self.flush(store)

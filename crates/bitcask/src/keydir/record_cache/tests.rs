@@ -114,6 +114,17 @@ fn a_record_that_gets_an_expiry_time_by_a_write_goes_at_that_time() {
 }
 
 #[test]
+fn a_record_that_grows_stays_while_the_ring_has_unused_space() {
+    let mut alone = Alone::new(LEN_MAX);
+    alone.keep(1, &record(1, 1000));
+    alone.keep(2, &record(2, 50));
+    alone.cache.overwrite(hash(2), &record(3, 60));
+    assert_eq!(alone.find(2), Some(&*record(3, 60)));
+    alone.cache.overwrite(hash(2), &record(4, 500));
+    assert_eq!((alone.find(1), alone.find(2)), (Some(&*record(1, 1000)), None));
+}
+
+#[test]
 fn what_is_forgotten_or_kept_anew_is_not_found_as_it_was() {
     let mut alone = Alone::new(LEN_MAX);
     alone.keep(1, b"one");

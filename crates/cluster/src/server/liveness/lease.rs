@@ -157,8 +157,8 @@ impl Lease {
         at: Version,
     ) -> Option<Time> {
         let that_count =
-            |grant: &&Grant| grant.is_primary && counts_for_slot(grant.version, changed, at);
-        self.grants.iter().filter(that_count).map(|grant| grant.sent_at + lease).max()
+            |grant: &Grant| grant.is_primary && counts_for_slot(grant.version, changed, at);
+        Some(self.latest_sent_at(that_count)? + lease)
     }
 
     /// Returns when the last read lease that counts for a slot with these `backups` ends. Its
@@ -170,13 +170,25 @@ impl Lease {
         at: Version,
         backups: &[ServerId],
     ) -> Option<Time> {
-        let that_count = |grant: &&Grant| {
+        let that_count = |grant: &Grant| {
             let is_held = |other| grant.leases.get(other).is_some_and(|held| *held >= changed);
             grant.is_read
                 && counts_for_slot(grant.version, changed, at)
                 && backups.iter().all(is_held)
         };
-        self.grants.iter().filter(that_count).map(|grant| grant.sent_at + read_lease).max()
+        Some(self.latest_sent_at(that_count)? + read_lease)
+    }
+
+    /// Returns the latest `sent_at` of the grants that count. The newest grant usually does, and
+    /// then no other is examined.
+    fn latest_sent_at(&self, counts: impl Fn(&Grant) -> bool) -> Option<Time> {
+        let mut latest = None;
+        for grant in self.grants.iter().rev() {
+            if Some(grant.sent_at) > latest && counts(grant) {
+                latest = Some(grant.sent_at);
+            }
+        }
+        latest
     }
 }
 

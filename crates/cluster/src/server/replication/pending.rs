@@ -17,6 +17,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bitcask::reserved::is_clearing;
+use smallvec::SmallVec;
 
 use crate::message::RequestEntry;
 use crate::rules::clearings;
@@ -109,7 +110,7 @@ impl Pending {
         infos: impl Iterator<Item = PendingInfo>,
         position: Position,
     ) {
-        let mut infos: Vec<_> = infos.collect();
+        let mut infos: SmallVec<[_; 4]> = infos.collect();
         infos.sort_by(|a, b| a.key.cmp(&b.key));
         for info in infos {
             self.insert(info, position);

@@ -85,17 +85,19 @@ impl Server {
         writes: &[(SlotId, Write<'_>)],
         storage: &mut dyn Storage,
     ) -> Option<Result<(), Refused>> {
-        let mut slots = writes.iter().map(|(slot, _)| *slot);
-        let are_alone = slots.all(|slot| self.replica_alone(slot, None, storage).is_some());
-        if !are_alone {
+        // A collection's head and pages follow each other, and share the work for their slot.
+        let by_slot = writes.chunk_by(|one, next| one.0 == next.0);
+        let slots = by_slot.filter_map(|of_slot| Some(of_slot.first()?.0));
+        if !slots.clone().all(|slot| self.replica_alone(slot, None, storage).is_some()) {
             return None;
         }
         let mut placed = Vec::with_capacity(writes.len());
         for (slot, write) in writes {
-            let lsn = self.replica_mut(*slot)?.take_lsn()?;
-            placed.push((*slot, lsn, *write));
-            // The records become visible one after the other, and nobody may read between them.
-            self.permits.withdraw(*slot);
+            placed.push((*slot, self.replica_mut(*slot)?.take_lsn()?, *write));
+        }
+        // The records become visible one after the other, and nobody may read between them.
+        for slot in slots.clone() {
+            self.permits.withdraw(slot);
         }
         let done = storage.commit_group(&placed);
         for (slot, lsn, _) in placed {
@@ -104,6 +106,8 @@ impl Server {
             {
                 replica.note_direct_commit(lsn);
             }
+        }
+        for slot in slots {
             self.permit(slot, now);
         }
         Some(done)

@@ -180,7 +180,7 @@ impl Server {
         }
         // A standalone server's coordinator cannot be gone. It may be late because of a slow sync.
         let may_commit = |holder: &Holder| self.config.is_standalone || !holder.has_expired(cx.now);
-        if table.holders().get(&name).is_some_and(may_commit) {
+        if table.holder(name).is_some_and(may_commit) {
             return Done::Now(reply_without_record(Answer::Undecided));
         }
         self.revoke_locks(slot, name);

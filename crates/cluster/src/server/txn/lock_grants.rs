@@ -19,7 +19,7 @@ impl Server {
     pub(super) fn ask_for_locks(&mut self, slot: SlotId, op: OpId, lock: Lock, now: Time) {
         self.transactions.age_max = self.transactions.age_max.max(lock.age);
         let rank = Rank::of(&lock);
-        let candidate = Candidate { op, lock, since: now, renewed_at: now };
+        let candidate = Box::new(Candidate { op, lock, since: now, renewed_at: now });
         self.transactions.tables.entry(slot).or_default().candidates.insert(rank, candidate);
         self.transactions.grants_due.insert(slot);
     }

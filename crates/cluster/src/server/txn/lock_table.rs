@@ -102,14 +102,16 @@ pub(super) struct Resolving {
 /// The transactions of a slot.
 #[derive(Debug, Default)]
 pub(super) struct LockTable {
-    holders: BTreeMap<Name, Holder>,
+    /// Holders and candidates are boxed. A slot mostly has one, and a map's first node has room for
+    /// eleven, which would make it too large for the allocator's quick path.
+    holders: BTreeMap<Name, Box<Holder>>,
     /// The holder of each locked key.
     owners: BTreeMap<Bytes, Name>,
     votes: Places<Name>,
     /// Whether two stored votes had the same key.
     has_contradiction: bool,
     /// The oldest first.
-    pub(super) candidates: BTreeMap<Rank, Candidate>,
+    pub(super) candidates: BTreeMap<Rank, Box<Candidate>>,
     /// Since when they have let waiting scripts go first.
     pub(super) yielding_since: Option<Time>,
     pub(super) commits: Places<Committed>,
@@ -179,8 +181,12 @@ impl LockTable {
         table
     }
 
-    pub(super) fn holders(&self) -> &BTreeMap<Name, Holder> {
-        &self.holders
+    pub(super) fn holders(&self) -> impl Iterator<Item = (Name, &Holder)> {
+        self.holders.iter().map(|(name, holder)| (*name, &**holder))
+    }
+
+    pub(super) fn holder(&self, name: Name) -> Option<&Holder> {
+        self.holders.get(&name).map(Box::as_ref)
     }
 
     pub(super) fn votes(&self) -> &Places<Name> {
@@ -200,7 +206,7 @@ impl LockTable {
 
     /// Returns an attempt's locks, unless it has lost them or has voted.
     pub(super) fn unvoted(&self, name: Name) -> Option<&Holder> {
-        self.holders.get(&name).filter(|holder| holder.open.is_none())
+        self.holder(name).filter(|holder| holder.open.is_none())
     }
 
     /// Adds keys to an attempt's locks. `were_live` says of each whether it has a value.
@@ -211,7 +217,7 @@ impl LockTable {
         let is_exempt = self.is_exempt();
         let age = lock.age;
         let lifetime = Duration::from_millis(lock.lifetime_ms);
-        let new = || Holder { age, lifetime, until: now, keys: BTreeMap::new(), open: None };
+        let new = || Box::new(Holder { age, lifetime, ..Holder::default() });
         let holder = self.holders.entry(lock.name).or_insert_with(new);
         holder.until = now + lifetime;
         holder.age = holder.age.min(age);
@@ -304,7 +310,7 @@ impl LockTable {
     /// If the place has no open vote, or a part that is not the next.
     pub(super) fn close(&mut self, place: usize, lsn: Lsn) {
         let holder = self.votes.free(place).and_then(|name| self.holders.get_mut(&name));
-        let Some(Holder { open: Some(open), keys, .. }) = holder else {
+        let Some(Holder { open: Some(open), keys, .. }) = holder.map(Box::as_mut) else {
             unreachable!("only an open vote is resolved")
         };
         assert!(open.place == place, "parts are resolved in order");
@@ -338,7 +344,7 @@ impl LockTable {
         true
     }
 
-    fn remove_holder(&mut self, name: Name) -> Option<Holder> {
+    fn remove_holder(&mut self, name: Name) -> Option<Box<Holder>> {
         let holder = self.holders.remove(&name)?;
         for key in holder.keys.keys() {
             self.owners.remove(key);
@@ -393,11 +399,11 @@ impl LockTable {
         let is_held = |(key, name): (&Bytes, &Name)| {
             self.holders.get(name).is_some_and(|holder| holder.keys.contains_key(key))
         };
-        let owns_its_keys = |(name, holder): (&Name, &Holder)| {
+        let owns_its_keys = |(name, holder): (Name, &Holder)| {
             let mut keys = holder.keys.keys().filter(|key| pages::stands_for_itself(key));
-            keys.all(|key| self.owners.get(key) == Some(name))
+            keys.all(|key| self.owners.get(key) == Some(&name))
         };
-        self.owners.iter().all(is_held) && self.holders.iter().all(owns_its_keys)
+        self.owners.iter().all(is_held) && self.holders().all(owns_its_keys)
     }
 
     fn do_places_agree(&self) -> bool {

@@ -76,7 +76,7 @@ impl Server {
     fn holder_of(&self, slot: SlotId, key: &[u8], intent: Intent) -> Option<(Name, &Holder)> {
         let table = self.transactions.tables.get(&slot)?;
         if clearings::needs_all_locks(key) {
-            return table.holders().first_key_value().map(|(name, holder)| (*name, holder));
+            return table.holders().next();
         }
         let (name, holder) = table.owner(key)?;
         let is_write = intent == Intent::Write;

@@ -91,7 +91,7 @@ fn end_abandoned_locks(table: &mut LockTable, now: Time) {
     let mut abandoned = Vec::new();
     for (name, holder) in table.holders() {
         if holder.open.is_none() && holder.until + UNWANTED_FOR <= now {
-            abandoned.push(*name);
+            abandoned.push(name);
         }
     }
     for name in abandoned {

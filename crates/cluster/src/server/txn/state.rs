@@ -67,7 +67,7 @@ impl Server {
         let mut counts = self.transactions.counts.clone();
         for (slot, table) in &self.transactions.tables {
             counts.holder_count +=
-                table.holders().values().filter(|holder| !holder.has_expired(now)).count();
+                table.holders().filter(|(_, holder)| !holder.has_expired(now)).count();
             counts.open_count += table.votes().iter().count();
             for open in table.open_votes() {
                 let age = now.since(open.since);

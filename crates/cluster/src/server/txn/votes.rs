@@ -33,7 +33,7 @@ impl Server {
         let is_paused = cx.now < self.transactions.votes_paused_until;
         let is_part = self.config.is_standalone;
         let table = self.transactions.tables.get(&slot);
-        let holder = table.and_then(|table| table.holders().get(&name));
+        let holder = table.and_then(|table| table.holder(name));
         let holder = holder.filter(|holder| is_part || holder.open.is_none());
         if is_paused || !self.may_change(slot, holder, edits.iter(), cx.storage) {
             return Ok(Done::Now(reply_without_record(Answer::No)));
