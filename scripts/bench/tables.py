@@ -70,12 +70,19 @@ TABLES = {
     ),
     "queues": Table("jobs a second", ("w3-job-2ms", "w3-300-job-2ms", "w6-job-2ms", "w3-sidekiq-2ms", "w3-bullmq-2ms"), BESIDE_VALKEY),
     "failover": Table(
-        "outage, ms", names("failover-", "term kill stop"), (median_of("median"), Column("longest", lambda row: number(max(row.values()))))
+        "outage, ms",
+        names("failover-", "term kill stop"),
+        (median_of("median"), Column("longest", lambda row: number(max(row.values()))), median_of("Valkey, median", "valkey")),
     ),
     "data": Table("", names("data-", "memory restart get set"), BESIDE_REDIS),
+    "cache": Table(
+        "",
+        ("cache-hits",),
+        (median_of("Ringcask"), median_of("its keys", figure="keys"), median_of("Redis", "redis"), median_of("its keys", "redis", "keys")),
+    ),
     "features": Table(
         "operations a second",
-        names("cost-", "tls-get-1 tls-set-16 events-set-16 scrub-get scrub-set"),
+        names("cost-", "tls-get-1 tls-set-16 events-set-16 evict-set-1 evict-set-16 scrub-get scrub-set"),
         (ratio_to("with ÷ without", "without"),),
     ),
     "large": Table(
@@ -88,7 +95,7 @@ TABLES = {
             median_of("its bystander", "valkey", "bystander_ms"),
         ),
     ),
-    "moving": Table("", names("move-", "import backup restore"), (median_of("keys a second"),)),
+    "moving": Table("keys a second", names("move-", "import backup restore"), BESIDE_VALKEY),
     "instructions": Table("instructions", names("count-instr-", "get set hget hset lpush zadd script enqueue job idle"), BESIDE_REDIS),
     "syncs": Table(
         "latency ÷ that of a `SET`",

@@ -4,6 +4,7 @@ import bisect
 import itertools
 import time
 from dataclasses import replace
+from functools import partial
 
 from resp import Client, encode
 from results import Figures
@@ -57,28 +58,30 @@ def hit_percent(turn: Turn) -> Figures:
         return {"value": 100 * sum(late) / (BATCH_COUNT * len(late)), "keys": float(str(client.call("DBSIZE")))}
 
 
-def new_key_rate(turn: Turn) -> Figures:
+def new_key_rate(depth: int, turn: Turn) -> Figures:
     """Nearly every `SET` has a new key. One side evicts a key for each, and the other grows."""
 
-    def write(count: int) -> Figures:
-        return redis_benchmark(turn.store, max(1000, count), "-r", 1_000_000_000, "-P", 16, "-t", "set")
+    def write(count: int, depth: int) -> Figures:
+        return redis_benchmark(turn.store, max(1000, count), "-r", 1_000_000_000, "-P", depth, "-t", "set")
 
     def fill() -> None:
-        write(turn.settings.scaled(200_000))
+        write(turn.settings.scaled(200_000), 16)
         if turn.store.spec.purpose == EVICTING:
             with turn.store.client() as client:
                 limit_to_present_data(client)
 
     turn.store.once("filled", fill)
-    return write(int(turn.settings.seconds * 300_000))
+    return write(int(turn.settings.seconds * (300_000 if depth > 1 else 60_000)), depth)
 
 
 def rows(_: Settings) -> list[Row]:
     ours = replace(RINGCASK, sync="never", purpose="hits")
     redis = replace(REDIS, sync="never", purpose="hits")
     evicting = replace(RINGCASK, purpose=EVICTING)
-    growing = replace(RINGCASK, purpose="growing")
+    growing = {"without": replace(RINGCASK, purpose="growing")}
+    title = "eviction: `SET` of new keys"
     return [
         Row("cache-hits", "hits with `allkeys-lru`, %", "%", hit_percent, ours, {"redis": redis}, has_one_round=True, is_new=True),
-        Row("cost-evict-set-16", "eviction: `SET` of new keys, depth 16", PER_SECOND, new_key_rate, evicting, {"without": growing}, is_new=True),
+        Row("cost-evict-set-1", title, PER_SECOND, partial(new_key_rate, 1), evicting, growing, is_new=True),
+        Row("cost-evict-set-16", title + ", depth 16", PER_SECOND, partial(new_key_rate, 16), evicting, growing, is_new=True),
     ]

@@ -1,4 +1,4 @@
-"""How long do writes wait when one of three servers fails? Valkey has no failover by itself, so there is no peer."""
+"""How long do writes wait when one of three servers fails?"""
 
 import json
 import signal
@@ -6,11 +6,12 @@ import time
 from dataclasses import replace
 from functools import partial
 
+import sentinels
 from processes import client
 from results import Figures
 from row import Row, Turn
 from settings import BenchError, Settings
-from stores import CLUSTER, addresses, listening_port
+from stores import CLUSTER, VALKEY, addresses, listening_port
 
 # An outage cannot be longer than what is left of the load after the fault.
 LOAD_SECONDS = 3.5
@@ -20,6 +21,8 @@ FAULT_AFTER_SECONDS = 1
 def outage(fault: signal.Signals, turn: Turn) -> Figures:
     """Signals a server under load. kvbench then reads back every write that was acknowledged."""
     store = turn.store
+    if store.spec.kind == "valkey":
+        return {"value": sentinels.outage_ms(store, fault)}
     victim = store.random.choice(store.servers)
     flags = ["-s", addresses(store.ports), "--writers", 46, "--readers", 4, "--duration", LOAD_SECONDS, "--json"]
     with client([turn.programs / "kvbench", "outage", *flags]) as load:
@@ -46,4 +49,5 @@ def rows(_: Settings) -> list[Row]:
         ("kill", "`kill -9` of a server", signal.SIGKILL),
         ("stop", "a server falls silent (SIGSTOP)", signal.SIGSTOP),
     ]
-    return [Row(f"failover-{name}", title, "ms", partial(outage, fault), replace(CLUSTER, purpose=name), {}) for name, title, fault in faults]
+    peers = {"valkey": VALKEY}
+    return [Row(f"failover-{name}", title, "ms", partial(outage, fault), replace(CLUSTER, purpose=name), peers) for name, title, fault in faults]
