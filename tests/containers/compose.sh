@@ -114,6 +114,11 @@ say "started"
 keeping_two_copies restart_one_by_one
 say "restarted one by one"
 
+# Until here no reply may be lost. The new jobs end the plain pops that still wait.
+touch "$job_log.keep"
+await_new_jobs
+await_new_jobs
+
 master=$(podman exec client ruby "$here/sidekiq_jobs.rb" master)
 podman stop --time 0 "ringcask_${master}_1" >/dev/null 2>&1
 await_new_jobs
@@ -137,4 +142,5 @@ say "worked with new addresses for all"
 
 [ "$(kvclient get saved)" = value ] || fail "a key is lost"
 await_all_jobs
+grep "kept jobs" "$work/sender.log"
 podman rm --all --force --time 0 >/dev/null 2>&1

@@ -20,7 +20,30 @@ class NumberedJob
   end
 end
 
-return if Sidekiq.server?
+# Sidekiq's BRPOP loses a job if its server is killed between the pop and the reply, as it does with Redis. While the file
+# $JOB_LOG.keep exists, a pop therefore moves its job to a list, as reliable queues do. A job that the store loses is not there.
+module KeepingFetch
+  def retrieve_work
+    return super unless File.exist?("#{ENV.fetch("JOB_LOG")}.keep")
+
+    job = Sidekiq.redis { |redis| redis.brpoplpush("queue:default", "taken", timeout: 2) }
+    Sidekiq::BasicFetch::UnitOfWork.new("queue:default", job) if job
+  end
+end
+
+# Enqueues the jobs again that were taken and have not run.
+def requeue_taken_jobs
+  taken = Sidekiq.redis { |redis| redis.lrange("taken", 0, -1) }.map { |job| Sidekiq.load_json(job)["args"][0] }
+  unanswered = taken - File.readlines(ENV.fetch("JOB_LOG")).map(&:to_i)
+  puts "of #{taken.size} kept jobs, these had not run: #{unanswered}"
+  unanswered.each { |number| NumberedJob.perform_async(number) }
+end
+
+if Sidekiq.server?
+  require "sidekiq/fetch"
+  Sidekiq::BasicFetch.prepend(KeepingFetch)
+  return
+end
 
 if ARGV == ["master"]
   Sidekiq.redis { |redis| puts redis.ping && redis.connection[:host] }
@@ -37,4 +60,5 @@ until File.exist?(ARGV[0])
   end
   sleep 0.02
 end
+requeue_taken_jobs if File.exist?("#{ENV.fetch("JOB_LOG")}.keep")
 File.write(ARGV[1], count)
