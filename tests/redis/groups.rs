@@ -62,7 +62,7 @@ fn a_member_that_fails_or_is_long_or_large_leaves_the_others_in_their_order_r67(
         (vec!["INCR list".to_owned()], "-WRONGTYPE"),
         (vec![format!("EVALSHA {} 0", sha.lines().nth(1).unwrap())], ":2\r\n"),
         (vec!["GET large".to_owned()], "$300001\r\n"),
-        (vec!["STRLEN huge".to_owned(), "STRLEN huger".to_owned()], ":9000001\r\n"),
+        (vec!["GETRANGE huge 0 0".to_owned(), "GETRANGE huger 0 0".to_owned()], "$1\r\nx"),
     ] {
         client.words("DEL list n set");
         let around = ["RPUSH list a", "INCR n", "SADD set a"].map(str::to_owned);

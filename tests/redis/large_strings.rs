@@ -88,13 +88,75 @@ fn the_length_type_and_expiry_of_a_long_record_are_told_without_reading_it() {
             for (request, reply) in
                 [("STRLEN k", ":1200000"), ("TYPE k", "+string"), ("EXPIRETIME k", ":5000000000")]
             {
-                // The first read of a slot may have no permit yet.
-                eventually(request, || {
-                    let before = read_len(servers);
-                    assert_eq!(client.last_of(request), reply);
-                    read_len(servers) - before < TOUCHED_LEN_MAX
-                });
+                let before = read_len(servers);
+                assert_eq!(client.last_of(request), reply);
+                assert!(read_len(servers) - before < TOUCHED_LEN_MAX, "{request}");
             }
+        }
+    }
+}
+
+#[test]
+fn neither_a_transaction_nor_a_script_nor_a_pipeline_reads_a_long_record_for_these() {
+    const LOOK: &str = "return(redis.call(ARGV[1],KEYS[1]))";
+    const WRITE_AND_LOOK: &str = "redis.call('incr',KEYS[2])return(redis.call(ARGV[1],KEYS[1]))";
+    const LOOK_AT_UNDECLARED: &str = "redis.call('incr',KEYS[1])return(redis.call(ARGV[1],'k'))";
+    let alone = [Server::start(&[])];
+    let batches = [Server::start(&["--budget", "batches"])];
+    let cluster = Setup::steady(4).start();
+    for servers in [&alone[..], &batches, &cluster.servers] {
+        Resp::connect(servers[0].address()).ask(&["SET", "k", &text_of(LEN), "EXAT", "5000000000"]);
+        for server in servers {
+            let mut client = Resp::connect(server.address());
+            for (name, reply) in
+                [("STRLEN", ":1200000"), ("TYPE", "+string"), ("EXPIRETIME", ":5000000000")]
+            {
+                for requests in [
+                    format!("MULTI;{name} k;EXEC"),
+                    format!("MULTI;INCR a;INCR b;{name} k;EXEC"),
+                    format!("WATCH k;MULTI;INCR a;{name} k;EXEC"),
+                    format!("INCR a;SADD s 1;{name} k;INCR a;{name} k"),
+                    format!("EVAL {LOOK} 1 k {name}"),
+                    format!("EVAL_RO {LOOK} 1 k {name}"),
+                    format!("EVAL {WRITE_AND_LOOK} 2 k a {name}"),
+                    format!("EVAL {LOOK_AT_UNDECLARED} 1 a {name}"),
+                ] {
+                    let requests: Vec<_> = requests.split(';').map(str::to_owned).collect();
+                    let before = read_len(servers);
+                    client.send_together(&requests);
+                    let replies: Vec<_> = requests.iter().map(|_| client.gist()).collect();
+                    assert!(
+                        replies[replies.len() - 1].ends_with(reply),
+                        "{requests:?}: {replies:?}"
+                    );
+                    let len = read_len(servers) - before;
+                    assert!(len < TOUCHED_LEN_MAX, "{requests:?} read {len} bytes");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_request_gets_the_bytes_of_a_long_record_after_its_length() {
+    const BOTH: &str = "redis.call('incr', KEYS[2]) \
+        return {redis.call('strlen', KEYS[1]), redis.call('get', KEYS[1])}";
+    let alone = [Server::start(&["--budget", "batches"])];
+    let cluster = Setup::steady(4).start();
+    let text = text_of(50_000);
+    for servers in [&alone[..], &cluster.servers] {
+        for server in servers {
+            let mut client = Resp::connect(server.address());
+            // In database 1 these keys share a slot, and so the step that reads them.
+            client.words("SELECT 1");
+            client.ask(&["MSET", "{t}a", &text, "{t}b", &text]);
+            let expected = format!("*2\r\n:50000\r\n$50000\r\n{text}\r\n");
+            // The second call is known to need the bytes.
+            for _ in 0..2 {
+                assert!(client.ask(&["EVAL", BOTH, "2", "{t}a", "count"]) == expected.as_bytes());
+            }
+            let replies = client.last_of("MULTI,INCR count,STRLEN {t}a,GET {t}b,EXEC");
+            assert!(replies.ends_with(&format!(":50000 {text}")), "{replies:.80}");
         }
     }
 }

@@ -154,6 +154,9 @@ fn a_held_cluster_is_upgraded_used_and_taken_back_server_by_server_r48() {
         }
         let client = &mut Resp::connect(cluster.servers[0].address());
         ask(client, &format!("SETRANGE large 0 {}", "x".repeat(100_000)));
+        for number in 0..50 {
+            ask(client, &format!("LPUSH backlog {number:0100}"));
+        }
         ask(client, "XADD jobs 1-1 f v");
         ask(client, "XGROUP CREATE jobs workers 0");
         ask(client, "XGROUP CREATECONSUMER jobs workers idle");
@@ -167,6 +170,7 @@ fn a_held_cluster_is_upgraded_used_and_taken_back_server_by_server_r48() {
         }
         let client = &mut Resp::connect(cluster.servers[1].address());
         assert_eq!(client.last_of("STRLEN large"), ":100000");
+        assert_eq!(client.last_of("LLEN backlog"), ":50");
         assert!(client.last_of("XINFO CONSUMERS jobs workers").starts_with("name idle pending :0"));
     });
 }

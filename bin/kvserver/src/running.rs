@@ -443,6 +443,7 @@ fn call_context(args: &Args, limits: Limits) -> redis::CallContext {
     cx.has_redis_74_commands = false;
     cx.has_peer_questions = false;
     cx.has_paged_strings = false;
+    cx.has_list_buffers = false;
     cx.has_newer_commands = false;
     cx.has_redis_74_replies = false;
     if args.bootstrap.is_some() {

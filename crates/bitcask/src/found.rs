@@ -15,13 +15,3 @@ pub struct Found<'b> {
     /// Who wrote it, if that was kept.
     pub request: Option<Request>,
 }
-
-/// What the head of a record says about its value.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Outline {
-    /// The length of the value, in bytes.
-    pub value_len: usize,
-    /// When the value expires or has expired, in milliseconds since 1970-01-01 UTC; `None`: never.
-    pub expires_at_ms: Option<u64>,
-}

@@ -130,12 +130,10 @@ pub use error::{Error, Result};
 #[cfg(any(test, feature = "sim"))]
 pub use format::probe;
 pub use found::Found;
-#[doc(hidden)]
-pub use found::Outline;
 pub use keydir::Intent;
 pub use keydir::entry::EntryInfo;
 #[doc(hidden)]
-pub use keydir::{Sampled, Usage};
+pub use keydir::{CACHED_LEN_MAX, Sampled, Usage};
 pub use lsn::Lsn;
 pub use merge::run::MergeReport;
 #[cfg(feature = "mutants")]

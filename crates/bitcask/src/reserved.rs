@@ -99,6 +99,33 @@ pub fn is_paged_string(value: &[u8]) -> bool {
     is_reserved(value) && value.get(PREFIX.len()) == Some(&PAGED_STRING)
 }
 
+/// The byte after the prefix in the head of a list that has elements beside its tree, which needs
+/// `RCMANI7`.
+#[doc(hidden)]
+pub const BUFFERED_LIST: u8 = 8;
+
+pub(crate) fn is_buffered_list(value: &[u8]) -> bool {
+    matches!(value.strip_prefix(&PREFIX), Some([BUFFERED_LIST, ..]))
+}
+
+/// The byte after the prefix in an *outline*: what a reader gets in place of a long string if it needs
+/// only the length. That follows in 4 bytes, the lowest first. No record has an outline as its value.
+const OUTLINE: u8 = 0x7f;
+
+/// Returns the outline of a string of `len` bytes.
+pub(crate) fn outline_of(len: u32) -> Vec<u8> {
+    [&PREFIX[..], &[OUTLINE], &len.to_le_bytes()].concat()
+}
+
+/// Returns the length of the string that a value stands for, if that is an outline.
+#[doc(hidden)]
+#[must_use]
+#[inline]
+pub fn outlined_len(value: &[u8]) -> Option<usize> {
+    let len = value.strip_prefix(&PREFIX)?.strip_prefix(&[OUTLINE])?;
+    Some(u32::from_le_bytes(len.try_into().ok()?) as usize)
+}
+
 /// Bytes before the user's key in a key of a further database.
 pub const DATABASE_PREFIX_LEN: usize = PREFIX.len() + 2;
 

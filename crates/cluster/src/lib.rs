@@ -120,5 +120,7 @@ pub use types::{
     Bytes, Epoch, Incarnation, Lsn, Number, Record, Request, ServerId, Session, SlotId, SlotLoad,
     Time, Version,
 };
+#[doc(hidden)]
+pub use update::Extent;
 pub use update::{Compute, Current, NewState, Purpose, Records, Update, Updated};
 pub use write::Write;

@@ -163,6 +163,21 @@ pub trait Storage {
         look(record.current());
         true
     }
+    /// Does the same, but may give the [outline](names::outlined_len) of a long string.
+    #[doc(hidden)]
+    fn look_at_outline(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> bool {
+        self.look_at(slot, key, look)
+    }
+    /// Returns a [pending record](Self::read_pending), whose value may be such an outline.
+    #[doc(hidden)]
+    fn read_pending_outline(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
+        self.read_pending(slot, lsn, key)
+    }
     /// Returns published records above an lsn, in lsn order, about `len_max` bytes of them.
     fn page(&self, slot: SlotId, above: Lsn, len_max: usize) -> Page;
 

@@ -14,6 +14,7 @@ use names::{Deadlines, PagesId};
 
 use crate::event::Refusal;
 use crate::feed::Announcement;
+use crate::storage::Storage;
 use crate::storage_types::Entry;
 use crate::types::{Bytes, Lsn, Record, SlotId};
 
@@ -27,6 +28,19 @@ pub struct Current<'a> {
     /// The lsn of its record.
     pub version: Lsn,
 }
+
+/// How much of a long string a reader needs.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    /// Its bytes.
+    Whole,
+    /// Its [outline](names::outlined_len). A reader may get the bytes all the same.
+    Outline,
+}
+
+/// Takes the present value of a key.
+pub(crate) type Look<'l> = &'l mut dyn FnMut(Option<Current<'_>>);
 
 /// The new state of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,6 +96,20 @@ pub trait Records {
         key: &[u8],
         look: &mut dyn FnMut(Option<Current<'_>>),
     ) -> Result<(), Refusal>;
+
+    /// Does the same, but may give the [outline](names::outlined_len) of a long string.
+    ///
+    /// # Errors
+    /// Why the update is refused.
+    #[doc(hidden)]
+    fn read_outline(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> Result<(), Refusal> {
+        self.read(slot, key, look)
+    }
 
     /// Returns the key's newest record, a tombstone too, and whether it has a value at `now_ms`. It
     /// reads no committed value, so it works for a damaged one. A key without a record has the lsn below
@@ -298,6 +326,55 @@ impl PartialEq for Update {
 }
 
 impl Eq for Update {}
+
+impl Extent {
+    /// Gives so much of a key's published value to `look`, as [`Storage::look_at`] does.
+    #[inline]
+    pub(crate) fn look_at(
+        self,
+        storage: &mut dyn Storage,
+        slot: SlotId,
+        key: &[u8],
+        look: Look<'_>,
+    ) -> bool {
+        match self {
+            Self::Whole => storage.look_at(slot, key, look),
+            Self::Outline => storage.look_at_outline(slot, key, look),
+        }
+    }
+
+    /// Returns so much of a pending record.
+    pub(crate) fn read_pending(
+        self,
+        storage: &dyn Storage,
+        slot: SlotId,
+        lsn: Lsn,
+        key: &[u8],
+    ) -> Option<Record> {
+        match self {
+            Self::Whole => storage.read_pending(slot, lsn, key),
+            Self::Outline => storage.read_pending_outline(slot, lsn, key),
+        }
+    }
+
+    /// Gives so much of a key's value to `look`, as [`Records::read`] does.
+    ///
+    /// # Errors
+    /// Why the update is refused.
+    #[inline]
+    pub fn read(
+        self,
+        records: &mut dyn Records,
+        slot: SlotId,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> Result<(), Refusal> {
+        match self {
+            Self::Whole => records.read(slot, key, look),
+            Self::Outline => records.read_outline(slot, key, look),
+        }
+    }
+}
 
 impl NewState {
     /// Returns the value and its expiry for a record.

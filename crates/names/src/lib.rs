@@ -25,14 +25,18 @@ use bitcask::reserved::{ANCHOR, DATABASE, PAGE, PREFIX, is_reserved};
 use hashring::{SlotId, Token};
 
 #[doc(hidden)]
-pub use bitcask::reserved::{SYSTEM_DATABASE, is_paged_string};
+pub use bitcask::reserved::{SYSTEM_DATABASE, is_paged_string, outlined_len};
 #[doc(hidden)]
 pub use cut::{Cut, Subtree};
 pub use field_expiry::{Deadlines, FieldExpiry};
 #[doc(hidden)]
 pub use paged_string::{PagedString, ReadPage, StringLayout};
 #[doc(hidden)]
-pub use token_cache::TokenCache;
+pub use token_cache::cached_token_of;
+
+/// A name that is kept for a while. That of a page, or of a usual key, needs no allocation.
+#[doc(hidden)]
+pub type Name = smallvec::SmallVec<[u8; 36]>;
 
 /// The number of databases.
 pub const DATABASE_COUNT: u8 = 16;
@@ -140,13 +144,15 @@ impl PagesId {
 
     /// Returns the id in the name of a page or an anchor.
     #[must_use]
+    #[inline]
     pub fn in_name(name: &[u8]) -> Option<Self> {
-        let id = name.get(PREFIX.len() + 1..).filter(|_| is_page(name))?.first_chunk()?;
-        Some(Self(u128::from_be_bytes(*id)))
+        let [PAGE | ANCHOR, id @ ..] = name.strip_prefix(&PREFIX)? else { return None };
+        Some(Self(u128::from_be_bytes(*id.first_chunk()?)))
     }
 
     /// Returns the id in a value, if that is the head of a collection with an anchor.
     #[must_use]
+    #[inline]
     pub fn in_head(value: &[u8]) -> Option<Self> {
         let id = value.strip_prefix(&PREFIX)?.get(1..)?.first_chunk()?;
         Some(Self(u128::from_be_bytes(*id))).filter(|id| id.0 != 0)

@@ -7,15 +7,16 @@ use bitcask::reserved::DATABASE_PREFIX_LEN;
 use names::PagedString;
 use resp::{Arg, Protocol, Writer, parse_integer};
 
-use crate::command::{Command, PutArgs, Run, Wait};
+use crate::command::{Command, PutArgs, Run, RunOne, Wait};
 use crate::connection::hits;
 use crate::digits::Digits;
 use crate::execution::change::{Change, Current};
 use crate::execution::run_time::RunTime;
 use crate::flag::{Flag, Group};
+use crate::key_indexes::KeyIndexes;
 use crate::table;
 use crate::types::collection::{CUT_COUNT_MIN, LEAF_LEN_MAX};
-use crate::types::string::CHUNK_LEN;
+use crate::types::string::{CHUNK_LEN, PLAIN_LEN_MAX};
 
 /// The reply to a repeated request whose first result is gone.
 pub const RESULT_GONE: &str = "ERR the command was carried out, but its result is no longer known";
@@ -111,6 +112,9 @@ pub struct CallContext {
     /// Whether all servers know strings in pages (R48).
     #[doc(hidden)]
     pub has_paged_strings: bool,
+    /// Whether all servers know the buffers of lists (R48).
+    #[doc(hidden)]
+    pub has_list_buffers: bool,
     /// Whether all servers know geo commands, and those of Redis 8 (R48).
     #[doc(hidden)]
     pub has_newer_commands: bool,
@@ -120,6 +124,9 @@ pub struct CallContext {
     /// The bytes of a chunk of a string that moves into pages. Tests use less (R91).
     #[doc(hidden)]
     pub chunk_len: u16,
+    /// An edited string of up to so many bytes stays one record. Tests use less (R91).
+    #[doc(hidden)]
+    pub plain_len_max: u16,
     /// A removal of so many whole pages leaves them to the sweep (R64).
     #[doc(hidden)]
     pub cut_count_min: u16,
@@ -166,9 +173,11 @@ impl CallContext {
             has_redis_74_commands: true,
             has_peer_questions: true,
             has_paged_strings: true,
+            has_list_buffers: true,
             has_newer_commands: true,
             has_redis_74_replies: true,
             chunk_len: CHUNK_LEN,
+            plain_len_max: PLAIN_LEN_MAX,
             cut_count_min: CUT_COUNT_MIN,
             slot_len_max: usize::MAX,
             client_id: 0,
@@ -432,9 +441,13 @@ impl<'a> Call<'a> {
 
     /// Returns the keys among the arguments. For a script, these are the keys that it declares.
     pub(crate) fn named_keys(&self) -> impl Iterator<Item = &[u8]> {
-        let count = if self.is_script() { self.integer(2).unwrap_or(0) } else { 0 };
-        let declared = (3..self.args.len()).take(usize::try_from(count).unwrap_or(0));
-        self.key_indexes().chain(declared).map(|index| self.arg(index))
+        let indexes = if self.is_script() { self.declared_indexes() } else { self.key_indexes() };
+        indexes.map(|index| self.arg(index))
+    }
+
+    fn declared_indexes(&self) -> KeyIndexes {
+        let count = usize::try_from(self.integer(2).unwrap_or(0)).unwrap_or(0);
+        KeyIndexes::new(3..count.saturating_add(3).min(self.args.len()), 1)
     }
 
     /// Returns the position of its only key, for the usual commands and scripts that name just one.
@@ -449,10 +462,14 @@ impl<'a> Call<'a> {
         }
     }
 
-    fn key_indexes(&self) -> impl Iterator<Item = usize> {
+    #[inline]
+    fn key_indexes(&self) -> KeyIndexes {
+        if self.command.has_fixed_key() {
+            return KeyIndexes::new(1..self.args.len().min(2), 1);
+        }
         let more = self.command.more_keys.map_or(0..0, |more_keys| more_keys(self));
         let step = if self.command.is(Flag::KeysWithValues) { 2 } else { 1 };
-        self.command.key_indexes(self.args.len()).chain(more.step_by(step))
+        self.command.key_indexes(self.args.len()).followed_by(more, step)
     }
 
     /// Returns whether all servers know what format level 6 adds (R48).
@@ -517,6 +534,21 @@ impl<'a> Call<'a> {
         Cow::Owned(Call { command: self.command, args, cx, script: self.script.clone() })
     }
 
+    /// Runs a command for one key on the head of a collection or of a string, or on an outline.
+    fn run_on_head(&self, run: RunOne, head: Current<'_>, out: &mut Writer<'_>) -> Outcome<Change> {
+        let outlined_len = names::outlined_len(head.value);
+        if self.command.is(Flag::AnyType) {
+            let value = if outlined_len.is_some() { &[] } else { head.value };
+            return run(self, Some(Current { value, ..head }), out);
+        }
+        match outlined_len.or_else(|| Some(PagedString::parse(head.value)?.layout.len)) {
+            Some(len) if self.command.is(Flag::NoValue) => self.run_on_len(len, out),
+            Some(_) => Ok(Change::NeedsPages),
+            // Wrong arguments are reported first.
+            None => run(self, None, out).and(Err(Failure::WRONG_TYPE)),
+        }
+    }
+
     /// Runs a command for one key: appends the reply to `out`, and returns the key's change.
     pub(crate) fn change(&self, current: Option<Current<'_>>, out: &mut Vec<u8>) -> Change {
         let Run::One(run) = self.command.run else {
@@ -526,15 +558,7 @@ impl<'a> Call<'a> {
         let mut writer = Writer::new(out, self.cx.protocol);
         let live = self.cx.alive(current);
         let change = match live {
-            current if self.command.is(Flag::AnyType) => run(self, current, &mut writer),
-            Some(head) if names::is_head(head.value) => match PagedString::parse(head.value) {
-                Some(string) if self.command.is(Flag::NoValue) => {
-                    self.run_on_len(string.layout.len, &mut writer)
-                }
-                Some(_) => Ok(Change::NeedsPages),
-                // Wrong arguments are reported first.
-                None => run(self, None, &mut writer).and(Err(Failure::WRONG_TYPE)),
-            },
+            Some(head) if names::is_head(head.value) => self.run_on_head(run, head, &mut writer),
             current => run(self, current, &mut writer),
         };
         if matches!(change, Ok(Change::NeedsPages)) {

@@ -11,6 +11,7 @@ use crate::events::log::{self, KeyEvents};
 use crate::execution::change::{Change, Current};
 use crate::execution::keyspace::Keyspace;
 use crate::flag::{Flag, Group, Origin};
+use crate::key_indexes::KeyIndexes;
 use crate::pubsub::subscriptions::Kind;
 use crate::server::Server;
 use crate::survey::View;
@@ -315,7 +316,7 @@ impl Command {
     }
 
     /// Returns the positions of the keys among this many arguments of a [`Call`], which has a subcommand as its first one.
-    pub(crate) fn key_indexes(&self, arg_count: usize) -> impl Iterator<Item = usize> + use<> {
+    pub(crate) fn key_indexes(&self, arg_count: usize) -> KeyIndexes {
         let (first, last, step) = self.keys;
         let shift = i64::from(self.is(Flag::Sub));
         let position = |at: i64| usize::try_from(at).unwrap_or_default();
@@ -324,6 +325,6 @@ impl Command {
             _ => position(last - shift),
         };
         let end = if first == 0 { 0 } else { (last + 1).min(arg_count) };
-        (position(first - shift)..end).step_by(position(step).max(1))
+        KeyIndexes::new(position(first - shift)..end, position(step).max(1))
     }
 }

@@ -46,8 +46,11 @@ pub(crate) fn format_digits(number: f64, digit_count: usize) -> String {
     #[allow(clippy::cast_possible_truncation, reason = "it is checked")]
     let whole = number as i64;
     if whole as f64 == number && number.abs() < 10_f64.powi(digit_count) {
-        let sign = if whole == 0 && number.is_sign_negative() { "-" } else { "" };
-        return format!("{sign}{whole}");
+        return if whole == 0 && number.is_sign_negative() {
+            "-0".into()
+        } else {
+            whole.to_string()
+        };
     }
     let place_count = usize::try_from(digit_count - 1).unwrap_or_default();
     let scientific = format!("{number:.place_count$e}");

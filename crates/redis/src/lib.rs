@@ -29,6 +29,7 @@
 //! | `memory_limits` | the memory of requests, and what connections hold |
 //! | `digits` | the text of floats |
 //! | `glob` | patterns such as `user:*` |
+//! | `key_indexes` | the positions of a command's keys |
 //!
 //! The commands are those of Redis 7.4. Some replies are still those of 7.0.
 //! `docs/reference/redis-differences.md` lists the differences.
@@ -52,6 +53,7 @@ mod flag;
 #[doc(hidden)]
 pub mod functions;
 mod glob;
+mod key_indexes;
 #[doc(hidden)]
 pub mod memory_limits;
 mod peers;

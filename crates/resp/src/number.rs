@@ -25,7 +25,17 @@ pub fn parse_integer(text: &[u8]) -> Option<i64> {
 }
 
 /// Appends a number as decimal digits.
+#[inline]
 pub fn push_decimal(out: &mut Vec<u8>, number: u64) {
+    // Most counts and many replies have one digit.
+    if let Ok(digit @ ..10) = u8::try_from(number) {
+        out.push(b'0' + digit);
+    } else {
+        push_digits(out, number);
+    }
+}
+
+fn push_digits(out: &mut Vec<u8>, number: u64) {
     let mut digits = [0; LEN_MAX];
     let (mut rest, mut from) = (number, LEN_MAX);
     for (index, digit) in digits.iter_mut().enumerate().rev() {

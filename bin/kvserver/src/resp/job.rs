@@ -4,15 +4,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bitcask::{Found, Outline};
+use bitcask::Found;
 use cluster::execution::batch::{BatchTime, Member};
 use cluster::execution::{Budget, Choice, Exit, Nature, Profile, Way};
 use cluster::feed::{Announcer, Classes};
 use cluster::router::{self, Access};
 use cluster::txn::{KEY_COUNT_MAX, Plan};
-use cluster::{Compute, Feature, Map, Records, SlotId, Update};
+use cluster::{Compute, Extent, Feature, Map, Records, SlotId, Update};
 use eviction::Databases;
-use names::token_of;
+use names::{cached_token_of, token_of};
 use net::LARGE_REPLY_LEN;
 use node::{Attempt, KeyRead, Node, Outcome, Program, Routable, ScriptSettings, Task, wall_clock};
 use redis::memory_limits::request_len_max;
@@ -26,11 +26,12 @@ use super::member::{EndWatch, GroupedJob};
 use super::run_time;
 use super::stored::Stored;
 
-/// Length of most replies to writes, such as numbers. A [`cluster::Reply`] has room for so many.
+/// Length of most replies to writes of strings, such as numbers. A [`cluster::Reply`] has room for so many.
 const SHORT_REPLY_LEN: usize = 16;
 
-/// Length of most replies to reads of one element.
-const READ_REPLY_LEN: usize = 256;
+/// Length of most replies that have one element, such as a job. To grow a buffer takes as long as
+/// three allocations.
+const ELEMENT_REPLY_LEN: usize = 512;
 
 /// How long a reply is kept for a retry: four times as long as a router waits at most (R47).
 const REPLY_KEPT_MS: u64 = 120_000;
@@ -68,6 +69,7 @@ pub(super) fn set_level(cx: &mut CallContext, map: &Map) {
     cx.has_redis_74_commands = map.allows(Feature::Redis74Commands);
     cx.has_peer_questions = map.allows(Feature::PeerQuestions);
     cx.has_paged_strings = map.allows(Feature::PagedStrings);
+    cx.has_list_buffers = map.allows(Feature::ListBuffers);
     cx.has_newer_commands = map.allows(Feature::NewerCommands);
     cx.has_redis_74_replies = map.allows(Feature::Redis74Replies);
     if cx.has_redis_74_replies {
@@ -127,7 +129,9 @@ impl<'a> Job<'a> {
         // A request that clears a slot names the slot instead of a key.
         let token = match request.cleared_position().and_then(SlotId::new) {
             Some(slot) => slot.first_token(),
-            None => token_of(request.key()),
+            // The keys of strings are too many to repeat soon.
+            None if request.is_simple() => token_of(request.key()),
+            None => cached_token_of(request.key()),
         };
         // Scripts, transactions, and commands for collections or several keys.
         let may_run_long = !request.is_simple();
@@ -224,12 +228,8 @@ impl<'a> Job<'a> {
             self.request.read(current, out);
             return true;
         }
-        if self.request.needs_only_outline()
-            && let Some(Outline { value_len, expires_at_ms }) = node.outline_by_permit(read)
-        {
-            self.request.read_outline(value_len, expires_at_ms, out);
-            return true;
-        }
+        let extent =
+            if self.request.needs_only_outline() { Extent::Outline } else { Extent::Whole };
         let mut paged_len = None;
         let answer = |found: Option<Found<'_>>| {
             let current = |Found { value, expires_at_ms, .. }| Current { value, expires_at_ms };
@@ -237,7 +237,8 @@ impl<'a> Job<'a> {
                 paged_len = found.map(|head| self.request.paged_read_len(head.value));
             }
         };
-        let is_permitted = self.reading(|| node.read_by_permit(read, buf, len_max, answer));
+        let is_permitted =
+            self.reading(|| node.read_extent_by_permit(read, extent, buf, len_max, answer));
         match paged_len {
             None => is_permitted,
             Some(len) => len < LARGE_REPLY_LEN && self.read_pages(node, buf, out),
@@ -286,10 +287,16 @@ impl Routable for Job<'_> {
         if self.request.is_simple() {
             visit(self.request.key());
         } else {
-            for key in self.request.keys() {
-                visit(key);
-            }
+            self.request.visit_keys(visit);
         }
+    }
+
+    fn needs_only_outline(&self) -> bool {
+        self.request.needs_only_outline()
+    }
+
+    fn outline_keys(&self) -> Vec<&[u8]> {
+        self.request.outline_keys()
     }
 
     fn paged_read_len(&self, value: &[u8]) -> usize {
@@ -340,12 +347,27 @@ impl Routable for Job<'_> {
     }
 
     fn plan(&self) -> Plan {
+        let is_blind = self.request.is_blind() || self.request.as_put().is_some();
+        let outline_keys = if is_blind { Vec::new() } else { self.request.outline_keys() };
         Plan {
             keys: self.request.valid_keys().map(Into::into).collect(),
-            is_blind: self.request.is_blind() || self.request.as_put().is_some(),
+            is_blind,
+            outline_keys: outline_keys.into_iter().map(Into::into).collect(),
             is_write: self.request.is_write(),
             ..Plan::default()
         }
+    }
+
+    fn visit_planned_keys<'s>(&'s self, mut visit: impl FnMut(&'s [u8])) {
+        self.request.visit_keys(|key| {
+            if self.request.is_valid_key(key) {
+                visit(key);
+            }
+        });
+    }
+
+    fn is_plain_command(&self) -> bool {
+        self.request.is_plain_command()
     }
 
     /// A long `MGET` goes key by key instead, which needs little memory.
@@ -379,7 +401,7 @@ impl Routable for Job<'_> {
         let request = &self.request;
         self.choice.may_share
             && request.byte_len() < LARGE_REPLY_LEN
-            && (request.is_simple() || request.keys().nth(KEY_COUNT_MAX).is_none())
+            && (request.arg_count() <= KEY_COUNT_MAX || request.keys().nth(KEY_COUNT_MAX).is_none())
     }
 
     fn to_member(&self) -> Box<dyn Member + Send> {
@@ -407,8 +429,9 @@ impl Compute for Job<'_> {
     }
 
     fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
-        let is_write = self.command.access == Access::Write;
-        let mut reply = Vec::with_capacity(if is_write { SHORT_REPLY_LEN } else { READ_REPLY_LEN });
+        let is_short = self.command.access == Access::Write && !self.may_run_long();
+        let mut reply =
+            Vec::with_capacity(if is_short { SHORT_REPLY_LEN } else { ELEMENT_REPLY_LEN });
         let present = || self.take_time(wall_clock::now_us(), || records.shown_us());
         let time = self.fixed_time.unwrap_or_else(present);
         if self.may_run_long()
@@ -423,6 +446,7 @@ impl Compute for Job<'_> {
             records,
             now_ms: time.now_ms,
             must_check_expiry,
+            may_have_deadline: false,
             announcer,
             refused: self.refused,
             noloop_client: noloop_client.as_bytes(),

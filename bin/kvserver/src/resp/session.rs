@@ -169,7 +169,10 @@ fn accept<'a>(
         Accepted::Request(request) => window.push(request, session.is_silent()),
         Accepted::Message(call) => window.push_message(call, session.is_silent()),
         Accepted::Answered(call) => window.note_answered(call, has_failed),
-        Accepted::Queued(command) => window.connection.note_success(command),
+        Accepted::Queued(call) => {
+            window.connection.note_success(call.command);
+            window.keep_args(call.args);
+        }
         Accepted::Rejected(Some(command)) => window.connection.meter.note_rejected(command),
         // An unknown command has no statistics.
         Accepted::Rejected(None) => {}

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use cluster::execution::{Allowance, Exit};
 use cluster::feed::{Announcer, Classes, Event};
-use cluster::{Bytes, Entry, NewState, Records, Refusal, SlotId};
+use cluster::{Bytes, Entry, Extent, NewState, Records, Refusal, SlotId};
 use eviction::Databases;
 use node::wall_clock;
 use redis::{Current, Failure, KeyEvent, Version, Written};
@@ -20,6 +20,8 @@ pub(super) struct Stored<'a> {
     pub(super) now_ms: u64,
     /// Whether it may take long, and no vote will check for values that have expired meanwhile.
     pub(super) must_check_expiry: bool,
+    /// Whether it has seen a value that may expire. A run that has seen none depends on none.
+    pub(super) may_have_deadline: bool,
     pub(super) announcer: Announcer,
     /// The databases that take no more data (R93).
     pub(super) refused: Databases,
@@ -36,6 +38,22 @@ fn failure(refusal: Refusal) -> Failure {
 }
 
 impl Stored<'_> {
+    #[inline]
+    fn read_to(
+        &mut self,
+        extent: Extent,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> redis::Outcome<()> {
+        let mut convert = |current: Option<cluster::Current<'_>>| {
+            self.may_have_deadline |= current.is_some_and(|it| it.expires_at_ms.is_some());
+            look(current.map(|it| Current { value: it.value, expires_at_ms: it.expires_at_ms }));
+        };
+        let slot = self.records.slot_of(key);
+        let read = || extent.read(self.records, slot, key, &mut convert);
+        wall_clock::as_of(self.now_ms, read).map_err(failure)
+    }
+
     fn newest(&mut self, slot: SlotId, key: &[u8], at_ms: u64) -> Result<Option<Entry>, Refusal> {
         wall_clock::as_of(at_ms, || self.records.newest(slot, key, at_ms))
     }
@@ -60,23 +78,28 @@ impl redis::Records for Stored<'_> {
         key: &[u8],
         look: &mut dyn FnMut(Option<Current<'_>>),
     ) -> redis::Outcome<()> {
-        let mut convert = |current: Option<cluster::Current<'_>>| {
-            look(current.map(|it| Current { value: it.value, expires_at_ms: it.expires_at_ms }));
-        };
-        let slot = self.records.slot_of(key);
-        let read = || self.records.read(slot, key, &mut convert);
-        wall_clock::as_of(self.now_ms, read).map_err(failure)
+        self.read_to(Extent::Whole, key, look)
+    }
+
+    fn read_outline(
+        &mut self,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> redis::Outcome<()> {
+        self.read_to(Extent::Outline, key, look)
     }
 
     fn version(&mut self, key: &[u8], now_ms: u64) -> redis::Outcome<Version> {
         let newest = self.newest(self.records.slot_of(key), key, now_ms).map_err(failure)?;
         let Some(entry) = newest else { return Ok(Version::default()) };
+        self.may_have_deadline |= entry.is_live;
         Ok(Version { number: entry.lsn.0, is_live: entry.is_live })
     }
 
     fn write(&mut self, key: &[u8], written: Written) {
         let slot = self.records.slot_of(key);
-        if self.must_check_expiry && !names::is_page(key) && self.revives(slot, key, &written) {
+        let must_check = self.must_check_expiry && self.may_have_deadline && !names::is_page(key);
+        if must_check && self.revives(slot, key, &written) {
             // Readers may have seen the value go, so the request runs again at a later time.
             self.records.exit(Exit::Expiry);
         }

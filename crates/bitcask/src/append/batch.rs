@@ -12,7 +12,9 @@ use crate::format::record_info::{Content, RecordInfo};
 use crate::found::Found;
 use crate::keydir::entry::{Entry, EntryInfo};
 use crate::lsn::Lsn;
-use crate::reserved::{Space, cleared_database, has_expiring_fields, is_paged_string, is_reserved};
+use crate::reserved::{
+    Space, cleared_database, has_expiring_fields, is_buffered_list, is_paged_string, is_reserved,
+};
 use crate::slot_id::{Generation, SlotId};
 use crate::write::{Op, Request, Write};
 
@@ -39,6 +41,7 @@ struct Placed {
     bytes: Range<usize>,
     key: Range<usize>,
     content: Content,
+    space: Space,
     is_tombstone: bool,
     has_expiry: bool,
     has_request: bool,
@@ -74,7 +77,8 @@ impl Batch {
         head.encode(value, &mut self.bytes);
         let key_end = start + head.len();
         self.has_put |= head.kind == Kind::Put;
-        self.version = self.version.max(match Space::of(head.key) {
+        let space = Space::of(head.key);
+        self.version = self.version.max(match space {
             Space::Internal if matches!(cleared_database(head.key), Some(1..)) => {
                 Version::PagedStrings
             }
@@ -82,7 +86,9 @@ impl Batch {
             Space::Database(0) if is_reserved(head.key) => Version::PagedStrings,
             Space::Database(0) if !is_reserved(value) => Version::Plain,
             Space::Database(_) if has_expiring_fields(value) => Version::ExpiringFields,
-            Space::Database(_) if is_paged_string(value) => Version::PagedStrings,
+            Space::Database(_) if is_paged_string(value) || is_buffered_list(value) => {
+                Version::PagedStrings
+            }
             Space::Database(_) | Space::Page | Space::Anchor => Version::Collections,
         });
         self.records.push(Placed {
@@ -91,6 +97,7 @@ impl Batch {
             bytes: start..self.bytes.len(),
             key: key_end - head.key.len()..key_end,
             content: if head.kind == Kind::Request { Content::Request } else { Content::Key },
+            space,
             is_tombstone: head.kind == Kind::Delete,
             has_expiry: head.expires_at_ms.is_some(),
             has_request: head.request.is_some(),
@@ -163,8 +170,7 @@ impl Batch {
         let start = footer.data_end;
         let skipped_len = match mark {
             Some(upto) => {
-                let mut bytes = Vec::with_capacity(HEADER_LEN);
-                Head::mark(upto).encode(&[], &mut bytes);
+                let mut bytes = Head::mark(upto).fixed_header();
                 stamp(&mut bytes, HEADER_LEN, file.seed, start);
                 put_at(&mut self.bytes, 0, &bytes);
                 footer.data_end += HEADER_LEN as u64;
@@ -314,7 +320,7 @@ impl Appended {
                 record_len: to_u32(record.bytes.len()),
                 is_tombstone: record.is_tombstone,
                 has_expiry: record.has_expiry,
-                space: Space::of(key),
+                space: record.space,
             };
             let (expires_at_ms, request) = self.batch.extensions(record);
             let Placed { generation, content, .. } = *record;

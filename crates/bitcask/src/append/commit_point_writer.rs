@@ -18,7 +18,7 @@ use crate::engine::Engine;
 use crate::error::Result;
 use crate::format::manifest::Edit;
 use crate::lsn::Lsn;
-use crate::slot_id::{Generation, SlotId};
+use crate::slot_id::Generation;
 
 impl Engine {
     /// Waits until the log is durable up to `at`, and the commit points owed up to there are in the manifest.
@@ -37,10 +37,10 @@ impl Engine {
 pub(crate) fn risen(engine: &Engine) -> Vec<(Generation, Lsn)> {
     let risen = |slot| {
         let slot = engine.keydir.lock(slot);
-        let point = slot.commit_point.filter(|point| Some(point.noted) > point.kept)?;
-        Some((slot.generation?, point.noted))
+        slot.generation.zip(slot.risen_commit_point())
     };
-    SlotId::all().filter_map(risen).collect()
+    let slots = engine.keydir.slots_with(|totals| totals.risen_slot_count);
+    slots.into_iter().filter_map(risen).collect()
 }
 
 /// Writes those commit points to the manifest that it does not have yet; the log has been synced since they were noted.

@@ -14,15 +14,16 @@
 use crate::engine::Engine;
 use crate::format::data_file::DataFile;
 use crate::format::file_id::FileId;
-use crate::format::record::REQUEST_RECORD_LEN;
+use crate::format::record::{Head, REQUEST_RECORD_LEN};
 use crate::format::record_info::{Content, RecordInfo};
 use crate::keydir::entry::Entry;
-use crate::keydir::{Pending, Published, Slot, SlotGuard};
+use crate::keydir::{CACHED_LEN_MAX, Pending, Published, Slot, SlotGuard};
 use crate::lsn::Lsn;
-use crate::reserved::cleared_database;
+use crate::reserved::{Space, cleared_database};
 use crate::rules::{pending_records, requests};
 use crate::slot_id::{Generation, SlotId};
 use crate::store::Store;
+use crate::write::Write;
 
 /// Pending records published under one lock.
 const CHUNK_COUNT: usize = 64;
@@ -80,12 +81,15 @@ impl Engine {
         } else {
             self.count_dead(effect.replaced);
         }
-        self.count_dead(effect.cleared);
+        if !effect.cleared.is_empty() {
+            self.count_dead(effect.cleared);
+        }
         self.count_dead_request(effect.freed_in);
         effect.twin
     }
 
     /// Puts a record into the locked slot's tables.
+    #[inline(always)]
     fn add_to_tables(&self, slot: &mut Slot, info: &RecordInfo<'_>) -> Effect {
         let mut effect = Effect::default();
         if info.content == Content::Key {
@@ -102,6 +106,7 @@ impl Engine {
             if effect.is_live && info.entry.is_users() {
                 slot.table.note_write(hash, info.key, self.keydir.use_time_s());
             } else if effect.is_live
+                && info.entry.space == Space::Internal
                 && let Some(database) = cleared_database(info.key)
             {
                 effect.cleared = slot.table.clear(database, info.entry.lsn, self.keydir.hasher());
@@ -179,11 +184,12 @@ impl Engine {
         generation: Generation,
         key: &[u8],
         pending: &Pending,
+        bytes: Option<&[u8]>,
     ) -> Effect {
         let Pending { entry, content, expires_at_ms, request, copy_count } = *pending;
         let effect = self.add_to_tables(
             slot,
-            &RecordInfo { generation, content, entry, expires_at_ms, request, key, bytes: None },
+            &RecordInfo { generation, content, entry, expires_at_ms, request, key, bytes },
         );
         if copy_count > 0 && content == Content::Key && !slot.table.is_cleared(&entry) {
             slot.table.add_older_value_count(self.keydir.hash(key), key, copy_count);
@@ -209,13 +215,36 @@ impl Store {
     /// Makes a pending record visible. If its key has a record with a higher lsn already, that one stays (R1). Returns whether there
     /// was a pending record with this lsn and key.
     pub fn publish_pending(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> bool {
+        self.publish_pending_value(slot, lsn, key, None)
+    }
+
+    /// Does the same for a caller that may still have the record's `value`. If the cache has the key,
+    /// it then keeps it, so that the next change of a page need not read a file.
+    #[doc(hidden)]
+    pub fn publish_pending_value(
+        &self,
+        slot: SlotId,
+        lsn: Lsn,
+        key: &[u8],
+        value: Option<&[u8]>,
+    ) -> bool {
         let mut locked = self.engine.keydir.lock(slot);
         let (Some(generation), Some(pending)) =
             (locked.generation, locked.pending.remove(lsn, key))
         else {
             return false;
         };
-        let effect = self.engine.publish_into(&mut locked, generation, key, &pending);
+        let is_cached = || locked.table.cached(self.engine.keydir.hash(key)).is_some();
+        let bytes =
+            value.filter(|value| value.len() < CACHED_LEN_MAX && is_cached()).map(|value| {
+                let Pending { expires_at_ms, request, .. } = pending;
+                let write = Write { expires_at_ms, request, ..Write::put(slot, lsn, key, value) };
+                let mut bytes = Vec::new();
+                Head::of_write(&write, generation).0.encode(value, &mut bytes);
+                bytes
+            });
+        let effect =
+            self.engine.publish_into(&mut locked, generation, key, &pending, bytes.as_deref());
         drop(locked);
         self.engine.update_file_counts(&pending, effect);
         true
@@ -231,7 +260,10 @@ impl Store {
             while done.len() < CHUNK_COUNT
                 && let Some((key, pending)) = locked.pending.pop_up_to(upto)
             {
-                done.push((pending, engine.publish_into(&mut locked, generation, &key, &pending)));
+                done.push((
+                    pending,
+                    engine.publish_into(&mut locked, generation, &key, &pending, None),
+                ));
             }
             drop(locked);
             if done.is_empty() {

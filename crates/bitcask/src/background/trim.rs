@@ -24,7 +24,9 @@ impl Trimmer {
     /// Trims all slots if it is time, and frees the memory that caches were refused.
     pub(crate) fn run(&self, keydir: &Keydir, now_ms: u64) {
         if self.last_run.is_due(TRIM_EVERY_MS, now_ms) {
-            SlotId::all().for_each(|slot| keydir.lock(slot).trim(now_ms));
+            for slot in SlotId::all() {
+                keydir.lock(slot).change_memory(|slot| slot.trim(now_ms));
+            }
         }
         let budget = keydir.cache_budget();
         // Counted here, because readers take what is freed at once.

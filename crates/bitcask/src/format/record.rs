@@ -49,6 +49,8 @@ const FLAGS: u8 = EXPIRY_FLAG | REQUEST_FLAG | MORE_FLAG;
 /// Where the flags stand.
 const FLAGS_OFFSET: usize = 27;
 const EXPIRY_LEN: usize = 8;
+/// The checksum of no bytes.
+const EMPTY_CRC: u32 = 0;
 /// Length of a record that is a request id alone, in bytes.
 pub(crate) const REQUEST_RECORD_LEN: usize = HEADER_LEN + Request::LEN;
 /// The most bytes before a record's key: the fixed header and both extensions.
@@ -147,8 +149,10 @@ impl<'a> Head<'a> {
     }
 
     /// Reads the head at the start of `bytes` without a look at its checksum: of a record that proved whole before.
+    #[inline(always)]
     pub(crate) fn decode(bytes: &'a [u8]) -> Option<Self> {
-        let mut reader = Reader::new(bytes);
+        let (fixed, rest) = bytes.split_first_chunk::<HEADER_LEN>()?;
+        let mut reader = Reader::new(fixed);
         reader.u32()?;
         let value_crc = reader.u32()?;
         let lsn = Lsn(reader.u64()?);
@@ -157,6 +161,7 @@ impl<'a> Head<'a> {
         let key_len = usize::from(reader.u16()?);
         let kind = Kind::from_byte(reader.u8()?)?;
         let flags = reader.u8().filter(|flags| flags & !FLAGS == 0)?;
+        let mut reader = Reader::new(rest);
         let expires_at_ms = if flags & EXPIRY_FLAG == 0 { None } else { Some(reader.u64()?) };
         let has_request = flags & REQUEST_FLAG != 0;
         let request = if has_request { Some(Request::read(&mut reader)?) } else { None };
@@ -196,9 +201,9 @@ impl<'a> Head<'a> {
         crc32fast::hash(value) == self.value_crc
     }
 
-    /// Appends the record to `out`, its header crc left open until [`stamp`] knows the place.
-    pub(crate) fn encode(&self, value: &[u8], out: &mut Vec<u8>) {
-        out.reserve(self.record_len());
+    /// Returns the record's first bytes, its header crc left open until [`stamp`] knows the place.
+    #[inline]
+    pub(crate) fn fixed_header(&self) -> [u8; HEADER_LEN] {
         let mut fixed = [0; HEADER_LEN];
         put_at(&mut fixed, 4, &self.value_crc.to_le_bytes());
         put_at(&mut fixed, 8, &self.lsn.0.to_le_bytes());
@@ -207,7 +212,14 @@ impl<'a> Head<'a> {
         let key_len = u16::try_from(self.key.len()).unwrap_or(u16::MAX);
         put_at(&mut fixed, 24, &key_len.to_le_bytes());
         put_at(&mut fixed, 26, &[self.kind as u8, self.flags()]);
-        out.extend_from_slice(&fixed);
+        fixed
+    }
+
+    /// Appends the record to `out`, with an open header crc.
+    #[inline(always)]
+    pub(crate) fn encode(&self, value: &[u8], out: &mut Vec<u8>) {
+        out.reserve(self.record_len());
+        out.extend_from_slice(&self.fixed_header());
         if let Some(expires_at_ms) = self.expires_at_ms {
             out.extend_from_slice(&expires_at_ms.to_le_bytes());
         }
@@ -261,13 +273,17 @@ impl<'a> Head<'a> {
     /// Returns the head of the tombstone that takes the place of this record, whose value has ended: of the same key
     /// and lsn.
     pub(crate) fn tombstone(&self) -> Self {
-        let value_crc = crc32fast::hash(&[]);
-        Self { kind: Kind::Delete, expires_at_ms: None, value_len: 0, value_crc, ..*self }
+        Self {
+            kind: Kind::Delete,
+            expires_at_ms: None,
+            value_len: 0,
+            value_crc: EMPTY_CRC,
+            ..*self
+        }
     }
 
     /// Returns a head without key, value and extensions.
     fn bare(kind: Kind, generation: Generation, lsn: Lsn) -> Self {
-        let value_crc = crc32fast::hash(&[]);
         Self {
             kind,
             generation,
@@ -277,7 +293,7 @@ impl<'a> Head<'a> {
             request: None,
             has_more: false,
             value_len: 0,
-            value_crc,
+            value_crc: EMPTY_CRC,
         }
     }
 }

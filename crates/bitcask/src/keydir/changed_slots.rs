@@ -59,6 +59,22 @@ impl SlotGuard<'_> {
         &mut self.slot.table
     }
 
+    pub(crate) fn id(&self) -> SlotId {
+        self.id
+    }
+
+    /// Calls `change`, and marks the slot only if the memory that it holds is another afterwards. No
+    /// other total may depend on the change.
+    pub(crate) fn change_memory<T>(&mut self, change: impl FnOnce(&mut Slot) -> T) -> T {
+        let lens = |slot: &Slot| (slot.memory_len(), slot.table.cache_len());
+        let old = lens(&self.slot);
+        let result = change(&mut self.slot);
+        if lens(&self.slot) != old {
+            self.mark();
+        }
+        result
+    }
+
     #[cold]
     fn mark(&mut self) {
         self.slot.is_marked = true;

@@ -38,6 +38,7 @@ pub(crate) use changed_slots::SlotGuard;
 pub(crate) use pending_table::{Pending, PendingTable};
 pub use prefetch::Intent;
 pub(crate) use prefetch::PREFETCH_COUNT;
+pub use record_cache::CACHED_LEN_MAX;
 pub(crate) use request_table::RequestTable;
 pub(crate) use table::{ENTRY_LEN, INDEX_ENTRY_LEN, Published, Table};
 pub use table::{Sampled, Usage};
@@ -92,6 +93,12 @@ impl Slot {
         let has_risen = below > std::mem::replace(&mut self.swept_below, below);
         let is_due = self.table.take_has_unneeded() || has_risen;
         Some(below).filter(|_| is_due && self.table.tombstone_count() > 0)
+    }
+
+    /// Returns the commit point if that is higher than the manifest has it.
+    pub(crate) fn risen_commit_point(&self) -> Option<Lsn> {
+        let point = self.commit_point?;
+        if Some(point.noted) > point.kept { Some(point.noted) } else { None }
     }
 
     /// Returns whether a record found at opening is to wait for its commit.
@@ -184,6 +191,7 @@ impl Keydir {
     }
 
     /// Locks a slot that the store has, and returns its generation too.
+    #[inline]
     pub(crate) fn lock_living(&self, slot: SlotId) -> Result<(Generation, SlotGuard<'_>)> {
         let locked = self.lock(slot);
         let Some(generation) = locked.generation else { return Err(Error::NoSlot { slot }) };
@@ -191,6 +199,7 @@ impl Keydir {
     }
 
     /// Locks the slot of a generation. Returns `None` if the slot was dropped since then.
+    #[inline]
     pub(crate) fn lock_current(&self, generation: Generation) -> Option<SlotGuard<'_>> {
         let slot = self.lock(generation.slot());
         (slot.generation == Some(generation)).then_some(slot)

@@ -19,8 +19,9 @@
 //! | other slots need memory | the older half of the records goes |
 //!
 //! Positions count all bytes that were ever written to a ring. A place whose position is further back than the ring is long was overwritten.
-//! Only reads add keys, with records whose checksums were right. Records longer than [`RECORD_LEN_MAX`] are left out, because copying them costs
-//! more than the system call.
+//! Reads add keys, with records whose checksums were right. A write adds its key only if that was
+//! deleted before, and the ring has unused space. Records longer than [`CACHED_LEN_MAX`] are left out,
+//! because copying them costs more than the system call.
 
 use std::hint::black_box;
 use std::ops::Range;
@@ -28,11 +29,13 @@ use std::sync::Arc;
 
 use crate::clock::Clock;
 use crate::format::codec::{put_at, to_usize};
-use crate::format::record::expiry_of;
+use crate::format::record::{Head, expiry_of};
 use crate::keydir::cache_budget::{CacheBudget, Share};
+use crate::reserved::is_reserved;
 
-/// The longest record that is kept, in bytes.
-const RECORD_LEN_MAX: usize = 4096;
+/// The longest record that the cache keeps, in bytes.
+#[doc(hidden)]
+pub const CACHED_LEN_MAX: usize = 4096;
 /// The longest ring, in bytes. Its records are moved under the slot's lock, which takes some tens of milliseconds at this length.
 const RING_LEN_MAX: usize = 32 << 20;
 /// A shorter ring shrinks only when it is [trimmed](RecordCache::trim), so that a key that is read and written in turn allocates nothing.
@@ -69,6 +72,14 @@ pub(crate) struct RecordCache {
     share: Share,
 }
 
+impl Set {
+    /// Returns the index of the entry for `hash`.
+    #[inline]
+    fn index_of(&self, hash: u64) -> Option<usize> {
+        self.0.iter().position(|(known, place)| *known == hash && *place != 0)
+    }
+}
+
 fn len_of(place: u64) -> usize {
     to_usize(place & ((1 << LEN_BITS) - 1))
 }
@@ -79,13 +90,15 @@ impl RecordCache {
         to_usize((((hash >> 24) & u64::from(u32::MAX)) * self.sets.len() as u64) >> u32::BITS)
     }
 
-    fn set(&self, hash: u64) -> &[CachedAt] {
-        self.sets.get(self.set_index(hash)).map_or(&[], |set| &set.0)
+    #[inline]
+    fn set(&self, hash: u64) -> Option<&Set> {
+        self.sets.get(self.set_index(hash))
     }
 
-    fn set_mut(&mut self, hash: u64) -> &mut [CachedAt] {
+    #[inline]
+    fn set_mut(&mut self, hash: u64) -> Option<&mut Set> {
         let index = self.set_index(hash);
-        self.sets.get_mut(index).map_or(&mut [], |set| &mut set.0)
+        self.sets.get_mut(index)
     }
 
     /// Returns whether a place has a record, which is among the last `len` bytes that were written.
@@ -99,28 +112,56 @@ impl RecordCache {
         self.is_within(place, self.ring.len()).then(|| start..start + len_of(place))
     }
 
+    #[inline]
     fn place(&self, hash: u64) -> Option<u64> {
-        self.set(hash).iter().find(|(known, place)| *known == hash && *place != 0).map(|own| own.1)
+        let set = self.set(hash)?;
+        set.0.get(set.index_of(hash)?).map(|(_, place)| *place)
     }
 
     /// Returns the record kept under `hash`, which may be that of another key.
+    #[inline]
     pub(crate) fn find(&self, hash: u64) -> Option<&[u8]> {
         self.ring.get(self.range(self.place(hash)?)?)
     }
 
     /// Makes the processor fetch the set for `hash`.
     pub(crate) fn prefetch_set(&self, hash: u64) {
-        black_box(self.set(hash).first().copied());
+        black_box(self.set(hash).map(|Set([first, ..])| *first));
     }
 
     /// Removes the record kept under `hash`, if there is one.
     #[inline]
     pub(crate) fn forget(&mut self, hash: u64) {
-        if self.place(hash).is_some() {
-            self.point(hash, 0);
-            if self.ring.len() >= SHRUNK_LEN_MIN {
-                self.shrink_if_sparse();
+        if let Some(place) = self.place(hash) {
+            // The head of a queue comes back with the next job. Its ring stays until the next trim.
+            let is_ring_kept = 2 * len_of(place) >= self.ring.len() && self.is_collection(hash);
+            self.remove(hash, place);
+            if !is_ring_kept {
+                self.shrink_unless_short();
             }
+        }
+    }
+
+    /// Returns whether the record under `hash` is the head of a collection.
+    fn is_collection(&self, hash: u64) -> bool {
+        let value = self.find(hash).and_then(|record| record.get(Head::decode(record)?.len()..));
+        value.is_some_and(is_reserved)
+    }
+
+    /// Removes the record at a place. If that is the last of a ring that never went round, its bytes
+    /// count as unused again.
+    fn remove(&mut self, hash: u64, place: u64) {
+        self.point(hash, 0);
+        let start = place >> LEN_BITS;
+        if start + len_of(place) as u64 == self.position && self.position <= self.ring.len() as u64
+        {
+            self.position = start;
+        }
+    }
+
+    fn shrink_unless_short(&mut self) {
+        if self.ring.len() >= SHRUNK_LEN_MIN {
+            self.shrink_if_sparse();
         }
     }
 
@@ -130,17 +171,33 @@ impl RecordCache {
         let Some(place) = self.place(hash) else { return };
         let Some(old) = self.range(place).filter(|old| record.len() <= old.len()) else {
             // A leaf grows with each push, and the next push reads it under the server's lock.
-            let has_space = self.position + record.len() as u64 <= self.ring.len() as u64;
-            if has_space && record.len() <= RECORD_LEN_MAX {
+            self.remove(hash, place);
+            if self.has_unused_space(record) {
                 return self.append(hash, record);
             }
-            return self.forget(hash);
+            return self.shrink_unless_short();
         };
         put_at(&mut self.ring, old.start, record);
         self.note_expiry(record);
         if record.len() < old.len() {
             self.point(hash, place - (old.len() - record.len()) as u64);
         }
+    }
+
+    /// Keeps the record of a key that was deleted, if that pushes nothing out. A queue that runs empty
+    /// is deleted, and its next pop would otherwise read a file.
+    pub(crate) fn keep_if_free(&mut self, hash: u64, record: &[u8]) {
+        let has_free_entry = |set: &Set| set.0.iter().any(|(_, place)| *place == 0);
+        if self.has_unused_space(record) && self.set(hash).is_some_and(has_free_entry) {
+            self.append(hash, record);
+        } else {
+            self.forget(hash);
+        }
+    }
+
+    fn has_unused_space(&self, record: &[u8]) -> bool {
+        self.position + record.len() as u64 <= self.ring.len() as u64
+            && record.len() <= CACHED_LEN_MAX
     }
 
     /// Keeps a record under `hash`, if the budget or the slot's older records have room for it.
@@ -151,7 +208,7 @@ impl RecordCache {
         budget: &Arc<CacheBudget>,
         clock: &Clock,
     ) {
-        if record.len() > RECORD_LEN_MAX {
+        if record.len() > CACHED_LEN_MAX {
             return;
         }
         if !self.has_room(record.len()) && !self.make_room(record.len(), budget, clock) {
@@ -254,9 +311,12 @@ impl RecordCache {
 
     /// Notes a place in the hash's own entry if there is one, else in the oldest. A free one is older than all.
     fn point(&mut self, hash: u64, place: u64) {
-        let own_or_oldest =
-            |(known, place): &&mut CachedAt| (*known != hash || *place == 0, *place);
-        let Some(entry) = self.set_mut(hash).iter_mut().min_by_key(own_or_oldest) else { return };
+        let Some(set) = self.set_mut(hash) else { return };
+        let entry = match set.index_of(hash) {
+            Some(index) => set.0.get_mut(index),
+            None => set.0.iter_mut().min_by_key(|(_, place)| *place),
+        };
+        let Some(entry) = entry else { return };
         let (_, old) = std::mem::replace(entry, (hash, place));
         self.live_count = self.live_count + usize::from(place != 0) - usize::from(old != 0);
         self.live_len = self.live_len + len_of(place) - len_of(old);
@@ -268,7 +328,8 @@ impl RecordCache {
         // In a ring that goes round, the count is up to twice too high.
         let lap_count = if self.position > self.ring.len() as u64 { 2 } else { 1 };
         let is_crowded = 2 * self.live_count > 3 * lap_count * self.sets.len();
-        (is_crowded || self.sets.len() < FEW_SETS_COUNT) && self.set(hash).iter().all(is_taken)
+        (is_crowded || self.sets.len() < FEW_SETS_COUNT)
+            && self.set(hash).is_none_or(|set| set.0.iter().all(is_taken))
     }
 
     fn double_sets(&mut self) {

@@ -36,6 +36,7 @@ use std::sync::Arc;
 use crate::clock::Clock;
 use crate::format::codec::{Reader, put_at, to_u32};
 use crate::format::file_id::FileId;
+use crate::format::record::Head;
 use crate::keydir::cache_budget::CacheBudget;
 use crate::keydir::entry::Entry;
 use crate::keydir::record_cache::RecordCache;
@@ -119,8 +120,10 @@ impl Placed<'_> {
     }
 }
 
+#[inline(always)]
 fn read_entry(arena: &[u8], at: usize) -> Option<Placed<'_>> {
-    let mut reader = Reader::new(arena.get(at..)?);
+    let (fixed, rest) = arena.get(at..)?.split_first_chunk::<ENTRY_LEN>()?;
+    let mut reader = Reader::new(fixed);
     let lsn = Lsn(reader.u64()?);
     let file = FileId(reader.u32()?);
     let offset = reader.u32()?;
@@ -128,6 +131,7 @@ fn read_entry(arena: &[u8], at: usize) -> Option<Placed<'_>> {
     let older_count = reader.u16()?;
     let stamp = reader.u16()?;
     let key_len = reader.u16()?;
+    let mut reader = Reader::new(rest);
     let key = reader.bytes(usize::from(key_len))?;
     let expiry = reader.bytes(if flags & WIDE == 0 { 0 } else { EXPIRY_LEN })?;
     let entry = Entry {
@@ -189,6 +193,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
+    #[inline]
     fn place(&self, hash: u64, key: &[u8]) -> Option<usize> {
         let arena = &self.arena;
         self.index.find(hash, |place| key_at(arena, *place) == key).map(|place| place as usize)
@@ -200,9 +205,26 @@ impl Table {
         read_entry(&self.arena, at).map(|placed| placed.entry)
     }
 
+    /// Returns the newest record of `key` if that is a value, and when that expires.
+    pub(crate) fn find_value(&self, hash: u64, key: &[u8]) -> Option<(Entry, Option<u64>)> {
+        let placed = read_entry(&self.arena, self.place(hash, key)?)?;
+        let until_ms = placed.lives_until_ms()?;
+        Some((placed.entry, if placed.entry.has_expiry { Some(until_ms) } else { None }))
+    }
+
     /// Returns the record kept under `hash`, which may be that of another key.
+    #[inline]
     pub(crate) fn cached(&self, hash: u64) -> Option<&[u8]> {
         self.cache.find(hash)
+    }
+
+    /// Returns the head and the value of the cached record of `key`.
+    #[inline(always)]
+    pub(crate) fn cached_value(&self, hash: u64, key: &[u8]) -> Option<(Head<'_>, &[u8])> {
+        let record = self.cached(hash)?;
+        let head = Head::decode(record).filter(|head| head.key == key)?;
+        let value = record.get(record.len().checked_sub(head.value_len as usize)?..)?;
+        Some((head, value))
     }
 
     /// Makes the processor fetch the part of the cache's index for `hash`.
@@ -324,6 +346,7 @@ impl Table {
         }
         self.set_expiry(at + ENTRY_LEN + key.len(), new, expires_at_ms);
         match bytes.filter(|_| !new.is_tombstone) {
+            Some(bytes) if old.is_tombstone => self.cache.keep_if_free(hash, bytes),
             Some(bytes) => self.cache.overwrite(hash, bytes),
             None => self.cache.forget(hash),
         }
@@ -436,9 +459,11 @@ impl Table {
     }
 
     /// Writes what an entry says now, its key aside.
+    #[inline(always)]
     fn change(&mut self, at: usize, new: &Entry, older_count: u16) {
         let Some(old) = read_entry(&self.arena, at) else { return };
-        let (is_wide, Placed { entry, older_count: old_count, .. }) = (old.is_wide(), old);
+        let is_wide = old.is_wide();
+        let Placed { entry, older_count: old_count, .. } = old;
         put_at(&mut self.arena, at, &encode(new, is_wide));
         put_at(&mut self.arena, at + OLDER_COUNT_AT, &older_count.to_le_bytes());
         // Most changes replace a value by one of its kind, and need not fetch the counts.

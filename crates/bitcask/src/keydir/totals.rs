@@ -6,6 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use smallvec::SmallVec;
 
 use super::{Keydir, Slot};
+use crate::format::codec::to_usize;
 use crate::slot_id::{SLOT_COUNT, SlotId};
 use crate::stats::KeyCounts;
 
@@ -18,7 +19,9 @@ pub(crate) struct Totals {
     pub(crate) tombstone_count: u64,
     pub(crate) hiding_count: u64,
     pub(crate) page_count: u64,
-    anchored_slot_count: u64,
+    pub(crate) anchored_slot_count: u64,
+    /// The slots whose commit points are higher than the manifest has them.
+    pub(crate) risen_slot_count: u64,
     pub(crate) live_len: u64,
     pub(crate) pending_count: u64,
     pub(crate) pending_len: u64,
@@ -39,6 +42,7 @@ impl Totals {
             hiding_count: slot.table.hiding_count() as u64,
             page_count: slot.table.page_count() as u64,
             anchored_slot_count: slot.table.has_anchors().into(),
+            risen_slot_count: slot.risen_commit_point().is_some().into(),
             live_len: slot.table.live_len(),
             pending_count: slot.pending.count() as u64,
             pending_len: slot.pending.record_len(),
@@ -59,6 +63,7 @@ impl Totals {
             &mut self.hiding_count,
             &mut self.page_count,
             &mut self.anchored_slot_count,
+            &mut self.risen_slot_count,
             &mut self.live_len,
             &mut self.pending_count,
             &mut self.pending_len,
@@ -152,12 +157,12 @@ impl Keydir {
         self.present_totals().sum
     }
 
-    /// Returns the slots that have anchors.
-    pub(crate) fn anchored_slots(&self) -> Vec<SlotId> {
+    /// Returns the slots that add to one of the totals. The caller must have no slot locked.
+    pub(crate) fn slots_with(&self, total: impl Fn(&Totals) -> u64) -> Vec<SlotId> {
         let kept = self.present_totals();
+        let count_max = to_usize(total(&kept.sum));
         let all = SlotId::all().zip(&kept.shares);
-        let anchored = all.filter(|(_, share)| share.anchored_slot_count > 0).map(|(id, _)| id);
-        anchored.take(usize::try_from(kept.sum.anchored_slot_count).unwrap_or(usize::MAX)).collect()
+        all.filter(|(_, share)| total(share) > 0).map(|(id, _)| id).take(count_max).collect()
     }
 
     fn present_key_counts(&self, now_ms: u64) -> MutexGuard<'_, KeptKeyCounts> {
@@ -214,6 +219,18 @@ mod tests {
     use crate::format::file_id::FileId;
     use crate::keydir::entry::Entry;
     use crate::reserved::Space;
+
+    #[test]
+    fn a_trim_marks_only_the_slots_whose_memory_it_changes() {
+        let keydir = Keydir::new(0);
+        let reserving = SlotId::new(7).unwrap();
+        keydir.totals();
+        for slot in SlotId::all() {
+            keydir.lock(slot).change_memory(|slot| slot.trim(0));
+        }
+        keydir.lock(reserving).change_memory(|slot| slot.table.reserve(9, 99, keydir.hasher()));
+        assert!(SlotId::all().filter(|slot| keydir.lock(*slot).is_marked).eq([reserving]));
+    }
 
     #[test]
     fn totals_follow_every_change_and_every_expiry_and_look_at_no_other_slot() {

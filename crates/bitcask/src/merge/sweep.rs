@@ -19,6 +19,7 @@ use std::sync::atomic::Ordering;
 
 use crate::engine::Engine;
 use crate::format::codec::to_usize;
+use crate::keydir::Slot;
 use crate::lsn::Lsn;
 use crate::slot_id::{Generation, SlotId};
 
@@ -59,9 +60,11 @@ pub(crate) fn run(engine: &Engine, now_ms: u64) -> u64 {
         || engine.last_sweep.is_due(pause_ms(engine, SWEEP_EVERY_MS), engine.config.clock.now_ms());
     let wants_memory = engine.memory_pressure.wants_memory();
     if is_due && !engine.counts_are_low.load(Ordering::Acquire) {
-        for slot in SlotId::all() {
+        for slot in engine.keydir.slots_with(|totals| totals.tombstone_count) {
             sweep(engine, slot);
-            if wants_memory {
+        }
+        if wants_memory {
+            for slot in SlotId::all() {
                 engine.keydir.lock(slot).table.compact_early(engine.keydir.hasher());
             }
         }
@@ -101,11 +104,8 @@ pub(crate) fn may_seal_early(engine: &Engine) -> bool {
 /// Takes the tombstones that nobody needs out of a slot, if there may be new ones.
 pub(crate) fn sweep(engine: &Engine, slot: SlotId) {
     let mut locked = engine.keydir.lock(slot);
-    // Beginning a sweep counts as a change, which would have the totals of all slots made anew.
-    if locked.table.tombstone_count() == 0 {
-        return;
-    }
-    let (Some(generation), Some(below)) = (locked.generation, locked.begin_sweep()) else { return };
+    let Some(generation) = locked.generation else { return };
+    let Some(below) = locked.change_memory(Slot::begin_sweep) else { return };
     locked.table.begin_walk();
     drop(locked);
     let mut at = Some(0);

@@ -1,16 +1,17 @@
 //! Reading the newest published records of keys.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::engine::MOVED_COUNT_MAX;
 use crate::error::{Error, Result};
-use crate::format::codec::{to_u32, to_usize};
+use crate::format::codec::to_usize;
 use crate::format::record::{Head, KEY_OFFSET_MAX, Kind};
-use crate::found::{Found, Outline};
-use crate::keydir::Intent;
+use crate::found::Found;
 use crate::keydir::entry::{Entry, EntryInfo};
+use crate::keydir::{CACHED_LEN_MAX, Intent, SlotGuard};
 use crate::lsn::Lsn;
-use crate::reserved::{PREFIX, is_reserved};
+use crate::reserved::{PREFIX, is_reserved, outline_of};
 use crate::rules::{damage, tombstones};
 use crate::slot_id::SlotId;
 use crate::slot_records::{self, Page, Record, Records};
@@ -43,8 +44,16 @@ impl Store {
         len_max: usize,
         buf: &'b mut Vec<u8>,
     ) -> Result<Option<Found<'b>>> {
-        let read = self.read_newest(slot, key, len_max, buf)?;
-        Ok(read.map(|read| read.found(buf)))
+        let hash = self.engine.keydir.hash(key);
+        let (_, mut locked) = self.engine.keydir.lock_living(slot)?;
+        self.note_read(&mut locked, hash, key);
+        let Some((head, value)) = locked.table.cached_value(hash, key) else {
+            return self.read_file(locked, hash, key, len_max, buf);
+        };
+        check_len(head.record_len(), len_max)?;
+        let found = copy(&head, value, buf);
+        drop(locked);
+        Ok(if self.has_expired(found.expires_at_ms) { None } else { Some(found) })
     }
 
     /// Reads the value of `key` as [`get`](Self::get) does, if memory has it. The outer `None` means that a file must be read.
@@ -58,21 +67,53 @@ impl Store {
         let mut locked = self.engine.keydir.lock(slot);
         locked.generation?;
         self.note_read(&mut locked, hash, key);
-        let Some(read) = locked.table.cached(hash).and_then(|record| copy(record, key, buf)) else {
+        let Some((head, value)) = locked.table.cached_value(hash, key) else {
             let found = locked.table.find(hash, key);
             return found.is_none_or(|entry| entry.is_tombstone).then_some(None);
         };
+        let found = copy(&head, value, buf);
         drop(locked);
-        Some((!self.has_expired(&read)).then(|| read.found(buf)))
+        Some(if self.has_expired(found.expires_at_ms) { None } else { Some(found) })
     }
 
-    /// Returns the length and the expiry of a string in one record, and reads only that record's
-    /// head. So it does not notice a damaged value. Returns `None` if the key has anything else, or
-    /// the head cannot be read: [`get`](Self::get) then tells more.
+    /// Does the same as [`get_up_to`](Self::get_up_to), but gives the
+    /// [outline](crate::reserved::outlined_len) of a string that is too long for the cache. It reads
+    /// only the head of that record, so it does not notice a damaged value.
+    ///
+    /// # Errors
+    /// As `get_up_to` does.
+    #[doc(hidden)]
+    pub fn get_outline<'b>(
+        &self,
+        slot: SlotId,
+        key: &[u8],
+        len_max: usize,
+        buf: &'b mut Vec<u8>,
+    ) -> Result<Option<Found<'b>>> {
+        let entry = self.engine.keydir.find(slot, key).flatten();
+        let Some((read, outline)) = entry.and_then(|entry| self.read_outline(key, &entry)) else {
+            return self.get_up_to(slot, key, len_max, buf);
+        };
+        self.note_read(&mut self.engine.keydir.lock(slot), self.engine.keydir.hash(key), key);
+        *buf = outline;
+        Ok(if self.has_expired(read.expires_at_ms) { None } else { Some(read.found(buf)) })
+    }
+
+    /// Returns a pending record with its outline in place of its value, if it has a long string.
     #[doc(hidden)]
     #[must_use]
-    pub fn outline(&self, slot: SlotId, key: &[u8]) -> Option<Outline> {
-        let entry = self.engine.keydir.find(slot, key).flatten()?;
+    pub fn pending_outline(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
+        let entry = self.engine.keydir.lock(slot).pending.find(lsn, key)?.entry;
+        let (Read { expires_at_ms, request, .. }, outline) = self.read_outline(key, &entry)?;
+        Some(Record { key: key.to_vec(), lsn, value: Some(outline), expires_at_ms, request })
+    }
+
+    /// Reads the head of a long string's record. Returns `None` for any other record, and for one
+    /// that cannot be read: a read of all of it then tells more.
+    fn read_outline(&self, key: &[u8], entry: &Entry) -> Option<(Read, Vec<u8>)> {
+        if entry.record_len as usize <= CACHED_LEN_MAX || entry.is_tombstone {
+            return None;
+        }
         let len = (KEY_OFFSET_MAX + key.len() + PREFIX.len()).min(entry.record_len as usize);
         let mut buf = vec![0; len];
         self.engine.files.with(entry.file, |file| {
@@ -81,8 +122,28 @@ impl Store {
             if !is_expected || is_reserved(beginning) {
                 return None;
             }
-            Some(Outline { value_len: head.value_len as usize, expires_at_ms: head.expires_at_ms })
+            Some((Read::new(&head), outline_of(head.value_len)))
         })?
+    }
+
+    /// Brings the record of `key` into the cache, unless it is too long for that, and gives its value
+    /// to `measure`, which must be quick. Returns that result, 0 if there is no value, or else the
+    /// length of the record. It counts as no use of the key.
+    #[doc(hidden)]
+    pub fn fetch(&self, slot: SlotId, key: &[u8], measure: impl FnOnce(&[u8]) -> usize) -> usize {
+        let hash = self.engine.keydir.hash(key);
+        let locked = self.engine.keydir.lock(slot);
+        if let Some((_, value)) = locked.table.cached_value(hash, key) {
+            return measure(value);
+        }
+        let Some(entry) = locked.table.find(hash, key).filter(|it| !it.is_tombstone) else {
+            return 0;
+        };
+        match self.read_file(locked, hash, key, CACHED_LEN_MAX, &mut Vec::new()) {
+            Ok(found) => found.map_or(0, |found| measure(found.value)),
+            // Damage shows when the value is needed.
+            Err(_) => entry.record_len as usize,
+        }
     }
 
     /// Makes reads or writes of these keys faster, if this thread does them next. It changes nothing, reads no file and never waits
@@ -91,45 +152,45 @@ impl Store {
         self.engine.keydir.prefetch(keys, intent);
     }
 
-    /// Reads the newest record of `key` into `buf`, from memory if it is there, or else checks it.
-    fn read_newest(
+    /// Reads the newest record of `key` from its file into `buf`, checks it, and keeps it in the cache.
+    #[inline(never)]
+    fn read_file<'b>(
         &self,
-        slot: SlotId,
+        locked: SlotGuard<'_>,
+        hash: u64,
         key: &[u8],
         len_max: usize,
-        buf: &mut Vec<u8>,
-    ) -> Result<Option<Read>> {
-        let hash = self.engine.keydir.hash(key);
+        buf: &'b mut Vec<u8>,
+    ) -> Result<Option<Found<'b>>> {
+        let slot = locked.id();
+        let mut first_lock = Some(locked);
         for _ in 0..MOVED_COUNT_MAX {
-            let (generation, mut locked) = self.engine.keydir.lock_living(slot)?;
-            self.note_read(&mut locked, hash, key);
-            let cached = locked.table.cached(hash);
-            if let Some(read) = cached.and_then(|record| copy(record, key, buf)) {
-                check_len(cached.map_or(0, <[u8]>::len), len_max)?;
-                drop(locked);
-                return Ok(Some(read).filter(|read| !self.has_expired(read)));
-            }
-            let found = locked.table.find(hash, key);
+            let locked = first_lock.take().unwrap_or_else(|| self.engine.keydir.lock(slot));
+            let Some(generation) = locked.generation else { return Err(Error::NoSlot { slot }) };
+            let Some((entry, expires_at_ms)) = locked.table.find_value(hash, key) else {
+                return Ok(None);
+            };
             drop(locked);
-            let Some(entry) = found.filter(|entry| !entry.is_tombstone) else { return Ok(None) };
+            if self.has_expired(expires_at_ms) {
+                return Ok(None);
+            }
             check_len(entry.record_len as usize, len_max)?;
             let Some(read) = self.read_checked(key, &entry, buf) else { continue };
             let read = read
                 .inspect_err(|cause| self.engine.note_unreadable(generation, key, &entry, cause));
-            let Some(read) = read? else { return Ok(None) };
-            if self.has_expired(&read) {
+            let Some(read) = read?.filter(|read| !self.has_expired(read.expires_at_ms)) else {
                 return Ok(None);
-            }
+            };
             self.engine.cache_record(slot, hash, key, &entry, buf);
-            return Ok(Some(read));
+            return Ok(Some(read.found(buf.get(read.value.clone()).unwrap_or_default())));
         }
         unreachable!("a record cannot move so often within one read")
     }
 
-    /// Returns whether the value has ended by now. The clock is looked at only where there is an end.
-    fn has_expired(&self, read: &Read) -> bool {
-        read.expires_at_ms
-            .is_some_and(|expires_at_ms| expires_at_ms <= self.engine.config.clock.now_ms())
+    /// Returns whether a value has expired by now. The clock is read only for one that expires.
+    #[inline]
+    fn has_expired(&self, expires_at_ms: Option<u64>) -> bool {
+        expires_at_ms.is_some_and(|at_ms| at_ms <= self.engine.config.clock.now_ms())
     }
 
     /// Reads the record of `key` where `entry` says it is; the outer `None`: a merge took the file away meanwhile.
@@ -257,7 +318,7 @@ impl Store {
     #[doc(hidden)]
     #[must_use]
     pub fn anchored_slots(&self) -> Vec<SlotId> {
-        self.engine.keydir.anchored_slots()
+        self.engine.keydir.slots_with(|totals| totals.anchored_slot_count)
     }
 
     /// Returns whether the slot has any [anchor](crate::reserved::ANCHOR).
@@ -320,45 +381,42 @@ impl Store {
     }
 }
 
-/// Copies a record that was kept into `buf`, if it is that of `key`.
-fn copy(record: &[u8], key: &[u8], buf: &mut Vec<u8>) -> Option<Read> {
-    let head = Head::decode(record).filter(|head| head.key == key)?;
-    if buf.len() < record.len() {
-        buf.resize(record.len(), 0);
+/// Copies the value of a cached record into `buf`.
+#[inline(always)]
+fn copy<'b>(head: &Head<'_>, value: &[u8], buf: &'b mut Vec<u8>) -> Found<'b> {
+    // A buffer keeps its length, so that the next read of a file need not fill it with zeros.
+    if let Some(place) = buf.get_mut(..value.len()) {
+        place.copy_from_slice(value);
+    } else {
+        value.clone_into(buf);
     }
-    buf.get_mut(..record.len())?.copy_from_slice(record);
-    Some(Read::new(&head))
+    Read::new(head).found(buf.split_at(value.len()).0)
 }
 
+#[inline]
 fn check_len(len: usize, len_max: usize) -> Result<()> {
     let (len, max) = (len as u64, len_max as u64);
     if len > max { Err(Error::Limit { what: "record", len, max }) } else { Ok(()) }
 }
 
-/// What [`Store::read_newest`] read.
+/// What the head of a record says, without a reference to its bytes.
 struct Read {
     lsn: Lsn,
-    record_len: u32,
-    head_len: usize,
+    /// Where the record has its value.
+    value: Range<usize>,
     expires_at_ms: Option<u64>,
     request: Option<Request>,
 }
 
 impl Read {
+    #[inline]
     fn new(head: &Head<'_>) -> Self {
-        Self {
-            lsn: head.lsn,
-            record_len: to_u32(head.record_len()),
-            head_len: head.len(),
-            expires_at_ms: head.expires_at_ms,
-            request: head.request,
-        }
+        let Head { lsn, expires_at_ms, request, .. } = *head;
+        Self { lsn, value: head.len()..head.record_len(), expires_at_ms, request }
     }
 
-    /// Returns what was read into `buf`.
-    fn found<'b>(&self, buf: &'b [u8]) -> Found<'b> {
-        let bytes = buf.get(..to_usize(u64::from(self.record_len))).unwrap_or_default();
-        let value = bytes.get(self.head_len..).unwrap_or_default();
+    #[inline]
+    fn found<'b>(&self, value: &'b [u8]) -> Found<'b> {
         let Self { lsn, expires_at_ms, request, .. } = *self;
         Found { lsn, value, expires_at_ms, request }
     }

@@ -17,6 +17,7 @@ mod look;
 mod memory;
 mod mutants;
 mod oracle;
+mod outlines;
 mod passing;
 mod repairs;
 mod replica;

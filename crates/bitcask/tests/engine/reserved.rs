@@ -174,6 +174,7 @@ fn a_database_a_page_an_anchor_or_a_head_raises_the_version_also_in_backups() {
     let (plain, head) = (b"plain".to_vec(), key(&"h".repeat(1000)));
     let expiring_hash = key("\x06");
     let paged_string = key("\x07");
+    let buffered_list = key("\x08");
     for (name, value, version) in [
         (key("d\x01k"), &plain, b"RCMANI5\n"),
         (key("p"), &plain, b"RCMANI5\n"),
@@ -182,6 +183,7 @@ fn a_database_a_page_an_anchor_or_a_head_raises_the_version_also_in_backups() {
         (plain.clone(), &expiring_hash, b"RCMANI6\n"),
         (key("d\x01k"), &expiring_hash, b"RCMANI6\n"),
         (plain.clone(), &paged_string, b"RCMANI7\n"),
+        (plain.clone(), &buffered_list, b"RCMANI7\n"),
     ] {
         let (world, vote) = (SimWorld::new(1), key("v"));
         let config = Config { value_len_max: 5, ..config() };

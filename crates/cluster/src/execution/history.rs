@@ -5,7 +5,7 @@
 //! * If the last call would not have fitted into a short write, the next is a batch at once (R87).
 
 use std::collections::BTreeMap;
-use std::hash::BuildHasher as _;
+use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
 
 use budget::Exit;
 use foldhash::quality::FixedState;
@@ -41,8 +41,12 @@ pub struct CallHistory {
 impl CallKind {
     /// Returns the kind of a request with this [shape](crate::router::Command::shape).
     #[must_use]
-    pub fn of(shape: u64, declared: &[Bytes]) -> Self {
-        Self { shape, keys_hash: FixedState::default().hash_one(declared) }
+    pub fn of(shape: u64, declared: &[impl AsRef<[u8]>]) -> Self {
+        let mut hasher = FixedState::default().build_hasher();
+        for key in declared {
+            key.as_ref().hash(&mut hasher);
+        }
+        Self { shape, keys_hash: hasher.finish() }
     }
 }
 
@@ -99,14 +103,14 @@ mod tests {
     #[test]
     fn a_key_is_hot_while_the_last_two_calls_have_read_it_and_few_kinds_are_kept() {
         let [id, first, second] = [b"id", b"j1", b"j2"].map(|key| Bytes::from(*key));
-        let kind = CallKind::of(0, &[]);
+        let kind = CallKind::of(0, &[b"k"]);
         let mut all = CallHistory::default();
         all.note(kind, [&id, &first].into_iter());
         assert_eq!(all.get(kind), []);
         all.note(kind, [&id, &second].into_iter());
         for other in 1..=KIND_COUNT_MAX {
             assert_eq!(all.get(kind), std::slice::from_ref(&id));
-            all.note(CallKind::of(other as u64, &[]), [&first].into_iter());
+            all.note(CallKind::of(other as u64, &[b"k"]), [&first].into_iter());
         }
         assert_eq!(all.get(kind), []);
     }

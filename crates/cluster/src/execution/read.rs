@@ -6,7 +6,7 @@
 
 use budget::{Allowance, Exit, Spent};
 use hashring::Ring;
-use names::{is_page, token_of};
+use names::{cached_token_of, is_page};
 use smallvec::SmallVec;
 
 use crate::event::Refusal;
@@ -14,7 +14,7 @@ use crate::permit::{PermitSnapshot, Permits};
 use crate::rules::expiry;
 use crate::storage_types::Entry;
 use crate::types::{SlotId, Time};
-use crate::update::{Compute, Current, NewState, Records};
+use crate::update::{Compute, Current, Extent, Look, NewState, Records};
 
 /// Keys of up to so many bytes are noted without an allocation.
 const SHORT_KEY_LEN: usize = 64;
@@ -46,6 +46,19 @@ pub trait Copies {
         name: &[u8],
         len_max: usize,
     ) -> Result<Option<Current<'_>>, Unanswered>;
+
+    /// Does the same, but may return the [outline](names::outlined_len) of a long string.
+    ///
+    /// # Errors
+    /// As [`value`](Self::value).
+    fn outline(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        len_max: usize,
+    ) -> Result<Option<Current<'_>>, Unanswered> {
+        self.value(slot, key, len_max)
+    }
 
     /// Returns a key's version, and whether it has a value.
     ///
@@ -161,13 +174,18 @@ impl Run<'_> {
 
     fn read_key(
         &mut self,
+        extent: Extent,
         slot: SlotId,
         key: &[u8],
         look: &mut dyn FnMut(Option<Current<'_>>),
     ) -> Result<(), Unanswered> {
         let Reader { copies, allowance, .. } = &mut self.reader;
         let now_ms = copies.now_ms();
-        let entry = match copies.value(slot, key, allowance.memory_len)? {
+        let current = match extent {
+            Extent::Whole => copies.value(slot, key, allowance.memory_len)?,
+            Extent::Outline => copies.outline(slot, key, allowance.memory_len)?,
+        };
+        let entry = match current {
             // Only the primary knows whether a renewal of the field is under way (R76).
             Some(current) if expiry::has_expired_field(current.value, now_ms) => {
                 return Err(Unanswered::NotNow);
@@ -194,7 +212,7 @@ impl Run<'_> {
         if size_of_val(&self.seen[..]) > self.reader.allowance.memory_len {
             return Err(Unanswered::NotNow);
         }
-        self.seen.push(Seen { slot, key: key.into(), entry });
+        self.seen.push(Seen { slot, key: SmallVec::from_slice(key), entry });
         Ok(())
     }
 
@@ -211,6 +229,28 @@ impl Run<'_> {
         look(Some(page));
         Ok(())
     }
+
+    /// Gives so much of a record's value to `look`.
+    #[inline]
+    fn read_to(
+        &mut self,
+        extent: Extent,
+        slot: SlotId,
+        name: &[u8],
+        look: Look<'_>,
+    ) -> Result<(), Refusal> {
+        self.in_slot(slot, |run| {
+            if is_page(name) {
+                run.read_page(slot, name, look)?;
+            } else {
+                run.read_key(extent, slot, name, look)?;
+            }
+            if run.spent.exceeds(&run.reader.allowance) {
+                return Err(Unanswered::Left(Exit::Size));
+            }
+            Ok(())
+        })
+    }
 }
 
 impl Records for Run<'_> {
@@ -218,27 +258,16 @@ impl Records for Run<'_> {
         if key == self.first_key {
             self.first_slot
         } else {
-            self.reader.ring.slot_of(token_of(key))
+            self.reader.ring.slot_of(cached_token_of(key))
         }
     }
 
-    fn read(
-        &mut self,
-        slot: SlotId,
-        name: &[u8],
-        look: &mut dyn FnMut(Option<Current<'_>>),
-    ) -> Result<(), Refusal> {
-        self.in_slot(slot, |run| {
-            if is_page(name) {
-                run.read_page(slot, name, look)?;
-            } else {
-                run.read_key(slot, name, look)?;
-            }
-            if run.spent.exceeds(&run.reader.allowance) {
-                return Err(Unanswered::Left(Exit::Size));
-            }
-            Ok(())
-        })
+    fn read(&mut self, slot: SlotId, key: &[u8], look: Look<'_>) -> Result<(), Refusal> {
+        self.read_to(Extent::Whole, slot, key, look)
+    }
+
+    fn read_outline(&mut self, slot: SlotId, key: &[u8], look: Look<'_>) -> Result<(), Refusal> {
+        self.read_to(Extent::Outline, slot, key, look)
     }
 
     fn newest(&mut self, slot: SlotId, key: &[u8], _: u64) -> Result<Option<Entry>, Refusal> {

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use budget::{Allowance, Exit, Spent};
-use names::{Deadlines, FieldExpiry, TokenCache, is_page};
+use names::{Deadlines, FieldExpiry, Name, cached_token_of, is_page};
 use smallvec::SmallVec;
 
 use crate::event::{Outcome, Refusal};
@@ -19,21 +19,25 @@ use crate::storage::Storage;
 use crate::storage_types::Entry;
 use crate::txn::steps::{CHANGES_LEN_MAX, Edit, READ_LEN_MAX};
 use crate::types::{Bytes, Lsn, Record, SlotId};
-use crate::update::{Compute, Current, NewState, Purpose, Records};
+use crate::update::{Compute, Current, Extent, Look, NewState, Purpose, Records};
 use crate::write::Write;
 
 /// Shorter values do not count against [`READ_LEN_MAX`]: all keys of an update have 4 MiB of them.
 const COUNTED_LEN_MIN: usize = 4096;
 
-/// An update with several changes usually has the paths of one collection.
-const USUAL_CHANGE_COUNT: usize = 12;
+/// An update with several changes usually has the paths of one collection. So many fit into the
+/// largest of glibc's quick blocks.
+const USUAL_CHANGE_COUNT: usize = 9;
+
+/// Something for each change of a usual update, without an allocation.
+pub(crate) type PerChange<T> = SmallVec<[T; USUAL_CHANGE_COUNT]>;
 
 /// A change of one key.
 #[derive(Debug)]
 pub(crate) struct KeyChange {
     pub(crate) slot: SlotId,
     /// `None` stands for the operation's own key, which needs no copy.
-    pub(crate) key: Option<Bytes>,
+    pub(crate) key: Option<Name>,
     pub(crate) state: NewState,
 }
 
@@ -63,7 +67,6 @@ struct Run<'a> {
     /// The slot and the key of the operation.
     own_slot: SlotId,
     own_key: &'a [u8],
-    tokens: TokenCache,
     ran: Ran,
     announcements: BTreeMap<SlotId, Announcement>,
     refusal: Option<Refusal>,
@@ -136,6 +139,7 @@ impl Run<'_> {
     }
 
     /// Returns the key's newest record if that is pending, or why the key cannot be used.
+    #[inline]
     fn pending(&mut self, slot: SlotId, key: &[u8]) -> Result<Option<Newest>, Refusal> {
         self.check(slot, key, Intent::Read)?;
         let replica =
@@ -150,11 +154,16 @@ impl Run<'_> {
     }
 
     /// Returns a pending record, if it is a value.
-    fn value_of(&mut self, key: &[u8], newest: Newest) -> Result<Option<Record>, Refusal> {
+    fn value_of(
+        &mut self,
+        key: &[u8],
+        newest: Newest,
+        extent: Extent,
+    ) -> Result<Option<Record>, Refusal> {
         if !newest.is_live {
             return Ok(None);
         }
-        match self.storage.read_pending(self.own_slot, newest.lsn, key) {
+        match extent.read_pending(self.storage, self.own_slot, newest.lsn, key) {
             Some(record) => Ok(Some(record)),
             // It exists and cannot be read (R4).
             None => self.refuse(Refusal::Broken),
@@ -229,22 +238,15 @@ impl Run<'_> {
             Ok(())
         }
     }
-}
 
-impl Records for Run<'_> {
-    fn slot_of(&self, key: &[u8]) -> SlotId {
-        if key == self.own_key {
-            self.own_slot
-        } else {
-            self.server.map().ring().slot_of(self.tokens.token_of(key))
-        }
-    }
-
-    fn read(
+    /// Gives so much of a record's value to `look`.
+    #[inline]
+    fn read_to(
         &mut self,
+        extent: Extent,
         slot: SlotId,
         key: &[u8],
-        look: &mut dyn FnMut(Option<Current<'_>>),
+        look: Look<'_>,
     ) -> Result<(), Refusal> {
         if self.refusal == Some(Refusal::NeedsLocks) {
             return Err(Refusal::NeedsLocks);
@@ -262,10 +264,10 @@ impl Records for Run<'_> {
             look(current);
         };
         if let Some(newest) = self.pending(slot, key)? {
-            let record = self.value_of(key, newest)?;
+            let record = self.value_of(key, newest, extent)?;
             look(record.as_ref().and_then(Record::current));
         } else {
-            let is_readable = self.storage.look_at(slot, key, &mut look);
+            let is_readable = extent.look_at(self.storage, slot, key, &mut look);
             if !is_readable {
                 return self.refuse(Refusal::Broken);
             }
@@ -275,10 +277,28 @@ impl Records for Run<'_> {
         }
         self.count_read(key, len)
     }
+}
+
+impl Records for Run<'_> {
+    fn slot_of(&self, key: &[u8]) -> SlotId {
+        if key == self.own_key {
+            self.own_slot
+        } else {
+            self.server.map().ring().slot_of(cached_token_of(key))
+        }
+    }
+
+    fn read(&mut self, slot: SlotId, key: &[u8], look: Look<'_>) -> Result<(), Refusal> {
+        self.read_to(Extent::Whole, slot, key, look)
+    }
+
+    fn read_outline(&mut self, slot: SlotId, key: &[u8], look: Look<'_>) -> Result<(), Refusal> {
+        self.read_to(Extent::Outline, slot, key, look)
+    }
 
     fn newest(&mut self, slot: SlotId, key: &[u8], now_ms: u64) -> Result<Option<Entry>, Refusal> {
         if let Some(newest) = self.pending(slot, key)? {
-            let is_live = self.value_of(key, newest)?.is_some_and(|record| {
+            let is_live = self.value_of(key, newest, Extent::Outline)?.is_some_and(|record| {
                 record.expires_at_ms.is_none_or(|expires_at_ms| expires_at_ms > now_ms)
             });
             return Ok(Some(Entry { lsn: newest.lsn, is_live }));
@@ -295,7 +315,7 @@ impl Records for Run<'_> {
     fn write(&mut self, slot: SlotId, key: &[u8], state: NewState) {
         if state != NewState::Same && self.check(slot, key, Intent::Write).is_ok() {
             let is_own = slot == self.own_slot && key == self.own_key;
-            let key = if is_own { None } else { Some(key.into()) };
+            let key = if is_own { None } else { Some(Name::from_slice(key)) };
             if self.ran.changes.len() == 1 {
                 self.ran.changes.grow(USUAL_CHANGE_COUNT);
             }
@@ -312,7 +332,7 @@ impl Records for Run<'_> {
             return Err(Refusal::Locked);
         }
         match self.pending(slot, key)? {
-            Some(newest) => self.value_of(key, newest),
+            Some(newest) => self.value_of(key, newest, Extent::Whole),
             None if self.storage.newest(slot, key).is_none() => Ok(None),
             None => match self.storage.read(slot, key) {
                 Some(record) => Ok(Some(record).filter(|record| record.value.is_some())),
@@ -348,7 +368,9 @@ impl Records for Run<'_> {
             let fields = self.storage.field_expiry(slot, key);
             return Ok(Deadlines::new(self.storage.expires_at_ms(slot, key), fields));
         };
-        let Some(record) = self.value_of(key, newest)? else { return Ok(Deadlines::default()) };
+        let Some(record) = self.value_of(key, newest, Extent::Outline)? else {
+            return Ok(Deadlines::default());
+        };
         let fields = record.value.as_deref().and_then(FieldExpiry::in_head);
         Ok(Deadlines::new(record.expires_at_ms, fields))
     }
@@ -409,7 +431,6 @@ impl Server {
             storage,
             own_slot: slot,
             own_key: key,
-            tokens: TokenCache::default(),
             ran: Ran::default(),
             announcements: BTreeMap::new(),
             refusal: None,

@@ -42,6 +42,10 @@ pub enum Feature {
     KnownWaits,
     /// A large string that is edited lies in pages (R91).
     PagedStrings,
+    /// The head of a long list has its outermost elements (R97).
+    ListBuffers,
+    /// A step may ask for the outlines of long strings, in place of their values.
+    Outlines,
     /// Geo commands, and those that both Redis 8 and Valkey 9 have added.
     NewerCommands,
     /// Numbers have their shortest form, and scripts may give blocking commands, as in Redis 7.4.
@@ -76,6 +80,8 @@ impl Level {
             | Feature::RisingTime
             | Feature::KnownWaits
             | Feature::PagedStrings
+            | Feature::ListBuffers
+            | Feature::Outlines
             | Feature::NewerCommands
             | Feature::Redis74Replies
             | Feature::DatabaseClearings

@@ -53,21 +53,41 @@ impl Server {
     /// Returns the state of a slot on this server.
     #[must_use]
     pub fn slot_status(&self, now: Time, slot: SlotId) -> SlotStatus {
-        let role = self.replica(slot).map_or(Role::None, |replica| match replica.role() {
+        let replica = self.replica(slot);
+        let pending = replica.into_iter().flat_map(|replica| replica.pending.iter());
+        SlotStatus {
+            role: self.role_in(slot),
+            epoch: replica.map(Replica::epoch).unwrap_or_default(),
+            commit: replica.map(Replica::commit_point).unwrap_or_default(),
+            pending: pending.map(|item| (item.info.lsn, item.info.key.clone())).collect(),
+            can_read: self.can_read(now, slot),
+            can_write: self.can_write(slot),
+        }
+    }
+
+    /// Returns its role in a slot.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn role_in(&self, slot: SlotId) -> Role {
+        self.replica(slot).map_or(Role::None, |replica| match replica.role() {
             RoleState::None => Role::None,
             RoleState::Primary(_) => Role::Primary,
             RoleState::Follower(role) if role.is_learner => Role::Learner,
             RoleState::Follower(_) => Role::Backup,
-        });
-        let replica = self.replica(slot);
-        let pending = replica.into_iter().flat_map(|replica| replica.pending.iter());
-        SlotStatus {
-            role,
-            epoch: replica.map(Replica::epoch).unwrap_or_default(),
-            commit: replica.map(Replica::commit_point).unwrap_or_default(),
-            pending: pending.map(|item| (item.info.lsn, item.info.key.clone())).collect(),
-            can_read: !self.has_stopped() && self.may_read(slot, now).is_ok(),
-            can_write: !self.has_stopped() && self.may_write(slot).is_ok(),
-        }
+        })
+    }
+
+    /// Returns [`SlotStatus::can_read`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn can_read(&self, now: Time, slot: SlotId) -> bool {
+        !self.has_stopped() && self.may_read(slot, now).is_ok()
+    }
+
+    /// Returns [`SlotStatus::can_write`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn can_write(&self, slot: SlotId) -> bool {
+        !self.has_stopped() && self.may_write(slot).is_ok()
     }
 }

@@ -136,7 +136,7 @@ impl Transaction {
         let is_forbidden = |edit: &Edit| {
             let Some(key) = keys.get(&edit.key) else { return false };
             // Among many keys some always expire, so a long clean-up would never end otherwise.
-            let is_unread_delete = edit.value.is_none() && key.used < Use::Value;
+            let is_unread_delete = edit.value.is_none() && key.used < Use::Outline;
             key.has_expired && !(is_unread_delete && self.is_long)
         };
         keys.used().any(|key| key.has_expired) && edits.iter().any(|(_, edit)| is_forbidden(edit))

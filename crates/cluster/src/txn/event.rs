@@ -10,6 +10,7 @@ use crate::router::Outcome;
 use crate::txn::settlement::Settlement;
 use crate::txn::steps::{Found, Name, Step};
 use crate::types::{Bytes, ServerId, SlotId, Time};
+use crate::update::Extent;
 
 /// What must be known of a request before it runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,6 +19,9 @@ pub struct Plan {
     pub keys: Vec<Bytes>,
     /// Whether it needs to know only whether keys have values.
     pub is_blind: bool,
+    /// Those of its keys for which the outline of a long string will probably do, sorted.
+    #[doc(hidden)]
+    pub outline_keys: Vec<Bytes>,
     /// Whether it may change keys.
     pub is_write: bool,
     /// The client's id and number (R24). Without them, a lost commit has an unknown outcome.
@@ -87,7 +91,7 @@ pub struct StepId {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Need {
     /// A key, and pages of it at the same moment. Those after the first may be left out.
-    Records { slot: SlotId, key: Bytes, pages: Vec<Bytes>, held_len: usize },
+    Records { slot: SlotId, key: Bytes, extent: Extent, pages: Vec<Bytes>, held_len: usize },
     /// This many bytes in all.
     Memory(usize),
     /// Its locks for longer, because it has much to do.

@@ -27,6 +27,8 @@ const SIZE_FACTOR: usize = 4;
 #[derive(Clone, Debug, Default)]
 pub struct Gathered {
     pub(crate) keys: Vec<Bytes>,
+    /// Those for which an outline will probably do.
+    pub(crate) outline_keys: Vec<Bytes>,
     /// Those whose values are not needed.
     pub(crate) blind_keys: Vec<Bytes>,
     pub(crate) connection_count: usize,
@@ -73,7 +75,11 @@ impl Transaction {
     pub(super) fn take_members(&mut self, gathered: &Gathered, cx: &mut Context<'_>) {
         self.attempt.has_members = true;
         let keys = &mut self.attempt.keys;
-        for (names, used) in [(&gathered.keys, Use::Value), (&gathered.blind_keys, Use::Write)] {
+        for (names, used) in [
+            (&gathered.keys, Use::Value),
+            (&gathered.outline_keys, Use::Outline),
+            (&gathered.blind_keys, Use::Write),
+        ] {
             for name in names {
                 // Most keys repeat, and a token takes longer than a look-up.
                 let known = keys.get(name).map(|key| key.slot);

@@ -30,6 +30,8 @@ pub(super) enum Use {
     None,
     Write,
     Version,
+    /// The value, but only the outline of a long string.
+    Outline,
     Value,
 }
 
@@ -85,6 +87,16 @@ impl Drop for Keys {
 impl Found {
     pub(super) fn value_len(&self) -> usize {
         self.value.as_ref().map_or(0, |value| value.len())
+    }
+
+    /// Returns whether it has less of a live value than a run needs.
+    pub(super) fn lacks_value_for(&self, used: Use) -> bool {
+        let has_enough = match (used, &self.value) {
+            (Use::Value, Some(value)) => names::outlined_len(value).is_none(),
+            (Use::Value | Use::Outline, None) => false,
+            _ => true,
+        };
+        self.is_live && !has_enough
     }
 
     pub(super) fn is_live_at(&self, now_ms: u64) -> bool {
@@ -184,7 +196,7 @@ impl Keys {
     /// Marks the hashes that the run has read before they were locked, and that have an expired
     /// field by now. Readers may have seen that field go.
     pub(super) fn note_expired_fields(&mut self, now_ms: u64) {
-        for key in self.all.iter_mut().filter(|key| key.is_late && key.used == Use::Value) {
+        for key in self.all.iter_mut().filter(|key| key.is_late && key.used >= Use::Outline) {
             key.has_expired |= key.found.has_expired_field(now_ms);
         }
     }

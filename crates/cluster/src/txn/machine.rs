@@ -361,7 +361,14 @@ impl Transaction {
             key.used = key.used.max(used);
         };
         for name in &self.plan.keys {
-            add(keys, name, if self.plan.is_blind { Use::Write } else { Use::Value });
+            let used = if self.plan.is_blind {
+                Use::Write
+            } else if self.plan.outline_keys.binary_search(name).is_ok() {
+                Use::Outline
+            } else {
+                Use::Value
+            };
+            add(keys, name, used);
         }
         self.attempt.declared_count = keys.all().len();
         for name in &self.early_keys {

@@ -12,8 +12,10 @@ use super::round::{Piece, Sent};
 use super::run::{FETCHED_COUNT_MAX, Results, Runner};
 use super::steps::{Found, LOCK_LIFETIME, Lock, Read, Step};
 use crate::event::Refusal;
+use crate::map::feature::Feature;
 use crate::router::Outcome;
 use crate::types::{SlotId, millis};
+use crate::update::Extent;
 
 /// Runs of an attempt that may guess. The next one locks each key when it meets it.
 const GUESSING_RUN_COUNT: u32 = 2;
@@ -56,12 +58,13 @@ impl Transaction {
     /// Reads the attempt's keys that no step has read yet, and locks them if it takes locks.
     pub(super) fn fetch_keys(&mut self, cx: &mut Context<'_>) {
         // An older primary tells only with the value that it was still live at the time of the run.
-        let least = if self.setting == Setting::OldCluster { Use::Version } else { Use::Value };
+        let least = if self.setting == Setting::OldCluster { Use::Version } else { Use::Outline };
         let mut pieces = BTreeMap::<SlotId, Piece>::new();
         for key in self.attempt.keys.all().iter().filter(|key| key.origin != Origin::Fetched) {
             let piece = pieces.entry(key.slot).or_default();
             piece.keys.push(key.name.clone());
             piece.wants_values |= key.used >= least;
+            piece.has_outline |= key.used == Use::Outline;
         }
         for (slot, piece) in pieces {
             self.round.push_read(slot, piece, self.budget.piece_count);
@@ -83,9 +86,16 @@ impl Transaction {
             // The values may have grown since their size was told.
             .max(piece.known_len.saturating_mul(CLAIM_FACTOR));
         let is_for_a_run = self.attempt.run_count > 0 && self.phase != Phase::Checking;
+        let len_max = if piece.has_outline && cx.view.map.allows(Feature::Outlines) {
+            Read::OUTLINES
+        } else if piece.wants_values {
+            Some(len_max as u64)
+        } else {
+            None
+        };
         let read = Read {
             keys: piece.keys.clone(),
-            len_max: if piece.wants_values { Some(len_max as u64) } else { None },
+            len_max,
             now_ms: if is_for_a_run { self.attempt.run_ms } else { cx.view.now_ms },
         };
         let Some(name) = self.attempt.name else { return Step::Look(read) };
@@ -111,7 +121,7 @@ impl Transaction {
             // Nothing was locked, so the next request is the first again.
             self.attempt.slots.remove(&slot);
         }
-        let mut piece = Piece { known_len: len, ..sent.piece };
+        let mut piece = Piece { known_len: len, has_outline: false, ..sent.piece };
         let key_len = len.div_ceil(piece.keys.len().max(1)).max(1);
         let mut count_max = (self.budget.piece_len / key_len).max(1);
         if self.is_running {
@@ -164,10 +174,11 @@ impl Transaction {
     pub(super) fn take_need(&mut self, need: Need, cx: &mut Context<'_>) {
         self.attempt.held_len = 0;
         match need {
-            Need::Records { slot, key, pages: mut keys, held_len } => {
+            Need::Records { slot, key, extent, pages: mut keys, held_len } => {
                 self.attempt.held_len = held_len;
                 keys.insert(0, key);
-                let piece = Piece { keys, wants_values: true, known_len: 0 };
+                let has_outline = extent == Extent::Outline;
+                let piece = Piece { keys, wants_values: true, has_outline, known_len: 0 };
                 self.round.push_read(slot, piece, usize::MAX);
             }
             Need::Memory(len) => self.attempt.held_len = len,

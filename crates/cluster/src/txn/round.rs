@@ -16,6 +16,9 @@ const STEP_KEY_COUNT: usize = 2;
 pub(super) struct Piece {
     pub(super) keys: Vec<Bytes>,
     pub(super) wants_values: bool,
+    /// Whether a long string must not be read for one of the keys. A run that needs another one of
+    /// the piece whole then fetches that, so no slot needs two steps.
+    pub(super) has_outline: bool,
     /// The bytes of the values, if an answer has told them. Otherwise 0.
     pub(super) known_len: usize,
 }
@@ -80,7 +83,7 @@ impl Round {
         }
         for keys in whole.keys.chunks(count_max) {
             let known_len = whole.known_len / whole.keys.len() * keys.len();
-            let piece = Piece { keys: keys.to_vec(), wants_values: whole.wants_values, known_len };
+            let piece = Piece { keys: keys.to_vec(), known_len, ..whole };
             self.queue.push_back((slot, Task::Read(piece)));
         }
     }

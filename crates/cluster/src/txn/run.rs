@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use budget::{Budget, Exit};
 use hashring::Ring;
-use names::{PagesId, token_of};
+use names::{PagesId, cached_token_of};
 
 use super::event::{Need, Supply};
 use super::keys::{Keys, Origin, Use};
@@ -27,7 +27,7 @@ use crate::feed::Announcement;
 use crate::rules::pages::stands_for_itself;
 use crate::storage_types::Entry;
 use crate::types::{Bytes, SlotId};
-use crate::update::{Compute, Current, NewState, Purpose, Records};
+use crate::update::{Compute, Current, Extent, Look, NewState, Purpose, Records};
 
 /// A wait takes as long as this many reads, and so do these bytes of a value as one.
 const WAIT_READ_COUNT: usize = 16;
@@ -275,7 +275,9 @@ impl Run<'_> {
         loop {
             if used == Use::Value {
                 let free_len = self.runner.claimed_len.saturating_sub(self.memory_len());
-                read.len_max = Some(free_len as u64);
+                read.len_max = Some(free_len.max(1) as u64);
+            } else if used == Use::Outline {
+                read.len_max = Read::OUTLINES;
             }
             let answer = match check {
                 Check::None => self.host.read_unchecked(slot, &read),
@@ -296,7 +298,9 @@ impl Run<'_> {
         let held_len = self.memory_len();
         let key = self.runner.keys.at(index);
         let slot = key.slot;
-        let need = Need::Records { slot, key: key.name.clone(), pages, held_len };
+        let is_outlined = key.used == Use::Outline && pages.is_empty();
+        let extent = if is_outlined { Extent::Outline } else { Extent::Whole };
+        let need = Need::Records { slot, key: key.name.clone(), extent, pages, held_len };
         let mut found = self.wait(need)?.into_iter();
         self.read_count += WAIT_READ_COUNT;
         if let Some((name, found)) = found.next() {
@@ -318,7 +322,7 @@ impl Run<'_> {
     fn find_key(&mut self, slot: SlotId, name: &[u8], used: Use) -> Result<Found, Refusal> {
         let index = self.use_key(slot, name, used)?;
         let key = self.runner.keys.at(index).clone();
-        let lacks_value = used == Use::Value && key.found.is_live && key.found.value.is_none();
+        let lacks_value = key.found.lacks_value_for(used);
         if key.origin == Origin::Unread && self.should_guess(slot) {
             let own = self.read_own(slot, vec![key.name], used, Check::None)?.pop();
             self.runner.keys.set(index, own.unwrap_or_default());
@@ -391,23 +395,35 @@ impl Run<'_> {
             Ok(found)
         })
     }
+
+    /// Gives so much of a record's value to `look`.
+    #[inline]
+    fn read_to(
+        &mut self,
+        extent: Extent,
+        slot: SlotId,
+        name: &[u8],
+        look: Look<'_>,
+    ) -> Result<(), Refusal> {
+        let used = if extent == Extent::Whole { Use::Value } else { Use::Outline };
+        let Found { version, value, expires_at_ms, .. } = self.find(slot, name, used)?;
+        look(value.as_deref().map(|value| Current { value, expires_at_ms, version }));
+        Ok(())
+    }
 }
 
 impl Records for Run<'_> {
     fn slot_of(&self, name: &[u8]) -> SlotId {
         let known = if stands_for_itself(name) { self.runner.keys.get(name) } else { None };
-        known.map_or_else(|| self.ring.slot_of(token_of(name)), |key| key.slot)
+        known.map_or_else(|| self.ring.slot_of(cached_token_of(name)), |key| key.slot)
     }
 
-    fn read(
-        &mut self,
-        slot: SlotId,
-        name: &[u8],
-        look: &mut dyn FnMut(Option<Current<'_>>),
-    ) -> Result<(), Refusal> {
-        let Found { version, value, expires_at_ms, .. } = self.find(slot, name, Use::Value)?;
-        look(value.as_deref().map(|value| Current { value, expires_at_ms, version }));
-        Ok(())
+    fn read(&mut self, slot: SlotId, key: &[u8], look: Look<'_>) -> Result<(), Refusal> {
+        self.read_to(Extent::Whole, slot, key, look)
+    }
+
+    fn read_outline(&mut self, slot: SlotId, key: &[u8], look: Look<'_>) -> Result<(), Refusal> {
+        self.read_to(Extent::Outline, slot, key, look)
     }
 
     fn newest(&mut self, slot: SlotId, name: &[u8], now_ms: u64) -> Result<Option<Entry>, Refusal> {

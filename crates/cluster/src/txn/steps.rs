@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::txn::codec::{Wire, wire};
 use crate::types::{Bytes, Lsn, SlotId};
-use crate::update::Purpose;
+use crate::update::{Extent, Purpose};
 
 /// Most keys of a transaction in a cluster below format level 4.
 pub const KEY_COUNT_MAX: usize = 1024;
@@ -41,7 +41,8 @@ pub struct Name {
 pub struct Read {
     /// The keys.
     pub keys: Vec<Bytes>,
-    /// Most bytes of their values; `None` if only their versions are wanted.
+    /// Most bytes of their values; `None` if only their versions are wanted. From format level 6 on,
+    /// 0 asks for short values, and for the outlines of long strings.
     pub len_max: Option<u64>,
     /// The coordinator's time of day, by which values that are not committed yet expire.
     pub now_ms: u64,
@@ -207,6 +208,31 @@ impl Wire for Box<Step> {
     /// Takes only `Vote`, `Commit` and `Stage`, so that no input nests steps without end.
     fn take(input: &mut &[u8]) -> Option<Self> {
         if matches!(input.first()?, 3 | 4 | 9) { Step::take(input).map(Self::new) } else { None }
+    }
+}
+
+#[doc(hidden)]
+impl Read {
+    /// The [`len_max`](Self::len_max) that asks for outlines.
+    pub const OUTLINES: Option<u64> = Some(0);
+
+    /// Returns how much of long strings it wants; `None` if it wants no values.
+    #[must_use]
+    pub fn extent(&self) -> Option<Extent> {
+        match self.len_max {
+            None => None,
+            Self::OUTLINES => Some(Extent::Outline),
+            Some(_) => Some(Extent::Whole),
+        }
+    }
+
+    /// Returns the bytes of its values, if they are more than it allows.
+    pub fn len_above_limit(&self, len_of: impl Fn(&[u8]) -> usize) -> Option<u64> {
+        if self.extent() != Some(Extent::Whole) {
+            return None;
+        }
+        let len = self.keys.iter().map(|key| len_of(key) as u64).sum();
+        if Some(len) > self.len_max { Some(len) } else { None }
     }
 }
 

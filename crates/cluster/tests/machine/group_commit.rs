@@ -98,9 +98,9 @@ fn party(keys: &'static str, member: Writer) -> Party<&'static str> {
 #[test]
 fn requests_wait_only_for_those_that_share_a_key_and_then_form_one_group_r66() {
     let mut registry = Registry::default();
-    let first = registry.try_alone(Time(0), &TRANSACTION, &[footprint("aq")]).unwrap();
-    assert!(registry.try_alone(Time(0), &TRANSACTION, &[footprint("xy")]).is_some());
-    assert_eq!(registry.try_alone(Time(0), &TRANSACTION, &[footprint("q")]), None);
+    let first = registry.try_alone(Time(0), &TRANSACTION, &[b"a", b"q"]).unwrap();
+    assert!(registry.try_alone(Time(0), &TRANSACTION, &[b"x", b"y"]).is_some());
+    assert_eq!(registry.try_alone(Time(0), &TRANSACTION, &[b"q"]), None);
     let lead = registry.join(party("aq", SMALL)).unwrap();
     assert!(lead.must_wait);
     assert_eq!(registry.join(party("qr", SMALL)), None);
@@ -112,12 +112,12 @@ fn requests_wait_only_for_those_that_share_a_key_and_then_form_one_group_r66() {
     registry.end(lead.id, |_| unreachable!());
 
     // The key that all have shared is hot, until a group has it to itself.
-    assert_eq!(registry.try_alone(Time(0), &TRANSACTION, &[footprint("aq")]), None);
+    assert_eq!(registry.try_alone(Time(0), &TRANSACTION, &[b"a", b"q"]), None);
     let lead = registry.join(party("aq", SMALL)).unwrap();
     assert_eq!((lead.hot_key.as_deref(), lead.must_wait), (Some(&b"q"[..]), false));
     registry.close(Time(0), lead.id);
     registry.end(lead.id, |_| unreachable!());
-    assert!(registry.try_alone(Time(0), &TRANSACTION, &[footprint("aq")]).is_some());
+    assert!(registry.try_alone(Time(0), &TRANSACTION, &[b"a", b"q"]).is_some());
 }
 
 #[test]
@@ -129,8 +129,8 @@ fn a_write_of_one_key_passes_the_groups_that_need_other_keys_too_r66() {
         let lead = registry.join(party(keys, SMALL)).unwrap();
         registry.join(party(keys, SMALL));
         registry.close(Time(0), lead.id);
-        assert_eq!(registry.try_alone(Time(at), &pop, &[footprint("q")]).is_some(), passes);
-        assert_eq!(registry.try_alone(Time(at), &TRANSACTION, &[footprint("q")]), None);
+        assert_eq!(registry.try_alone(Time(at), &pop, &[b"q"]).is_some(), passes);
+        assert_eq!(registry.try_alone(Time(at), &TRANSACTION, &[b"q"]), None);
     }
 }
 

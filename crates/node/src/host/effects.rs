@@ -25,20 +25,30 @@ pub(super) struct Effects {
     pub(super) settlements: Vec<Settlement>,
     /// Reads whose results the state machine needs.
     pub(super) reads: Vec<(ReadTicket, Bytes)>,
-    /// Pages that the state machine needs.
-    pub(super) pages: Vec<PageTicket>,
     /// Links with queued messages.
     pub(super) flushes: Vec<Link>,
     /// Their senders.
     pub(super) senders: Vec<net::Sender>,
+    /// Whether scripts wait in the state machine for a turn.
+    pub(super) wants_turn: bool,
+    /// The position up to which records need a sync, if any do.
+    pub(super) unsynced: Option<u64>,
+    /// How soon those of this step need it, in a cluster.
+    pub(super) urgency: Option<Urgency>,
+    rare: Option<Box<RareEffects>>,
+}
+
+/// The effects that no request has. They stand apart, so that a step need not move and drop them.
+#[derive(Debug, Default)]
+pub(super) struct RareEffects {
+    /// Pages that the state machine needs.
+    pub(super) pages: Vec<PageTicket>,
     /// Connections to open.
     pub(super) dials: Vec<(Link, String)>,
     /// Heartbeat connections to open.
     pub(super) heartbeat_dials: Vec<(Link, String)>,
     /// The peers that this server has accused.
     pub(super) accused: Vec<(ServerId, Cause)>,
-    /// Whether scripts wait in the state machine for a turn.
-    pub(super) wants_turn: bool,
     /// Connections to close.
     pub(super) closes: Vec<net::Sender>,
     /// The version of a map that is now in force.
@@ -47,63 +57,79 @@ pub(super) struct Effects {
     pub(super) stop: Option<StopReason>,
     /// The disk's error, if it failed.
     pub(super) failure: Option<bitcask::Error>,
-    /// The position up to which records need a sync, if any do.
-    pub(super) unsynced: Option<u64>,
-    /// How soon those of this step need it, in a cluster.
-    pub(super) urgency: Option<Urgency>,
+}
+
+impl Effects {
+    pub(super) fn rare(&mut self) -> &mut RareEffects {
+        self.rare.get_or_insert_default()
+    }
 }
 
 impl Node {
     /// Executes the effects of a step, and those of the steps that they lead to.
+    #[inline]
     pub(super) fn execute(self: &Arc<Self>, effects: Effects, sync_by: SyncBy) {
-        let mut next = Some(effects);
-        while let Some(mut effects) = next.take() {
-            simulation::delay(Delay::Preemption);
-            if effects.failure.is_some() {
-                // Record this before other servers learn of it, because they may then continue without this one.
-                self.record_disk_failure();
-            }
-            for sender in effects.senders.drain(..) {
-                sender.flush();
-            }
-            for sender in effects.closes.drain(..) {
-                sender.close();
-            }
-            let answers = std::mem::take(&mut effects.answers);
-            let must_wait = self.disk.holds_replies()
-                && effects.has_unsynced_outcome
-                && !mutant!("a reply before its sync");
-            answers.deliver(if must_wait { effects.unsynced } else { None });
-            for settlement in effects.settlements.drain(..) {
-                self.settle(settlement);
-            }
-            for (link, address) in effects.dials.drain(..) {
-                self.dial_peer(link, address);
-            }
-            for (link, address) in effects.heartbeat_dials.drain(..) {
-                self.dial_heartbeats(link, address);
-            }
-            for ticket in effects.pages.drain(..) {
-                // If this fails, the process is ending.
-                self.host.pages.send(ticket).unwrap_or_default();
-            }
-            if effects.wants_turn {
-                self.host.inbox.push_turn();
-            }
-            self.report(&effects);
-            if let Some(upto) = effects.unsynced {
-                // Clients that came meanwhile need not wait for this sync before their writes are appended.
-                self.host.inbox.wake_helper();
-                self.sync(upto, effects.urgency, sync_by);
-            }
-            if !effects.reads.is_empty() {
-                next = Some(self.read(&effects.reads));
-            }
+        let mut reads = self.execute_all_but_reads(effects, sync_by);
+        while !reads.is_empty() {
+            reads = self.execute_all_but_reads(self.read(&reads), sync_by);
         }
     }
 
+    /// Executes the effects of one step, and returns its reads.
+    fn execute_all_but_reads(
+        self: &Arc<Self>,
+        mut effects: Effects,
+        sync_by: SyncBy,
+    ) -> Vec<(ReadTicket, Bytes)> {
+        simulation::delay(Delay::Preemption);
+        if effects.rare.as_ref().is_some_and(|rare| rare.failure.is_some()) {
+            // Record this before other servers learn of it, because they may then continue without this one.
+            self.record_disk_failure();
+        }
+        for sender in &effects.senders {
+            sender.flush();
+        }
+        for sender in effects.rare.iter().flat_map(|rare| &rare.closes) {
+            sender.close();
+        }
+        let must_wait = self.disk.holds_replies()
+            && effects.has_unsynced_outcome
+            && !mutant!("a reply before its sync");
+        effects.answers.deliver(if must_wait { effects.unsynced } else { None });
+        for settlement in effects.settlements {
+            self.settle(settlement);
+        }
+        if effects.wants_turn {
+            self.host.inbox.push_turn();
+        }
+        if let Some(rare) = effects.rare.take() {
+            self.execute_rare(*rare);
+        }
+        if let Some(upto) = effects.unsynced {
+            // Clients that came meanwhile need not wait for this sync before their writes are appended.
+            self.host.inbox.wake_helper();
+            self.sync(upto, effects.urgency, sync_by);
+        }
+        effects.reads
+    }
+
+    #[cold]
+    fn execute_rare(self: &Arc<Self>, mut effects: RareEffects) {
+        for (link, address) in effects.dials.drain(..) {
+            self.dial_peer(link, address);
+        }
+        for (link, address) in effects.heartbeat_dials.drain(..) {
+            self.dial_heartbeats(link, address);
+        }
+        for ticket in effects.pages.drain(..) {
+            // If this fails, the process is ending.
+            self.host.pages.send(ticket).unwrap_or_default();
+        }
+        self.report(&effects);
+    }
+
     /// Logs what has happened, and tells the rest of the process.
-    fn report(&self, effects: &Effects) {
+    fn report(&self, effects: &RareEffects) {
         if let Some(error) = &effects.failure {
             log::error!("the disk failed, so this server refuses writes: {error}");
         }

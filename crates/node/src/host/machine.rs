@@ -195,7 +195,7 @@ impl Core {
                 self.effects.answers.give_up();
             }
             self.machine.lose_events();
-            self.effects.failure = Some(error);
+            self.effects.rare().failure = Some(error);
             self.step(Event::StorageFailed);
         }
         // A failed write has lost records that have positions. No later sync makes them durable (R3: acknowledged means durable).
@@ -303,13 +303,13 @@ impl Core {
 
     fn act(&mut self, action: Action) {
         match action {
-            Action::Connect { link, address } => self.effects.dials.push((link, address)),
+            Action::Connect { link, address } => self.effects.rare().dials.push((link, address)),
             Action::Close(link) => {
                 let of_heartbeats = || self.heartbeats.sender_of(link);
-                self.effects.closes.extend(self.links.remove(link).or_else(of_heartbeats));
+                self.effects.rare().closes.extend(self.links.remove(link).or_else(of_heartbeats));
             }
             Action::ConnectHeartbeats { link, address } => {
-                self.effects.heartbeat_dials.push((link, address));
+                self.effects.rare().heartbeat_dials.push((link, address));
             }
             Action::SendBeacon(link, renewal) => {
                 let sender = self.heartbeats.queue(link, &Message::Beacon(renewal));
@@ -318,7 +318,7 @@ impl Core {
             Action::WantTurn => self.effects.wants_turn = true,
             Action::Mute(is_muted) => self.heartbeats.mute(is_muted),
             Action::SetTime(agreed) => wall_clock::set(agreed),
-            Action::Accused { peer, cause } => self.effects.accused.push((peer, cause)),
+            Action::Accused { peer, cause } => self.effects.rare().accused.push((peer, cause)),
             Action::Send(link, message) => self.send(link, &message),
             Action::ToEcs(message) => {
                 if let Some(local) = &mut self.standalone_ecs {
@@ -328,7 +328,7 @@ impl Core {
                 }
             }
             // The connection's session reports its end, and a new connection is made.
-            Action::CloseEcs => self.effects.closes.extend(self.ecs.abandon_leader()),
+            Action::CloseEcs => self.effects.rare().closes.extend(self.ecs.abandon_leader()),
             // A standalone server derives its map from the folder.
             Action::PersistMap(delta) if self.standalone_ecs.is_some() => {
                 self.follow_ups.push(Event::MapPersisted(delta.to));
@@ -340,12 +340,12 @@ impl Core {
             Action::Settle(settlement) => self.effects.settlements.push(settlement),
             Action::Reply(op, reply) => self.reply(op, reply),
             Action::Read { ticket, key } => self.read(ticket, key),
-            Action::ReadPage(ticket) => self.effects.pages.push(ticket),
+            Action::ReadPage(ticket) => self.effects.rare().pages.push(ticket),
             Action::MapChanged(version) => {
                 self.map.store(self.machine.shared_map());
-                self.effects.version = Some(version);
+                self.effects.rare().version = Some(version);
             }
-            Action::Stop(reason) => self.effects.stop = Some(reason),
+            Action::Stop(reason) => self.effects.rare().stop = Some(reason),
         }
     }
 

@@ -1,9 +1,10 @@
 //! This crate's part of the reply to `info`.
 
 use cluster::execution::Exit;
-use cluster::{Map, Role, SlotId, Standing};
+use cluster::{Map, Standing};
 
 use crate::host::machine::Core;
+use crate::metrics::slot_counts::SlotCounts;
 use crate::node::Node;
 use crate::{clock, wall_clock};
 
@@ -30,9 +31,13 @@ impl Node {
                 pair("queued_bytes", self.queued_len().to_string()),
             ],
             false => {
-                let mut metrics = self.info();
-                metrics.push(pair("slots_unavailable", self.unavailable_count().to_string()));
-                metrics
+                let dead = self.dead_servers();
+                self.inspect(|core| {
+                    let slots = SlotCounts::of(core.machine(), |id| dead.contains(&id));
+                    let mut metrics = self.info_of(core, &slots);
+                    metrics.push(pair("slots_unavailable", slots.unavailable.to_string()));
+                    metrics
+                })
             }
         };
         metrics.push(pair("pages", self.store.page_count().to_string()));
@@ -52,25 +57,12 @@ impl Node {
 
     /// Returns the metrics for `info` about the cluster.
     pub fn info(&self) -> Vec<protocol::InfoPair<'static>> {
-        self.inspect(|core| self.info_of(core))
+        self.inspect(|core| self.info_of(core, &SlotCounts::of(core.machine(), |_| false)))
     }
 
-    fn info_of(&self, core: &Core) -> Vec<protocol::InfoPair<'static>> {
+    fn info_of(&self, core: &Core, slots: &SlotCounts) -> Vec<protocol::InfoPair<'static>> {
         let machine = core.machine();
         let now = clock::now();
-        let (mut primary, mut replica, mut learner) = (0_u32, 0_u32, 0_u32);
-        let (mut readable, mut writable) = (0_u32, 0_u32);
-        for slot in SlotId::all().take(usize::from(self.welcome.slot_count)) {
-            let status = machine.slot_status(now, slot);
-            match status.role {
-                Role::None => {}
-                Role::Learner => learner += 1,
-                Role::Backup => replica += 1,
-                Role::Primary => primary += 1,
-            }
-            readable += u32::from(status.can_read);
-            writable += u32::from(status.can_write);
-        }
         let standing = machine.map().servers().get(&self.id).map(|server| server.standing);
         let standing = match standing {
             None => "unregistered",
@@ -106,11 +98,11 @@ impl Node {
             pair("votes_open", transactions.open_count.to_string()),
             pair("votes_stuck", transactions.stuck.len().to_string()),
             pair("oldest_stuck_vote", oldest.unwrap_or_else(|| "-".into())),
-            pair("slots_primary", primary.to_string()),
-            pair("slots_backup", replica.to_string()),
-            pair("slots_learner", learner.to_string()),
-            pair("slots_readable", readable.to_string()),
-            pair("slots_writable", writable.to_string()),
+            pair("slots_primary", slots.primary.to_string()),
+            pair("slots_backup", slots.replica.to_string()),
+            pair("slots_learner", slots.learner.to_string()),
+            pair("slots_readable", slots.readable.to_string()),
+            pair("slots_writable", slots.writable.to_string()),
             pair("writes_deferred", waits.count.to_string()),
             pair("writes_deferred_us", waits.total.as_micros().to_string()),
             pair("writes_deferred_us_p50", waits.median.as_micros().to_string()),

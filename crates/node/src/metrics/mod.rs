@@ -5,6 +5,7 @@
 //! | `request_counts`, `latencies` | count and time requests |
 //! | `failed_requests` | counts the requests that are refused or have an unknown outcome |
 //! | `sync_times`, `merge_report` | time syncs, and log merges |
+//! | `slot_counts` | counts the slots that this server holds and serves |
 //! | `info`, `ranges`, `queries` | answer `info`, `keyrange` and other questions |
 //!
 //! **Owns** its counters, and the key ranges as text.
@@ -18,4 +19,5 @@ pub(crate) mod merge_report;
 pub(crate) mod queries;
 pub(crate) mod ranges;
 pub mod request_counts;
+mod slot_counts;
 pub mod sync_times;

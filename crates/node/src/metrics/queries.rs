@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::coordinator::WholeMap;
-use cluster::{Role, ServerId, SlotId, SlotStatus};
+use cluster::{ServerId, SlotId, SlotStatus};
 
 use crate::clock;
 use crate::node::Node;
@@ -20,9 +20,7 @@ impl Node {
     /// Returns whether this server may serve reads of the slot now.
     pub fn may_read(&self, slot: bitcask::SlotId) -> bool {
         let slot = SlotId::new(slot.index());
-        slot.is_some_and(|slot| {
-            self.inspect(|core| core.machine().slot_status(clock::now(), slot).can_read)
-        })
+        slot.is_some_and(|slot| self.inspect(|core| core.machine().can_read(clock::now(), slot)))
     }
 
     /// Returns a number that differs for each run of the server.
@@ -40,26 +38,6 @@ impl Node {
         // Our own types can always be written as JSON.
         out.extend_from_slice(&serde_json::to_vec(&map).unwrap_or_default());
         out.extend_from_slice(b"\r\n");
-    }
-
-    /// Returns how many slots of the ring cannot complete a write. For its own slots this server knows; for others it trusts gossip.
-    pub fn unavailable_count(&self) -> usize {
-        let dead = self.dead_servers();
-        self.inspect(|core| {
-            let now = clock::now();
-            let slots = core.machine().map().slots().filter(|(id, slot)| {
-                let status = core.machine().slot_status(now, *id);
-                match status.role {
-                    // Without the leases of all its replicas it cannot read, and their acknowledgements will not come.
-                    Role::Primary => !status.can_write || !status.can_read,
-                    Role::Backup => !status.can_read,
-                    Role::None | Role::Learner => {
-                        slot.primary.is_none() || slot.members().any(|id| dead.contains(&id))
-                    }
-                }
-            });
-            slots.count()
-        })
     }
 
     /// Returns the epoch of a standalone server's writes.

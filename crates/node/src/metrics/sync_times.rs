@@ -25,6 +25,23 @@ const RECENT_COUNT: usize = 5;
 
 static SYNCS: Mutex<Syncs> = Mutex::new(Syncs::new());
 
+thread_local! {
+    static CALLER: Caller = match thread::current().name().and_then(|it| it.strip_prefix("bitcask-")) {
+        Some("merge") => Caller::Merge,
+        Some(_) => Caller::Engine,
+        None => Caller::Server,
+    };
+}
+
+/// Whose thread makes a sync call.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Caller {
+    Server,
+    Merge,
+    /// Any other thread of the engine.
+    Engine,
+}
+
 #[derive(Debug)]
 struct Syncs {
     /// When the running calls began.
@@ -73,18 +90,19 @@ fn lock() -> MutexGuard<'static, Syncs> {
 
 /// Makes a sync call, and times it.
 pub fn timed(sync: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
-    let current = thread::current();
-    let job = current.name().and_then(|name| name.strip_prefix("bitcask-"));
-    if job == Some("merge") {
+    let caller = CALLER.with(|caller| *caller);
+    if caller == Caller::Merge {
         return sync();
     }
     let begun_at = Instant::now();
-    if job.is_none() {
+    if caller == Caller::Server {
         lock().running.push(begun_at);
     }
     let outcome = sync();
     let (mut syncs, now) = (lock(), Instant::now());
-    if let Some(index) = syncs.running.iter().position(|at| *at == begun_at && job.is_none()) {
+    if let Some(index) =
+        syncs.running.iter().position(|at| *at == begun_at && caller == Caller::Server)
+    {
         syncs.running.swap_remove(index);
     }
     syncs.note(now, now - begun_at);

@@ -9,12 +9,16 @@ use cluster::execution::batch::{Batch, Footprint, Group, GroupId, Lead, Party, R
 use cluster::execution::{Budget, CallKind};
 use cluster::router::{Grouped, Offer, Rest};
 use cluster::txn::Plan;
+use smallvec::SmallVec;
 
 use crate::clock;
 use crate::node::Node;
 use crate::request::coordinator::Coordinator;
 use crate::request::mailbox::{Address, Letter, Mailbox};
 use crate::request::routable::{Client, Routable};
+
+/// So many keys of requests need no allocation. The scripts of job queues have about a dozen.
+const USUAL_KEY_COUNT: usize = 16;
 
 /// The groups of a server.
 #[derive(Debug, Default)]
@@ -67,16 +71,15 @@ impl Node {
         client: &mut impl Client<R>,
     ) -> (Letter, Option<KeysInUse>) {
         let groups = &self.requests.groups;
-        let footprints: Vec<_> = requests.iter().map(|it| self.footprint_of(it)).collect();
-        if let Some(id) = groups.registry().try_alone(clock::now(), offer, &footprints) {
+        if let Some(id) = self.try_alone(offer, requests) {
             let grouped = Grouped { replies: Vec::new(), rest: Rest::Alone };
             let keys = KeysInUse { groups: Arc::clone(groups), id };
             return (Letter { grouped, unsynced: None }, Some(keys));
         }
         let mailbox = Arc::<Mailbox>::default();
         let mut party = Party::new(Address(Arc::clone(&mailbox)));
-        for (request, footprint) in requests.iter().zip(footprints) {
-            party.push(request.to_member(), footprint);
+        for request in requests {
+            party.push(request.to_member(), self.footprint_of(request));
         }
         let lead = groups.registry().join(party);
         if let Some(lead) = lead {
@@ -93,6 +96,25 @@ impl Node {
             Letter { grouped: Grouped { replies, rest: Rest::Again }, unsynced: None }
         });
         (letter, None)
+    }
+
+    /// Marks the keys of the requests' footprints as in use, if they go without a group. It copies none.
+    fn try_alone(&self, offer: &Offer, requests: &[impl Routable]) -> Option<GroupId> {
+        if offer.is_group {
+            return None;
+        }
+        let mut predicted = Vec::new();
+        let mut keys = SmallVec::<[&[u8]; USUAL_KEY_COUNT]>::new();
+        for request in requests {
+            let start = keys.len();
+            request.visit_planned_keys(|key| keys.push(key));
+            let kind = CallKind::of(request.command().shape, keys.split_at(start).1);
+            predicted.append(&mut self.history().get(kind));
+        }
+        for key in &predicted {
+            keys.push(key);
+        }
+        self.requests.groups.registry().try_alone(clock::now(), offer, &keys)
     }
 
     fn footprint_of(&self, request: &impl Routable) -> Footprint {

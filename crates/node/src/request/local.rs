@@ -10,12 +10,13 @@
 //! `APPEND`. A batch of them would fill the memory and hold the lock for long. So each is postponed
 //! until the client's server has claimed memory for it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bitcask::{Found, Intent};
+use bitcask::{CACHED_LEN_MAX, Intent};
 use cluster::router::Access;
 use cluster::{Refusal, Reply, SlotId};
-use names::token_of;
+use names::cached_token_of;
 use net::LARGE_REPLY_LEN;
 use smallvec::SmallVec;
 
@@ -25,9 +26,6 @@ use crate::request::operations::{Operation, Task};
 use crate::request::ordered_reads::WaitingRead;
 use crate::request::routable::{Attempt, Routable};
 use crate::storage::adapter::engine_slot;
-
-/// Longest record that the engine's cache keeps.
-pub(super) const CACHED_LEN_MAX: usize = 4096;
 
 /// Lists of up to so many requests stay on the stack. It is a usual depth of pipelines.
 const USUAL_COUNT: usize = 16;
@@ -72,7 +70,7 @@ impl Node {
             let len = match task {
                 // A blind put does not read the present value.
                 Some(Task::Put(_) | Task::Timed { .. }) => 0,
-                Some(_) => self.fetch_short_values(request, &mut buf),
+                Some(_) => self.fetch_short_values(request),
                 None => self.stored_len(request),
             };
             if len >= LARGE_REPLY_LEN && !attempt.may_be_large {
@@ -105,40 +103,41 @@ impl Node {
         request.visit_read_keys(&mut |key| {
             // The slot of a single key is known, which saves hashing it again.
             let has_one_key = command.key.is_some();
-            let slot = if has_one_key { command.slot } else { self.slot_of(token_of(key)) };
+            let slot = if has_one_key { command.slot } else { self.slot_of(cached_token_of(key)) };
             visit(slot, key);
         });
     }
 
+    /// Adds up what `len_of` returns for the keys whose values a request reads. A long string counts
+    /// for nothing if a command needs only its outline. A script may need more than it has so far.
+    fn sum_lens(&self, request: &impl Routable, len_of: impl Fn(SlotId, &[u8]) -> usize) -> usize {
+        let mut sum = 0;
+        self.visit_keys(request, |slot, key| sum += len_of(slot, key));
+        if sum > CACHED_LEN_MAX && request.needs_only_outline() {
+            return 0;
+        }
+        sum
+    }
+
     /// Returns the bytes of the records that a request reads.
-    fn stored_len(&self, request: &impl Routable) -> usize {
-        let mut len = 0;
-        self.visit_keys(request, |slot, key| len += self.record_len(slot, key));
-        len
+    pub(super) fn stored_len(&self, request: &impl Routable) -> usize {
+        self.sum_lens(request, |slot, key| self.record_len(slot, key))
     }
 
     /// Reads an update's short values into the engine's cache, so that the lock is not held while a
     /// file is read. Returns the bytes of all its values.
-    pub(super) fn fetch_short_values(&self, request: &impl Routable, buf: &mut Vec<u8>) -> usize {
-        let mut len = 0;
-        self.visit_keys(request, |slot, key| {
-            len += match self.store.get_up_to(engine_slot(slot), key, CACHED_LEN_MAX, buf) {
-                Ok(Some(Found { value, .. })) => {
-                    key.len() + value.len() + request.paged_read_len(value)
-                }
-                Ok(None) => 0,
-                // Damage shows when the value is needed.
-                Err(_) => self.record_len(slot, key),
-            };
-        });
-        len
+    pub(super) fn fetch_short_values(&self, request: &impl Routable) -> usize {
+        self.sum_lens(request, |slot, key| {
+            let measure = |value: &[u8]| key.len() + value.len() + request.paged_read_len(value);
+            self.store.fetch(engine_slot(slot), key, measure)
+        })
     }
 
     /// Reads each long value once. The engine does not keep it, but the operating system does.
     fn fetch_long_values(&self, request: &impl Routable, buf: &mut Vec<u8>) {
-        let mut fetched = std::collections::BTreeSet::new();
+        let mut skipped: BTreeSet<_> = request.outline_keys().into_iter().map(Vec::from).collect();
         self.visit_keys(request, |slot, key| {
-            if self.record_len(slot, key) > CACHED_LEN_MAX && fetched.insert(key.to_vec()) {
+            if self.record_len(slot, key) > CACHED_LEN_MAX && skipped.insert(key.to_vec()) {
                 drop(self.store.get(engine_slot(slot), key, buf));
             }
         });

@@ -3,10 +3,10 @@
 
 use bitcask::Store;
 use cluster::txn::{Answer, Found, Read};
-use cluster::{Current, Entry, Lsn, Permits, SlotId, Storage, Time, has_just_expired};
+use cluster::{Current, Entry, Extent, Lsn, Permits, SlotId, Storage, Time, has_just_expired};
 
 use crate::simulation::{self, Delay};
-use crate::storage::adapter::engine_slot;
+use crate::storage::adapter::{current, engine_slot};
 
 /// A record cannot be read.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +37,18 @@ pub trait Published {
         len_max: usize,
         buf: &'b mut Vec<u8>,
     ) -> Result<Option<Current<'b>>, Unreadable>;
+
+    /// Does the same, but may return the [outline](names::outlined_len) of a long string.
+    #[doc(hidden)]
+    fn live_outline<'b>(
+        &self,
+        slot: SlotId,
+        key: &[u8],
+        len_max: usize,
+        buf: &'b mut Vec<u8>,
+    ) -> Result<Option<Current<'b>>, Unreadable> {
+        self.live_value(slot, key, len_max, buf)
+    }
 
     /// Returns when a key's newest value expires or has expired, if it does.
     fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64>;
@@ -80,7 +92,7 @@ pub fn may_report_miss(records: &impl Published, slot: SlotId, key: &[u8]) -> bo
 
 /// Answers a read from records that may be old or incomplete, which is enough for a guess (R60).
 pub fn answer_unchecked(records: &impl Published, slot: SlotId, read: &Read) -> Option<Answer> {
-    if let Some(len) = len_above_limit(records, slot, read) {
+    if let Some(len) = read.len_above_limit(|key| records.record_len(slot, key)) {
         return Some(Answer::Large(len));
     }
     let mut buf = Vec::new();
@@ -105,11 +117,17 @@ pub(super) fn with_permit<T>(
     if await_sync() && permits.confirm(permit, now()) { Some(found) } else { None }
 }
 
-/// Returns the bytes of the values that are to be read, if they are more than allowed.
-pub(super) fn len_above_limit(records: &impl Published, slot: SlotId, read: &Read) -> Option<u64> {
-    let len_max = read.len_max?;
-    let len = read.keys.iter().map(|key| records.record_len(slot, key) as u64).sum();
-    if len > len_max { Some(len) } else { None }
+fn live_extent<'b>(
+    records: &impl Published,
+    extent: Extent,
+    slot: SlotId,
+    key: &[u8],
+    buf: &'b mut Vec<u8>,
+) -> Result<Option<Current<'b>>, Unreadable> {
+    match extent {
+        Extent::Whole => records.live_value(slot, key, usize::MAX, buf),
+        Extent::Outline => records.live_outline(slot, key, usize::MAX, buf),
+    }
 }
 
 /// Returns the state of one key; `None` if the primary must be asked.
@@ -121,13 +139,13 @@ fn find(
     buf: &mut Vec<u8>,
 ) -> Option<Found> {
     let newest_lsn = records.newest_lsn(slot, key);
-    let wants_value = read.len_max.is_some();
+    let extent = read.extent();
     let is_live = if newest_lsn.is_none() {
         false
-    } else if !wants_value && records.is_live(slot, key).ok()? {
+    } else if extent.is_none() && records.is_live(slot, key).ok()? {
         true
-    } else if wants_value
-        && let Some(found) = records.live_value(slot, key, usize::MAX, buf).ok()?
+    } else if let Some(extent) = extent
+        && let Some(found) = live_extent(records, extent, slot, key, buf).ok()?
     {
         let Current { value, expires_at_ms, version } = found;
         return Some(Found { version, is_live: true, value: Some(value.into()), expires_at_ms });
@@ -163,6 +181,7 @@ impl Published for Store {
         self.contains(engine_slot(slot), key).or(Err(Unreadable))
     }
 
+    #[inline]
     fn live_value<'b>(
         &self,
         slot: SlotId,
@@ -171,11 +190,18 @@ impl Published for Store {
         buf: &'b mut Vec<u8>,
     ) -> Result<Option<Current<'b>>, Unreadable> {
         let found = self.get_up_to(engine_slot(slot), key, len_max, buf).or(Err(Unreadable))?;
-        Ok(found.map(|found| Current {
-            version: found.lsn,
-            value: found.value,
-            expires_at_ms: found.expires_at_ms,
-        }))
+        Ok(found.map(current))
+    }
+
+    fn live_outline<'b>(
+        &self,
+        slot: SlotId,
+        key: &[u8],
+        len_max: usize,
+        buf: &'b mut Vec<u8>,
+    ) -> Result<Option<Current<'b>>, Unreadable> {
+        let found = self.get_outline(engine_slot(slot), key, len_max, buf).or(Err(Unreadable))?;
+        Ok(found.map(current))
     }
 
     fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {

@@ -60,7 +60,7 @@ impl<R: Routable> WaitingRead<'_, R> {
         if self.attempt.may_be_large || !node.has_paged_string(self.slot(), self.request.key()) {
             return None;
         }
-        let len = node.fetch_short_values(self.request, &mut Vec::new());
+        let len = node.fetch_short_values(self.request);
         if len >= LARGE_REPLY_LEN { Some(Outcome::Large(len)) } else { None }
     }
 
@@ -146,7 +146,8 @@ impl Node {
             let needs_get = if has_permit {
                 read.request.read(self).is_none()
             } else {
-                map.slot(slot).primary_id() == Some(self.id)
+                // A get would read a long string whole. Such a command runs as an update if it must wait.
+                map.slot(slot).primary_id() == Some(self.id) && !read.request.needs_only_outline()
             };
             if needs_get {
                 let task = Task::Get(read.request.key());

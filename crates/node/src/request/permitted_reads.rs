@@ -1,13 +1,12 @@
 //! Reads keys without the state machine's lock, in slots for which the state machine has given a permit.
 
-use bitcask::{Found, Intent, Outline};
-use cluster::{SlotId, Time, has_just_expired};
+use bitcask::{CACHED_LEN_MAX, Found, Intent};
+use cluster::{Extent, SlotId, Time, has_just_expired};
 
 use crate::clock;
 use crate::node::Node;
-use crate::request::local::CACHED_LEN_MAX;
 use crate::request::optimistic_reads::{Published, may_report_miss, with_permit};
-use crate::storage::adapter::engine_slot;
+use crate::storage::adapter::{engine_slot, get};
 
 /// A read of one key.
 #[derive(Clone, Copy, Debug)]
@@ -46,10 +45,23 @@ impl Node {
         len_max: usize,
         answer: impl FnOnce(Option<Found<'_>>),
     ) -> bool {
+        self.read_extent_by_permit(read, Extent::Whole, buf, len_max, answer)
+    }
+
+    /// Does the same for so much of a long string.
+    #[doc(hidden)]
+    #[inline]
+    pub fn read_extent_by_permit(
+        &self,
+        read: KeyRead<'_>,
+        extent: Extent,
+        buf: &mut Vec<u8>,
+        len_max: usize,
+        answer: impl FnOnce(Option<Found<'_>>),
+    ) -> bool {
         // Read errors are left to the state machine.
-        let slot = engine_slot(read.slot);
         let found = self.by_permit(read.slot, read.begun_at, move || {
-            let found = self.store.get_up_to(slot, read.key, len_max, buf).ok()?;
+            let found = get(&self.store, extent, read.slot, read.key, len_max, buf).ok()?;
             if found.is_some() || self.may_report_miss(read) { Some(found) } else { None }
         });
         let Some(found) = found else { return false };
@@ -62,21 +74,6 @@ impl Node {
         self.by_permit(read.slot, read.begun_at, || {
             let is_live = self.store.contains(engine_slot(read.slot), read.key).ok()?;
             if is_live || self.may_report_miss(read) { Some(is_live) } else { None }
-        })
-    }
-
-    /// Returns the length and the expiry of a long string in one record, without reading its value.
-    /// Returns `None` if the key has anything else, or [`read_by_permit`](Self::read_by_permit)
-    /// would not answer.
-    #[doc(hidden)]
-    pub fn outline_by_permit(&self, read: KeyRead<'_>) -> Option<Outline> {
-        if self.record_len(read.slot, read.key) <= CACHED_LEN_MAX {
-            return None;
-        }
-        self.by_permit(read.slot, read.begun_at, || {
-            let outline = self.store.outline(engine_slot(read.slot), read.key)?;
-            let now_ms = Published::now_ms(&self.store);
-            if outline.expires_at_ms.is_none_or(|ms| ms > now_ms) { Some(outline) } else { None }
         })
     }
 

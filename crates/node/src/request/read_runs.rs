@@ -46,6 +46,16 @@ impl<P: Published> Copies for PublishedCopies<'_, P> {
         self.records.live_value(slot, name, len_max, self.buf).or(Err(Unanswered::NotNow))
     }
 
+    fn outline(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        len_max: usize,
+    ) -> Result<Option<Current<'_>>, Unanswered> {
+        simulation::delay(Delay::Preemption);
+        self.records.live_outline(slot, key, len_max, self.buf).or(Err(Unanswered::NotNow))
+    }
+
     fn version(&self, slot: SlotId, key: &[u8]) -> Result<Entry, Unanswered> {
         let records = self.records;
         let lsn = records.newest_lsn(slot, key);
@@ -95,14 +105,16 @@ impl Node {
 
     /// Returns whether the declared keys can be read now, and without a further claim of memory.
     fn may_begin_read(&self, request: &impl Routable, attempt: Attempt) -> bool {
+        if request.is_plain_command() {
+            // Its first read finds out about the permit and the length.
+            return self.is_slot_synced(request.command().slot);
+        }
         let now = clock::now();
         let mut is_ready = true;
-        let mut len = 0;
-        self.visit_keys(request, |slot, key| {
+        self.visit_keys(request, |slot, _| {
             is_ready &= self.permits.snapshot(slot, now).is_some() && self.is_slot_synced(slot);
-            len += self.record_len(slot, key);
         });
-        is_ready && (len < LARGE_REPLY_LEN || attempt.may_be_large)
+        is_ready && (attempt.may_be_large || self.stored_len(request) < LARGE_REPLY_LEN)
     }
 
     /// Returns the outcome of a try as a read, unless this server may not answer it now. It asks for

@@ -51,6 +51,18 @@ pub trait Routable {
     /// Gives each key whose value it reads to `visit`.
     fn visit_read_keys(&self, visit: &mut dyn FnMut(&[u8]));
 
+    /// Returns whether it is a command that needs only the outline of its key's string.
+    #[doc(hidden)]
+    fn needs_only_outline(&self) -> bool {
+        false
+    }
+
+    /// Returns those of its keys for which the outline of a long string will probably do, sorted.
+    #[doc(hidden)]
+    fn outline_keys(&self) -> Vec<&[u8]> {
+        Vec::new()
+    }
+
     /// Returns about how many bytes it reads from the pages of a string, if its key has this value.
     #[doc(hidden)]
     fn paged_read_len(&self, _value: &[u8]) -> usize {
@@ -94,6 +106,12 @@ pub trait Routable {
         false
     }
 
+    /// Gives the keys of its [`plan`](Self::plan) to `visit`, without copying them.
+    #[doc(hidden)]
+    fn visit_planned_keys<'s>(&'s self, _visit: impl FnMut(&'s [u8])) {
+        unreachable!("it may not join a group")
+    }
+
     /// Returns a copy that another connection's thread can run.
     #[doc(hidden)]
     fn to_member(&self) -> Box<dyn Member + Send> {
@@ -104,6 +122,12 @@ pub trait Routable {
     #[doc(hidden)]
     fn group_budget(&self) -> Budget {
         Budget::USUAL
+    }
+
+    /// Returns whether it is one command for one key, and no script.
+    #[doc(hidden)]
+    fn is_plain_command(&self) -> bool {
+        false
     }
 
     /// Returns whether it changes a part of a string.

@@ -20,8 +20,8 @@ use crate::clock;
 use crate::node::Node;
 use crate::request::batch::{Batch, Outcome, ReplyTo};
 use crate::request::operations::{Operation, Task};
-use crate::request::optimistic_reads::{answer_by_permit, len_above_limit};
-use crate::storage::adapter::engine_slot;
+use crate::request::optimistic_reads::answer_by_permit;
+use crate::storage::adapter::get;
 
 /// Steps with their slots.
 pub(crate) type Steps = Vec<(SlotId, Step)>;
@@ -155,13 +155,13 @@ impl Node {
         self.prefetch(keys, Intent::Read);
         let mut buf = Vec::new();
         for (slot, read) in reads {
-            let wants_values = read.len_max.is_some();
-            if !wants_values || len_above_limit(&self.store, slot, read).is_some() {
+            let Some(extent) = read.extent() else { continue };
+            if read.len_above_limit(|key| self.record_len(slot, key)).is_some() {
                 continue;
             }
             for key in &read.keys {
                 // Damage shows when the value is needed.
-                drop(self.store.get(engine_slot(slot), key, &mut buf));
+                drop(get(&self.store, extent, slot, key, usize::MAX, &mut buf));
             }
         }
     }

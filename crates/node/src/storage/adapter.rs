@@ -32,10 +32,11 @@ use std::time::Duration;
 use bitcask::{Error, Found, MemoryPressure, Op, Share, Store, Write};
 use cluster::txn::Urgency;
 use cluster::{
-    Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused,
+    Bytes, Current, Entry, Extent, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused,
     RequestEntry, SlotId, Storage,
 };
 use names::FieldExpiry;
+use smallvec::SmallVec;
 
 use crate::storage::expiring_fields::field_expiry;
 use crate::storage::immediate_commits::ImmediateCommits;
@@ -51,6 +52,9 @@ const SPACE_RETRY: Duration = Duration::from_millis(250);
 
 /// Buffer for reading values that is kept.
 const READ_LEN_KEPT: usize = 64 * 1024;
+
+/// The records of most atomic batches: a head, and the pages of a few paths.
+const USUAL_GROUP_COUNT: usize = 10;
 
 /// Most records that are read for one page.
 const PAGE_COUNT_MAX: usize = 4096;
@@ -119,6 +123,22 @@ pub fn engine_slot(slot: SlotId) -> bitcask::SlotId {
     id
 }
 
+/// Reads so much of a key's live value, if what must be read has at most `len_max` bytes.
+#[inline]
+pub(crate) fn get<'b>(
+    store: &Store,
+    extent: Extent,
+    slot: SlotId,
+    key: &[u8],
+    len_max: usize,
+    buf: &'b mut Vec<u8>,
+) -> Result<Option<Found<'b>>, Error> {
+    match extent {
+        Extent::Whole => store.get_up_to(engine_slot(slot), key, len_max, buf),
+        Extent::Outline => store.get_outline(engine_slot(slot), key, len_max, buf),
+    }
+}
+
 /// Returns whether an error says that this write cannot be taken, and nothing of the disk's health.
 fn is_refusal(error: &Error) -> bool {
     error.is_passing() || matches!(error, Error::Limit { .. })
@@ -159,7 +179,8 @@ fn commit_write<'a>(
 }
 
 /// Converts what a read found for the state machine.
-fn current(found: Found<'_>) -> Current<'_> {
+#[inline]
+pub(crate) fn current(found: Found<'_>) -> Current<'_> {
     Current { value: found.value, expires_at_ms: found.expires_at_ms, version: found.lsn }
 }
 
@@ -414,6 +435,35 @@ impl NodeStorage {
     fn require<T>(&self, done: Result<T, Error>) -> Option<T> {
         self.stage.borrow_mut().check(done)
     }
+
+    #[inline]
+    fn look_at_extent(
+        &mut self,
+        extent: Extent,
+        slot: SlotId,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> bool {
+        let id = engine_slot(slot);
+        if self.unsynced_replies.as_ref().is_some_and(|unsynced| unsynced.has_lost_write(slot)) {
+            return false;
+        }
+        self.note_read(slot);
+        if let Some(staged) = self.stage.get_mut().commits.get(id, key) {
+            look(staged.map(current));
+            return true;
+        }
+        let found = get(&self.store, extent, slot, key, usize::MAX, &mut self.buf);
+        match &found {
+            Ok(found) => look(found.map(current)),
+            Err(error) => log_unreadable(slot, error),
+        }
+        let is_read = found.is_ok();
+        if self.buf.capacity() > READ_LEN_KEPT {
+            self.buf = Vec::new();
+        }
+        is_read
+    }
 }
 
 impl Storage for NodeStorage {
@@ -534,10 +584,9 @@ impl Storage for NodeStorage {
     ) -> Result<(), Refused> {
         let stage = self.stage.get_mut();
         stage.admit()?;
-        let engine_writes: Vec<_> = writes
-            .iter()
-            .map(|(slot, lsn, write)| commit_write(*slot, *lsn, write, None))
-            .collect();
+        let mut engine_writes = SmallVec::<[_; USUAL_GROUP_COUNT]>::new();
+        engine_writes
+            .extend(writes.iter().map(|(slot, lsn, write)| commit_write(*slot, *lsn, write, None)));
         match stage.commits.commit_atomic_batch(&self.store, &engine_writes) {
             Err(error) if is_refusal(&error) => {
                 log::warn!("a change of several keys was refused: {error}");
@@ -558,25 +607,16 @@ impl Storage for NodeStorage {
         key: &[u8],
         look: &mut dyn FnMut(Option<Current<'_>>),
     ) -> bool {
-        let id = engine_slot(slot);
-        if self.unsynced_replies.as_ref().is_some_and(|unsynced| unsynced.has_lost_write(slot)) {
-            return false;
-        }
-        self.note_read(slot);
-        if let Some(staged) = self.stage.get_mut().commits.get(id, key) {
-            look(staged.map(current));
-            return true;
-        }
-        let found = self.store.get(id, key, &mut self.buf);
-        match &found {
-            Ok(found) => look(found.map(current)),
-            Err(error) => log_unreadable(slot, error),
-        }
-        let is_read = found.is_ok();
-        if self.buf.capacity() > READ_LEN_KEPT {
-            self.buf = Vec::new();
-        }
-        is_read
+        self.look_at_extent(Extent::Whole, slot, key, look)
+    }
+
+    fn look_at_outline(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> bool {
+        self.look_at_extent(Extent::Outline, slot, key, look)
     }
 
     fn commit(
@@ -640,13 +680,14 @@ impl Storage for NodeStorage {
 
     fn publish(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) {
         let id = engine_slot(slot);
-        self.pending_pages.forget(slot, lsn, key);
-        if !self.store.publish_pending(id, lsn, key) {
+        let value = self.pending_pages.take(slot, lsn, key).and_then(|record| record.value);
+        let publish = || self.store.publish_pending_value(id, lsn, key, value.as_deref());
+        if !publish() {
             let mut stage = self.stage.borrow_mut();
             stage.flush(&self.store);
             match stage.is_waiting() {
                 true => stage.published.push((slot, lsn, key.into())),
-                false => drop(self.store.publish_pending(id, lsn, key)),
+                false => drop(publish()),
             }
         }
     }
@@ -694,6 +735,11 @@ impl Storage for NodeStorage {
                 None
             }
         }
+    }
+
+    fn read_pending_outline(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
+        let outline = self.store.pending_outline(engine_slot(slot), lsn, key);
+        outline.map(record).or_else(|| self.read_pending(slot, lsn, key))
     }
 
     fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {

@@ -36,12 +36,10 @@ impl PendingPages {
         (*of == slot && record.lsn == lsn).then_some(record)
     }
 
-    /// Forgets a record that is no longer pending.
-    pub(crate) fn forget(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) {
-        if let Some(len) = self.get(slot, lsn, key).map(Record::byte_len) {
-            self.records.remove(key);
-            self.len -= len;
-        }
+    /// Takes a record out that is no longer pending.
+    pub(crate) fn take(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
+        self.len -= self.get(slot, lsn, key)?.byte_len();
+        self.records.remove(key).map(|(_, record)| record)
     }
 }
 
@@ -84,7 +82,7 @@ mod tests {
         pages.keep(slot, &page(2, 1, 0));
         assert_eq!((pages.records.len(), pages.len), (2, LEN_MAX));
         pages.keep(slot, &page(3, 1, 0));
-        pages.forget(slot, Lsn(1), &PagesId(1).page(3));
+        pages.take(slot, Lsn(1), &PagesId(1).page(3));
         assert_eq!((pages.records.len(), pages.len), (0, 0));
     }
 }

@@ -220,8 +220,10 @@ impl Node {
     /// Calls `then` when everything before `position` is synced, or with `false` when that has failed.
     pub fn when_synced(&self, position: Option<u64>, then: impl FnOnce(bool) + Send + 'static) {
         match self.disk.unsynced_replies.as_ref().zip(position) {
-            Some((unsynced, position)) => unsynced.send_after_sync(position, Box::new(then)),
-            None => then(true),
+            Some((unsynced, position)) if !unsynced.is_synced(position) => {
+                unsynced.send_after_sync(position, Box::new(then));
+            }
+            _ => then(true),
         }
     }
 

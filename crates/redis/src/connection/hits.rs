@@ -4,7 +4,7 @@
 //! which travels in front of its reply, as a push that no command can give:
 //!
 //! ```text
-//! >2  : hits × 2^32 + misses   the reply
+//! >2  : misses × 2^32 + hits   the reply
 //! ```
 //!
 //! The client's server takes that off the final reply, and counts it. Each thread has its own
@@ -63,7 +63,8 @@ thread_local! {
 /// How a reply with a tally begins.
 const MARK: &[u8] = b">2\r\n:";
 
-const HIT: u64 = 1 << 32;
+/// Most reads are hits, so those have the short numbers.
+const MISS: u64 = 1 << 32;
 
 /// The hits and misses of one run.
 #[doc(hidden)]
@@ -92,8 +93,8 @@ impl Tally {
             return;
         }
         OWN.with(|Own(own)| {
-            own.hit_count.store(own.hit_count.load(Relaxed) + self.0 / HIT, Relaxed);
-            own.miss_count.store(own.miss_count.load(Relaxed) + self.0 % HIT, Relaxed);
+            own.hit_count.store(own.hit_count.load(Relaxed) + self.0 % MISS, Relaxed);
+            own.miss_count.store(own.miss_count.load(Relaxed) + self.0 / MISS, Relaxed);
         });
     }
 
@@ -128,7 +129,7 @@ impl Tally {
 /// Notes the read of a key.
 #[inline]
 pub(crate) fn note(was_found: bool) {
-    Tally(if was_found { HIT } else { 1 }).note();
+    Tally(if was_found { 1 } else { MISS }).note();
 }
 
 pub(crate) fn hit_count() -> u64 {

@@ -99,7 +99,7 @@ pub enum Accepted<'a> {
     /// It is answered.
     Answered(Call<'a>),
     /// It waits for `EXEC`, and is answered with that.
-    Queued(&'static Command),
+    Queued(Call<'a>),
     /// It is answered with an error, and was not executed. This is its row, if it has one.
     Rejected(Option<&'static Command>),
 }
@@ -288,7 +288,7 @@ impl Session {
                 match self.queue.push(&call, &self.shared.client_budget) {
                     Ok(()) => {
                         out.extend_from_slice(b"+QUEUED\r\n");
-                        return Accepted::Queued(call.command);
+                        return Accepted::Queued(call);
                     }
                     Err(error) => (Some(call.command), error.into_bytes()),
                 }

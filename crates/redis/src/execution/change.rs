@@ -16,7 +16,13 @@ pub struct Current<'a> {
     pub expires_at_ms: Option<u64>,
 }
 
-impl Current<'_> {
+impl<'a> Current<'a> {
+    /// Returns the value that a change has written.
+    #[inline]
+    pub(super) fn of(written: &'a Written) -> Option<Self> {
+        written.as_ref().map(|(value, expires_at_ms)| Self { value, expires_at_ms: *expires_at_ms })
+    }
+
     /// Returns the key's own deadline. The record of a hash may expire earlier, with its last field.
     pub(crate) fn key_deadline_ms(&self) -> Option<u64> {
         let at_ms = self.expires_at_ms?;

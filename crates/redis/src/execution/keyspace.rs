@@ -55,6 +55,19 @@ pub trait Records {
     /// It cannot be read.
     fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()>;
 
+    /// Does the same, but may give the [outline](names::outlined_len) of a long string.
+    ///
+    /// # Errors
+    /// It cannot be read.
+    #[doc(hidden)]
+    fn read_outline(
+        &mut self,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> Outcome<()> {
+        self.read(key, look)
+    }
+
     /// Returns a key's newest record, without its value.
     ///
     /// # Errors
@@ -189,6 +202,16 @@ pub(crate) trait Keyspace {
     /// Gives a key's value to `look`, which returns the key's change.
     fn look_at(&mut self, key: &[u8], look: Look<'_>) -> Outcome<()>;
 
+    /// Gives a key's value to `look`, or only the [outline](names::outlined_len) of a long string.
+    fn read_outline(
+        &mut self,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> Outcome<()>;
+
+    /// Gives a page's bytes to `look`, if there is such a page.
+    fn read_page(&mut self, name: &[u8], look: &mut dyn FnMut(&[u8])) -> Outcome<()>;
+
     /// Returns whether a key has a value, without reading it.
     fn has_value(&mut self, key: &[u8], now_ms: u64) -> Outcome<bool>;
 
@@ -261,6 +284,20 @@ impl<C: Fn(&[u8]) -> Outcome<()>> Keyspace for Guarded<'_, C> {
     fn look_at(&mut self, key: &[u8], look: Look<'_>) -> Outcome<()> {
         (self.check)(key)?;
         self.keyspace.look_at(key, look)
+    }
+
+    fn read_outline(
+        &mut self,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> Outcome<()> {
+        (self.check)(key)?;
+        self.keyspace.read_outline(key, look)
+    }
+
+    fn read_page(&mut self, name: &[u8], look: &mut dyn FnMut(&[u8])) -> Outcome<()> {
+        (self.check)(name)?;
+        self.keyspace.read_page(name, look)
     }
 
     fn has_value(&mut self, key: &[u8], now_ms: u64) -> Outcome<bool> {
@@ -372,6 +409,9 @@ fn execute_one(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Vec<u8>) 
     if let Some((value, expires_at_ms)) = call.as_put() {
         out.extend_from_slice(b"+OK\r\n");
         return keyspace.put(key, Some((value.to_vec(), expires_at_ms)));
+    }
+    if call.command.is(Flag::NoValue) {
+        return keyspace.read_outline(key, &mut |current| _ = call.change(current, out));
     }
     if !call.command.is(Flag::Blind) {
         let mut needs_pages = false;

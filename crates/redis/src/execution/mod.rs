@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `request`, `run_time` | a command, a transaction or a script, and the time of one run |
 //! | `keyspace`, `read_cache` | what it reads |
+//! | `outlines` | the keys whose long strings it need not read |
 //! | `overlay`, `change` | its changes, until they are written |
 //! | `strings` | runs a command on a string, in one record or in pages |
 //! | `page_changes` | drops needless changes of pages, and fits the others into their slots |
@@ -23,6 +24,7 @@ pub(crate) mod drains;
 pub(crate) mod forwarded;
 pub(crate) mod keyspace;
 mod memory;
+mod outlines;
 pub(crate) mod overlay;
 mod page_changes;
 pub(crate) mod read_cache;

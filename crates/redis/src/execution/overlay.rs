@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use budget::Exit;
 use hashring::SlotId;
-use names::{PagesId, is_page};
+use names::{Name, PagesId, is_page};
 use resp::Writer;
 
 use crate::call::{Call, CallContext, Failure, Outcome};
@@ -17,7 +17,7 @@ use crate::events::log::{ChangedKey, EventLog};
 use crate::execution::change::{Change, Current, Edit, Written};
 use crate::execution::keyspace::{Ask, Keyspace, Look, Use};
 use crate::execution::memory::Memory;
-use crate::execution::read_cache::ReadCache;
+use crate::execution::read_cache::{ReadCache, Wanted};
 use crate::peers::receivers::ReceiverCounts;
 use crate::pubsub::envelope::Notice;
 use crate::pubsub::subscriptions::Message;
@@ -31,7 +31,7 @@ const NO_SERVERS: &str = "ERR there are no servers to ask";
 /// Present values, and changes to them that are not written yet.
 pub(crate) struct Overlay<'a> {
     pub(super) source: ReadCache<'a>,
-    pub(super) changes: BTreeMap<Vec<u8>, Written>,
+    pub(super) changes: BTreeMap<Name, Written>,
     /// Bytes of the changes, and the most that they may have.
     pub(super) len: usize,
     pub(super) len_max: usize,
@@ -119,13 +119,13 @@ impl<'a> Overlay<'a> {
     }
 
     /// Gives the changes and their events to the records, and returns the notices.
-    pub(super) fn write(mut self, cx: CallContext) -> Outcome<Vec<Notice>> {
+    pub(super) fn write(&mut self, cx: CallContext) -> Outcome<Vec<Notice>> {
         // Copying a collection to fit a limit is nothing that others must hear of.
         let notices = std::mem::take(&mut self.notices);
         let event_log = self.event_log.take();
         self.reduce_page_changes(cx)?;
-        for (key, written) in self.changes {
-            self.source.records.write(&key, written);
+        for (key, written) in &mut self.changes {
+            self.source.records.write(key, written.take());
         }
         if let Some(log) = event_log {
             log.finish(self.source.records);
@@ -134,6 +134,7 @@ impl<'a> Overlay<'a> {
     }
 
     /// Returns the bytes of a key's change.
+    #[inline]
     fn len_of(&self, key: &[u8]) -> usize {
         self.changes.get(key).map_or(0, |written| change_len(key, written))
     }
@@ -162,11 +163,13 @@ impl<'a> Overlay<'a> {
     }
 
     /// Refuses the whole request if this is an error.
+    #[inline]
     fn or_refuse<T>(&mut self, outcome: Outcome<T>) -> Outcome<T> {
         outcome.inspect_err(|failure| _ = self.refusal.get_or_insert_with(|| failure.clone()))
     }
 
     /// Reserves all memory of the run, with changes of this length.
+    #[inline]
     fn reserve_with(&mut self, changes_len: usize) -> Outcome<()> {
         let undo_len = self.savepoint.as_ref().map_or(0, |savepoint| savepoint.replaced_len);
         let len = changes_len + undo_len + self.source.memory_len();
@@ -175,6 +178,7 @@ impl<'a> Overlay<'a> {
     }
 
     /// Counts a key's change in its slot, after it has replaced one of `old_len` bytes.
+    #[inline]
     fn recount_slot(&mut self, key: &[u8], old_len: usize) {
         if self.slot_lens.is_none() && self.len <= self.slot_len_max || is_page(key) {
             return;
@@ -184,7 +188,7 @@ impl<'a> Overlay<'a> {
         let lens = self.slot_lens.get_or_insert_with(|| {
             let mut lens = BTreeMap::new();
             for (name, written) in self.changes.iter().filter(|(name, _)| !is_page(name)) {
-                let len = if name == key { old_len } else { change_len(name, written) };
+                let len = if **name == *key { old_len } else { change_len(name, written) };
                 *lens.entry(records.slot_of(name)).or_default() += len;
             }
             lens
@@ -195,6 +199,7 @@ impl<'a> Overlay<'a> {
 
     /// Refuses the request if a key's slot has too many changes that cannot be staged. A single
     /// change may be as large as a value.
+    #[inline]
     fn check_slot(&mut self, key: &[u8]) -> Outcome<()> {
         let Some(lens) = self.slot_lens.as_ref().filter(|_| !is_page(key)) else { return Ok(()) };
         let len = lens.get(&self.source.records.slot_of(key)).copied().unwrap_or(0);
@@ -204,6 +209,7 @@ impl<'a> Overlay<'a> {
         Ok(())
     }
 
+    #[inline]
     fn note_change(&mut self, key: &[u8]) {
         if self.view.is_some() && !is_page(key) {
             self.unreported.insert(key.to_vec());
@@ -211,6 +217,7 @@ impl<'a> Overlay<'a> {
     }
 
     /// Returns whether a key that is about to get a value must be announced as new.
+    #[inline]
     fn is_new(&mut self, key: &[u8]) -> Outcome<bool> {
         if self.event_log.is_none() || is_page(key) || !self.source.records.wants_class(NEW) {
             return Ok(false);
@@ -219,6 +226,7 @@ impl<'a> Overlay<'a> {
     }
 
     /// Tells the event log of a key's change.
+    #[inline]
     fn log_change(&mut self, key: &[u8], is_new: bool) {
         let Some(log) = self.event_log.as_mut().filter(|_| !is_page(key)) else { return };
         let written = self.changes.get(key).and_then(Option::as_ref);
@@ -251,7 +259,7 @@ impl<'a> Overlay<'a> {
     fn replace(&mut self, key: &[u8], written: Written) -> Outcome<()> {
         self.note_change(key);
         let is_new = written.is_some() && self.is_new(key)?;
-        let old = self.changes.insert(key.to_vec(), written);
+        let old = self.changes.insert(Name::from_slice(key), written);
         self.log_change(key, is_new);
         self.recount_slot(key, old.as_ref().map_or(0, |old| change_len(key, old)));
         if let Some(undo) = open_undo(&mut self.savepoint, key) {
@@ -291,16 +299,11 @@ impl Keyspace for Overlay<'_> {
     fn look_at(&mut self, key: &[u8], look: Look<'_>) -> Outcome<()> {
         let mut change = Change::Same;
         match self.changes.get(key) {
-            Some(written) => {
-                change = look(written.as_ref().map(|(value, expires_at_ms)| Current {
-                    value,
-                    expires_at_ms: *expires_at_ms,
-                }));
-            }
+            Some(written) => change = look(Current::of(written)),
             None => {
                 let look =
                     &mut |current: Option<Current<'_>>| change = look(current).into_whole(current);
-                let read = self.source.read(key, look);
+                let read = self.source.read(key, Wanted::Bytes, look);
                 self.or_refuse(read)?;
             }
         }
@@ -312,6 +315,29 @@ impl Keyspace for Overlay<'_> {
             Change::NeedsPages => unreachable!("the command runs again"),
         };
         self.put(key, written)
+    }
+
+    fn read_outline(
+        &mut self,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> Outcome<()> {
+        if let Some(written) = self.changes.get(key) {
+            look(Current::of(written));
+            return Ok(());
+        }
+        let read = self.source.read(key, Wanted::Outline, look);
+        self.or_refuse(read)
+    }
+
+    fn read_page(&mut self, name: &[u8], look: &mut dyn FnMut(&[u8])) -> Outcome<()> {
+        let mut look = |page: Option<Current<'_>>| page.map_or((), |page| look(page.value));
+        if let Some(written) = self.changes.get(name) {
+            look(Current::of(written));
+            return Ok(());
+        }
+        let read = self.source.records.read(name, &mut look);
+        self.or_refuse(read)
     }
 
     fn has_value(&mut self, key: &[u8], now_ms: u64) -> Outcome<bool> {
@@ -343,7 +369,7 @@ impl Keyspace for Overlay<'_> {
         let new_len = change_len(from, &None) + change_len(to, moved);
         self.recount(self.len_of(from) + self.len_of(to), new_len)?;
         self.note_change(from);
-        let old = self.changes.insert(from.to_vec(), None);
+        let old = self.changes.insert(Name::from_slice(from), None);
         let is_new = false;
         self.log_change(from, is_new);
         self.recount_slot(from, old.as_ref().map_or(0, |old| change_len(from, old)));
@@ -404,7 +430,8 @@ impl Keyspace for Overlay<'_> {
         let mut view = match self.view.take() {
             Some(view) => view,
             None => {
-                self.unreported.extend(self.changes.keys().filter(|name| !is_page(name)).cloned());
+                let keys = self.changes.keys().filter(|name| !is_page(name));
+                self.unreported.extend(keys.map(|name| name.to_vec()));
                 Box::new(View::new(self.asker.ok_or(NO_SERVERS)?))
             }
         };
@@ -472,12 +499,12 @@ impl Keyspace for Overlay<'_> {
         }
         for (key, Undo { replaced, edits, .. }) in undos {
             self.note_change(&key);
-            let present = self.changes.remove(&key);
+            let present = self.changes.remove(&*key);
             let Some(mut written) = replaced.unwrap_or(present) else { continue };
             if let Some(written) = &mut written {
                 edits.iter().rev().for_each(|edit| edit.apply(written));
             }
-            self.changes.insert(key, written);
+            self.changes.insert(key.into(), written);
         }
     }
 }

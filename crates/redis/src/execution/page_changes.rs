@@ -72,14 +72,14 @@ impl Overlay<'_> {
         for (name, written) in &self.changes {
             if let Some(id) = id_of(name, written) {
                 let changed = all.entry(id).or_default();
-                changed.names.push(name.clone());
+                changed.names.push(name.to_vec());
                 changed.len += change_len(name, written);
                 if written.is_none() {
                     changed.deleted.extend(id.number_in(name));
                     changed.deleted_len += change_len(name, written);
                 }
             } else if let Some(id) = written.as_ref().and_then(|(head, _)| PagesId::in_head(head)) {
-                all.entry(id).or_default().owner = Some(name.clone());
+                all.entry(id).or_default().owner = Some(name.to_vec());
             }
         }
         all

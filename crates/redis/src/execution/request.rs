@@ -19,7 +19,6 @@ use crate::blocking::holds;
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::{Command, Merge, Run};
 use crate::commands::abort_on_error::check_replies;
-use crate::connection::hits;
 use crate::connection::permissions::{
     check_database, check_key, check_restrictions, has_denials_for,
 };
@@ -78,6 +77,13 @@ pub(crate) enum Step<'a> {
     Time,
     /// `ABORTONERROR`, which is the first step.
     AbortOnError,
+}
+
+impl<'a> Step<'a> {
+    #[inline]
+    fn as_call(&self) -> Option<&Call<'a>> {
+        if let Self::Call(call) = self { Some(call) } else { None }
+    }
 }
 
 impl<'a> Request<'a> {
@@ -142,16 +148,21 @@ impl<'a> Request<'a> {
         std::mem::take(&mut self.call.args)
     }
 
-    fn steps(&self) -> impl Iterator<Item = &Step<'a>> {
-        self.transaction.iter().flat_map(|transaction| &transaction.steps)
+    #[inline]
+    fn steps(&self) -> std::slice::Iter<'_, Step<'a>> {
+        self.transaction.as_ref().map_or(&[][..], |transaction| &transaction.steps).iter()
+    }
+
+    pub(super) fn watched(&self) -> &[(Vec<u8>, Vec<u8>)] {
+        self.transaction.as_ref().map_or(&[], |transaction| &transaction.watched)
     }
 
     /// Returns the commands that it executes.
+    #[inline]
     pub(crate) fn calls(&self) -> impl Iterator<Item = &Call<'a>> {
-        let steps = self.steps();
-        let queued =
-            steps.filter_map(|step| if let Step::Call(call) = step { Some(call) } else { None });
-        self.transaction.is_none().then_some(&self.call).into_iter().chain(queued)
+        let mut own = if self.transaction.is_none() { Some(&self.call) } else { None };
+        let mut steps = self.steps();
+        std::iter::from_fn(move || own.take().or_else(|| steps.find_map(Step::as_call)))
     }
 
     /// Returns the [names] of the keys among its arguments. They may repeat.
@@ -170,15 +181,48 @@ impl<'a> Request<'a> {
     }
 
     fn all_keys(&self) -> impl Iterator<Item = &[u8]> {
-        let watched = self.transaction.iter().flat_map(|transaction| &transaction.watched);
+        let watched = self.watched().iter();
         let plain = self.calls().take_while(|_| self.names.is_empty()).flat_map(Call::named_keys);
         watched.map(|(key, _)| key).chain(&self.names).map(Vec::as_slice).chain(plain)
     }
 
+    /// Gives the same keys to `visit`, which is quicker.
+    #[doc(hidden)]
+    #[inline]
+    pub fn visit_keys<'s>(&'s self, mut visit: impl FnMut(&'s [u8])) {
+        match self.only_key() {
+            Some(key) => visit(key),
+            None => self.all_keys().for_each(visit),
+        }
+    }
+
     /// Returns the keys that it names and can use.
     pub fn valid_keys(&self) -> impl Iterator<Item = &[u8]> {
-        let is_valid = |(_, key)| self.call.cx.check_key_len(key).is_ok();
-        self.keys().filter(move |name| names::key_in(name).is_some_and(is_valid))
+        self.keys().filter(|name| self.is_valid_key(name))
+    }
+
+    /// Returns whether it can use the key of this name.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn is_valid_key(&self, name: &[u8]) -> bool {
+        names::key_in(name).is_some_and(|(_, key)| self.call.cx.check_key_len(key).is_ok())
+    }
+
+    /// Returns how many arguments and watched keys it has. It has no more keys than that.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn arg_count(&self) -> usize {
+        self.watched().len() + self.calls().map(|call| call.args.len()).sum::<usize>()
+    }
+
+    /// Returns whether it is one command for one key, and no script.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn is_plain_command(&self) -> bool {
+        self.call.command.has_fixed_key()
     }
 
     /// Returns whether another server may execute it. That one lets a script use all keys that the request
@@ -222,7 +266,7 @@ impl<'a> Request<'a> {
     #[must_use]
     #[inline]
     pub fn has_watched_keys(&self) -> bool {
-        self.transaction.as_ref().is_some_and(|it| !it.watched.is_empty())
+        !self.watched().is_empty()
     }
 
     /// Returns whether it runs a script.
@@ -481,25 +525,12 @@ impl<'a> Request<'a> {
         !matches!(self.call.change(current, out), Change::NeedsPages)
     }
 
-    /// Returns whether it needs no more of a string than its length and its expiry.
+    /// Returns whether it needs no more of a string than its [outline](names::outlined_len).
     #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn needs_only_outline(&self) -> bool {
         self.call.command.is(Flag::NoValue)
-    }
-
-    /// Appends the reply to such a request, for a string of `len` bytes.
-    #[doc(hidden)]
-    pub fn read_outline(&self, len: usize, expires_at_ms: Option<u64>, out: &mut Vec<u8>) {
-        let current = self.call.cx.alive(Some(Current { value: &[], expires_at_ms }));
-        if current.is_none() || self.call.command.is(Flag::AnyType) {
-            self.read(current, out);
-            return;
-        }
-        let was_found = true;
-        hits::note(was_found);
-        _ = self.call.run_on_len(len, &mut Writer::new(out, self.call.protocol()));
     }
 
     /// Returns about how many bytes a command for one key reads from pages, if its key has this
@@ -588,10 +619,16 @@ impl<'a> Request<'a> {
         let key = self.key();
         let mut written = None;
         let mut needs_pages = false;
-        records.read(key, &mut |current| match self.call.at(time).change(current, out) {
+        let mut look = |current: Option<Current<'_>>| match self.call.at(time).change(current, out)
+        {
             Change::NeedsPages => needs_pages = true,
             change => written = change.into_written(current),
-        })?;
+        };
+        if self.needs_only_outline() {
+            records.read_outline(key, &mut look)?;
+        } else {
+            records.read(key, &mut look)?;
+        }
         if needs_pages {
             return self.run_steps(time, records, out, notices);
         }
@@ -623,7 +660,7 @@ impl<'a> Request<'a> {
         if self.call.command.is(Flag::AtPrimary) {
             return self.run_for_watch(time, records, &mut Writer::new(out, protocol));
         }
-        for (key, version) in self.transaction.iter().flat_map(|transaction| &transaction.watched) {
+        for (key, version) in self.watched() {
             if !records.version(key, now_ms)?.is_still(version, now_ms) {
                 Writer::new(out, protocol).null_array();
                 return Ok(());
@@ -631,13 +668,14 @@ impl<'a> Request<'a> {
         }
         let Allowance { element_count, command_count, .. } = *records.allowance();
         let is_large = self.calls().map(Call::element_count).sum::<usize>() > element_count
-            || self.steps().count() > command_count;
+            || self.steps().len() > command_count;
         if is_large && records.exit(Exit::Size) {
             return Ok(());
         }
         self.run_on_overlay(time, records, out, notices)
     }
 
+    #[inline]
     pub(super) fn overlay_on<'r>(&self, records: &'r mut dyn Records, now_ms: u64) -> Overlay<'r> {
         let event_log = records.wants_events().then(Box::default);
         let mut overlay = Overlay::new(ReadCache::new(records), CHANGES_LEN_MAX);
@@ -657,7 +695,7 @@ impl<'a> Request<'a> {
         has_added: bool,
         now_ms: u64,
     ) -> Outcome<bool> {
-        for (name, written) in &overlay.changes {
+        for (name, written) in overlay.changes.iter().filter(|(name, _)| !names::is_page(name)) {
             let records = &*overlay.source.records;
             if has_added
                 && written.is_some()
@@ -727,6 +765,9 @@ impl<'a> Request<'a> {
                     Step::Answered(reply) => out.extend_from_slice(reply),
                 });
             }
+        }
+        if overlay.source.has_read_long {
+            self.note_long_read();
         }
         overlay.reserve(Use::Reply, out.len())?;
         if has_strayed.get() {

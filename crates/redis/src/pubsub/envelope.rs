@@ -8,7 +8,9 @@
 //! An envelope is a push of RESP3. No command or script can reply with one. It is forwarded and
 //! recorded like any reply (R47), so its messages survive a failover and leave once (R56).
 
-use resp::{Protocol, Reply, Writer, read_reply};
+use names::Name;
+use resp::{Protocol, Writer, parse_integer};
+use smallvec::SmallVec;
 
 use crate::call::count;
 use crate::pubsub::subscriptions::{Kind, Message};
@@ -20,7 +22,7 @@ pub(crate) const NO_COUNT: &[u8] = b":0\r\n";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Notice {
     /// Clients that are blocked on the key of this name may find something.
-    Ready(Vec<u8>),
+    Ready(Name),
     /// A message. If the reply has [`NO_COUNT`] for it, that is at `count_offset`.
     Message { kind: Kind, channel: Vec<u8>, payload: Vec<u8>, count_offset: Option<usize> },
 }
@@ -36,7 +38,8 @@ impl Notices {
         if self.0.is_empty() {
             return reply;
         }
-        let (mut names, mut messages) = (Vec::new(), Vec::new());
+        let mut names = Names::new();
+        let mut messages = Vec::new();
         for notice in &self.0 {
             match notice {
                 Notice::Ready(name) => names.push(name),
@@ -69,11 +72,29 @@ impl Notices {
     }
 }
 
+/// The names of keys. Most requests make one or two ready.
+type Names<'a> = SmallVec<[&'a [u8]; 2]>;
+
+/// Takes a line with this first byte and a number from the front of `bytes`.
+fn take_number(kind: u8, bytes: &mut &[u8]) -> Option<i64> {
+    let rest = bytes.strip_prefix(&[kind])?;
+    let (digits, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'\r')?);
+    *bytes = rest.strip_prefix(b"\r\n")?;
+    parse_integer(digits)
+}
+
+fn take_bulk<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let len = take_number(b'$', bytes)?.try_into().ok()?;
+    let (text, rest) = bytes.split_at_checked(len)?;
+    *bytes = rest.strip_prefix(b"\r\n")?;
+    Some(text)
+}
+
 /// The contents of an envelope.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Envelope<'a> {
     pub(crate) reply: &'a [u8],
-    pub(crate) names: Vec<&'a [u8]>,
+    pub(crate) names: Names<'a>,
     pub(crate) messages: Vec<Message<'a>>,
     /// For each message, where the reply has [`NO_COUNT`].
     count_offsets: Vec<Option<usize>>,
@@ -87,21 +108,18 @@ impl<'a> Envelope<'a> {
     }
 
     fn read(bytes: &'a [u8]) -> Option<Self> {
-        use Reply::{Array, Bulk, Integer};
-        let Ok(Some((Array(parts), _))) = read_reply(bytes) else { return None };
-        let [Bulk(reply), Array(names), Array(messages)] = &parts[..] else { return None };
-        let mut envelope = Self { reply, ..Self::default() };
-        for name in names {
-            let Bulk(name) = name else { return None };
-            envelope.names.push(name);
+        let rest = &mut bytes.strip_prefix(b">3\r\n")?;
+        let mut envelope = Self { reply: take_bulk(rest)?, ..Self::default() };
+        for _ in 0..take_number(b'*', rest)? {
+            envelope.names.push(take_bulk(rest)?);
         }
-        for message in messages {
-            let Array(words) = message else { return None };
-            let [Bulk(kind), Bulk(channel), Bulk(payload), Integer(offset)] = words[..] else {
-                return None;
-            };
-            envelope.messages.push(Message { kind: Kind::of_prefix(kind)?, channel, payload });
-            envelope.count_offsets.push(offset.try_into().ok());
+        for _ in 0..take_number(b'*', rest)? {
+            *rest = rest.strip_prefix(b"*4\r\n")?;
+            let kind = Kind::of_prefix(take_bulk(rest)?)?;
+            let channel = take_bulk(rest)?;
+            let payload = take_bulk(rest)?;
+            envelope.messages.push(Message { kind, channel, payload });
+            envelope.count_offsets.push(take_number(b':', rest)?.try_into().ok());
         }
         Some(envelope)
     }
@@ -132,11 +150,11 @@ mod tests {
             payload: b"\r\n".to_vec(),
             count_offset,
         };
-        let ready = || Notice::Ready(b"k".to_vec());
+        let ready = || Notice::Ready(Name::from_slice(b"k"));
         let notices = vec![ready(), message(Some(4)), message(None), ready(), message(Some(12))];
         let bytes = Notices(notices).around(b"*3\r\n:0\r\n:0\r\n:0\r\n".to_vec());
         let envelope = Envelope::open(&bytes).unwrap();
-        assert_eq!(envelope.names, [b"k"]);
+        assert_eq!(*envelope.names, [b"k"]);
         let sent = Message { kind: Kind::Shard, channel: b"c", payload: b"\r\n" };
         assert_eq!(envelope.messages, [sent; 3]);
         assert_eq!(envelope.reply_with(vec![10, 11, 12]), b"*3\r\n:10\r\n:0\r\n:12\r\n");

@@ -8,9 +8,10 @@
 //! Clients of `EVAL` have the source, and send it again after `NOSCRIPT`. No operation but `clear`
 //! takes longer when more scripts are known.
 
-use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use foldhash::HashMap;
+use foldhash::fast::RandomState;
 use lru::LruCache;
 
 use crate::call::{Call, Failure, KnownScript, Outcome};
@@ -26,6 +27,9 @@ const EVALUATED_LEN_MAX: usize = 16 << 20;
 
 /// What a script takes besides its source: its hash, and its place in a table.
 const ENTRY_LEN: usize = 200;
+
+/// The digits of a hash.
+const SHA_LEN: usize = 40;
 
 /// The error for a hash whose script is not known.
 pub(crate) const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
@@ -54,14 +58,14 @@ pub(crate) struct CacheSize {
 struct Known {
     loaded: HashMap<String, Arc<KnownScript>>,
     loaded_len: usize,
-    evaluated: LruCache<String, Arc<KnownScript>>,
+    evaluated: LruCache<String, Arc<KnownScript>, RandomState>,
     evaluated_len: usize,
 }
 
 impl Default for Known {
     fn default() -> Self {
-        let evaluated = LruCache::unbounded();
-        Self { loaded: HashMap::new(), loaded_len: 0, evaluated, evaluated_len: 0 }
+        let evaluated = LruCache::unbounded_with_hasher(RandomState::default());
+        Self { loaded: HashMap::default(), loaded_len: 0, evaluated, evaluated_len: 0 }
     }
 }
 
@@ -131,8 +135,9 @@ impl ScriptCache {
 
     /// Returns a script. This counts as a use.
     pub(crate) fn get(&self, sha: &[u8]) -> Option<Arc<KnownScript>> {
-        let sha = String::from_utf8(sha.to_ascii_lowercase()).ok()?;
-        self.lock().get(&sha).cloned()
+        let mut sha: [u8; SHA_LEN] = sha.try_into().ok()?;
+        sha.make_ascii_lowercase();
+        self.lock().get(str::from_utf8(&sha).ok()?).cloned()
     }
 
     /// Returns how much it holds.

@@ -6,7 +6,7 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use budget::Allowance;
 use rustix::time::{ClockId, clock_gettime};
@@ -23,11 +23,12 @@ const MEASURED_MIN: Duration = Duration::from_millis(1);
 #[derive(Clone, Copy, Debug)]
 struct Deadline {
     limit: Duration,
-    begun_at: Instant,
+    /// By [`wall_time`].
+    begun_at: Duration,
     /// In the thread's processor time.
     until: Duration,
     /// When that can be reached at the earliest.
-    not_before: Instant,
+    not_before: Duration,
     /// Only a long run can be killed.
     watch: Option<Watch>,
 }
@@ -47,7 +48,18 @@ thread_local! {
 }
 
 pub(super) fn processor_time() -> Duration {
-    let time = clock_gettime(ClockId::ThreadCPUTime);
+    read_clock(ClockId::ThreadCPUTime)
+}
+
+/// Returns the time since some moment. It takes half as long as `Instant::now`, and each command of
+/// a script asks several times.
+fn wall_time() -> Duration {
+    read_clock(ClockId::Monotonic)
+}
+
+#[inline]
+fn read_clock(clock: ClockId) -> Duration {
+    let time = clock_gettime(clock);
     let (seconds, nanos) = (u64::try_from(time.tv_sec), u32::try_from(time.tv_nsec));
     Duration::new(seconds.unwrap_or_default(), nanos.unwrap_or_default())
 }
@@ -97,7 +109,7 @@ pub(super) fn with_limit<T>(limit: Duration, watch: Option<Watch>, work: impl Fn
     if DEADLINE.get().is_some() {
         return work();
     }
-    let begun_at = Instant::now();
+    let begun_at = wall_time();
     let until = processor_time() + limit;
     DEADLINE.set(Some(Deadline { limit, begun_at, until, not_before: begun_at + limit, watch }));
     let done = work();
@@ -124,7 +136,7 @@ pub(crate) fn is_over() -> bool {
     if watch.is_some_and(Watch::was_killed) {
         return true;
     }
-    let now = Instant::now();
+    let now = wall_time();
     if now < not_before {
         return false;
     }
@@ -145,7 +157,7 @@ pub(crate) fn passed_short_limit() -> Option<Duration> {
 /// Returns about how much time this thread's scripts have taken.
 pub(crate) fn used_time() -> Duration {
     match DEADLINE.get() {
-        Some(Deadline { limit, begun_at, until, .. }) if begun_at.elapsed() >= MEASURED_MIN => {
+        Some(Deadline { limit, begun_at, until, .. }) if wall_time() >= begun_at + MEASURED_MIN => {
             limit.saturating_sub(until.saturating_sub(processor_time()))
         }
         _ => Duration::ZERO,

@@ -52,13 +52,26 @@ fn memory_len_max() -> usize {
 /// Sets the limits for a script that begins.
 pub(super) fn start(lua: &Lua) -> mlua::Result<()> {
     lua.set_memory_limit(memory_len_max())?;
+    let used_len = lua.used_memory();
+    BASE_LEN.set(used_len);
+    hook_every(lua, instruction_count_at(used_len))
+}
+
+/// Does the same after the script's arguments were made. The heap had `used_len` bytes at the
+/// [`start`].
+pub(super) fn start_again(lua: &Lua, used_len: usize) -> mlua::Result<()> {
     BASE_LEN.set(lua.used_memory());
-    hook_every(lua, instruction_count(lua))
+    let count = instruction_count_at(BASE_LEN.get());
+    if count < instruction_count_at(used_len) { hook_every(lua, count) } else { Ok(()) }
 }
 
 /// Returns how many instructions may run until the next look at the clock.
 fn instruction_count(lua: &Lua) -> u32 {
-    let heap_log = lua.used_memory().max(1).ilog2();
+    instruction_count_at(lua.used_memory())
+}
+
+fn instruction_count_at(heap_len: usize) -> u32 {
+    let heap_log = heap_len.max(1).ilog2();
     1 << WORK_LOG_MAX.saturating_sub(heap_log).min(INSTRUCTIONS_LOG_MAX)
 }
 
@@ -141,11 +154,16 @@ pub(crate) fn check_time() -> Outcome<()> {
 
 /// Checks the time, and that there is memory for `len` bytes outside of Lua and one copy of them.
 pub(super) fn check_len(lua: &Lua, len: usize) -> mlua::Result<()> {
+    check_memory(lua, len).and_then(|()| check(lua))
+}
+
+/// Checks only the memory.
+pub(super) fn check_memory(lua: &Lua, len: usize) -> mlua::Result<()> {
     let free_len = || memory_len_max().saturating_sub(lua.used_memory() + HELD_LEN.get());
     if len > WORK_LEN_MAX && len > free_len() / 2 {
         return Err(mlua::Error::MemoryError(String::new()));
     }
-    check(lua)
+    Ok(())
 }
 
 /// Calls `wait`, whose scripts are not charged what this thread's script holds.

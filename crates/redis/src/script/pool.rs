@@ -24,8 +24,8 @@ const STACK_LEN: usize = 16 << 20;
 /// Most states that are kept for later scripts.
 const IDLE_COUNT_MAX: usize = 16;
 
-/// The states that no thread uses. A stack has none after a script that broke a limit.
-static IDLE: Mutex<Vec<(DefaultStack, Option<Vm>)>> = Mutex::new(Vec::new());
+/// The states that no thread uses. A stack has none after a script that left a large heap.
+static IDLE: Mutex<Vec<(DefaultStack, Option<Box<Vm>>)>> = Mutex::new(Vec::new());
 
 /// Held by the thread that runs or compiles a script without the state machine's lock.
 static TURN: Mutex<()> = Mutex::new(());
@@ -136,16 +136,23 @@ pub(super) fn with_vm(work: impl FnOnce(&mut Vm) -> Result<(), Stop>) -> Result<
 
 /// Gives the state in `place`, or a new one, to `work`. Leaves it there if it is fit for more.
 fn use_vm(
-    place: &mut Option<Vm>,
+    place: &mut Option<Box<Vm>>,
     work: impl FnOnce(&mut Vm) -> Result<(), Stop>,
 ) -> Result<(), Stop> {
     // `mlua` panics where Rust holds more of Lua's values than there is space for.
     let ran = catch_unwind(AssertUnwindSafe(|| {
-        let mut vm = place.take().map_or_else(Vm::new, Ok)?;
+        let mut vm = match place.take() {
+            Some(vm) => vm,
+            // On a slow machine this could take all the time of a short script, again and again.
+            None => deadline::suspend(|| Vm::new().map(Box::new))?,
+        };
         let done = work(&mut vm);
         // The script may have caught the error that was to end it.
         if deadline::is_over() {
-            return Err(Stop::time_over());
+            let stop = Stop::time_over();
+            // A new state would have to compile its scripts again, which makes them late too.
+            *place = deadline::suspend(|| vm.recovered()?.tidied());
+            return Err(stop);
         }
         *place = vm.tidied();
         done

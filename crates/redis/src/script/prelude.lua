@@ -297,7 +297,8 @@ local function locked()
 end
 
 -- The tables that scripts share. They are empty, unless a script goes around their lock.
-local shared = {real}
+local globals = {}
+local shared = {globals}
 local function read_only(library)
     shared[#shared + 1] = setmetatable({}, {__index = library, __newindex = locked, __metatable = false})
     return shared[#shared]
@@ -308,25 +309,30 @@ end
 for _, name in ipairs({"bit", "cjson", "cmsgpack", "os", "redis", "struct"}) do
     base[name] = read_only(host[name])
 end
-base._G = real
+base._G = globals
 
+-- The globals are a new table, which is quicker to search for leftovers than one that has been emptied.
+local pairs, setfenv = pairs, setfenv
+setfenv(0, globals)
+setfenv(1, globals)
 for name in pairs(real) do real[name] = nil end
 base.setmetatable(base, {
     __index = function(_, name)
         error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
     end,
 })
-base.setmetatable(real, {__index = base, __newindex = locked, __metatable = false})
+base.setmetatable(globals, {__index = base, __newindex = locked, __metatable = false})
 
--- The host makes `redis.call` anew for each script, which is expensive. So `redis.pcall` uses the same function.
-local redis, protected = host.redis, host.protected
+-- A library that registers its functions has no `redis.call`, and so no `redis.pcall`.
+local redis, redis_call, protected = host.redis, host.call, host.protected
 function redis.pcall(...)
     return redis.call(protected, ...)
 end
 
--- Sets what differs from script to script. For the host, each assignment would be a protected call.
-local function prepare(call, keys, arguments)
-    redis.call, base.KEYS, base.ARGV = call, keys, arguments
+-- Runs a script. For the host, each of these assignments would be a protected call.
+local function run(script, keys, arguments)
+    redis.call, base.KEYS, base.ARGV = redis_call, keys, arguments
+    return pcall(script)
 end
 
 local FLAGS = {"no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"}
@@ -400,19 +406,25 @@ local function register(library)
         end
         functions[#functions + 1], functions[lower(new.name)] = new, new
     end
-    prepare()
+    redis.call, base.KEYS, base.ARGV = nil, nil, nil
     local is_done, cause = pcall(library)
     redis.register_function = nil
     return is_done, is_done and functions or cause
 end
 
 -- The library runs anew for each call, so its variables never carry anything from one call to another.
-local function call_function(library, name, call, keys, arguments)
+local function call_function(library, name, keys, arguments)
     local is_done, functions = register(library)
     if not is_done then
         return false, functions
     end
-    prepare(call)
+    redis.call = redis_call
     return pcall(function() return functions[name].callback(keys, arguments) end)
 end
-return base, shared, compile, prepare, pcall, register, call_function
+
+-- After a script's time is over, every instruction fails and no memory is given, in this file too.
+local function recover()
+    redis.register_function = nil
+    catch(nil)
+end
+return base, shared, compile, run, pcall, register, call_function, recover

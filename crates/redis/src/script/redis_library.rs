@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use mlua::{BorrowedBytes, Lua, LuaString, MultiValue, Table, Value};
+use mlua::{BorrowedBytes, Function, LightUserData, Lua, LuaString, MultiValue, Table, Value};
 use resp::{Arg, Protocol, Reply, Writer, read_reply};
+use scoped_tls_hkt::scoped_thread_local;
 use sha1::{Digest, Sha1};
+use smallvec::SmallVec;
 
 use super::arguments::{Arguments, function};
 use super::errors::error_reply;
@@ -18,6 +20,25 @@ use crate::flag::{Flag, Group};
 
 /// Bytes of most replies to a script's commands.
 const USUAL_REPLY_LEN: usize = 64;
+
+/// Most commands have fewer arguments.
+const USUAL_ARG_COUNT: usize = 8;
+
+/// The first argument with which `redis.pcall` calls `redis.call`. No script can get this value.
+pub(super) const PROTECTED: LightUserData = LightUserData(std::ptr::dangling_mut());
+
+/// Executes a command of the running script, and returns its result.
+type Execute<'e> = dyn FnMut(&Lua, &Arguments<'_>, Protocol, OnError) -> mlua::Result<Value> + 'e;
+
+// It is empty while a command runs, so a script that runs on this thread meanwhile cannot reach it.
+scoped_thread_local!(static mut EXECUTE: for<'e> &'e mut Execute<'e>);
+
+/// What becomes of a command's error reply.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnError {
+    Raise,
+    Return,
+}
 
 /// The version of the protocol whose replies a script wants.
 #[derive(Clone, Debug, Default)]
@@ -35,7 +56,7 @@ impl ScriptProtocol {
     }
 }
 
-/// Returns the library without `call` and `pcall`, which depend on the script.
+/// Returns the library without `call` and `pcall`, which the prelude adds.
 pub(super) fn library(lua: &Lua, protocol: &ScriptProtocol) -> mlua::Result<Table> {
     let redis = lua.create_table()?;
     for (name, level) in
@@ -131,25 +152,58 @@ pub(super) fn sha1_in_time(lua: &Lua, text: &[u8]) -> mlua::Result<String> {
     Ok(hex_of(hash))
 }
 
-/// `redis.call`, or `redis.pcall` unless an error `is_raised`.
-pub(super) fn call(
+/// Calls `run`, in which `redis.call` gives the commands of `script` to `keyspace`.
+pub(super) fn with_keyspace<T>(
+    script: &Script<'_>,
+    keyspace: &mut dyn Keyspace,
+    run: impl FnOnce() -> T,
+) -> T {
+    let mut execute = |lua: &Lua, args: &Arguments<'_>, protocol, on_error| {
+        call(lua, args, script, protocol, keyspace, on_error)
+    };
+    EXECUTE.set(&mut execute, run)
+}
+
+/// Returns `redis.call`.
+pub(super) fn call_function(lua: &Lua, protocol: &ScriptProtocol) -> mlua::Result<Function> {
+    let protocol = protocol.clone();
+    lua.create_function(move |lua, mut args: MultiValue| {
+        let mut on_error = OnError::Raise;
+        if args.front().and_then(Value::as_light_userdata) == Some(PROTECTED) {
+            args.pop_front();
+            on_error = OnError::Return;
+        }
+        let args = Arguments::new(lua, args)?;
+        if !EXECUTE.is_set() {
+            // The `__tostring` of an error runs after its script.
+            return Err(mlua::Error::runtime("the script has ended"));
+        }
+        EXECUTE.with(|execute| execute(lua, &args, protocol.get(), on_error))
+    })
+}
+
+fn call(
     lua: &Lua,
     args: &Arguments<'_>,
-    (script, protocol): (&Script<'_>, Protocol),
+    script: &Script<'_>,
+    protocol: Protocol,
     keyspace: &mut dyn Keyspace,
-    is_raised: bool,
+    on_error: OnError,
 ) -> mlua::Result<Value> {
     // One long text can be thousands of arguments, and one large value the value of as many keys.
-    let texts: Vec<_> =
-        args.all().iter().map(|it| it.as_string().map(LuaString::as_bytes)).collect();
-    limits::check_len(lua, texts.iter().flatten().map(|text| text.len()).sum())?;
+    let mut texts = SmallVec::<[_; USUAL_ARG_COUNT]>::new();
+    texts.extend(args.all().iter().map(|it| it.as_string().map(LuaString::as_bytes)));
+    limits::check_memory(lua, texts.iter().flatten().map(|text| text.len()).sum())?;
     let check = |_: &[u8]| limits::check_time();
     let mut guarded = Guarded { keyspace, check, admit: &|_| Ok(()) };
     let reply = execute(script, protocol, args.all(), &texts, &mut guarded);
     limits::check_len(lua, reply.len())?;
     limits::reserve(lua, &mut guarded, reply.len())?;
     match read_reply(&reply) {
-        Ok(Some((Reply::Error(text), _))) if is_raised => Err(error_reply(lua, text)),
+        Ok(Some((Reply::Error(text), _))) if on_error == OnError::Raise => {
+            Err(error_reply(lua, text))
+        }
+        Ok(Some((Reply::Integer(number), _))) => Ok(Value::Number(number as f64)),
         Ok(Some((Reply::Array(items), _))) if reply.starts_with(b"~") => {
             values::set_to_lua(lua, &items)
         }

@@ -1,12 +1,10 @@
 //! A Lua state: it compiles scripts, keeps the recent ones, and runs them.
 
-use std::cell::RefCell;
+use std::borrow::Cow;
 
+use foldhash::fast::RandomState;
 use lru::LruCache;
-use mlua::{
-    Function, LightUserData, Lua, LuaOptions, LuaString, MultiValue, RegistryKey, StdLib, Table,
-    Value,
-};
+use mlua::{Function, Lua, LuaOptions, LuaString, RegistryKey, StdLib, Table, Value};
 use resp::{Arg, Writer};
 
 use super::arguments::{self, Arguments, function};
@@ -31,9 +29,6 @@ const IDLE_LEN_PER_BYTE: usize = 4;
 
 /// About what a text in a table takes besides its bytes.
 const TEXT_HEAD_LEN: usize = 48;
-
-/// The first argument with which `redis.pcall` calls `redis.call`. No script can get this value.
-const PROTECTED: LightUserData = LightUserData(std::ptr::dangling_mut());
 
 /// Why a script ended.
 #[derive(Debug)]
@@ -93,13 +88,15 @@ pub(super) struct Vm {
     /// The globals and the libraries as scripts see them.
     shared: Vec<Table>,
     compile: Function,
-    /// Sets `redis.call`, `KEYS` and `ARGV`.
-    prepare: Function,
+    /// Sets `KEYS` and `ARGV`, and runs a script.
+    run: Function,
     pcall: Function,
     /// Runs a library, and returns what it registers.
     register: Function,
     /// Runs a library, and calls one of its functions.
     call_function: Function,
+    /// Completes the prelude's work that an interrupted script has cut short.
+    recover: Function,
     /// The library `redis`, and the version that it shows. That rises with the format level.
     redis: Table,
     redis_version: &'static str,
@@ -108,7 +105,7 @@ pub(super) struct Vm {
     protocol: ScriptProtocol,
     /// Compiled scripts with the lengths of their sources, by their hashes. They are in the
     /// registry, because Rust can hold only 8,000 values and `redis.call` may need nearly all.
-    functions: LruCache<String, (RegistryKey, usize)>,
+    functions: LruCache<String, (RegistryKey, usize), RandomState>,
     sources_len: usize,
     lua: Lua,
 }
@@ -155,46 +152,47 @@ impl Vm {
         host.set("redis", &redis)?;
         let clock = function(&lua, |_, _| Ok(deadline::processor_time().as_secs_f64()))?;
         host.set("os", lua.create_table_from([("clock", clock)])?)?;
-        host.set("protected", PROTECTED)?;
+        host.set("call", redis_library::call_function(&lua, &protocol)?)?;
+        host.set("protected", redis_library::PROTECTED)?;
         host.set("cjson", json::library(&lua, &json_settings)?)?;
         host.set("cmsgpack", msgpack::library(&lua)?)?;
         host.set("bit", bit::library(&lua)?)?;
         host.set("struct", structs::library(&lua)?)?;
         let prelude = errors::load_own(&lua, include_str!("prelude.lua"));
-        let (base, shared, compile, prepare, pcall, register, call_function) =
+        let (base, shared, compile, run, pcall, register, call_function, recover) =
             prelude.call(host)?;
-        let (functions, sources_len) = (LruCache::unbounded(), 0);
         Ok(Self {
             base,
             shared,
             compile,
-            prepare,
+            run,
             pcall,
             register,
             call_function,
+            recover,
             redis,
             redis_version: "",
             json_settings,
             protocol,
-            functions,
-            sources_len,
+            functions: LruCache::unbounded_with_hasher(RandomState::default()),
+            sources_len: 0,
             lua,
         })
     }
 
     /// Returns a script's function, with the script's hash.
-    pub(super) fn compiled(
+    pub(super) fn compiled<'s>(
         &mut self,
         source: &[u8],
-        sha: Option<&str>,
+        sha: Option<&'s str>,
         origin: Origin,
-    ) -> Result<(Function, String), Stop> {
+    ) -> Result<(Function, Cow<'s, str>), Stop> {
         limits::start(&self.lua)?;
-        let sha = sha.map_or_else(
-            || redis_library::sha1_in_time(&self.lua, source),
-            |sha| Ok(sha.to_owned()),
-        )?;
-        if let Some((key, _)) = self.functions.get(&sha) {
+        let sha = match sha {
+            Some(sha) => Cow::Borrowed(sha),
+            None => redis_library::sha1_in_time(&self.lua, source)?.into(),
+        };
+        if let Some((key, _)) = self.functions.get(&*sha) {
             return Ok((self.lua.registry_value(key)?, sha));
         }
         let (_, code) = shebang::split(source);
@@ -211,7 +209,7 @@ impl Vm {
             self.sources_len -= len;
             self.lua.remove_registry_value(old)?;
         }
-        self.functions.put(sha.clone(), (key, source.len()));
+        self.functions.put(sha.to_string(), (key, source.len()));
         Ok((function, sha))
     }
 
@@ -222,6 +220,7 @@ impl Vm {
         keyspace: &mut dyn Keyspace,
         out: &mut Vec<u8>,
     ) -> Result<(), Stop> {
+        let used_len = self.lua.used_memory();
         let (function, sha) = self.compiled(script.source, script.sha, Origin::of(script))?;
         let version = script.cx.redis_version();
         if version != self.redis_version {
@@ -230,29 +229,18 @@ impl Vm {
         }
         let keys = self.table_of(script.keys)?;
         let arguments = self.table_of(script.args)?;
-        limits::start(&self.lua)?;
+        limits::start_again(&self.lua, used_len)?;
         random::seed_script(None);
-        let keyspace = RefCell::new(keyspace);
-        let (is_done, value): (bool, Value) = self.lua.scope(|scope| {
-            let call = |lua: &Lua, mut args: MultiValue| {
-                let is_raised = args.front().and_then(Value::as_light_userdata) != Some(PROTECTED);
-                if !is_raised {
-                    args.pop_front();
-                }
-                let args = Arguments::new(lua, args)?;
-                let keyspace = &mut **keyspace.borrow_mut();
-                redis_library::call(lua, &args, (script, self.protocol.get()), keyspace, is_raised)
-            };
-            let call = limits::making_small_values(&self.lua, 0, || scope.create_function(call))?;
-            if let Some(name) = script.function {
+        let (is_done, value): (bool, Value) =
+            redis_library::with_keyspace(script, keyspace, || {
+                let Some(name) = script.function else {
+                    return self.run.call((function, keys, arguments));
+                };
                 let name = self.lua.create_string(name.to_ascii_lowercase())?;
-                return self.call_function.call((function, name, call, keys, arguments));
-            }
-            self.prepare.call::<()>((call, keys, arguments))?;
-            self.pcall.call(function)
-        })?;
+                self.call_function.call((function, name, keys, arguments))
+            })?;
         if !is_done {
-            let name = script.function.map_or(sha.into(), String::from_utf8_lossy);
+            let name = script.function.map_or(sha, String::from_utf8_lossy);
             return Err(self.failure(value, &name, Origin::of(script), out.len())?);
         }
         let mut writer = Writer::new(out, script.cx.protocol);
@@ -291,17 +279,17 @@ impl Vm {
 
     fn table_of(&self, texts: &[Arg<'_>]) -> mlua::Result<Table> {
         let len = texts.iter().map(|text| TEXT_HEAD_LEN + text.len()).sum();
-        limits::making_small_values(&self.lua, len, || {
-            let table = self.lua.create_table_with_capacity(texts.len(), 0)?;
-            for (index, text) in texts.iter().enumerate() {
-                // Small ones take no time to speak of.
-                if len > limits::WORK_LEN_MAX {
-                    limits::check(&self.lua)?;
-                }
-                table.raw_set(index + 1, self.lua.create_string(text)?)?;
-            }
-            Ok(table)
-        })
+        if len <= limits::WORK_LEN_MAX {
+            // These take no time to speak of.
+            let make = || self.lua.create_sequence_from(texts.iter().map(LuaString::wrap));
+            return limits::making_small_values(&self.lua, len, make);
+        }
+        let table = self.lua.create_table_with_capacity(texts.len(), 0)?;
+        for (index, text) in texts.iter().enumerate() {
+            limits::check(&self.lua)?;
+            table.raw_set(index + 1, self.lua.create_string(text)?)?;
+        }
+        Ok(table)
     }
 
     /// Returns the text of an error's value.
@@ -339,12 +327,18 @@ impl Vm {
         Ok(Stop { text, is_undone: false })
     }
 
+    /// Returns the state as it was before a script was interrupted, except for what that has left.
+    pub(super) fn recovered(self: Box<Self>) -> Option<Box<Self>> {
+        limits::start(&self.lua).and_then(|()| self.recover.call::<()>(())).ok()?;
+        Some(self)
+    }
+
     /// Removes what a script has left. Returns the state, unless it stays larger than it should.
-    pub(super) fn tidied(self) -> Option<Self> {
+    pub(super) fn tidied(self: Box<Self>) -> Option<Box<Self>> {
         self.protocol.reset();
         self.json_settings.reset();
         // The next script may be another user's. What this one left by `rawset` must not run there.
-        self.shared.iter().try_for_each(Table::clear).ok()?;
+        self.shared.iter().filter(|table| !table.is_empty()).try_for_each(Table::clear).ok()?;
         let len_max = IDLE_LEN_MAX + IDLE_LEN_PER_BYTE * self.sources_len;
         // Up to half of the heap is garbage that waits for the next collection.
         if self.lua.used_memory() <= 2 * len_max {
@@ -377,8 +371,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_state_keeps_its_scripts_and_nothing_else_after_one_was_interrupted() {
+        let mut vm = Box::new(Vm::new().unwrap());
+        let (kept, _) = vm.compiled(b"return 7", None, Origin::Script).unwrap();
+        for source in [
+            &b"local text = 'x' while true do text = (text .. text):upper():sub(-9e6) end"[..],
+            b"while true do pcall(function() local _ = {} end) end",
+        ] {
+            deadline::with_time(std::time::Duration::from_millis(5), || {
+                assert!(vm.registered(source).is_err() && deadline::is_over());
+            });
+            vm = vm.recovered().unwrap().tidied().unwrap();
+            assert_eq!(vm.compiled(b"return 7", None, Origin::Script).unwrap().0, kept);
+            assert_eq!(kept.call::<i64>(()).unwrap(), 7);
+            assert!(vm.redis.raw_get::<Value>("register_function").unwrap().is_nil());
+        }
+    }
+
+    #[test]
     fn a_new_script_evicts_only_the_least_recently_used_function() {
-        let mut vm = Vm::new().unwrap();
+        let mut vm = Box::new(Vm::new().unwrap());
         let source = |number: usize| format!("return {number}").into_bytes();
         let (hot, _) = vm.compiled(b"return 'hot'", None, Origin::Script).unwrap();
         for number in 0..3 * FUNCTION_COUNT_MAX {

@@ -8,8 +8,7 @@
 
 use std::rc::Rc;
 
-use names::{Cut, FieldExpiry, PagesId, Subtree, is_head, token_of};
-use smallvec::SmallVec;
+use names::{Cut, FieldExpiry, Name, PagesId, Subtree, is_head, token_of};
 
 use crate::call::{CallContext, Failure, Outcome};
 use crate::connection::hits;
@@ -20,8 +19,8 @@ use crate::execution::keyspace::Keyspace;
 use crate::pubsub::envelope::Notice;
 use crate::types::deadlines::Deadlines;
 use crate::types::source::{Access, DAMAGED};
+use crate::types::tree::{Buffers, Meta, Node, NodeCache, Pages, ROOT_NUMBERS, Source as _, Tree};
 pub(crate) use crate::types::tree::{Head, Kind};
-use crate::types::tree::{NodeCache, Pages, ROOT_NUMBERS, Tree};
 
 /// Most bytes of a leaf, and so of a collection without pages. A change writes the whole leaf.
 pub(crate) const LEAF_LEN_MAX: usize = 1024;
@@ -49,13 +48,15 @@ pub(crate) struct Collection<'d> {
     /// deadlines of a hash.
     pub(crate) second: Tree<'d>,
     /// A few bytes for its type. A stream or a string exists if it has some.
-    pub(crate) meta: Vec<u8>,
+    pub(crate) meta: Meta,
     pub(crate) kind: Kind,
     pub(super) deadlines: Deadlines,
+    /// The outermost elements of a list. They are empty unless it is open as a [`List`](super::list::List).
+    pub(super) buffers: Buffers,
     /// The event of something that the command has done besides its own work.
     pub(crate) side_event: Option<&'static str>,
-    pages: Rc<Pages<'d>>,
-    name: Vec<u8>,
+    pub(super) pages: Rc<Pages<'d>>,
+    name: Name,
     /// The key's own deadline. Its record may expire earlier, with the last field.
     pub(super) expires_at_ms: Option<u64>,
     id: Option<PagesId>,
@@ -63,10 +64,16 @@ pub(crate) struct Collection<'d> {
     opened: Option<Opened>,
 }
 
+/// What becomes of the elements in a list's buffers when it is opened.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Buffered {
+    Stays,
+    MovesToTree,
+}
+
 struct Opened {
     count: usize,
-    /// Only a stream has more bytes than fit here.
-    meta: SmallVec<[u8; 16]>,
+    meta: Meta,
 }
 
 /// Records subtrees of the pages `id` for the sweep (R64).
@@ -97,7 +104,7 @@ impl Collection<'_> {
 
     /// Returns the number of its elements, without expired fields.
     pub(crate) fn len(&self) -> usize {
-        self.main.len().saturating_sub(self.expired_count())
+        self.main.len().saturating_sub(self.expired_count()) + self.buffers.count()
     }
 
     /// Returns whether its key has a value, or will have one when it is saved.
@@ -110,7 +117,7 @@ impl Collection<'_> {
         let count = self.opened.as_ref().map_or(0, |opened| opened.count);
         match self.kind {
             Kind::List | Kind::SortedSet => count == 0,
-            Kind::Stream => self.opened.as_ref().is_none_or(|opened| *opened.meta != self.meta),
+            Kind::Stream => self.opened.as_ref().is_none_or(|opened| opened.meta != self.meta),
             Kind::Hash | Kind::Set | Kind::String => false,
         }
     }
@@ -167,36 +174,52 @@ impl<'k> Database<'k> {
     }
 
     /// Opens a collection of one of these types. A key without a value gets the first.
+    #[inline]
     pub(crate) fn open_any(&self, key: &[u8], kinds: &[Kind]) -> Outcome<Collection<'_>> {
-        let name = self.cx.name(key).into_owned();
+        self.open_with(key, kinds, Buffered::MovesToTree)
+    }
+
+    pub(super) fn open_with(
+        &self,
+        key: &[u8],
+        kinds: &[Kind],
+        buffered: Buffered,
+    ) -> Outcome<Collection<'_>> {
+        let name = self.cx.name(key);
         let empty = || kinds.first().map(|kind| (Head::new(*kind), None));
         let found = self.head(&name)?.or_else(empty).filter(|(head, _)| kinds.contains(&head.kind));
         let (head, expires_at_ms) = found.ok_or(Failure::WRONG_TYPE)?;
-        Ok(self.opened(name, head, expires_at_ms))
+        let mut collection = self.opened(&name, head, expires_at_ms);
+        if buffered == Buffered::MovesToTree && collection.buffers.count() > 0 {
+            collection.flush_buffers();
+        }
+        Ok(collection)
     }
 
-    /// Opens a key's collection if it has one. A key without a value costs only the look.
-    pub(crate) fn open_present(&self, key: &[u8], kind: Kind) -> Outcome<Option<Collection<'_>>> {
+    /// Opens a key's list with its buffers, if it has one. A key without a value costs only the look.
+    pub(super) fn open_if_present(&self, key: &[u8]) -> Outcome<Option<Collection<'_>>> {
         let name = self.cx.name(key);
         let Some((head, expires_at_ms)) = self.head(&name)? else { return Ok(None) };
-        if head.kind != kind {
+        if head.kind != Kind::List {
             return Err(Failure::WRONG_TYPE);
         }
-        Ok(Some(self.opened(name.into_owned(), head, expires_at_ms)))
+        Ok(Some(self.opened(&name, head, expires_at_ms)))
     }
 
-    fn opened(&self, name: Vec<u8>, head: Head, expires_at_ms: Option<u64>) -> Collection<'_> {
+    #[inline(always)]
+    fn opened(&self, name: &[u8], head: Head, expires_at_ms: Option<u64>) -> Collection<'_> {
         let mut collection = self.collection(name, head, expires_at_ms);
-        let meta = SmallVec::from_slice(&collection.meta);
+        let meta = Meta::from_slice(&collection.meta);
         collection.opened = Some(Opened { count: collection.len(), meta });
         collection
     }
 
     /// Returns an empty collection that replaces a key's value and expiry when it is saved.
     pub(crate) fn create(&self, key: &[u8], kind: Kind) -> Collection<'_> {
-        self.collection(self.cx.name(key).into_owned(), Head::new(kind), None)
+        self.collection(&self.cx.name(key), Head::new(kind), None)
     }
 
+    #[inline(always)]
     fn head(&self, name: &[u8]) -> Outcome<Option<(Head, Option<u64>)>> {
         let mut found = Ok(None);
         self.look(name, &mut |Current { value, expires_at_ms }| {
@@ -206,21 +229,21 @@ impl<'k> Database<'k> {
         found
     }
 
+    #[inline(always)]
     pub(super) fn collection(
         &self,
-        name: Vec<u8>,
+        name: &[u8],
         head: Head,
         expires_at_ms: Option<u64>,
     ) -> Collection<'_> {
-        let Head { kind, id, last_page, page_count, meta, roots, expiry } = head;
+        let Head { kind, id, last_page, page_count, meta, roots, expiry, buffers } = head;
         let expires_at_ms = expiry.map_or(expires_at_ms, |expiry| expiry.key_ms);
         // A new score changes three leaves.
         let leaves = (self.cx.leaf_len_max, kind == Kind::SortedSet);
-        let mut pages = Pages::new(self.access.source(id), (last_page, page_count), leaves);
+        let pages = Rc::new(Pages::new(&self.access, id, (last_page, page_count), leaves));
         if self.cx.has_large_requests && id.is_some() {
-            pages.cut_count_min = self.cx.cut_count_min.into();
+            pages.cut_count_min.set(self.cx.cut_count_min.into());
         }
-        let pages = Rc::new(pages);
         let [main, second] = roots;
         let main = Tree::new(main, ROOT_NUMBERS[0], &pages);
         let second = Tree::new(second, ROOT_NUMBERS[1], &pages);
@@ -231,8 +254,9 @@ impl<'k> Database<'k> {
             meta,
             kind,
             deadlines,
+            buffers,
             pages,
-            name,
+            name: Name::from_slice(name),
             expires_at_ms,
             id,
             opened: None,
@@ -246,7 +270,7 @@ impl<'k> Database<'k> {
     /// version stands for all pages.
     pub(crate) fn save(&self, mut collection: Collection<'_>) -> Outcome<()> {
         self.access.check()?;
-        let is_same = |opened: &Opened| *opened.meta == collection.meta;
+        let is_same = |opened: &Opened| opened.meta == collection.meta;
         if !collection.pages.has_changed.get() && collection.opened.as_ref().is_some_and(is_same) {
             return Ok(());
         }
@@ -260,7 +284,8 @@ impl<'k> Database<'k> {
         let side_event = collection.side_event;
         let has_expired_fields = collection.deadlines.has_removed_expired;
         let (exists, is_ready) = (collection.exists(), collection.is_ready());
-        let Collection { main, second, meta, kind, pages, name, expires_at_ms, id: old_id, .. } =
+        let old_id = collection.id;
+        let Collection { main, second, meta, kind, buffers, pages, name, expires_at_ms, .. } =
             collection;
         let id = if exists || pages.count.get() == 0 {
             // The sweep finds expired fields by their hash's anchor (R73).
@@ -275,8 +300,8 @@ impl<'k> Database<'k> {
         }
         let page_count = pages.count.get();
         let last_page = if id.is_some() { pages.last.get() } else { 0 };
-        let head =
-            Head { kind, id, last_page, page_count, meta, roots: [main.root, second.root], expiry };
+        let roots = [main.root, second.root];
+        let head = Head { kind, id, last_page, page_count, meta, roots, expiry, buffers };
         if let Some(id) = id {
             for (number, root) in ROOT_NUMBERS.into_iter().zip(&head.roots) {
                 NodeCache::keep(id, number, root);
@@ -302,10 +327,13 @@ impl<'k> Database<'k> {
         pages: &Pages<'_>,
         needs_anchor: bool,
     ) -> Outcome<Option<PagesId>> {
+        if old_id.is_none() && !needs_anchor {
+            return Ok(None);
+        }
         let changes = pages.take_changes();
         let cut_off = pages.cut_off.take();
         let is_large = changes.len() > DELETED_COUNT_MAX || !cut_off.is_empty();
-        if !needs_anchor && (old_id.is_none() || is_large) {
+        if !needs_anchor && is_large {
             return Ok(None);
         }
         let keyspace = &mut **self.access.keyspace.borrow_mut();
@@ -314,7 +342,7 @@ impl<'k> Database<'k> {
             if let Some(node) = &node {
                 NodeCache::keep(id, number, node);
             }
-            keyspace.put(&id.page_name(number), node.map(|node| (node.to_bytes(), None)))?;
+            keyspace.put(&id.page_name(number), node.map(|node| (Node::into_bytes(node), None)))?;
         }
         put_cuts(keyspace, id, &cut_off)?;
         if !needs_anchor {
@@ -331,7 +359,7 @@ impl<'k> Database<'k> {
     /// deletes `from`, and pages stay where they are unless the slot changes.
     pub(crate) fn copy(&self, from: &[u8], to: &[u8], is_moved: bool) -> Outcome<()> {
         let Some((head, expires_at_ms)) = self.head(from)? else { return Ok(()) };
-        let mut collection = self.collection(to.to_vec(), head, expires_at_ms);
+        let mut collection = self.collection(to, head, expires_at_ms);
         let is_there = |id: &PagesId| {
             id.slot() == token_of(to).slot() || mutant!("pages left in another slot")
         };

@@ -17,9 +17,10 @@ use std::ops::{ControlFlow, Range};
 
 use hashring::Token;
 use resp::parse_integer;
+use smallvec::SmallVec;
 
 use super::collection::{Collection, Kind};
-use super::tree::{Order, Tree};
+use super::tree::{Meta, Order, Tree};
 
 /// Bytes of an order that is a hash or a sequence number. It is a cursor, so it must fit into a float.
 pub(crate) const ORDER_LEN: usize = 6;
@@ -39,9 +40,22 @@ pub(super) const LARGE: [u8; 1] = [1];
 /// Every position.
 pub(crate) const ALL: Range<usize> = 0..usize::MAX;
 
+/// The key of an entry. That of a usual member needs no allocation.
+pub(crate) type Key = SmallVec<[u8; 64]>;
+
+/// Returns the key of a member with this order.
+#[inline]
+pub(crate) fn key_with(order: &[u8], member: &[u8]) -> Key {
+    let mut key = Key::from_elem(0, order.len() + member.len());
+    let (first, rest) = key.split_at_mut(order.len());
+    first.copy_from_slice(order);
+    rest.copy_from_slice(member);
+    key
+}
+
 /// Returns the key of a member that is ordered by its hash.
-pub(crate) fn hashed(member: &[u8]) -> Vec<u8> {
-    [Token::of_key(member).0.to_be_bytes().split_at(ORDER_LEN).0, member].concat()
+pub(crate) fn hashed(member: &[u8]) -> Key {
+    key_with(Token::of_key(member).0.to_be_bytes().split_at(ORDER_LEN).0, member)
 }
 
 /// Returns the number in an order.
@@ -71,18 +85,18 @@ impl<'d> Collection<'d> {
     }
 
     /// Returns a member's key in the map. `None` means that it is no member.
-    pub(super) fn key_of(&self, member: &[u8]) -> Option<Vec<u8>> {
+    pub(super) fn key_of(&self, member: &[u8]) -> Option<Key> {
         match (self.kind, self.is_compact()) {
             (Kind::Hash, true) => {
                 let mut found = None;
                 self.main.scan(ALL, Order::Ascending, |key, _| {
-                    found = (parts(key, ORDER_LEN).1 == member).then(|| key.to_vec());
+                    found = (parts(key, ORDER_LEN).1 == member).then(|| Key::from_slice(key));
                     if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
                 });
                 found
             }
             (Kind::Set, true) => {
-                Some([&(parse_integer(member)? ^ i64::MIN).to_be_bytes(), member].concat())
+                Some(key_with(&(parse_integer(member)? ^ i64::MIN).to_be_bytes(), member))
             }
             _ => Some(hashed(member)),
         }
@@ -94,6 +108,16 @@ impl<'d> Collection<'d> {
             return None;
         }
         self.map().find(&self.key_of(member)?).1
+    }
+
+    /// Gives that value to `look`, for a command that needs nothing else of the collection. `look`
+    /// must not use the database.
+    pub(crate) fn look_up_once(&self, member: &[u8], look: &mut dyn FnMut(&[u8])) {
+        if !self.has_expired(member)
+            && let Some(key) = self.key_of(member)
+        {
+            self.map().look_up_once(&key, look);
+        }
     }
 
     /// Stores a member of a hash or a set, and returns whether it is new. A field keeps its deadline.
@@ -122,18 +146,18 @@ impl<'d> Collection<'d> {
     }
 
     /// Returns a field's key in a compact hash, unless this value makes the hash too long for that form.
-    fn key_in_sequence(&self, field: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+    fn key_in_sequence(&self, field: &[u8], value: &[u8]) -> Option<Key> {
         let (mut found, mut next, mut len) = (None, 0, field.len() + value.len());
         self.main.pass(ALL, |key, other_value| {
             let (order, other) = parts(key, ORDER_LEN);
             next = number_in(order) + 1;
             match other == field {
-                true => found = Some(key.to_vec()),
+                true => found = Some(Key::from_slice(key)),
                 false => len += other.len() + other_value.len(),
             }
         });
         let fits = len <= COMPACT_LEN_MAX && field.len().max(value.len()) <= COMPACT_ITEM_LEN_MAX;
-        fits.then(|| found.unwrap_or_else(|| [&order_of(next), field].concat()))
+        fits.then(|| found.unwrap_or_else(|| key_with(&order_of(next), field)))
     }
 
     /// Orders a compact hash or set by the hashes of its members.
@@ -146,7 +170,7 @@ impl<'d> Collection<'d> {
         });
         entries.sort_unstable();
         self.main.remove_range(ALL);
-        self.meta = LARGE.to_vec();
+        self.meta = Meta::from_slice(&LARGE);
         for (key, value) in entries {
             self.main.put(&key, &value);
         }
@@ -160,7 +184,7 @@ impl<'d> Collection<'d> {
         let Some(key) = self.key_of(member) else { return false };
         self.clear_deadline(member);
         let key = match self.kind {
-            Kind::SortedSet => self.second.remove(&key).map(|score| [&score, member].concat()),
+            Kind::SortedSet => self.second.remove(&key).map(|score| key_with(&score, member)),
             _ => Some(key),
         };
         key.and_then(|key| self.main.remove(&key)).is_some()

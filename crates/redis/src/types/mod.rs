@@ -4,7 +4,8 @@
 //! |---|---|
 //! | `collection` | opens a key's head, and saves it with the changed pages |
 //! | `source` | reads pages for a command, and counts its memory |
-//! | `tree/` | the B-tree in those pages. A list is such a tree and nothing more |
+//! | `tree/` | the B-tree in those pages |
+//! | `list` | lists, and the buffers at their ends |
 //! | `members`, `scores` | hashes, sets and sorted sets |
 //! | `deadlines` | the expiry of hash fields |
 //! | `string` | large strings in pages, and access to parts of any string |
@@ -20,6 +21,7 @@
 pub(crate) mod collection;
 mod deadlines;
 pub(crate) mod hyperloglog;
+pub(crate) mod list;
 pub(crate) mod members;
 pub(crate) mod payload;
 pub(crate) mod scores;

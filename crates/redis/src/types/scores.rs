@@ -6,8 +6,8 @@
 use std::ops::Range;
 
 use super::collection::Collection;
-use super::members::{COMPACT_ITEM_LEN_MAX, LARGE, hashed, number_in, parts};
-use super::tree::Order;
+use super::members::{COMPACT_ITEM_LEN_MAX, LARGE, hashed, key_with, number_in, parts};
+use super::tree::{Meta, Order};
 
 const SIGN: u64 = 1 << 63;
 
@@ -60,18 +60,18 @@ impl Collection<'_> {
         });
         let Some(new) = new else { return };
         if let Some(old) = old {
-            self.main.remove(&[&encode(old), member].concat());
+            self.main.remove(&key_with(&encode(old), member));
         }
-        self.main.put(&[&new, member].concat(), &[]);
+        self.main.put(&key_with(&new, member), &[]);
         let is_large = self.len() > COMPACT_COUNT_MAX || member.len() > COMPACT_ITEM_LEN_MAX;
         if is_large && self.is_compact() {
-            self.meta = LARGE.to_vec();
+            self.meta = Meta::from_slice(&LARGE);
         }
     }
 
     /// Returns how many members of a sorted set come before this one, if it has this score.
     pub(crate) fn rank_of(&self, member: &[u8], score: f64) -> usize {
-        self.main.find(&[&stored(score), member].concat()).0
+        self.main.find(&key_with(&stored(score), member)).0
     }
 
     /// Returns the member of a sorted set at a position, with its score.
@@ -84,7 +84,7 @@ impl Collection<'_> {
         let mut keys = Vec::new();
         self.main.each(ranks.clone(), Order::Ascending, |key, _| {
             self.hold_item(0);
-            keys.push(hashed(parts(key, size_of::<f64>()).1));
+            keys.push(hashed(parts(key, size_of::<f64>()).1).to_vec());
         });
         // In this order each page is read once, and can be announced.
         keys.sort_unstable();
@@ -92,6 +92,6 @@ impl Collection<'_> {
         for key in keys {
             self.second.remove(&key);
         }
-        self.main.remove_range(ranks);
+        self.main.remove_read(ranks);
     }
 }

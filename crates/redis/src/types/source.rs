@@ -1,14 +1,12 @@
 //! What the trees of a command get from its keyspace: pages and memory.
 
 use std::cell::{Cell, RefCell};
-use std::sync::Arc;
 
 use names::PagesId;
 
 use crate::call::{Failure, Outcome};
-use crate::execution::change::Change;
 use crate::execution::keyspace::{CHANGES_LEN_MAX, Keyspace, Use};
-use crate::types::tree::{Node, NodeCache, RESULT_LEN_MAX, Source};
+use crate::types::tree::{RESULT_LEN_MAX, Source};
 
 pub(super) const DAMAGED: &str =
     "ERR a page of this key is missing or damaged; the key can only be deleted";
@@ -28,14 +26,6 @@ pub(super) struct Access<'k> {
     reserved_len: Cell<usize>,
 }
 
-/// The stored pages of one collection.
-pub(super) struct Stored<'d, 'k> {
-    access: &'d Access<'k>,
-    id: Option<PagesId>,
-    /// Its part of the bytes of open collections.
-    len: Cell<usize>,
-}
-
 impl<'k> Access<'k> {
     pub(super) fn new(keyspace: &'k mut dyn Keyspace) -> Self {
         Self {
@@ -47,11 +37,8 @@ impl<'k> Access<'k> {
         }
     }
 
-    pub(super) fn source(&self, id: Option<PagesId>) -> Stored<'_, 'k> {
-        Stored { access: self, id, len: 0.into() }
-    }
-
     /// Fails the command if this is an error.
+    #[inline]
     pub(super) fn note(&self, outcome: Outcome<()>) {
         if let Err(failure) = outcome {
             self.failure.borrow_mut().get_or_insert(failure);
@@ -59,12 +46,41 @@ impl<'k> Access<'k> {
     }
 
     /// Returns the command's first error.
+    #[inline]
     pub(super) fn check(&self) -> Outcome<()> {
-        self.failure.borrow().clone().map_or(Ok(()), Err)
+        self.failure.borrow().as_ref().map_or(Ok(()), |failure| Err(failure.clone()))
     }
 
-    /// Counts bytes that the command adds to its reply or its result.
-    pub(super) fn collect(&self, len: usize) {
+    /// Tells the keyspace of the command's memory, if that has changed enough.
+    #[inline]
+    fn reserve(&self) {
+        let len = self.result_len.get() + self.open_len.get();
+        if len.abs_diff(self.reserved_len.get()) >= STEP_LEN && !self.has_failed() {
+            self.reserved_len.set(len);
+            self.note(self.keyspace.borrow_mut().reserve(Use::Command, len));
+        }
+    }
+}
+
+impl Source for Access<'_> {
+    fn read(&self, id: PagesId, number: u64, look: &mut dyn FnMut(&[u8])) {
+        let read = self.keyspace.borrow_mut().read_page(&id.page_name(number), look);
+        self.note(read);
+    }
+
+    fn read_ahead(&self, id: PagesId, numbers: &[u64]) {
+        self.keyspace.borrow_mut().read_ahead(id, numbers);
+    }
+
+    fn note_damage(&self) {
+        self.note(Err(DAMAGED.into()));
+    }
+
+    fn has_failed(&self) -> bool {
+        self.failure.borrow().is_some()
+    }
+
+    fn collect(&self, len: usize) {
         self.result_len.set(self.result_len.get() + len);
         if self.result_len.get() > RESULT_LEN_MAX {
             let text =
@@ -74,63 +90,15 @@ impl<'k> Access<'k> {
         self.reserve();
     }
 
-    fn reserve(&self) {
-        let len = self.result_len.get() + self.open_len.get();
-        if len.abs_diff(self.reserved_len.get()) >= STEP_LEN && self.check().is_ok() {
-            self.reserved_len.set(len);
-            self.note(self.keyspace.borrow_mut().reserve(Use::Command, len));
-        }
-    }
-}
-
-impl Source for Stored<'_, '_> {
-    fn read(&self, number: u64) -> Option<Arc<Node>> {
-        let id = self.id?;
-        let mut node = None;
-        let read = self.access.keyspace.borrow_mut().look_at(&id.page_name(number), &mut |page| {
-            node = page.and_then(|page| NodeCache::parse(id, number, page.value));
-            Change::Same
-        });
-        self.access.note(read);
-        node
-    }
-
-    fn release(&self, number: u64) {
-        if let Some(id) = self.id {
-            NodeCache::release(id, number);
-        }
-    }
-
-    fn read_ahead(&self, numbers: &[u64]) {
-        if let Some(id) = self.id {
-            self.access.keyspace.borrow_mut().read_ahead(id, numbers);
-        }
-    }
-
-    fn note_damage(&self) {
-        self.access.note(Err(DAMAGED.into()));
-    }
-
-    fn has_failed(&self) -> bool {
-        self.access.failure.borrow().is_some()
-    }
-
-    fn collect(&self, len: usize) {
-        self.access.collect(len);
-    }
-
-    fn resize(&self, changes_len: usize, other_len: usize) {
+    fn resize(&self, old_len: usize, len: usize, changes_len: usize) {
         if changes_len > CHANGES_LEN_MAX {
-            self.access.note(Err(Failure::TOO_MANY_BYTES));
+            self.note(Err(Failure::TOO_MANY_BYTES));
         }
-        let len = changes_len + other_len;
-        self.access.open_len.set(self.access.open_len.get() + len - self.len.replace(len));
-        self.access.reserve();
+        self.open_len.set(self.open_len.get() + len - old_len);
+        self.reserve();
     }
-}
 
-impl Drop for Stored<'_, '_> {
-    fn drop(&mut self) {
-        self.access.open_len.set(self.access.open_len.get() - self.len.get());
+    fn close(&self, len: usize) {
+        self.open_len.set(self.open_len.get() - len);
     }
 }

@@ -14,12 +14,12 @@ use crate::types::collection::{Collection, Database, Head, Kind};
 use crate::types::source::DAMAGED;
 use crate::types::tree::put_number;
 
-/// The bytes of a chunk. Its page then just fits into the engine's cache, which takes records of up
-/// to 4 KiB.
-pub(crate) const CHUNK_LEN: u16 = 4000;
+/// The bytes of a chunk, which fill a leaf. Each field of a `BITFIELD` may lie in another chunk, and a
+/// Bloom filter sets up to 20 at once.
+pub(crate) const CHUNK_LEN: u16 = 1000;
 
-/// An edited string of up to so many chunks stays one record. A dense HyperLogLog does.
-const PLAIN_CHUNK_COUNT_MAX: usize = 4;
+/// An edited string of up to so many bytes stays one record. A dense HyperLogLog does.
+pub(crate) const PLAIN_LEN_MAX: u16 = 16_000;
 
 /// A string of which a command reads only what it needs.
 pub(crate) trait Parts {
@@ -60,7 +60,7 @@ enum Stored {
 impl CallContext {
     /// Returns whether an edit that leaves a string of this length moves it into pages.
     pub(crate) fn converts_string_of(&self, len: usize) -> bool {
-        self.has_paged_strings && len > PLAIN_CHUNK_COUNT_MAX * usize::from(self.chunk_len)
+        self.has_paged_strings && len > self.plain_len_max.into()
     }
 }
 
@@ -126,10 +126,9 @@ impl<'k> Database<'k> {
             Stored::Nothing => None,
             Stored::Plain(value) => Some(value),
         };
-        let name = self.cx.name(key).into_owned();
         let mut string = OpenString {
             database: self,
-            chunks: self.collection(name, Head::new(Kind::String), expires_at_ms),
+            chunks: self.collection(&self.cx.name(key), Head::new(Kind::String), expires_at_ms),
             layout: StringLayout { len: 0, chunk_len: self.cx.chunk_len.into() },
             exists: value.is_some(),
         };
@@ -164,7 +163,7 @@ impl<'k> Database<'k> {
     ) -> Outcome<OpenString<'_, 'k>> {
         let head = head.ok_or(DAMAGED)?;
         let layout = StringLayout::parse(&head.meta).ok_or(DAMAGED)?;
-        let chunks = self.collection(self.cx.name(key).into_owned(), head, expires_at_ms);
+        let chunks = self.collection(&self.cx.name(key), head, expires_at_ms);
         Ok(OpenString { database: self, chunks, layout, exists: true })
     }
 
@@ -216,9 +215,10 @@ impl OpenString<'_, '_> {
     /// Stores the changed pages and the head. The head is written even if no byte has changed, as a
     /// string in one record would be.
     pub(crate) fn save(mut self) -> Outcome<()> {
-        self.chunks.meta.clear();
-        put_number(self.layout.len as u64, &mut self.chunks.meta);
-        put_number(self.layout.chunk_len as u64, &mut self.chunks.meta);
+        let mut meta = Vec::new();
+        put_number(self.layout.len as u64, &mut meta);
+        put_number(self.layout.chunk_len as u64, &mut meta);
+        self.chunks.meta = meta.into();
         self.database.save(self.chunks)
     }
 }

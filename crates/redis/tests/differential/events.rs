@@ -81,6 +81,7 @@ fn compare(steps: &[Step], classes: Vec<u8>, reference: &mut Reference) -> (Vec<
     let heard = Some(Heard { classes, events: Events::new() });
     let mut local = Local { heard, ..Local::new(64) };
     local.cx.chunk_len = 2;
+    local.cx.plain_len_max = 4 * local.cx.chunk_len;
     let mut differences = Vec::new();
     let mut event_count = 0;
     for Step { mode, args } in steps {

@@ -25,6 +25,7 @@ mod compare;
 mod events;
 mod field_expiry;
 mod hyperloglog;
+mod lists;
 mod local;
 mod payloads;
 mod remote;
@@ -102,6 +103,7 @@ fn compare_seeds(
         local.cx.cut_count_min = random.choice([2, 8, local.cx.cut_count_min]).unwrap();
         local.cx.slot_len_max = random.choice([1500, 6000, usize::MAX]).unwrap();
         local.cx.chunk_len = random.choice([1, 5, local.cx.chunk_len]).unwrap();
+        local.cx.plain_len_max = 4 * local.cx.chunk_len;
         local.cx.has_redis_74_replies = replies == Replies::Newer;
         let compared = match &mut remote {
             Some(remote) if replies == Replies::OfRedis70 => compare_sequence(

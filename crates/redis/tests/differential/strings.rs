@@ -58,6 +58,7 @@ fn strings_in_tiny_pages_get_the_replies_of_redis_r91() {
         let steps = templates.sequence(seed, Some(["bits", "strings"][turn % 2]));
         let mut local = Local::new([16, 64][turn / 6 % 2]);
         local.cx.chunk_len = [1, 3, 20][turn % 3];
+        local.cx.plain_len_max = 4 * local.cx.chunk_len;
         local.cx.has_redis_74_replies = false;
         let compared = compare_sequence(&steps, &mut local, &mut reference.remote);
         assert_eq!(compared.and_then(|()| local.check_pages()), Ok(()), "seed {seed}");
@@ -98,6 +99,8 @@ fn a_small_command_touches_little_of_a_string_of_any_size_r91() {
         local.raw("SETRANGE k 0 b");
         let middle = len / 8000 * 4000 - 1;
         let bit = 8 * middle;
+        let field = |number| format!(" INCRBY u1 #{} 1", 8 * (len / 20 * number));
+        let scattered: String = (0..20).map(field).collect();
         for command in [
             format!("SETBIT k {bit} 1"),
             format!("GETBIT k {bit}"),
@@ -105,6 +108,7 @@ fn a_small_command_touches_little_of_a_string_of_any_size_r91() {
             format!("SETRANGE k {middle} across"),
             format!("GETRANGE k {middle} {}", middle + 9),
             format!("BITFIELD k INCRBY u16 {bit} 1 INCRBY u8 0 1 INCRBY u8 #{} 1", len - 1),
+            format!("BITFIELD k{scattered}"),
             format!("BITFIELD_RO k GET u16 {bit} GET u8 0"),
             format!("BITCOUNT k {middle} {}", middle + 9),
             "STRLEN k".to_owned(),
@@ -120,8 +124,9 @@ fn a_small_command_touches_little_of_a_string_of_any_size_r91() {
             {
                 let reply = local.raw(&line);
                 let touched_len = local.costs.touched_len;
+                let len_max = if word_count > 20 { 64 << 10 } else { 16_000 };
                 assert!(
-                    !reply.contains("ERR") && touched_len < 40_000,
+                    !reply.contains("ERR") && touched_len < len_max,
                     "{line}: {touched_len} {reply}"
                 );
             }
@@ -136,7 +141,7 @@ fn ranges_of_zeros_take_no_pages_r91() {
     let mut local = Local::new(1024);
     local.raw("SETBIT k 128000000 1");
     assert_eq!((local.raw("STRLEN k"), local.page_count()), (":16000001\r\n".to_owned(), 0));
-    local.say(&[b"SETRANGE", b"k", b"5000", &vec![b'a'; 100_000]]);
+    local.say(&[b"SETRANGE", b"k", b"5000", &vec![b'a'; 30_000]]);
     assert!(local.page_count() > 25);
     local.say(&[b"SETRANGE", b"k", b"0", &vec![0; 200_000]]);
     assert_eq!((local.raw("BITCOUNT k"), local.page_count()), (":1\r\n".to_owned(), 0));
@@ -179,6 +184,7 @@ fn commands_for_whole_strings_reply_the_same_for_pages() {
         let mut local = Local { is_clock_stopped: true, ..Local::new(64) };
         local.cx.has_paged_strings = has_level;
         local.cx.chunk_len = 1;
+        local.cx.plain_len_max = 4 * local.cx.chunk_len;
         for line in ["APPEND w1 00012", "APPEND w2 00003", "RPUSH l 1 2", "PFADD h a b c"] {
             local.raw(line);
         }

@@ -2,6 +2,9 @@
 
 use super::*;
 use crate::format::record::HEADER_LEN;
+use crate::reserved::PREFIX;
+use crate::slot_id::Generation;
+use crate::{Lsn, SlotId, Write};
 
 const LEN_MAX: usize = 1 << 16;
 
@@ -65,6 +68,8 @@ fn a_found_record_is_the_newest_and_the_budget_has_what_the_cache_has_not() {
             if rng.bool() {
                 alone.keep(key, newest);
                 assert_eq!(alone.find(key), Some(&**newest));
+            } else if step % 8 == 0 {
+                alone.cache.keep_if_free(hash(key), newest);
             } else {
                 alone.cache.overwrite(hash(key), newest);
             }
@@ -125,6 +130,30 @@ fn a_record_that_grows_stays_while_the_ring_has_unused_space() {
 }
 
 #[test]
+fn a_collection_that_is_deleted_and_written_in_turn_stays_in_the_same_memory() {
+    let head = |index: u8| {
+        let value = [&PREFIX[..], &[index; 500]].concat();
+        let write = Write::put(SlotId::new(0).unwrap(), Lsn(1), b"queue", &value);
+        let mut record = Vec::new();
+        Head::of_write(&write, Generation(1)).0.encode(&value, &mut record);
+        record
+    };
+    let mut alone = Alone::new(LEN_MAX);
+    alone.keep(1, &head(0));
+    let memory_len = alone.cache.memory_len();
+    for index in 1..100 {
+        alone.cache.forget(hash(1));
+        alone.cache.keep_if_free(hash(1), &head(index));
+        assert_eq!(alone.find(1), Some(&*head(index)));
+        alone.cache.keep_if_free(hash(2), &head(index));
+        assert_eq!((alone.find(2), alone.cache.memory_len()), (None, memory_len));
+    }
+    alone.cache.forget(hash(1));
+    alone.cache.trim(0);
+    assert_eq!(alone.cache.memory_len(), 0);
+}
+
+#[test]
 fn what_is_forgotten_or_kept_anew_is_not_found_as_it_was() {
     let mut alone = Alone::new(LEN_MAX);
     alone.keep(1, b"one");
@@ -137,7 +166,7 @@ fn what_is_forgotten_or_kept_anew_is_not_found_as_it_was() {
 
 #[test]
 fn a_record_at_the_limit_is_kept_and_one_byte_more_is_not() {
-    for (len, is_kept) in [(RECORD_LEN_MAX, true), (RECORD_LEN_MAX + 1, false)] {
+    for (len, is_kept) in [(CACHED_LEN_MAX, true), (CACHED_LEN_MAX + 1, false)] {
         let mut alone = Alone::new(LEN_MAX);
         alone.keep(1, &record(1, len));
         assert_eq!(alone.find(1).is_some(), is_kept);
@@ -147,7 +176,7 @@ fn a_record_at_the_limit_is_kept_and_one_byte_more_is_not() {
 #[test]
 fn the_longest_ring_goes_round_though_the_budget_has_more() {
     let mut alone = Alone::new(4 * RING_LEN_MAX);
-    let (bytes, count) = (record(1, RECORD_LEN_MAX), (RING_LEN_MAX / RECORD_LEN_MAX) as u64);
+    let (bytes, count) = (record(1, CACHED_LEN_MAX), (RING_LEN_MAX / CACHED_LEN_MAX) as u64);
     (0..3 * count).for_each(|index| alone.keep(index, &bytes));
     assert_eq!((alone.cache.ring.len(), alone.budget.take_shortage()), (RING_LEN_MAX, 0));
     assert!(alone.find(0).is_none() && alone.find(3 * count - 1).is_some());

@@ -122,8 +122,16 @@ impl<C> Group<C> {
         }
         let mut all = Gathered { connection_count: self.parties.len(), ..Gathered::default() };
         for Seat { footprint, .. } in self.seats() {
-            let keys = if footprint.is_blind { &mut all.blind_keys } else { &mut all.keys };
-            keys.extend(footprint.keys().cloned());
+            for key in footprint.keys() {
+                let keys = if footprint.is_blind {
+                    &mut all.blind_keys
+                } else if footprint.outlined.binary_search(key).is_ok() {
+                    &mut all.outline_keys
+                } else {
+                    &mut all.keys
+                };
+                keys.push(key.clone());
+            }
         }
         all
     }

@@ -46,6 +46,8 @@ pub struct Footprint {
     pub(super) declared: Vec<Bytes>,
     /// Those that the last calls of its kind have read without naming them (R60).
     predicted: Vec<Bytes>,
+    /// The declared keys for which an outline will probably do, sorted.
+    pub(super) outlined: Vec<Bytes>,
     /// Whether it needs no values.
     pub(super) is_blind: bool,
 }
@@ -57,10 +59,17 @@ impl Footprint {
         let mut declared = plan.keys;
         declared.sort_unstable();
         declared.dedup();
-        Self { kind, declared, predicted: history.get(kind), is_blind: plan.is_blind }
+        Self {
+            kind,
+            declared,
+            predicted: history.get(kind),
+            outlined: plan.outline_keys,
+            is_blind: plan.is_blind,
+        }
     }
 
-    pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
+    /// Returns the declared keys, and then the predicted ones.
+    pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
         self.declared.iter().chain(&self.predicted)
     }
 }

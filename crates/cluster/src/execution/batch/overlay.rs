@@ -16,7 +16,7 @@ use crate::feed::Announcement;
 use crate::rules::pages::stands_for_itself;
 use crate::storage_types::Entry;
 use crate::types::{Bytes, Lsn, SlotId};
-use crate::update::{Current, NewState, Records};
+use crate::update::{Current, Extent, Look, NewState, Records};
 
 /// The version of a key that an earlier member has changed. It is above all that a client has seen,
 /// so `WATCH` fails also if the old value was restored.
@@ -212,21 +212,20 @@ impl MemberRecords<'_, '_> {
         self.check()?;
         work(self.overlay.stored).inspect_err(|_| self.verdict = Verdict::RunFailed)
     }
-}
 
-impl Records for MemberRecords<'_, '_> {
-    fn slot_of(&self, key: &[u8]) -> SlotId {
-        self.overlay.stored.slot_of(key)
-    }
-
-    fn read(
+    /// Gives so much of a record's value to `look`.
+    #[inline]
+    fn read_to(
         &mut self,
+        extent: Extent,
         slot: SlotId,
         key: &[u8],
-        look: &mut dyn FnMut(Option<Current<'_>>),
+        look: Look<'_>,
     ) -> Result<(), Refusal> {
         self.check()?;
+        // The next call would fetch the whole value of a key that is noted as read.
         if self.note_if_undeclared(slot, key)
+            && extent == Extent::Whole
             && !self.run.undeclared_reads.iter().any(|known| **known == *key)
         {
             self.run.undeclared_reads.push(key.into());
@@ -242,13 +241,27 @@ impl Records for MemberRecords<'_, '_> {
             let (value, expires_at_ms) = change.state.parts();
             look(value.map(|value| Current { value, expires_at_ms, version: UNCOMMITTED }));
         } else {
-            self.use_stored(|stored| stored.read(slot, key, &mut look))?;
+            self.use_stored(|stored| extent.read(stored, slot, key, &mut look))?;
         }
         if !is_page(key) {
             return self.count(len);
         }
         self.spent.add_page(len);
         self.check_spent()
+    }
+}
+
+impl Records for MemberRecords<'_, '_> {
+    fn slot_of(&self, key: &[u8]) -> SlotId {
+        self.overlay.stored.slot_of(key)
+    }
+
+    fn read(&mut self, slot: SlotId, key: &[u8], look: Look<'_>) -> Result<(), Refusal> {
+        self.read_to(Extent::Whole, slot, key, look)
+    }
+
+    fn read_outline(&mut self, slot: SlotId, key: &[u8], look: Look<'_>) -> Result<(), Refusal> {
+        self.read_to(Extent::Outline, slot, key, look)
     }
 
     fn newest(&mut self, slot: SlotId, key: &[u8], now_ms: u64) -> Result<Option<Entry>, Refusal> {

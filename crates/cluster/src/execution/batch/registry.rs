@@ -1,13 +1,18 @@
 //! Finds the requests of a server that would wait for the same keys (R66).
 //!
 //! Nothing here is needed for safety: locks keep groups apart like any transactions. A wrong choice
-//! only costs time.
+//! only costs time, so keys are known by their hashes.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::BuildHasher as _;
 use std::time::Duration;
 
-use super::member::{Footprint, Party};
+use foldhash::fast::{FixedState, RandomState};
+use hashbrown::HashMap;
+use smallvec::SmallVec;
+
+use super::member::Party;
 use crate::router::Offer;
 use crate::types::{Bytes, Time};
 
@@ -22,8 +27,15 @@ const HOT_COUNT_MAX: usize = 1024;
 const SPANNED_FOR: Duration = Duration::from_secs(1);
 
 /// Names a group, or the requests of a connection that go alone.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupId(u64);
+
+/// The hash of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct KeyHash(u64);
+
+/// The keys of an entry. Most requests that go alone have few.
+type KeyHashes = SmallVec<[KeyHash; 4]>;
 
 /// Makes a connection the leader of a new group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +57,7 @@ impl Lead {
 #[derive(Debug)]
 struct Entry<C> {
     /// The keys of its members, each once for every party that has it.
-    keys: Vec<Bytes>,
+    keys: KeyHashes,
     hot_key: Option<Bytes>,
     /// The leader's is the first. There are none when it is closed.
     parties: Vec<Party<C>>,
@@ -59,22 +71,24 @@ struct Entry<C> {
 #[derive(Debug)]
 pub struct Registry<C> {
     last_id: GroupId,
-    entries: BTreeMap<GroupId, Entry<C>>,
+    hasher: RandomState,
+    entries: HashMap<GroupId, Entry<C>, FixedState>,
     /// The entry that a key was last added to.
-    newest: BTreeMap<Bytes, GroupId>,
+    newest: HashMap<KeyHash, GroupId, FixedState>,
     /// The keys for which connections have met. Their requests begin a group even if they find
     /// nothing under way, or the first client of each crowd would have a commit to itself.
-    hot: BTreeSet<Bytes>,
+    hot: BTreeSet<KeyHash>,
     /// When each key was last shared in a group that had other keys too.
-    spanned_at: BTreeMap<Bytes, Time>,
+    spanned_at: BTreeMap<KeyHash, Time>,
 }
 
 impl<C> Default for Registry<C> {
     fn default() -> Self {
         Self {
             last_id: GroupId::default(),
-            entries: BTreeMap::new(),
-            newest: BTreeMap::new(),
+            hasher: RandomState::default(),
+            entries: HashMap::default(),
+            newest: HashMap::default(),
             hot: BTreeSet::new(),
             spanned_at: BTreeMap::new(),
         }
@@ -82,32 +96,34 @@ impl<C> Default for Registry<C> {
 }
 
 impl<C> Registry<C> {
-    /// Lets offered requests go without a group, if that is quicker. [`end`](Self::end) must follow.
-    pub fn try_alone(
-        &mut self,
-        now: Time,
-        offer: &Offer,
-        footprints: &[Footprint],
-    ) -> Option<GroupId> {
+    fn hash(&self, key: &[u8]) -> KeyHash {
+        KeyHash(self.hasher.hash_one(key))
+    }
+
+    fn newest_of(&self, key: &[u8]) -> Option<GroupId> {
+        self.newest.get(&self.hash(key)).copied()
+    }
+
+    /// Lets offered requests go without a group, if that is quicker. `keys` are those of their
+    /// [footprints](super::Footprint). [`end`](Self::end) must follow.
+    pub fn try_alone(&mut self, now: Time, offer: &Offer, keys: &[&[u8]]) -> Option<GroupId> {
         if offer.is_group {
             return None;
         }
-        let keys = || footprints.iter().flat_map(Footprint::keys);
+        let keys: KeyHashes = keys.iter().map(|key| self.hash(key)).collect();
         if offer.is_for_primary
-            && let Some(first) = keys().next()
-            && keys().all(|key| key == first)
+            && let [first, others @ ..] = &keys[..]
+            && others.iter().all(|key| key == first)
             && self.spanned_at.get(first).is_some_and(|at| now.since(*at) < SPANNED_FOR)
         {
             // At its primary a write goes between any two holders of the lock (R44). In a group it
             // would wait for the votes and commits of all other servers. No group waits for it.
-            return Some(self.add_entry(None));
+            return Some(self.add_entry(SmallVec::new(), None));
         }
-        if keys().any(|key| self.newest.contains_key(key) || self.hot.contains(key)) {
+        if keys.iter().any(|key| self.newest.contains_key(key) || self.hot.contains(key)) {
             return None;
         }
-        let id = self.add_entry(None);
-        self.add_keys(id, keys().cloned());
-        Some(id)
+        Some(self.add_entry(keys, None))
     }
 
     /// Adds a party to a group with which it shares a key, or returns the new one that it must lead.
@@ -119,7 +135,7 @@ impl<C> Registry<C> {
                 && entry.member_count + party.seats.len() <= MEMBER_COUNT_MAX
                 && entry.members_len + len <= MEMBERS_LEN_MAX
         };
-        let mut related = keys.iter().filter_map(|key| self.newest.get(key).copied());
+        let mut related = keys.iter().filter_map(|key| self.newest_of(key));
         let (id, lead) = match related.find(|id| self.entries.get(id).is_some_and(has_room)) {
             Some(id) => (id, None),
             None => {
@@ -127,7 +143,11 @@ impl<C> Registry<C> {
                 (lead.id, Some(lead))
             }
         };
-        self.add_keys(id, keys);
+        for key in &keys {
+            let key = self.hash(key);
+            self.newest.insert(key, id);
+            self.entry(id).keys.push(key);
+        }
         let entry = self.entry(id);
         entry.is_shared = lead.is_none();
         entry.member_count += party.seats.len();
@@ -137,10 +157,10 @@ impl<C> Registry<C> {
     }
 
     fn begin_group(&mut self, keys: &BTreeSet<Bytes>) -> Lead {
-        let predecessor = keys.iter().filter_map(|key| self.newest.get(key).copied()).max();
-        let known = keys.iter().find(|key| self.hot.contains(*key));
-        let hot_key = known.or_else(|| keys.iter().find(|key| self.newest.contains_key(*key)));
-        let id = self.add_entry(hot_key.cloned());
+        let predecessor = keys.iter().filter_map(|key| self.newest_of(key)).max();
+        let known = keys.iter().find(|key| self.hot.contains(&self.hash(key)));
+        let hot_key = known.or_else(|| keys.iter().find(|key| self.newest_of(key).is_some()));
+        let id = self.add_entry(SmallVec::new(), hot_key.cloned());
         if let Some(predecessor) = predecessor {
             self.entry(predecessor).successors.push(id);
         }
@@ -150,26 +170,42 @@ impl<C> Registry<C> {
     /// Makes a group take no more members, and returns its parties. A second call returns none.
     pub fn close(&mut self, now: Time, id: GroupId) -> Vec<Party<C>> {
         let Some(entry) = self.entries.get_mut(&id) else { return Vec::new() };
-        if entry.parties.len() > 1 {
+        let parties = std::mem::take(&mut entry.parties);
+        if parties.len() > 1 {
             let old = entry.hot_key.take();
-            entry.keys.sort_unstable();
-            entry.hot_key = most_shared(&entry.keys, old.as_ref());
-            if let Some(old) = old {
-                self.hot.remove(&old);
-            }
-            if self.hot.len() >= HOT_COUNT_MAX {
-                self.hot.clear();
-            }
-            self.hot.extend(entry.hot_key.clone());
-            if self.spanned_at.len() >= HOT_COUNT_MAX {
-                self.spanned_at.clear();
-            }
-            if entry.keys.first() != entry.keys.last() {
-                let shared = entry.keys.chunk_by(|a, b| a == b).filter_map(|uses| uses.get(1));
-                self.spanned_at.extend(shared.map(|key| (key.clone(), now)));
+            let hot_key = self.note_shared_keys(now, &parties, old.as_ref());
+            self.entry(id).hot_key = hot_key;
+        }
+        parties
+    }
+
+    /// Notes the keys for which these parties have met, and returns the new hot key of their group.
+    fn note_shared_keys(
+        &mut self,
+        now: Time,
+        parties: &[Party<C>],
+        old: Option<&Bytes>,
+    ) -> Option<Bytes> {
+        let distinct_keys = |party| BTreeSet::from_iter(Party::keys(party));
+        let mut keys: Vec<_> = parties.iter().flat_map(distinct_keys).collect();
+        keys.sort_unstable();
+        if let Some(old) = old {
+            self.hot.remove(&self.hash(old));
+        }
+        if self.hot.len() >= HOT_COUNT_MAX {
+            self.hot.clear();
+        }
+        if self.spanned_at.len() >= HOT_COUNT_MAX {
+            self.spanned_at.clear();
+        }
+        if keys.first() != keys.last() {
+            for shared in keys.chunk_by(|a, b| a == b).filter_map(|uses| uses.get(1)) {
+                self.spanned_at.insert(self.hash(shared), now);
             }
         }
-        std::mem::take(&mut entry.parties)
+        let hot_key = most_shared(&keys, old)?;
+        self.hot.insert(self.hash(hot_key));
+        Some(hot_key.clone())
     }
 
     /// Frees the keys of a group or of lone requests, and gives `wake` the leaders that wait for
@@ -185,7 +221,7 @@ impl<C> Registry<C> {
             && !entry.is_shared
             && entry.successors.is_empty()
         {
-            self.hot.remove(key);
+            self.hot.remove(&self.hash(key));
         }
         for successor in &entry.successors {
             if let Some(leader) = self.entries.get(successor).and_then(|it| it.parties.first()) {
@@ -201,10 +237,13 @@ impl<C> Registry<C> {
         open.map(|entry| entry.member_count).sum()
     }
 
-    fn add_entry(&mut self, hot_key: Option<Bytes>) -> GroupId {
+    fn add_entry(&mut self, keys: KeyHashes, hot_key: Option<Bytes>) -> GroupId {
         self.last_id.0 += 1;
+        for key in &keys {
+            self.newest.insert(*key, self.last_id);
+        }
         let entry = Entry {
-            keys: Vec::new(),
+            keys,
             hot_key,
             parties: Vec::new(),
             is_shared: false,
@@ -216,13 +255,6 @@ impl<C> Registry<C> {
         self.last_id
     }
 
-    fn add_keys(&mut self, id: GroupId, keys: impl IntoIterator<Item = Bytes>) {
-        for key in keys {
-            self.newest.insert(key.clone(), id);
-            self.entry(id).keys.push(key);
-        }
-    }
-
     fn entry(&mut self, id: GroupId) -> &mut Entry<C> {
         let Some(entry) = self.entries.get_mut(&id) else { unreachable!("its keys end with it") };
         entry
@@ -231,7 +263,9 @@ impl<C> Registry<C> {
 
 /// Returns the key that most parties have: `present` if that is one, and otherwise the lowest. So
 /// all servers of a queue come to the lowest key that all its requests use, and take turns at it.
-fn most_shared(sorted: &[Bytes], present: Option<&Bytes>) -> Option<Bytes> {
+fn most_shared<'k>(sorted: &[&'k Bytes], present: Option<&Bytes>) -> Option<&'k Bytes> {
     let uses = sorted.chunk_by(|a, b| a == b);
-    uses.min_by_key(|uses| (Reverse(uses.len()), uses.first() != present))?.first().cloned()
+    uses.min_by_key(|uses| (Reverse(uses.len()), uses.first().copied() != present))?
+        .first()
+        .copied()
 }

@@ -16,7 +16,7 @@ use budget::Exit;
 use super::operation::{Begun, Operation};
 use super::packed_reply;
 use crate::event::{OpId, Refusal, Reply};
-use crate::execution::short_write::{Changes, KeyChange, Ran, outcome_of};
+use crate::execution::short_write::{Changes, KeyChange, PerChange, Ran, outcome_of};
 use crate::request_id::RequestId;
 use crate::rules::old_messages;
 use crate::server::replication::Proposal;
@@ -96,8 +96,8 @@ impl Server {
                 self.replica_mut(slot)?.commit_write(&write, outcome_of(&ran.changes), storage)?;
             }
             several => {
-                let writes: Vec<_> =
-                    several.iter().map(|change| (change.slot, change.as_write(key))).collect();
+                let mut writes = PerChange::new();
+                writes.extend(several.iter().map(|change| (change.slot, change.as_write(key))));
                 match self.commit_alone(self.ticked_at.unwrap_or_default(), &writes, storage)? {
                     Ok(()) => {}
                     Err(Refused::Full) => return Some(Reply::Refused(Refusal::Full)),
@@ -275,7 +275,7 @@ fn proposals_of(own_key: &Bytes, changes: Changes, records: RequestRecords) -> V
     for KeyChange { key, state, .. } in changes {
         let (value, expires_at_ms) = state.parts();
         proposals.push(Proposal {
-            key: key.unwrap_or_else(|| Bytes::clone(own_key)),
+            key: key.map_or_else(|| Bytes::clone(own_key), |key| Bytes::from(&*key)),
             value: value.map(Bytes::from),
             expires_at_ms,
             request: entry.take(),

@@ -8,6 +8,7 @@
 use super::operation::Operation;
 use super::packed_reply;
 use crate::event::{Ask, Outcome, Reply};
+use crate::execution::short_write::PerChange;
 use crate::request_id::RequestId;
 use crate::server::replication::Replica;
 use crate::server::server_machine::{Context, Server};
@@ -91,7 +92,7 @@ impl Server {
         if !slots.clone().all(|slot| self.replica_alone(slot, None, storage).is_some()) {
             return None;
         }
-        let mut placed = Vec::with_capacity(writes.len());
+        let mut placed = PerChange::with_capacity(writes.len());
         for (slot, write) in writes {
             placed.push((*slot, self.replica_mut(*slot)?.take_lsn()?, *write));
         }
@@ -100,7 +101,7 @@ impl Server {
             self.permits.withdraw(slot);
         }
         let done = storage.commit_group(&placed);
-        for (slot, lsn, _) in placed {
+        for &(slot, lsn, _) in &placed {
             if done.is_ok()
                 && let Some(replica) = self.replica_mut(slot)
             {

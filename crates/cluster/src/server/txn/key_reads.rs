@@ -12,14 +12,7 @@ use crate::storage::Storage;
 use crate::storage_types::Entry;
 use crate::txn::steps::{Answer, Found, Read, Step};
 use crate::types::{Bytes, SlotId, Time};
-use crate::update::Current;
-
-/// How much is wanted of a key.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Detail {
-    Version,
-    Value,
-}
+use crate::update::{Current, Extent};
 
 impl Server {
     /// Executes an optimistic read. It waits while an open vote writes one of its keys (R42).
@@ -65,11 +58,8 @@ impl Server {
         read: &Read,
         storage: &mut dyn Storage,
     ) -> Result<Answer, Refusal> {
-        if let Some(len_max) = read.len_max {
-            let len = read.keys.iter().map(|key| self.stored_len(slot, key, storage) as u64).sum();
-            if len > len_max {
-                return Ok(Answer::Large(len));
-            }
+        if let Some(len) = read.len_above_limit(|key| self.stored_len(slot, key, storage)) {
+            return Ok(Answer::Large(len));
         }
         let find = |key: &Bytes| self.find_for(read, slot, key, storage);
         let found = read.keys.iter().map(find).collect::<Result<_, _>>()?;
@@ -85,8 +75,8 @@ impl Server {
         key: &[u8],
         storage: &mut dyn Storage,
     ) -> Result<Found, Refusal> {
-        let detail = if read.len_max.is_some() { Detail::Value } else { Detail::Version };
-        let mut found = self.find(slot, key, detail, read.now_ms, storage)?;
+        let extent = read.extent();
+        let mut found = self.find(slot, key, extent, read.now_ms, storage)?;
         let is_pending =
             || self.replica(slot).is_none_or(|replica| replica.pending.newest(key).is_some());
         // An older coordinator would write an expired value back.
@@ -97,7 +87,7 @@ impl Server {
         if found.is_live {
             found.expires_at_ms = expires_at_ms;
         } else if expires_at_ms.is_some_and(|at_ms| at_ms > read.now_ms) {
-            if detail == Detail::Value {
+            if extent.is_some() {
                 found.value = storage.read(slot, key).ok_or(Refusal::Broken)?.value;
             }
             found.expires_at_ms = expires_at_ms;
@@ -105,12 +95,12 @@ impl Server {
         Ok(found)
     }
 
-    /// Returns the newest state of a key. A pending value expires by `now_ms`.
+    /// Returns the newest state of a key, with so much of its value, if any. A pending value expires by `now_ms`.
     pub(super) fn find(
         &self,
         slot: SlotId,
         key: &[u8],
-        detail: Detail,
+        extent: Option<Extent>,
         now_ms: u64,
         storage: &mut dyn Storage,
     ) -> Result<Found, Refusal> {
@@ -120,16 +110,20 @@ impl Server {
         let mut found = Found { version, is_live: newest.is_live, ..Found::default() };
         let mut take = |current: Option<Current<'_>>| {
             found.is_live = current.is_some();
-            if detail == Detail::Value {
+            if extent.is_some() {
                 found.value = current.map(|current| current.value.into());
             }
             found.expires_at_ms = current.and_then(|current| current.expires_at_ms);
         };
         if newest.is_live && newest.is_pending {
-            let record = storage.read_pending(slot, newest.lsn, key).ok_or(Refusal::Broken)?;
+            let extent = extent.unwrap_or(Extent::Outline);
+            let record =
+                extent.read_pending(storage, slot, newest.lsn, key).ok_or(Refusal::Broken)?;
             take(record.current().filter(|value| value.expires_at_ms.is_none_or(|at| at > now_ms)));
-        } else if newest.is_live && detail == Detail::Value {
-            let is_readable = storage.look_at(slot, key, &mut take);
+        } else if newest.is_live
+            && let Some(extent) = extent
+        {
+            let is_readable = extent.look_at(storage, slot, key, &mut take);
             if !is_readable {
                 return Err(Refusal::Broken);
             }

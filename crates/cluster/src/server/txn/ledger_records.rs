@@ -1,7 +1,6 @@
 //! Reads and makes the records of votes, commits and replies. Their format is in
 //! [`ledger`](crate::txn::ledger).
 
-use super::key_reads::Detail;
 use super::lock_table::{Committed, LockTable};
 use super::places::Places;
 use crate::event::Refusal;
@@ -12,6 +11,7 @@ use crate::txn::codec::Wire as _;
 use crate::txn::ledger::{Vote, commit_key, vote_key};
 use crate::txn::steps::Name;
 use crate::types::{Bytes, Lsn, SlotId};
+use crate::update::Extent;
 
 /// The records of a slot's places for votes, or for commits.
 struct StoredPlaces {
@@ -88,6 +88,6 @@ impl Server {
         storage: &mut dyn Storage,
     ) -> Result<Option<Bytes>, Refusal> {
         let now_ms = 0;
-        Ok(self.find(slot, key, Detail::Value, now_ms, storage)?.value)
+        Ok(self.find(slot, key, Some(Extent::Whole), now_ms, storage)?.value)
     }
 }

@@ -6,17 +6,10 @@ use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Wait;
 use crate::commands::arguments::{MultiPop, NOT_POSITIVE};
 use crate::events::log::KeyEvents;
-use crate::types::collection::{Collection, Database, Kind};
-use crate::types::tree::Order;
+use crate::types::collection::Database;
+use crate::types::list::End;
 
 const END_NAMES: [&str; 2] = ["left", "right"];
-
-/// An end of a list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End {
-    Left,
-    Right,
-}
 
 impl End {
     fn parse(call: &Call<'_>, index: usize) -> Outcome<Self> {
@@ -27,20 +20,6 @@ impl End {
             .map(|it| it.1)
             .ok_or(Failure::SYNTAX)
     }
-
-    fn push(self, list: &mut Collection<'_>, value: &[u8]) {
-        list.main.insert_at(if self == Self::Left { 0 } else { list.len() }, value);
-    }
-
-    /// Removes up to `count` elements, and gives them to `take`.
-    fn pop(self, list: &mut Collection<'_>, count: usize, mut take: impl FnMut(&[u8])) {
-        let (range, order) = match self {
-            Self::Left => (0..count, Order::Ascending),
-            Self::Right => (list.len().saturating_sub(count)..list.len(), Order::Descending),
-        };
-        list.main.each(range.clone(), order, |_, value| take(value));
-        list.main.remove_range(range);
-    }
 }
 
 pub(super) fn push(
@@ -49,12 +28,12 @@ pub(super) fn push(
     out: &mut Writer<'_>,
     (end, may_create): (End, bool),
 ) -> Outcome<()> {
-    let mut list = db.open(call.key(), Kind::List)?;
+    let mut list = db.open_list(call.key())?;
     if may_create || list.exists() {
-        call.args_from(2).iter().for_each(|value| end.push(&mut list, value));
+        list.push(end, call.args_from(2));
     }
     out.integer(count(list.len()));
-    db.save(list)
+    db.save_list(list)
 }
 
 pub(super) fn pop(
@@ -68,15 +47,15 @@ pub(super) fn pop(
         3 => Some(call.at_least(2, 0, NOT_POSITIVE)?),
         _ => return Err(call.wrong_arity()),
     };
-    let mut list = db.open(call.key(), Kind::List)?;
+    let mut list = db.open_list(call.key())?;
     match (count, list.exists()) {
         (None, false) => out.null(),
         (Some(_), false) => out.null_array(),
         (None, true) => {}
         (Some(count), true) => out.array(count.min(list.len())),
     }
-    end.pop(&mut list, count.unwrap_or(1), |value| out.bulk(value));
-    db.save(list)
+    list.pop(end, count.unwrap_or(1), |value| out.bulk(value));
+    db.save_list(list)
 }
 
 pub(super) fn bpop(
@@ -110,12 +89,12 @@ fn pop_first<'k>(
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     for key in keys {
-        if let Some(mut list) = db.open_present(key, Kind::List)? {
+        if let Some(mut list) = db.open_present_list(key)? {
             out.array(2);
             out.bulk(key);
             count.inspect(|count| out.array(list.len().min(*count)));
-            end.pop(&mut list, count.unwrap_or(1), |value| out.bulk(value));
-            return db.save(list);
+            list.pop(end, count.unwrap_or(1), |value| out.bulk(value));
+            return db.save_list(list);
         }
     }
     out.null_array();
@@ -137,17 +116,18 @@ fn move_one(
     (from, to): (End, End),
 ) -> Outcome<()> {
     call.wait()?;
-    let (mut source, mut moved) = (db.open(call.arg(1), Kind::List)?, Vec::new());
+    let mut source = db.open_list(call.arg(1))?;
     if !source.exists() {
         out.null();
         return Ok(());
     }
-    let other = (call.arg(1) != call.arg(2)).then(|| db.open(call.arg(2), Kind::List));
+    let other = (call.arg(1) != call.arg(2)).then(|| db.open_list(call.arg(2)));
     let mut other = other.transpose()?;
-    from.pop(&mut source, 1, |value| moved = value.to_vec());
-    to.push(other.as_mut().unwrap_or(&mut source), &moved);
+    let mut moved = Vec::new();
+    source.pop(from, 1, |value| moved = value.to_vec());
+    other.as_mut().unwrap_or(&mut source).push(to, &[&moved]);
     out.bulk(moved);
-    other.into_iter().chain([source]).try_for_each(|list| db.save(list))
+    other.into_iter().chain([source]).try_for_each(|list| db.save_list(list))
 }
 
 /// Returns the wait of a command whose last argument is the time-out.

@@ -1,4 +1,4 @@
-//! Commands for lists. A list is a tree whose entries have no keys, and go by their positions.
+//! Commands for lists.
 //!
 //! `ends` has the commands that push and pop, and `positions` the others.
 //!
@@ -15,7 +15,7 @@ use crate::flag::Flag::{
     Blocking, DenyOom, Fast, MovableKeys, Moves, NoScriptInRedis70, ReadOnly, Write,
 };
 use crate::flag::Group;
-use ends::End::{Left, Right};
+use crate::types::list::End::{Left, Right};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -12,20 +12,20 @@ use crate::types::tree::Order;
 const ZERO_RANK: &str = "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
 
 pub(super) fn llen(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    out.integer(count(db.open(call.key(), Kind::List)?.len()));
+    out.integer(count(db.open_list(call.key())?.len()));
     Ok(())
 }
 
-/// Returns the position in argument 2, if the list has it.
-fn index_in(list: &Collection<'_>, call: &Call<'_>) -> Outcome<Option<usize>> {
-    call.integer(2).map(|index| positions(index, index, list.len()).next())
+/// Returns the position in argument 2, if a list of `len` elements has it.
+fn index_in(len: usize, call: &Call<'_>) -> Outcome<Option<usize>> {
+    call.integer(2).map(|index| positions(index, index, len).next())
 }
 
 pub(super) fn lindex(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let list = db.open(call.key(), Kind::List)?;
-    let index = if list.exists() { index_in(&list, call)? } else { None };
-    match index.and_then(|index| list.main.at(index)) {
-        Some((_, value)) => out.bulk(value),
+    let list = db.open_list(call.key())?;
+    let index = if list.exists() { index_in(list.len(), call)? } else { None };
+    match index {
+        Some(index) => list.each(index..index + 1, |value| out.bulk(value)),
         None => out.null(),
     }
     Ok(())
@@ -36,7 +36,7 @@ pub(super) fn lset(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> 
     if !list.exists() {
         return Err("ERR no such key".into());
     }
-    let index = index_in(&list, call)?.ok_or(Failure::from("ERR index out of range"))?;
+    let index = index_in(list.len(), call)?.ok_or(Failure::from("ERR index out of range"))?;
     list.main.set_at(index, call.arg(3));
     out.simple("OK");
     db.save(list)
@@ -44,21 +44,25 @@ pub(super) fn lset(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> 
 
 pub(super) fn lrange(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (start, stop) = (call.integer(2)?, call.integer(3)?);
-    let list = db.open(call.key(), Kind::List)?;
+    let list = db.open_list(call.key())?;
     let range = positions(start, stop, list.len());
     out.array(range.len());
-    list.main.each(range, Order::Ascending, |_, value| out.bulk(value));
+    list.each(range, |value| out.bulk(value));
     Ok(())
 }
 
 pub(super) fn ltrim(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (start, stop) = (call.integer(2)?, call.integer(3)?);
-    let mut list = db.open(call.key(), Kind::List)?;
+    let list = db.open_list(call.key())?;
     let kept = positions(start, stop, list.len());
     out.simple("OK");
-    if kept.is_empty() && list.exists() {
+    if kept.len() == list.len() {
+        return Ok(());
+    }
+    if kept.is_empty() {
         return db.save(db.create(call.key(), Kind::List));
     }
+    let mut list = list.into_tree();
     list.main.remove_range(kept.end..usize::MAX);
     list.main.remove_range(0..kept.start);
     db.save(list)

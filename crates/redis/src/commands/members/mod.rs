@@ -116,13 +116,16 @@ pub(super) fn get(
     out: &mut Writer<'_>,
     kind: Kind,
 ) -> Outcome<()> {
-    let collection = db.open(call.key(), kind)?;
-    call.args_from(2).iter().try_for_each(|member| {
-        let value = collection.value_of(member);
-        db.collect(value.as_ref().map_or(0, Vec::len))?;
-        write_value(ValueForm::of(kind, db), value.as_deref(), out);
-        Ok(())
-    })
+    let form = ValueForm::of(kind, db);
+    let mut len = None;
+    db.open(call.key(), kind)?.look_up_once(call.arg(2), &mut |value| {
+        len = Some(value.len());
+        write_value(form, Some(value), out);
+    });
+    if len.is_none() {
+        write_value(form, None, out);
+    }
+    db.collect(len.unwrap_or(0))
 }
 
 /// `HMGET`, `SMISMEMBER` and `ZMSCORE`.
@@ -133,7 +136,13 @@ pub(super) fn get_many(
     kind: Kind,
 ) -> Outcome<()> {
     out.array(call.args_from(2).len());
-    get(call, db, out, kind)
+    let collection = db.open(call.key(), kind)?;
+    call.args_from(2).iter().try_for_each(|member| {
+        let value = collection.value_of(member);
+        db.collect(value.as_ref().map_or(0, Vec::len))?;
+        write_value(ValueForm::of(kind, db), value.as_deref(), out);
+        Ok(())
+    })
 }
 
 /// `HDEL`, `SREM` and `ZREM`.

@@ -67,7 +67,7 @@ fn a_stream_keeps_its_bytes() {
     let mut overlay = Overlay::new(ReadCache::new(&mut store), usize::MAX);
     let checked = Database::with(cx, &mut overlay, |db| {
         let stream = db.open(b"x", Stream)?;
-        assert_eq!(stream.meta, [id, &[0; 16], &[1, 0]].concat());
+        assert_eq!(*stream.meta, [id, &[0; 16], &[1, 0]].concat());
         assert_eq!(
             stream.main.entries(0..9, Order::Ascending),
             [entry(&[id], &[b"\x01f\x05value"])]

@@ -51,9 +51,10 @@ impl<'d> Stream<'d> {
 
     pub(crate) fn save(mut self, db: &Database<'_>) -> Outcome<()> {
         if self.exists {
-            self.trees.meta = [self.last_id, self.deleted_id].map(Id::to_bytes).concat();
-            put_number(self.added_count, &mut self.trees.meta);
-            put_number(self.wake_count, &mut self.trees.meta);
+            let mut meta = [self.last_id, self.deleted_id].map(Id::to_bytes).concat();
+            put_number(self.added_count, &mut meta);
+            put_number(self.wake_count, &mut meta);
+            self.trees.meta = meta.into();
         }
         db.save(self.trees)
     }

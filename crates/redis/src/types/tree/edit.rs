@@ -43,6 +43,11 @@ struct Dropped {
     pages: Vec<u64>,
 }
 
+/// Returns whether a node that shrinks to `len` bytes falls below a quarter of its size.
+fn has_become_small(old: &Node, len: usize, len_max: usize) -> bool {
+    len < len_max / 4 && old.len() >= len_max / 4
+}
+
 impl Tree<'_> {
     /// Stores a key's value, and returns the old one.
     pub(crate) fn put(&mut self, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
@@ -104,23 +109,35 @@ impl Tree<'_> {
             _ => None,
         };
         let replaced = index..index + usize::from(is_replacing);
-        let len = new.key.len() + new.value.len();
-        let changed = leaf.spliced(replaced, len, |leaf| leaf.push(new.key, new.value));
-        self.replace_leaf(path, changed, end);
+        self.edit_leaf(path, replaced, Some(new), end);
     }
 
-    /// Stores a new leaf at the end of a path, and changes the nodes above it as far as needed.
-    fn replace_leaf(&mut self, mut path: Path, leaf: Node, end: Option<End>) {
-        let mut changed = Arc::new(leaf);
-        // What `changed` has been, unless it was edited in place.
-        let mut old = Some(path.leaf.node);
+    /// Puts an entry, or nothing, in place of some in the leaf at the end of a path. Changes the nodes
+    /// above it as far as needed.
+    fn edit_leaf(
+        &mut self,
+        mut path: Path,
+        indexes: Range<usize>,
+        new: Option<Entry<'_>>,
+        end: Option<End>,
+    ) {
+        let mut changed = path.leaf.node;
+        let removed_len = if indexes.is_empty() { 0 } else { changed.len_of(indexes.start) };
+        let len = changed.len() - removed_len + new.map_or(0, |entry| entry.stored_len());
+        // What `changed` has been, unless it is edited in place. A split compares its parts with that.
+        let mut old = None;
+        if len > self.pages.len_max_of_leaf(changed.entry_count() + 1) {
+            old = Some(Arc::clone(&changed));
+        } else {
+            self.release_below(path.inner.last());
+        }
+        Arc::make_mut(&mut changed).splice(indexes, new);
         while let Some(Step { node: mut parent, index }) = path.inner.pop() {
-            let entry = parent.entry(index);
-            let child = entry.child();
+            let child = parent.child(index);
             if changed.is_overfull(self.pages.len_max(&changed)) {
                 let replaced = Replaced { child, node: old.as_deref() };
-                changed = Arc::new(parent.spliced(index..index + 1, 0, |parent| {
-                    self.store(parent, entry.key, changed, Some(replaced), end);
+                changed = Arc::new(parent.spliced(index..index + 1, 0, |above| {
+                    self.store(above, parent.entry(index).key, changed, Some(replaced), end);
                 }));
                 old = Some(parent);
                 continue;
@@ -146,10 +163,10 @@ impl Tree<'_> {
     /// only while another command reads it. The caller must store it again.
     fn release_below(&mut self, step: Option<&Step>) {
         if let Some(Step { node, index }) = step {
-            self.pages.release(node.entry(*index).child().page);
+            self.pages.release(node.child(*index).page);
         } else {
-            self.root = Node::empty();
-            self.pages.source.release(self.root_number);
+            let root = std::mem::replace(&mut self.root, Node::empty());
+            self.pages.release_cached(self.root_number, &root);
         }
     }
 
@@ -203,21 +220,29 @@ impl Tree<'_> {
         self.end_removal();
     }
 
+    /// Does the same for entries that the command has read, so that their leaves are in memory.
+    pub(crate) fn remove_read(&mut self, range: Range<usize>) {
+        if range.len() != 1 || range.end > self.len() {
+            self.remove_range(range);
+        } else if let Some(path) = self.path_to(Place::Index(range.start)) {
+            self.remove_at(path);
+        }
+    }
+
     /// Removes the entry at the end of a path.
     fn remove_at(&mut self, path: Path) {
         let Step { node: ref leaf, index } = path.leaf;
-        let rest = leaf.spliced(index..index + 1, 0, |_| ());
-        if rest.entry_count() == 0 || self.has_become_small(leaf, &rest) {
+        if index >= leaf.entry_count() {
+            return self.pages.source.note_damage();
+        }
+        let len = leaf.len() - leaf.len_of(index);
+        let len_max = self.pages.len_max_of_leaf(leaf.entry_count() - 1);
+        if !path.inner.is_empty() && (len == 0 || has_become_small(leaf, len, len_max)) {
             // The leaf goes, or may join a neighbour.
             return self.remove_range(path.rank..path.rank + 1);
         }
-        self.replace_leaf(path, rest, None);
+        self.edit_leaf(path, index..index + 1, None, None);
         self.end_removal();
-    }
-
-    fn has_become_small(&self, old: &Node, new: &Node) -> bool {
-        let quarter = self.pages.len_max(new) / 4;
-        new.len() < quarter && old.len() >= quarter
     }
 
     /// Drops the levels that the tree no longer needs.
@@ -237,7 +262,7 @@ impl Tree<'_> {
         if root.level == 0 || root.entry_count() != 1 {
             return None;
         }
-        let child = root.entry(0).child();
+        let child = root.child(0);
         let node = self.pages.load(child, root.level)?;
         self.fits_the_head(&node).then_some((child.page, node))
     }
@@ -267,7 +292,7 @@ impl Tree<'_> {
                     continue;
                 };
                 let changed = self.remove_below(&old, &part, dropped);
-                if self.has_become_small(&old, &changed) {
+                if has_become_small(&old, changed.len(), self.pages.len_max(&changed)) {
                     shrunk_pages.push(child.page);
                 }
                 rest.push_child(entry.key, self.pages.store(Some(child.page), Arc::new(changed)));
@@ -296,14 +321,14 @@ impl Tree<'_> {
             node.children_from(0).for_each(|below| self.count_below(below, node.level, dropped));
         }
         dropped.page_count += 1;
-        if dropped.page_count < self.pages.cut_count_min {
+        if dropped.page_count < self.pages.cut_count_min.get() {
             dropped.pages.push(child.page);
         }
     }
 
     /// Deletes a few pages, and leaves many to the sweep (R64).
     fn free(&self, Dropped { subtrees, page_count, pages }: Dropped) {
-        if page_count < self.pages.cut_count_min {
+        if page_count < self.pages.cut_count_min.get() {
             pages.into_iter().for_each(|page| self.pages.free(page));
         } else {
             self.pages.count.set(self.pages.count.get().saturating_sub(page_count as u64));

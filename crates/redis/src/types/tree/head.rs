@@ -6,12 +6,15 @@
 //!
 //! The last three stand behind their lengths. A small collection has no pages, and its id is zero.
 //! A hash with expiring fields has a type of its own and always an id, and adds its [`FieldExpiry`].
+//! A list with elements in its [`Buffers`] has a type of its own too, and adds these.
 
 use std::sync::Arc;
 
-use bitcask::reserved::{EXPIRING_HASH, PAGED_STRING, PREFIX};
+use bitcask::reserved::{BUFFERED_LIST, EXPIRING_HASH, PAGED_STRING, PREFIX};
 use names::{FieldExpiry, PagesId};
+use smallvec::SmallVec;
 
+use super::buffers::Buffers;
 use super::node::{Node, put_bytes, put_number, take_bytes, take_number};
 use super::node_cache::{NodeCache, ROOT_NUMBERS};
 
@@ -37,8 +40,11 @@ const KINDS: [(Kind, &str, [&str; 2]); 6] = [
     (Kind::String, "string", ["raw"; 2]),
 ];
 
-/// About the most bytes of a head besides its meta bytes and roots.
+/// About the most bytes of a head besides its meta bytes, roots and buffers.
 const FIXED_LEN_MAX: usize = 48;
+
+/// A few bytes for a collection's type. Only a stream has more than fit without an allocation.
+pub(crate) type Meta = SmallVec<[u8; 16]>;
 
 /// A head.
 #[derive(Debug)]
@@ -47,17 +53,19 @@ pub(crate) struct Head {
     pub(crate) id: Option<PagesId>,
     pub(crate) last_page: u64,
     pub(crate) page_count: u64,
-    pub(crate) meta: Vec<u8>,
+    pub(crate) meta: Meta,
     pub(crate) roots: [Arc<Node>; 2],
     pub(crate) expiry: Option<FieldExpiry>,
+    pub(crate) buffers: Buffers,
 }
 
 impl Head {
     /// Returns the head of a collection without elements.
     pub(crate) fn new(kind: Kind) -> Self {
-        let meta = Vec::new();
+        let meta = Meta::new();
         let roots = [Node::empty(), Node::empty()];
-        Self { kind, id: None, last_page: 0, page_count: 0, meta, roots, expiry: None }
+        let buffers = Buffers::default();
+        Self { kind, id: None, last_page: 0, page_count: 0, meta, roots, expiry: None, buffers }
     }
 
     /// Returns the head that a value is, if it is one.
@@ -65,31 +73,42 @@ impl Head {
         let (number, rest) = value.strip_prefix(&PREFIX)?.split_first()?;
         let kind = match *number {
             EXPIRING_HASH => Kind::Hash,
+            BUFFERED_LIST => Kind::List,
             number => KINDS.iter().map(|it| it.0).find(|kind| *kind as u8 == number)?,
         };
         let rest = &mut rest.get(size_of::<PagesId>()..)?;
         let (last_page, page_count) = (take_number(rest)?, take_number(rest)?);
-        let meta = take_bytes(rest)?.to_vec();
+        let meta = Meta::from_slice(take_bytes(rest)?);
         let id = PagesId::in_head(value);
         // A head without an id has only leaves, which the cache does not keep.
         let mut take_root =
             |number| NodeCache::parse(id.unwrap_or(PagesId(0)), number, take_bytes(rest)?);
         let roots = [take_root(ROOT_NUMBERS[0])?, take_root(ROOT_NUMBERS[1])?];
-        let expiry = FieldExpiry::parse(rest);
-        Some(Self { kind, id, last_page, page_count, meta, roots, expiry })
+        let (expiry, buffers) = match *number {
+            BUFFERED_LIST => (None, Buffers::parse(rest)?),
+            _ => (FieldExpiry::parse(rest), Buffers::default()),
+        };
+        Some(Self { kind, id, last_page, page_count, meta, roots, expiry, buffers })
     }
 
     /// Returns how many elements are stored.
     pub(crate) fn element_count(&self) -> usize {
         let [main, _] = &self.roots;
-        main.count()
+        main.count() + self.buffers.count()
     }
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let id = self.id.map_or(0, |id| id.0).to_be_bytes();
-        let number = if self.expiry.is_some() { EXPIRING_HASH } else { self.kind as u8 };
+        let number = if self.expiry.is_some() {
+            EXPIRING_HASH
+        } else if self.buffers.count() > 0 {
+            BUFFERED_LIST
+        } else {
+            self.kind as u8
+        };
         let roots_len: usize = self.roots.iter().map(|root| root.stored_len()).sum();
-        let mut out = Vec::with_capacity(FIXED_LEN_MAX + self.meta.len() + roots_len);
+        let len = FIXED_LEN_MAX + self.meta.len() + roots_len + self.buffers.len();
+        let mut out = Vec::with_capacity(len);
         out.extend_from_slice(&PREFIX);
         out.push(number);
         out.extend_from_slice(&id);
@@ -101,6 +120,8 @@ impl Head {
         }
         if let Some(expiry) = self.expiry {
             out.append(&mut expiry.to_bytes());
+        } else if number == BUFFERED_LIST {
+            self.buffers.write(&mut out);
         }
         out
     }

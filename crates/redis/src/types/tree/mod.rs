@@ -11,6 +11,7 @@
 //! | `node` | the bytes of a node |
 //! | `node_cache` | keeps inner nodes ready for a search |
 //! | `head` | the bytes of a collection's head, which has the roots |
+//! | `buffers` | the bytes of the elements that a list's head has besides |
 //! | `pages` | loads pages, and collects their changes |
 //! | `page_map` | finds them by their numbers |
 //!
@@ -22,6 +23,7 @@
 //!
 //! **May call** only the [`Source`] of pages that it is given.
 
+mod buffers;
 mod edit;
 mod head;
 mod node;
@@ -39,7 +41,8 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-pub(crate) use head::{Head, Kind};
+pub(crate) use buffers::{Buffer, Buffers};
+pub(crate) use head::{Head, Kind, Meta};
 pub(crate) use node::{Node, put_bytes, put_number, take_bytes, take_number};
 pub(crate) use node_cache::{NodeCache, ROOT_NUMBERS};
 pub(crate) use pages::{Pages, Source};
@@ -83,9 +86,7 @@ struct Path {
 impl Path {
     /// Returns the value at the path's end, if that has this key.
     fn value_of(&self, key: &[u8]) -> Option<&[u8]> {
-        let Step { node, index } = &self.leaf;
-        let entry = node.entry(*index);
-        if *index < node.entry_count() && entry.key == key { Some(entry.value) } else { None }
+        self.leaf.node.value_at(self.leaf.index, key)
     }
 }
 
@@ -127,10 +128,48 @@ impl<'s> Tree<'s> {
         self.root.count()
     }
 
+    /// Returns whether it is more than its root.
+    pub(crate) fn has_pages(&self) -> bool {
+        self.root.level > 0
+    }
+
+    /// Returns how many entries the leaf at a position has. It reads no leaf.
+    pub(crate) fn leaf_count_at(&self, mut position: usize) -> usize {
+        let mut node = Arc::clone(&self.root);
+        while node.level > 0 {
+            let index = node.child_at(position);
+            if node.level == 1 {
+                return node.child(index).count;
+            }
+            position -= node.count_before(index);
+            let Some(below) = self.pages.load(node.child(index), node.level) else { return 0 };
+            node = below;
+        }
+        node.entry_count()
+    }
+
     /// Returns the number of entries with lower keys, and the key's value if it has one.
     pub(crate) fn find(&self, key: &[u8]) -> (usize, Option<Vec<u8>>) {
         let Some(path) = self.path_to(Place::Key(key)) else { return (0, None) };
         (path.rank, path.value_of(key).map(<[u8]>::to_vec))
+    }
+
+    /// Gives a key's value to `look`, if it has one, for a command that needs nothing else of the
+    /// tree. `look` must not use the source.
+    pub(crate) fn look_up_once(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) {
+        let mut below: Option<Arc<Node>> = None;
+        loop {
+            let node = below.as_ref().unwrap_or(&self.root);
+            if node.level == 0 {
+                return node.value_at(node.place_of(key), key).map_or((), look);
+            }
+            let child = node.child(node.child_of(key));
+            if node.level == 1 && self.pages.loaded(child.page).is_none() {
+                return self.pages.look_up(child, key, look);
+            }
+            let Some(node) = self.pages.load_once(child, node.level) else { return };
+            below = Some(node);
+        }
     }
 
     /// Returns the path to a place, unless a page cannot be read.
@@ -147,7 +186,7 @@ impl<'s> Tree<'s> {
             if mutant!("a rank counted from the leaves") && matches!(place, Place::Key(_)) {
                 self.each(0..rank, Order::Ascending, |_, _| ());
             }
-            let child = node.entry(index).child();
+            let child = node.child(index);
             if self.is_reading_ahead.get() && self.pages.loaded(child.page).is_none() {
                 self.pages.read_ahead(node.children_from(index));
             }

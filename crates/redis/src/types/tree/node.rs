@@ -9,9 +9,9 @@
 //! The key is above all keys of the child before, and not above any of its own. That of a first child
 //! means nothing. The sweep reads inner nodes too (`names/cut.rs`).
 //!
-//! In memory a node also has the offsets of its entries and the sums of its children's counts, so a
-//! search is binary. A node is built once, from the left. An edit makes a new one, unless it only
-//! changes a child's count.
+//! In memory a node also has the offsets of its entries, so a search is binary. An inner node has the
+//! sums of its children's counts, and the beginnings of their keys. It is built once, from the left,
+//! and only a child's count changes in place. A leaf's entries do too.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -31,6 +31,12 @@ const USUAL_ENTRY_LEN: usize = 4;
 /// Most entries for which room is made on such a guess.
 const GUESSED_COUNT_MAX: usize = 128;
 
+/// A leaf in memory has space for so many more bytes, so that the next edit need not move it.
+const SPARE_LEN: usize = 256;
+
+/// The spare bytes end here. A full leaf fits, and glibc is slower with larger blocks.
+const SPARE_END: usize = 1032;
+
 thread_local! {
     /// Threads do not share it, because they would contend for its reference count.
     static EMPTY: Arc<Node> = Arc::default();
@@ -45,6 +51,15 @@ pub(crate) struct Node {
     ends: Vec<u32>,
     /// The number of elements up to and with each child. A leaf has none of these.
     sums: Vec<usize>,
+    links: Vec<Link>,
+}
+
+/// What a search needs of an inner node's entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Link {
+    /// The [prefix](prefix_of) of its key.
+    prefix: u64,
+    page: u64,
 }
 
 /// An entry of a node.
@@ -69,6 +84,15 @@ pub(crate) fn put_number(mut number: u64, out: &mut Vec<u8>) {
         number >>= 7;
     }
     out.push(number.to_le_bytes()[0]);
+}
+
+/// Overwrites `place` with a number that has just so many bytes.
+#[inline]
+fn overwrite_number(number: usize, place: &mut [u8]) {
+    let last = place.len().saturating_sub(1);
+    for (index, digit) in place.iter_mut().enumerate() {
+        *digit = (number >> (7 * index)).to_le_bytes()[0] & 0x7f | u8::from(index < last) << 7;
+    }
 }
 
 /// Returns how many bytes [`put_number`] appends.
@@ -144,7 +168,34 @@ fn prefix_of(bytes: &[u8], key_len: usize) -> u64 {
     key.map(|(index, byte)| u64::from(*byte) << (56 - 8 * index)).sum()
 }
 
+fn guessed_count(entries: &[u8]) -> usize {
+    entries.len().div_ceil(USUAL_ENTRY_LEN).min(GUESSED_COUNT_MAX)
+}
+
+/// Returns the memory for a leaf whose entries have `len` bytes, and for its level.
+fn leaf_capacity(len: usize) -> usize {
+    (len + SPARE_LEN).min(SPARE_END).max(len + 1)
+}
+
 impl Entry<'_> {
+    /// Returns its bytes in a node.
+    pub(super) fn stored_len(&self) -> usize {
+        let lens = [self.key.len(), self.value.len()];
+        lens.into_iter().map(|len| number_len(len as u64) + len).sum()
+    }
+
+    /// Overwrites `place`, which has its [length](Self::stored_len).
+    fn overwrite(&self, mut place: &mut [u8]) {
+        for len in [self.key.len(), self.value.len()] {
+            let (digits, rest) = place.split_at_mut(number_len(len as u64));
+            overwrite_number(len, digits);
+            place = rest;
+        }
+        let (key, value) = place.split_at_mut(self.key.len());
+        key.copy_from_slice(self.key);
+        value.copy_from_slice(self.value);
+    }
+
     /// Returns the child of an inner node's entry. One that cannot be read has no page.
     #[inline(always)]
     pub(super) fn child(&self) -> Child {
@@ -162,34 +213,64 @@ impl Node {
 
     /// Returns a node without entries, with room for `count` that have `len` bytes in all.
     pub(super) fn with_capacity(level: u8, count: usize, len: usize) -> Self {
+        let child_count = if level > 0 { count } else { 0 };
         Self {
             level,
             bytes: Vec::with_capacity(len),
             ends: Vec::with_capacity(count),
-            sums: Vec::with_capacity(if level > 0 { count } else { 0 }),
+            sums: Vec::with_capacity(child_count),
+            links: Vec::with_capacity(child_count),
         }
     }
 
     /// Returns the node of these bytes, if they are whole entries.
+    #[inline]
     pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
-        let (&level, bytes) = bytes.split_first()?;
-        if bytes.is_empty() {
-            return (level == 0).then(Self::default);
+        match *bytes {
+            [] => None,
+            [level] => (level == 0).then(Self::default),
+            [0, ref entries @ ..] => Self::parse_leaf(entries),
+            [level, ref entries @ ..] => Self::parse_inner(level, entries),
         }
-        let count = bytes.len().div_ceil(USUAL_ENTRY_LEN).min(GUESSED_COUNT_MAX);
-        let mut node = Self::with_capacity(level, count, bytes.len());
-        node.bytes.extend_from_slice(bytes);
-        let mut rest = bytes;
-        let mut sum = 0_usize;
+    }
+
+    fn parse_leaf(entries: &[u8]) -> Option<Self> {
+        let mut ends = Vec::with_capacity(guessed_count(entries));
+        let mut rest = entries;
+        while !rest.is_empty() {
+            take_entry(&mut rest)?;
+            ends.push(to_end(entries.len() - rest.len()));
+        }
+        let mut bytes = Vec::with_capacity(leaf_capacity(entries.len()));
+        bytes.extend_from_slice(entries);
+        Some(Self { bytes, ends, ..Self::default() })
+    }
+
+    fn parse_inner(level: u8, entries: &[u8]) -> Option<Self> {
+        let mut node = Self::with_capacity(level, guessed_count(entries), entries.len());
+        node.bytes.extend_from_slice(entries);
+        let mut rest = entries;
         while !rest.is_empty() {
             let entry = take_entry(&mut rest)?;
-            node.ends.push(to_end(bytes.len() - rest.len()));
-            if level > 0 {
-                sum = sum.saturating_add(entry.child().count);
-                node.sums.push(sum);
-            }
+            node.note_child(entry.key, entry.child(), entries.len() - rest.len());
         }
         Some(node)
+    }
+
+    /// Gives a key's value in a stored leaf to `look`, if it has one. Returns how many entries the
+    /// leaf has, unless the bytes are no leaf.
+    pub(super) fn look_up(leaf: &[u8], key: &[u8], look: &mut dyn FnMut(&[u8])) -> Option<usize> {
+        let mut rest = leaf.strip_prefix(&[0])?;
+        let mut count = 0;
+        while !rest.is_empty() {
+            let entry = take_entry(&mut rest)?;
+            // Keys in one leaf often begin alike. Few end alike.
+            if entry.key.last() == key.last() && entry.key == key {
+                look(entry.value);
+            }
+            count += 1;
+        }
+        Some(count)
     }
 
     /// Returns whether it is stored as these bytes.
@@ -202,6 +283,18 @@ impl Node {
         let mut out = Vec::with_capacity(self.stored_len());
         self.write(&mut out);
         out
+    }
+
+    /// Does the same in the node's own memory, unless somebody else has the node too.
+    pub(crate) fn into_bytes(self: Arc<Self>) -> Vec<u8> {
+        match Arc::try_unwrap(self) {
+            Ok(Self { level, mut bytes, .. }) => {
+                bytes.reserve_exact(1);
+                bytes.insert(0, level);
+                bytes
+            }
+            Err(shared) => shared.to_bytes(),
+        }
     }
 
     pub(super) fn write(&self, out: &mut Vec<u8>) {
@@ -237,6 +330,7 @@ impl Node {
     }
 
     /// Returns the positions of an entry's elements among those below this node.
+    #[inline]
     pub(super) fn positions(&self, index: usize) -> Range<usize> {
         self.count_before(index)..self.count_before(index + 1)
     }
@@ -257,9 +351,22 @@ impl Node {
         self.entry_at(self.offset_of(index))
     }
 
+    /// Returns the value of a leaf's entry, if that has this key.
+    pub(super) fn value_at(&self, index: usize, key: &[u8]) -> Option<&[u8]> {
+        let entry = self.entry(index);
+        if index < self.entry_count() && entry.key == key { Some(entry.value) } else { None }
+    }
+
+    /// Returns a child of an inner node. One behind the last has no page.
+    #[inline]
+    pub(super) fn child(&self, index: usize) -> Child {
+        let child = |link: &Link| Child { page: link.page, count: self.positions(index).len() };
+        self.links.get(index).map_or_else(Child::default, child)
+    }
+
     /// Returns its children from one on. A leaf has none.
     pub(super) fn children_from(&self, index: usize) -> impl Iterator<Item = Child> {
-        (index..self.sums.len()).map(|index| self.entry(index).child())
+        (index..self.sums.len()).map(|index| self.child(index))
     }
 
     /// Returns the index of a leaf's first entry whose key is not before this one.
@@ -269,7 +376,13 @@ impl Node {
 
     /// Returns the index of the child to which a key belongs.
     pub(super) fn child_of(&self, key: &[u8]) -> usize {
-        self.search(1, key).unwrap_or_else(|index| index - 1)
+        let prefix = prefix_of(key, key.len());
+        let later = self.links.get(1..).unwrap_or_default();
+        let low = 1 + later.partition_point(|link| link.prefix < prefix);
+        if self.links.get(low).is_none_or(|link| link.prefix != prefix) {
+            return low - 1;
+        }
+        self.search(low, key).unwrap_or_else(|index| index - 1)
     }
 
     /// Searches the entries from index `low` on, with the result of [`slice::binary_search`].
@@ -310,13 +423,43 @@ impl Node {
         }
     }
 
-    /// Appends an entry to a leaf.
-    pub(super) fn push(&mut self, key: &[u8], value: &[u8]) {
-        put_number(key.len() as u64, &mut self.bytes);
-        put_number(value.len() as u64, &mut self.bytes);
-        self.bytes.extend_from_slice(key);
-        self.bytes.extend_from_slice(value);
-        self.ends.push(to_end(self.bytes.len()));
+    /// Returns the bytes of an entry.
+    pub(super) fn len_of(&self, index: usize) -> usize {
+        self.offset_of(index + 1) - self.offset_of(index)
+    }
+
+    /// Puts an entry, or nothing, in place of some entries of a leaf.
+    pub(super) fn splice(&mut self, indexes: Range<usize>, new: Option<Entry<'_>>) {
+        let start = self.offset_of(indexes.start);
+        let old_end = self.offset_of(indexes.end);
+        let new_end = start + new.map_or(0, |entry| entry.stored_len());
+        if new_end != old_end {
+            self.move_entries(indexes.end, new_end);
+        }
+        if let (Some(entry), Some(place)) = (new, self.bytes.get_mut(start..new_end)) {
+            entry.overwrite(place);
+        }
+        match new {
+            Some(_) if indexes.is_empty() => self.ends.insert(indexes.start, to_end(new_end)),
+            Some(_) => drop(self.ends.splice(indexes, [to_end(new_end)])),
+            None => drop(self.ends.drain(indexes)),
+        }
+    }
+
+    /// Moves the entries from `index` on, so that they begin at `offset`.
+    fn move_entries(&mut self, index: usize, offset: usize) {
+        let moved = self.offset_of(index)..self.len();
+        let len = offset + moved.len();
+        if len > self.bytes.capacity() {
+            self.bytes.reserve_exact(leaf_capacity(len) - moved.end);
+        }
+        self.bytes.resize(len.max(moved.end), 0);
+        let added_len = to_end(offset).wrapping_sub(to_end(moved.start));
+        self.bytes.copy_within(moved, offset);
+        self.bytes.truncate(len);
+        for end in self.ends.get_mut(index..).unwrap_or_default() {
+            *end = end.wrapping_add(added_len);
+        }
     }
 
     /// Appends a child to an inner node.
@@ -329,8 +472,15 @@ impl Node {
         for number in numbers {
             put_number(number, &mut self.bytes);
         }
+        self.note_child(key, child, self.len());
+    }
+
+    /// Takes note of the next child, whose entry ends at the offset `end`.
+    #[inline]
+    fn note_child(&mut self, key: &[u8], child: Child, end: usize) {
         self.sums.push(self.count().saturating_add(child.count));
-        self.ends.push(to_end(self.bytes.len()));
+        self.links.push(Link { prefix: prefix_of(key, key.len()), page: child.page });
+        self.ends.push(to_end(end));
     }
 
     /// Changes the number of elements below a child.
@@ -343,11 +493,10 @@ impl Node {
             *self = self.spliced(index..index + 1, 0, |node| node.push_child(entry.key, child));
             return;
         }
-        // The count ends its entry. The high bits of its bytes only tell its length, so they stay.
+        // The count ends its entry.
         let end = self.offset_of(index + 1);
-        let digits = self.bytes.get_mut(end.saturating_sub(len)..end).unwrap_or_default();
-        for (position, digit) in digits.iter_mut().enumerate() {
-            *digit = *digit & 0x80 | (count >> (7 * position)).to_le_bytes()[0] & 0x7f;
+        if let Some(digits) = self.bytes.get_mut(end.saturating_sub(len)..end) {
+            overwrite_number(count, digits);
         }
         for sum in self.sums.get_mut(index..).unwrap_or_default() {
             *sum = sum.wrapping_sub(old_count).wrapping_add(count);
@@ -364,6 +513,7 @@ impl Node {
         let added_len = to_end(self.bytes.len()).wrapping_sub(to_end(offsets.start));
         self.bytes.extend_from_slice(other.bytes.get(offsets).unwrap_or_default());
         self.ends.extend(ends.iter().map(|end| end.wrapping_add(added_len)));
+        self.links.extend_from_slice(other.links.get(indexes.clone()).unwrap_or_default());
         let sums = other.sums.get(indexes).unwrap_or_default();
         self.sums.extend(sums.iter().map(|sum| sum.wrapping_add(added_count)));
     }

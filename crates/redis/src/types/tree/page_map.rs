@@ -2,19 +2,23 @@
 //! paths, and a hash table would cost them more to set up and to drop than to search.
 
 use foldhash::HashMap;
+use smallvec::SmallVec;
 
 /// So many pages are searched one by one.
 const LISTED_COUNT_MAX: usize = 16;
 
+/// Pages with something for each. Those of two paths need no allocation.
+pub(crate) type PageList<T> = SmallVec<[(u64, T); 8]>;
+
 /// Something for each of some pages.
 pub(super) enum PageMap<T> {
-    Listed(Vec<(u64, T)>),
+    Listed(PageList<T>),
     Hashed(HashMap<u64, T>),
 }
 
 impl<T> Default for PageMap<T> {
     fn default() -> Self {
-        Self::Listed(Vec::new())
+        Self::Listed(PageList::new())
     }
 }
 
@@ -28,6 +32,7 @@ impl<T> PageMap<T> {
     }
 
     /// Stores a page's value, and returns the old one.
+    #[inline]
     pub(super) fn insert(&mut self, page: u64, value: T) -> Option<T> {
         let list = match self {
             Self::Listed(list) => list,
@@ -35,9 +40,6 @@ impl<T> PageMap<T> {
         };
         if let Some((_, old)) = list.iter_mut().find(|it| it.0 == page) {
             return Some(std::mem::replace(old, value));
-        }
-        if list.capacity() == 0 {
-            *list = Vec::with_capacity(LISTED_COUNT_MAX + 1);
         }
         list.push((page, value));
         if list.len() > LISTED_COUNT_MAX {
@@ -57,7 +59,7 @@ impl<T> PageMap<T> {
     }
 
     /// Takes all pages out, in no order.
-    pub(super) fn take_all(&mut self) -> Vec<(u64, T)> {
+    pub(super) fn take_all(&mut self) -> PageList<T> {
         match std::mem::take(self) {
             Self::Listed(list) => list,
             Self::Hashed(table) => table.into_iter().collect(),

@@ -3,21 +3,19 @@
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
-use names::Subtree;
+use names::{PagesId, Subtree};
 
 use super::node::{Child, Node};
-use super::page_map::PageMap;
+use super::node_cache::NodeCache;
+use super::page_map::{PageList, PageMap};
 
 /// Where stored pages and memory come from.
 pub(crate) trait Source {
-    /// Returns a stored page, if it can be read.
-    fn read(&self, number: u64) -> Option<Arc<Node>>;
-
-    /// Drops whatever it keeps of a page or a root, because that is about to change.
-    fn release(&self, number: u64);
+    /// Gives the bytes of a stored page to `look`, if they can be read.
+    fn read(&self, id: PagesId, number: u64, look: &mut dyn FnMut(&[u8]));
 
     /// Says that these pages will probably be read next, in this order.
-    fn read_ahead(&self, numbers: &[u64]);
+    fn read_ahead(&self, id: PagesId, numbers: &[u64]);
 
     /// Takes note that a page is missing, or contradicts its parent.
     fn note_damage(&self);
@@ -28,8 +26,12 @@ pub(crate) trait Source {
     /// Counts bytes that the command adds to its reply or its result.
     fn collect(&self, len: usize);
 
-    /// Takes note of the memory that the collection has now, for changed pages and for the rest.
-    fn resize(&self, changes_len: usize, other_len: usize);
+    /// Takes note that a collection has `len` bytes of memory in place of `old_len`. Its changed
+    /// pages have `changes_len` of them.
+    fn resize(&self, old_len: usize, len: usize, changes_len: usize);
+
+    /// Takes note that a collection with `len` bytes of memory is closed.
+    fn close(&self, len: usize);
 }
 
 /// Most bytes of unchanged pages that stay in memory, besides the last one.
@@ -44,7 +46,9 @@ const SHORT_LEAF_COUNT_MIN: usize = 10;
 
 /// The pages of a collection's trees.
 pub(crate) struct Pages<'s> {
-    pub(crate) source: Box<dyn Source + 's>,
+    pub(crate) source: &'s dyn Source,
+    /// The id of the stored pages, if there are any.
+    id: Option<PagesId>,
     /// Most bytes of a leaf. An inner node has a quarter of that, because its counts change so often.
     pub(super) leaf_len_max: usize,
     /// Whether leaves outside the head are short, so that a change writes less.
@@ -57,7 +61,7 @@ pub(crate) struct Pages<'s> {
     /// Whether a tree was changed, perhaps only in its root.
     pub(crate) has_changed: Cell<bool>,
     /// A removal of so many whole pages cuts them off, and leaves them to the sweep (R64).
-    pub(crate) cut_count_min: usize,
+    pub(crate) cut_count_min: Cell<usize>,
     pub(crate) cut_off: RefCell<Vec<Subtree>>,
     /// Unchanged pages that may be needed again, and their bytes.
     kept: RefCell<PageMap<Arc<Node>>>,
@@ -67,6 +71,14 @@ pub(crate) struct Pages<'s> {
     changes_len: Cell<usize>,
     /// Other bytes that the command needs for this collection.
     held_len: Cell<usize>,
+    /// The sum of those bytes that the source has last heard of.
+    reported_len: Cell<usize>,
+}
+
+impl Drop for Pages<'_> {
+    fn drop(&mut self) {
+        self.source.close(self.reported_len.get());
+    }
 }
 
 fn memory_len(node: Option<&Arc<Node>>) -> usize {
@@ -75,39 +87,49 @@ fn memory_len(node: Option<&Arc<Node>>) -> usize {
 
 impl<'s> Pages<'s> {
     /// Returns `count` pages with numbers up to `last`.
+    #[inline]
     pub(crate) fn new(
-        source: impl Source + 's,
+        source: &'s dyn Source,
+        id: Option<PagesId>,
         (last, count): (u64, u64),
         (leaf_len_max, has_short_leaves): (usize, bool),
     ) -> Self {
         Self {
-            source: Box::new(source),
+            source,
+            id,
             leaf_len_max,
             has_short_leaves,
             stored_last: last,
             last: last.into(),
             count: count.into(),
             has_changed: false.into(),
-            cut_count_min: usize::MAX,
+            cut_count_min: usize::MAX.into(),
             cut_off: RefCell::default(),
             kept: RefCell::default(),
             kept_len: 0.into(),
             changes: RefCell::default(),
             changes_len: 0.into(),
             held_len: 0.into(),
+            reported_len: 0.into(),
         }
     }
 
     pub(super) fn len_max(&self, node: &Node) -> usize {
-        let is_short = self.has_short_leaves && node.entry_count() > SHORT_LEAF_COUNT_MIN;
-        match node.level {
-            0 if is_short => self.leaf_len_max / 2,
-            0 => self.leaf_len_max,
-            _ => self.leaf_len_max / 4,
+        if node.level == 0 {
+            self.len_max_of_leaf(node.entry_count())
+        } else {
+            self.leaf_len_max / 4
         }
     }
 
+    /// Returns the most bytes of a leaf with `count` entries.
+    pub(super) fn len_max_of_leaf(&self, count: usize) -> usize {
+        let is_short = self.has_short_leaves && count > SHORT_LEAF_COUNT_MIN;
+        if is_short { self.leaf_len_max / 2 } else { self.leaf_len_max }
+    }
+
     /// Returns a page if it is in memory.
+    #[inline]
     pub(super) fn loaded(&self, page: u64) -> Option<Arc<Node>> {
         let changed = self.changes.borrow().get(page).cloned().flatten();
         changed.or_else(|| self.kept.borrow().get(page).cloned())
@@ -137,12 +159,29 @@ impl<'s> Pages<'s> {
             return Some(node);
         }
         let fits = |node: &Arc<Node>| is_below(node) && node.count() == child.count;
-        let node = self.source.read(child.page).filter(fits);
+        let mut node = None;
+        if let Some(id) = self.id {
+            let parse = &mut |bytes: &[u8]| node = NodeCache::parse(id, child.page, bytes);
+            self.source.read(id, child.page, parse);
+        }
+        let node = node.filter(fits);
         match &node {
             Some(node) => on_read(node),
             None => self.source.note_damage(),
         }
         node
+    }
+
+    /// Gives a key's value in a stored leaf to `look`, if it has one. That is quicker than to load
+    /// the leaf, unless the command needs it again.
+    pub(super) fn look_up(&self, leaf: Child, key: &[u8], look: &mut dyn FnMut(&[u8])) {
+        let mut count = None;
+        if let Some(id) = self.id {
+            self.source.read(id, leaf.page, &mut |bytes| count = Node::look_up(bytes, key, look));
+        }
+        if count != Some(leaf.count) {
+            self.source.note_damage();
+        }
     }
 
     fn keep(&self, page: u64, node: &Arc<Node>) {
@@ -165,8 +204,8 @@ impl<'s> Pages<'s> {
     pub(super) fn read_ahead(&self, children: impl Iterator<Item = Child>) {
         let numbers = children.map(|child| child.page).filter(|page| self.loaded(*page).is_none());
         let numbers: Vec<_> = numbers.collect();
-        if numbers.len() > 1 {
-            self.source.read_ahead(&numbers);
+        if let (Some(id), [_, _, ..]) = (self.id, &numbers[..]) {
+            self.source.read_ahead(id, &numbers);
         }
     }
 
@@ -177,7 +216,9 @@ impl<'s> Pages<'s> {
 
     fn grow(&self, part: &Cell<usize>, len: usize) {
         part.set(part.get() + len);
-        self.source.resize(self.changes_len.get(), self.kept_len.get() + self.held_len.get());
+        let changes_len = self.changes_len.get();
+        let sum = changes_len + self.kept_len.get() + self.held_len.get();
+        self.source.resize(self.reported_len.replace(sum), sum, changes_len);
     }
 
     fn change(&self, page: u64, node: Option<Arc<Node>>) {
@@ -199,12 +240,19 @@ impl<'s> Pages<'s> {
         self.remove_change(page);
         if let Some(old) = self.kept.borrow_mut().remove(page) {
             self.kept_len.set(self.kept_len.get() - memory_len(Some(&old)));
-            self.source.release(page);
+            self.release_cached(page, &old);
+        }
+    }
+
+    /// Drops the cache's reference to the node of a page or a root.
+    pub(super) fn release_cached(&self, number: u64, node: &Node) {
+        if let Some(id) = self.id.filter(|_| node.level > 0) {
+            NodeCache::release(id, number);
         }
     }
 
     /// Takes the changes, in the order of their pages. `None` deletes a page.
-    pub(crate) fn take_changes(&self) -> Vec<(u64, Option<Arc<Node>>)> {
+    pub(crate) fn take_changes(&self) -> PageList<Option<Arc<Node>>> {
         let mut changes = self.changes.borrow_mut().take_all();
         changes.sort_unstable_by_key(|(page, _)| *page);
         self.changes_len.set(0);

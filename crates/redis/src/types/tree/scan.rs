@@ -127,16 +127,16 @@ impl Tree<'_> {
         let order = scan.order;
         if node.level > 0 && indexes.len() > 1 {
             let all = in_order(indexes.clone(), order);
-            self.pages.read_ahead(all.map(|index| node.entry(index).child()));
+            self.pages.read_ahead(all.map(|index| node.child(index)));
         }
         while let Some(index) = take_next(&mut indexes, order) {
-            let entry = node.entry(index);
             if node.level == 0 {
+                let entry = node.entry(index);
                 (scan.visit)(entry.key, entry.value)?;
                 continue;
             }
             let Some(part) = part_of(range, &node.positions(index)) else { continue };
-            let child = entry.child();
+            let child = node.child(index);
             let below = if scan.is_keeping || part.len() < child.count {
                 self.pages.load(child, node.level)
             } else {

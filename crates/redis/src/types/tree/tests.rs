@@ -6,12 +6,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use fastrand::Rng;
+use names::PagesId;
 
 use super::{Node, Order, Pages, Place, Source, Tree};
 
 /// A stored tree, which each operation opens anew.
 #[derive(Default)]
 struct Stored {
+    id: u128,
     pages: RefCell<BTreeMap<u64, Vec<u8>>>,
     root: RefCell<Arc<Node>>,
     numbers: Cell<(u64, u64)>,
@@ -22,15 +24,13 @@ struct Stored {
     damage_count: Cell<usize>,
 }
 
-impl Source for &Stored {
-    fn read(&self, number: u64) -> Option<Arc<Node>> {
+impl Source for Stored {
+    fn read(&self, _: PagesId, number: u64, look: &mut dyn FnMut(&[u8])) {
         self.read_count.set(self.read_count.get() + 1);
-        Node::parse(self.pages.borrow().get(&number)?).map(Arc::new)
+        self.pages.borrow().get(&number).into_iter().for_each(|page| look(page));
     }
 
-    fn release(&self, _: u64) {}
-
-    fn read_ahead(&self, _: &[u64]) {}
+    fn read_ahead(&self, _: PagesId, _: &[u64]) {}
 
     fn has_failed(&self) -> bool {
         false
@@ -38,7 +38,9 @@ impl Source for &Stored {
 
     fn collect(&self, _: usize) {}
 
-    fn resize(&self, _: usize, _: usize) {}
+    fn resize(&self, _: usize, _: usize, _: usize) {}
+
+    fn close(&self, _: usize) {}
 
     fn note_damage(&self) {
         self.damage_count.set(self.damage_count.get() + 1);
@@ -52,12 +54,12 @@ impl Stored {
 
     fn with<T>(&self, run: impl FnOnce(&mut Tree<'_>) -> T) -> T {
         let leaves = (self.leaf_len_max, self.has_short_leaves);
-        let pages = Rc::new(Pages::new(self, self.numbers.get(), leaves));
+        let pages = Rc::new(Pages::new(self, Some(PagesId(self.id)), self.numbers.get(), leaves));
         let mut tree = Tree::new(self.root.borrow().clone(), 0, &pages);
         let (damage_count, result) = (self.damage_count.get(), run(&mut tree));
         if self.damage_count.get() == damage_count {
             for (number, node) in pages.take_changes() {
-                let bytes = node.map(|node| node.to_bytes());
+                let bytes = node.map(Node::into_bytes);
                 self.written_len.set(self.written_len.get() + bytes.as_ref().map_or(0, Vec::len));
                 match bytes {
                     Some(bytes) => drop(self.pages.borrow_mut().insert(number, bytes)),
@@ -102,6 +104,9 @@ fn a_tree_with_keys_behaves_like_a_btree_map_r52() {
                 for _ in 0..rng.usize(1..8) {
                     let (key, value) = (bytes(rng), bytes(rng));
                     let found = (model.range(..key.clone()).count(), model.get(&key).cloned());
+                    let mut value_seen = None;
+                    tree.look_up_once(&key, &mut |value| value_seen = Some(value.to_vec()));
+                    assert_eq!(value_seen, found.1);
                     assert_eq!(tree.find(&key), found);
                     match rng.u8(..if step < 300 { 16 } else { 4 }) {
                         0 => {
@@ -135,7 +140,7 @@ fn a_tree_without_keys_behaves_like_a_deque_r52() {
             stored.with(|tree| match rng.u8(..if step < 1200 { 16 } else { 4 }) {
                 0 => {
                     model.drain(range.clone());
-                    tree.remove_range(range);
+                    if step % 2 == 0 { tree.remove_range(range) } else { tree.remove_read(range) }
                 }
                 1 if index < len => {
                     tree.set_at(index, &value);
@@ -203,19 +208,21 @@ fn a_large_element_is_not_written_again_for_its_neighbours() {
 }
 
 #[test]
-fn a_count_changes_in_place_unless_another_command_reads_the_node() {
-    let stored = list_of(2005, &[0; 100]);
+fn a_count_and_a_leaf_change_in_place_unless_another_command_reads_the_node() {
+    // No other test's pages have the same places in the cache of nodes.
+    let stored = Stored { id: 1500, ..list_of(2005, &[0; 100]) };
     stored.with(|tree| {
         let shared = Arc::clone(&tree.root);
         tree.insert_at(2005, b"a");
         assert_eq!((shared.count(), tree.len()), (2005, 2006));
         let addresses = |tree: &Tree<'_>| {
             let path = tree.path_to(Place::Index(2005)).unwrap();
-            path.inner.iter().map(|step| Arc::as_ptr(&step.node)).collect::<Vec<_>>()
+            let steps = path.inner.iter().chain([&path.leaf]);
+            steps.map(|step| Arc::as_ptr(&step.node)).collect::<Vec<_>>()
         };
         let before = addresses(tree);
         tree.insert_at(2006, b"b");
-        assert_eq!((before.len(), addresses(tree)), (2, before));
+        assert_eq!((before.len(), addresses(tree)), (3, before));
     });
 }
 
@@ -252,6 +259,10 @@ fn a_page_that_is_missing_or_contradicts_its_parent_is_reported_and_panics_nothi
             stored.root.replace(root.clone());
             stored.pages.borrow_mut().insert(*number, damaged);
             stored.damage_count.set(0);
+            for key in 0..300_u32 {
+                stored.with(|tree| tree.look_up_once(&key.to_be_bytes(), &mut |_| ()));
+            }
+            assert!(stored.damage_count.replace(0) > 0);
             stored.with(|tree| {
                 tree.each(0..usize::MAX, Order::Ascending, |_, _| ());
                 tree.put(&rng.u32(..300).to_be_bytes(), &[0; 50]);

@@ -83,7 +83,7 @@ impl World {
         let all = &mut self.transactions;
         let small_len_max = self.plan.has_lists.then_some(SMALL_LEN_MAX);
         let plan = Plan { small_len_max, ..all.workload.plan(&all.requests[request], None) };
-        let kind = CallKind::of(all.workload.command(&all.requests[request]).shape, &[]);
+        let kind = CallKind::of(all.workload.command(&all.requests[request]).shape, &[b""; 0]);
         let mut program = all.program(request, self.now, false);
         program.is_apart = self.plan.has_lists;
         let budget = all.budget_of(request);

@@ -60,21 +60,22 @@ impl World {
         let offered = &all.sent[connection.ids.clone()][offer.indexes.clone()];
         let first = offered[0].request;
         let mut party = Party::new(client);
-        let mut footprints = Vec::new();
+        let mut keys = Vec::new();
         for sent in offered {
             let request = &all.requests[sent.request];
-            let kind = CallKind::of(all.workload.command(request).shape, &[]);
+            let kind = CallKind::of(all.workload.command(request).shape, &[b""; 0]);
             let footprint = Footprint::new(kind, all.workload.plan(request, None), &all.history);
-            footprints.push(footprint.clone());
+            keys.extend(footprint.keys().cloned());
             party.push(Joined::boxed(all.program(sent.request, self.now, false)), footprint);
         }
         let now = self.servers[node].local(self.now);
-        if let Some(id) = self.registry_at(node).try_alone(now, offer, &footprints) {
+        let keys: Vec<_> = keys.iter().map(|key| &**key).collect();
+        if let Some(id) = self.registry_at(node).try_alone(now, offer, &keys) {
             self.transactions.lone_keys.insert(client, id);
             return self.tell_party(client, Grouped { replies: Vec::new(), rest: Rest::Alone });
         }
         let lead = self.registry_at(node).join(party);
-        tell!(self, "{} requests from {first} on join a group: {lead:?}", footprints.len());
+        tell!(self, "{} requests from {first} on join a group: {lead:?}", offer.indexes.len());
         let Some(lead) = lead else { return };
         let small_len_max = if first.is_multiple_of(4) { Some(1024) } else { None };
         // Without an id a lost commit is unknown at once. With one, few outages last long enough.

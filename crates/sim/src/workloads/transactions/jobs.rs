@@ -189,6 +189,12 @@ impl Routable for Job {
         self.may_join
     }
 
+    fn visit_planned_keys<'s>(&'s self, mut visit: impl FnMut(&'s [u8])) {
+        for key in &self.request().keys {
+            visit(&self.program.workload.keys[*key].1);
+        }
+    }
+
     fn to_member(&self) -> Box<dyn batch::Member + Send> {
         Joined::boxed(self.program.clone())
     }
