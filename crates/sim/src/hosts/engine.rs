@@ -605,6 +605,10 @@ impl Storage for EngineStorage {
         found.inspect(|found| self.check_bytes(slot, found))
     }
 
+    fn read_pending_outline(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
+        self.adapter().read_pending_outline(slot, lsn, key)
+    }
+
     fn newest(&self, slot: SlotId, key: &[u8]) -> Option<Entry> {
         self.adapter().newest(slot, key)
     }
@@ -642,6 +646,15 @@ impl Storage for EngineStorage {
         look: &mut dyn FnMut(Option<Current<'_>>),
     ) -> bool {
         self.adapter_mut().look_at(slot, key, look)
+    }
+
+    fn look_at_outline(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<Current<'_>>),
+    ) -> bool {
+        self.adapter_mut().look_at_outline(slot, key, look)
     }
 
     fn page(&self, slot: SlotId, above: Lsn, len_max: usize) -> Page {

@@ -178,6 +178,10 @@ impl Storage for Watch<'_> {
         self.disk.read_pending(slot, lsn, key)
     }
 
+    fn read_pending_outline(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
+        self.disk.read_pending_outline(slot, lsn, key)
+    }
+
     fn newest(&self, slot: SlotId, key: &[u8]) -> Option<Entry> {
         self.disk.newest(slot, key)
     }
@@ -213,6 +217,15 @@ impl Storage for Watch<'_> {
         look: &mut dyn FnMut(Option<cluster::Current<'_>>),
     ) -> bool {
         self.disk.look_at(slot, key, look)
+    }
+
+    fn look_at_outline(
+        &mut self,
+        slot: SlotId,
+        key: &[u8],
+        look: &mut dyn FnMut(Option<cluster::Current<'_>>),
+    ) -> bool {
+        self.disk.look_at_outline(slot, key, look)
     }
 
     fn page(&self, slot: SlotId, above: Lsn, len_max: usize) -> Page {
