@@ -7,6 +7,7 @@
 //! | `REQUEST` | words, quoted as for `redis-cli` |
 //! | `2> REQUEST` | on another connection |
 //! | `send REQUEST`, `read` | only sends; only takes the next reply or message |
+//! | `pushing REQUEST` | takes the reply and one message, which may come first |
 //! | `raw "BYTES"` | these bytes, and all that comes back |
 //! | `~ REQUEST` | only the type and the number of elements are compared |
 //! | `% REQUEST` | arrays are compared as sets |
@@ -95,6 +96,18 @@ fn raw_replies(sides: &mut [Side; 2], bytes: &[u8], place: &str) -> [Vec<u8>; 2]
     said
 }
 
+/// Returns what both sides send for a request that also causes a message, if that differs.
+fn compare_pushing(sides: &mut [Side; 2], name: char, request: &[Vec<u8>]) -> Option<String> {
+    let [theirs, ours] = sides.each_mut().map(|side| {
+        let connection = side.connection(name);
+        let both = [connection.ask(request), connection.reply()];
+        let mut both = both.map(|reply| comparable(&reply, Mode::Exact));
+        both.sort();
+        both
+    });
+    (theirs != ours).then(|| format!("  {theirs:?}\n  {ours:?}"))
+}
+
 /// Runs the requests of a file, and returns the differences.
 fn differences(file: &Path, mut sides: [Side; 2]) -> Vec<String> {
     let text = fs::read_to_string(file).expect("the requests can be read");
@@ -121,13 +134,10 @@ fn differences(file: &Path, mut sides: [Side; 2]) -> Vec<String> {
         let place = format!("{}:{}: {line}", file.display(), index + 1);
         if let Some(bytes) = line.strip_prefix("raw ") {
             let bytes = words(bytes).concat();
-            let [theirs, ours] = raw_replies(&mut sides, &bytes, &place);
+            let [theirs, ours] =
+                raw_replies(&mut sides, &bytes, &place).map(|it| it.escape_ascii().to_string());
             if theirs != ours {
-                found.push(format!(
-                    "{place}\n  {}\n  {}",
-                    theirs.escape_ascii(),
-                    ours.escape_ascii()
-                ));
+                found.push(format!("{place}\n  {theirs}\n  {ours}"));
             }
             continue;
         }
@@ -144,6 +154,11 @@ fn differences(file: &Path, mut sides: [Side; 2]) -> Vec<String> {
         let name = name.chars().next().expect("a digit");
         if let Some(request) = request.strip_prefix("send ") {
             sides.iter_mut().for_each(|side| side.connection(name).send(&words(request)));
+            continue;
+        }
+        if let Some(request) = request.strip_prefix("pushing ") {
+            let difference = compare_pushing(&mut sides, name, &words(request));
+            found.extend(difference.map(|replies| format!("{place}\n{replies}")));
             continue;
         }
         let [theirs, ours] = sides.each_mut().map(|side| match request {
