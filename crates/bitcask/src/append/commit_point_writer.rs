@@ -17,6 +17,7 @@ use crate::append::durability::Position;
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::format::manifest::Edit;
+use crate::keydir::Holding;
 use crate::lsn::Lsn;
 use crate::slot_id::Generation;
 
@@ -39,7 +40,7 @@ pub(crate) fn risen(engine: &Engine) -> Vec<(Generation, Lsn)> {
         let slot = engine.keydir.lock(slot);
         slot.generation.zip(slot.risen_commit_point())
     };
-    let slots = engine.keydir.slots_with(|totals| totals.risen_slot_count);
+    let slots = engine.keydir.slots_with(Holding::RisenCommitPoint);
     slots.into_iter().filter_map(risen).collect()
 }
 

@@ -10,11 +10,25 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::{Slot, Table};
 use crate::slot_id::{SLOT_COUNT, SlotId};
 
-const WORD_LEN: usize = u64::BITS as usize;
+/// The slots in one word of a set, and the words of a set.
+pub(super) const WORD_LEN: usize = u64::BITS as usize;
+pub(super) const WORD_COUNT: usize = SLOT_COUNT as usize / WORD_LEN;
+
+/// Returns the slots whose bits are set in the word at this position of a set.
+pub(super) fn slots_in(position: usize, mut word: u64) -> impl Iterator<Item = SlotId> {
+    std::iter::from_fn(move || {
+        if word == 0 {
+            return None;
+        }
+        let index = position * WORD_LEN + word.trailing_zeros() as usize;
+        word &= word - 1;
+        SlotId::new(index.try_into().ok()?)
+    })
+}
 
 /// The slots that have changed since one reader of totals last looked. At first these are all.
 #[derive(Debug)]
-pub(super) struct ChangedSlots([AtomicU64; SLOT_COUNT as usize / WORD_LEN]);
+pub(super) struct ChangedSlots([AtomicU64; WORD_COUNT]);
 
 impl Default for ChangedSlots {
     fn default() -> Self {
@@ -33,13 +47,8 @@ impl ChangedSlots {
     /// Empties the set, and gives each slot to `visit`. That must lock the slot and clear its
     /// `is_marked`, so that the next change marks it again.
     pub(super) fn drain(&self, mut visit: impl FnMut(SlotId)) {
-        for (word, first) in self.0.iter().zip((0_u32..).step_by(WORD_LEN)) {
-            let mut bits = word.swap(0, Ordering::SeqCst);
-            while bits != 0 {
-                let index = u16::try_from(first + bits.trailing_zeros()).ok();
-                index.and_then(SlotId::new).into_iter().for_each(&mut visit);
-                bits &= bits - 1;
-            }
+        for (position, word) in self.0.iter().enumerate() {
+            slots_in(position, word.swap(0, Ordering::SeqCst)).for_each(&mut visit);
         }
     }
 }

@@ -17,6 +17,7 @@ mod pending_table;
 mod prefetch;
 mod record_cache;
 mod request_table;
+mod slot_index;
 mod table;
 mod totals;
 
@@ -40,6 +41,7 @@ pub use prefetch::Intent;
 pub(crate) use prefetch::PREFETCH_COUNT;
 pub use record_cache::CACHED_LEN_MAX;
 pub(crate) use request_table::RequestTable;
+pub(crate) use slot_index::Holding;
 pub(crate) use table::{ENTRY_LEN, INDEX_ENTRY_LEN, Published, Table};
 pub use table::{Sampled, Usage};
 use totals::{KeptKeyCounts, KeptTotals};

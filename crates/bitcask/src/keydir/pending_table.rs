@@ -26,8 +26,8 @@ const MEMORY_LEN: usize = (size_of::<Key>() + size_of::<Pending>()) * 3 / 2;
 /// Records that are moved faster than a node of a tree is made.
 const FEW_COUNT_MAX: usize = 16;
 
-/// A record's key. Most need no allocation.
-type Name = SmallVec<[u8; 24]>;
+/// A record's key. Most need no allocation, those of pages included.
+type Name = SmallVec<[u8; 36]>;
 
 type Key = (Lsn, Name);
 

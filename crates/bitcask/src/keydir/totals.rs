@@ -5,8 +5,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use smallvec::SmallVec;
 
+use super::slot_index::{Holding, SlotIndex};
 use super::{Keydir, Slot};
-use crate::format::codec::to_usize;
 use crate::slot_id::{SLOT_COUNT, SlotId};
 use crate::stats::KeyCounts;
 
@@ -19,9 +19,6 @@ pub(crate) struct Totals {
     pub(crate) tombstone_count: u64,
     pub(crate) hiding_count: u64,
     pub(crate) page_count: u64,
-    pub(crate) anchored_slot_count: u64,
-    /// The slots whose commit points are higher than the manifest has them.
-    pub(crate) risen_slot_count: u64,
     pub(crate) live_len: u64,
     pub(crate) pending_count: u64,
     pub(crate) pending_len: u64,
@@ -41,8 +38,6 @@ impl Totals {
             tombstone_count: slot.table.tombstone_count() as u64,
             hiding_count: slot.table.hiding_count() as u64,
             page_count: slot.table.page_count() as u64,
-            anchored_slot_count: slot.table.has_anchors().into(),
-            risen_slot_count: slot.risen_commit_point().is_some().into(),
             live_len: slot.table.live_len(),
             pending_count: slot.pending.count() as u64,
             pending_len: slot.pending.record_len(),
@@ -62,8 +57,6 @@ impl Totals {
             &mut self.tombstone_count,
             &mut self.hiding_count,
             &mut self.page_count,
-            &mut self.anchored_slot_count,
-            &mut self.risen_slot_count,
             &mut self.live_len,
             &mut self.pending_count,
             &mut self.pending_len,
@@ -88,6 +81,7 @@ impl Totals {
 pub(super) struct KeptTotals {
     sum: Totals,
     shares: Vec<Totals>,
+    index: SlotIndex,
 }
 
 /// The live keys of each database, and each slot's share.
@@ -142,11 +136,13 @@ impl Keydir {
     fn present_totals(&self) -> MutexGuard<'_, KeptTotals> {
         let [changed, _] = &self.changed;
         let mut kept = lock(&self.totals);
-        let KeptTotals { sum, shares } = &mut *kept;
+        let KeptTotals { sum, shares, index } = &mut *kept;
         shares.resize(SLOT_COUNT.into(), Totals::default());
         changed.drain(|slot| {
             let Some(share) = shares.get_mut(usize::from(slot.index())) else { return };
-            let new = Totals::of(&self.lock_changed(slot));
+            let locked = self.lock_changed(slot);
+            let new = Totals::of(&locked);
+            index.update(slot, &locked);
             sum.exchange(std::mem::replace(share, new), new);
         });
         kept
@@ -157,12 +153,14 @@ impl Keydir {
         self.present_totals().sum
     }
 
-    /// Returns the slots that add to one of the totals. The caller must have no slot locked.
-    pub(crate) fn slots_with(&self, total: impl Fn(&Totals) -> u64) -> Vec<SlotId> {
-        let kept = self.present_totals();
-        let count_max = to_usize(total(&kept.sum));
-        let all = SlotId::all().zip(&kept.shares);
-        all.filter(|(_, share)| total(share) > 0).map(|(id, _)| id).take(count_max).collect()
+    /// Returns the slots that have something, in order. The caller must have no slot locked.
+    pub(crate) fn slots_with(&self, wanted: Holding) -> Vec<SlotId> {
+        self.present_totals().index.slots_with(wanted)
+    }
+
+    /// Returns the slots in which a value may have expired. The caller must have no slot locked.
+    pub(crate) fn slots_expired_by(&self, now_ms: u64) -> Vec<SlotId> {
+        self.present_totals().index.slots_expired_by(now_ms)
     }
 
     fn present_key_counts(&self, now_ms: u64) -> MutexGuard<'_, KeptKeyCounts> {

@@ -19,6 +19,7 @@ use std::sync::atomic::Ordering;
 
 use crate::engine::Engine;
 use crate::format::codec::to_usize;
+use crate::keydir::Holding;
 use crate::keydir::Slot;
 use crate::lsn::Lsn;
 use crate::slot_id::{Generation, SlotId};
@@ -60,7 +61,7 @@ pub(crate) fn run(engine: &Engine, now_ms: u64) -> u64 {
         || engine.last_sweep.is_due(pause_ms(engine, SWEEP_EVERY_MS), engine.config.clock.now_ms());
     let wants_memory = engine.memory_pressure.wants_memory();
     if is_due && !engine.counts_are_low.load(Ordering::Acquire) {
-        for slot in engine.keydir.slots_with(|totals| totals.tombstone_count) {
+        for slot in engine.keydir.slots_with(Holding::Tombstones) {
             sweep(engine, slot);
         }
         if wants_memory {

@@ -8,6 +8,7 @@ use crate::error::{Error, Result};
 use crate::format::codec::to_usize;
 use crate::format::record::{Head, KEY_OFFSET_MAX, Kind};
 use crate::found::Found;
+use crate::keydir::Holding;
 use crate::keydir::entry::{Entry, EntryInfo};
 use crate::keydir::{CACHED_LEN_MAX, Intent, SlotGuard};
 use crate::lsn::Lsn;
@@ -314,11 +315,32 @@ impl Store {
         to_usize(self.engine.keydir.totals().page_count)
     }
 
+    /// Returns the slots that may have keys of a database. It looks only at those that have changed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn slots_with_keys(&self, database: u8) -> Vec<SlotId> {
+        self.engine.keydir.slots_with(Holding::Values(database))
+    }
+
+    /// Returns the slots that may have [expired keys](Self::expired_keys).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn slots_expired_by(&self, now_ms: u64) -> Vec<SlotId> {
+        self.engine.keydir.slots_expired_by(now_ms)
+    }
+
+    /// Returns the slots that remember a request of any client.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn slots_with_requests(&self) -> Vec<SlotId> {
+        self.engine.keydir.slots_with(Holding::Requests)
+    }
+
     /// Returns the slots that have [anchors](crate::reserved::ANCHOR).
     #[doc(hidden)]
     #[must_use]
     pub fn anchored_slots(&self) -> Vec<SlotId> {
-        self.engine.keydir.slots_with(|totals| totals.anchored_slot_count)
+        self.engine.keydir.slots_with(Holding::Anchors)
     }
 
     /// Returns whether the slot has any [anchor](crate::reserved::ANCHOR).

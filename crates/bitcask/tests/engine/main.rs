@@ -23,6 +23,7 @@ mod repairs;
 mod replica;
 mod requests;
 mod reserved;
+mod slot_index;
 mod small;
 mod sweeps;
 mod threads;

@@ -166,6 +166,18 @@ impl Table {
         keys
     }
 
+    /// Returns a time before which no value expires, if any has an expiry time.
+    pub(in crate::keydir) fn unexpired_until_ms(&self) -> Option<u64> {
+        let expiring = self.counts.databases.iter().filter(|it| it.expiring_count > 0);
+        expiring.map(|database| database.unexpired_until_ms).min()
+    }
+
+    /// Returns the databases that have values, expired or not.
+    pub(in crate::keydir) fn used_databases(&self) -> impl Iterator<Item = u8> {
+        let all = self.counts.databases.iter().zip(0..=u8::MAX);
+        all.filter(|(database, _)| database.value_count > 0).map(|(_, number)| number)
+    }
+
     /// Returns how many keys of all databases have a value.
     pub(crate) fn key_count(&self) -> usize {
         self.counts.databases.iter().map(|database| database.value_count).sum()

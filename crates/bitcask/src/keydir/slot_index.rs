@@ -1,0 +1,104 @@
+//! Which slots have keys, tombstones, anchors and so on, so that a search for these visits no others.
+//! The index is brought up to date together with the totals.
+
+use super::Slot;
+use super::changed_slots::{WORD_COUNT, WORD_LEN, slots_in};
+use crate::slot_id::{SLOT_COUNT, SlotId};
+
+/// What a slot may have.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Holding {
+    Anchors,
+    Tombstones,
+    Requests,
+    /// A commit point that is higher than the manifest has it.
+    RisenCommitPoint,
+    ExpiringValues,
+    /// Values in this database, expired or not.
+    Values(u8),
+}
+
+impl Holding {
+    /// Returns the number of its set. The highest databases share one, which only adds slots.
+    fn number(self) -> u32 {
+        match self {
+            Self::Anchors => 0,
+            Self::Tombstones => 1,
+            Self::Requests => 2,
+            Self::RisenCommitPoint => 3,
+            Self::ExpiringValues => 4,
+            Self::Values(database) => (5 + u32::from(database)).min(u32::BITS - 1),
+        }
+    }
+}
+
+/// What the index knows of a slot.
+#[derive(Clone, Copy, Debug, Default)]
+struct Known {
+    /// A bit for each set that has the slot.
+    sets: u32,
+    /// None of its values expires before this time.
+    unexpired_until_ms: u64,
+}
+
+impl Known {
+    fn of(slot: &Slot) -> Self {
+        let until_ms = slot.table.unexpired_until_ms();
+        let mut sets = 0;
+        for (holding, is_held) in [
+            (Holding::Anchors, slot.table.has_anchors()),
+            (Holding::Tombstones, slot.table.tombstone_count() > 0),
+            (Holding::Requests, slot.requests.count() > 0),
+            (Holding::RisenCommitPoint, slot.risen_commit_point().is_some()),
+            (Holding::ExpiringValues, until_ms.is_some()),
+        ] {
+            sets |= u32::from(is_held) << holding.number();
+        }
+        for database in slot.table.used_databases() {
+            sets |= 1 << Holding::Values(database).number();
+        }
+        Self { sets, unexpired_until_ms: until_ms.unwrap_or(u64::MAX) }
+    }
+}
+
+/// A set of slots for each [`Holding`]. The sets are made at the first update.
+#[derive(Debug, Default)]
+pub(super) struct SlotIndex {
+    known: Vec<Known>,
+    sets: Vec<[u64; WORD_COUNT]>,
+}
+
+impl SlotIndex {
+    /// Notes what a slot has now.
+    pub(super) fn update(&mut self, id: SlotId, slot: &Slot) {
+        if self.known.is_empty() {
+            self.known = vec![Known::default(); SLOT_COUNT.into()];
+            self.sets = vec![[0; WORD_COUNT]; u32::BITS as usize];
+        }
+        let index = usize::from(id.index());
+        let Some(known) = self.known.get_mut(index) else { return };
+        let old = std::mem::replace(known, Known::of(slot));
+        let mut changed = old.sets ^ known.sets;
+        while changed != 0 {
+            let set = self.sets.get_mut(changed.trailing_zeros() as usize);
+            if let Some(word) = set.and_then(|set| set.get_mut(index / WORD_LEN)) {
+                *word ^= 1 << (index % WORD_LEN);
+            }
+            changed &= changed - 1;
+        }
+    }
+
+    pub(super) fn slots_with(&self, wanted: Holding) -> Vec<SlotId> {
+        let Some(set) = self.sets.get(wanted.number() as usize) else { return Vec::new() };
+        set.iter().enumerate().flat_map(|(position, word)| slots_in(position, *word)).collect()
+    }
+
+    pub(super) fn slots_expired_by(&self, now_ms: u64) -> Vec<SlotId> {
+        let mut slots = self.slots_with(Holding::ExpiringValues);
+        slots.retain(|slot| {
+            let known = self.known.get(usize::from(slot.index()));
+            known.is_some_and(|known| known.unexpired_until_ms <= now_ms)
+        });
+        slots
+    }
+}
