@@ -138,6 +138,28 @@ fn neither_a_transaction_nor_a_script_nor_a_pipeline_reads_a_long_record_for_the
 }
 
 #[test]
+fn a_script_that_reads_one_long_string_reads_no_other_for_its_length() {
+    const SCRIPT: &str = "redis.call('incr', KEYS[3]) redis.call('get', KEYS[1]) \
+        return redis.call(ARGV[1], KEYS[2])";
+    let alone = [Server::start(&[])];
+    let cluster = Setup::steady(4).start();
+    for servers in [&alone[..], &cluster.servers] {
+        for server in servers {
+            let mut client = Resp::connect(server.address());
+            client.ask(&["SET", "read", &text_of(5000)]);
+            client.ask(&["SET", "measured", &text_of(LEN)]);
+            let mut run = |name| client.ask(&["EVAL", SCRIPT, "3", "read", "measured", "n", name]);
+            // One call that needs less makes the server forget what an earlier one has needed.
+            run("GET");
+            run("STRLEN");
+            let before = read_len(servers);
+            assert_eq!(run("STRLEN"), b":1200000\r\n");
+            assert!(read_len(servers) - before < TOUCHED_LEN_MAX);
+        }
+    }
+}
+
+#[test]
 fn a_request_gets_the_bytes_of_a_long_record_after_its_length() {
     const BOTH: &str = "redis.call('incr', KEYS[2]) \
         return {redis.call('strlen', KEYS[1]), redis.call('get', KEYS[1])}";

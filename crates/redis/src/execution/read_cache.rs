@@ -4,7 +4,7 @@
 //! A value is kept when it is read for the second time, so `MGET` of many keys keeps nothing.
 //! Pages do not come this way, because two scans would keep a whole collection.
 
-use std::collections::BTreeMap;
+use foldhash::HashMap;
 
 use crate::call::Outcome;
 use crate::execution::change::Current;
@@ -19,11 +19,18 @@ const LEN_MAX: usize = 512 << 20;
 /// The records, and the large values that were read from them.
 pub(crate) struct ReadCache<'a> {
     pub(crate) records: &'a mut dyn Records,
-    /// `None` for a key that was read once.
-    values: BTreeMap<Vec<u8>, Option<Cached>>,
+    /// The keys that have turned out to have large values.
+    values: HashMap<Vec<u8>, LargeValue>,
     len: usize,
-    /// Whether a command has needed the bytes of a large value.
-    pub(super) has_read_long: bool,
+}
+
+#[derive(Debug, Default)]
+struct LargeValue {
+    /// Whether a command has needed the bytes.
+    was_needed: bool,
+    /// Whether the records have given the bytes.
+    was_read: bool,
+    cached: Option<Cached>,
 }
 
 /// How much of a large value a command needs.
@@ -42,12 +49,22 @@ struct Cached {
 
 impl<'a> ReadCache<'a> {
     pub(crate) fn new(records: &'a mut dyn Records) -> Self {
-        Self { records, values: BTreeMap::new(), len: 0, has_read_long: false }
+        Self { records, values: HashMap::default(), len: 0 }
     }
 
     /// Returns the bytes that it keeps.
     pub(crate) fn memory_len(&self) -> usize {
         self.len
+    }
+
+    /// Returns whether any key has turned out to have a large value.
+    pub(super) fn has_large_values(&self) -> bool {
+        !self.values.is_empty()
+    }
+
+    /// Returns how much the commands have needed of a key's value, if they have met a large one.
+    pub(super) fn wanted_of(&self, key: &[u8]) -> Option<Wanted> {
+        Some(if self.values.get(key)?.was_needed { Wanted::Bytes } else { Wanted::Outline })
     }
 
     #[inline]
@@ -57,22 +74,29 @@ impl<'a> ReadCache<'a> {
         wanted: Wanted,
         look: &mut dyn FnMut(Option<Current<'_>>),
     ) -> Outcome<()> {
-        if let Some(Some(Cached { value, expires_at_ms })) = self.values.get(key) {
-            self.has_read_long |= wanted == Wanted::Bytes;
+        if self.has_large_values()
+            && let Some(large) = self.values.get_mut(key)
+            && let Some(Cached { value, expires_at_ms }) = &large.cached
+        {
+            large.was_needed |= wanted == Wanted::Bytes;
             look(Some(Current { value, expires_at_ms: *expires_at_ms }));
             return Ok(());
         }
         let look_and_keep = &mut |current: Option<Current<'_>>| {
             look(current);
             let Some(Current { value, expires_at_ms }) = current else { return };
+            if wanted == Wanted::Outline && names::outlined_len(value).is_some() {
+                self.values.entry(key.to_vec()).or_default();
+            }
             if value.len() < CACHED_LEN_MIN || self.len + value.len() > LEN_MAX {
                 return;
             }
-            self.has_read_long |= wanted == Wanted::Bytes;
-            let was_read = self.values.contains_key(key);
-            let cached = was_read.then(|| Cached { value: value.to_vec(), expires_at_ms });
-            self.len += if was_read { value.len() } else { 0 };
-            self.values.insert(key.to_vec(), cached);
+            let large = self.values.entry(key.to_vec()).or_default();
+            large.was_needed |= wanted == Wanted::Bytes;
+            if std::mem::replace(&mut large.was_read, true) {
+                large.cached = Some(Cached { value: value.to_vec(), expires_at_ms });
+                self.len += value.len();
+            }
         };
         match wanted {
             Wanted::Bytes => self.records.read(key, look_and_keep),

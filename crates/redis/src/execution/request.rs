@@ -766,8 +766,8 @@ impl<'a> Request<'a> {
                 });
             }
         }
-        if overlay.source.has_read_long {
-            self.note_long_read();
+        if overlay.source.has_large_values() {
+            self.note_long_reads(&overlay.source);
         }
         overlay.reserve(Use::Reply, out.len())?;
         if has_strayed.get() {
