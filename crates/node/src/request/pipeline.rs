@@ -171,6 +171,10 @@ impl Pipeline {
             }
             if let Some(offer) = needs.offer {
                 map = self.offer(&offer, requests, client);
+                if self.keys.is_some() {
+                    // The requests go without a group, so no time has passed.
+                    continue;
+                }
             } else if let Some(len) = needs.claim_len {
                 if !client.claim(len) {
                     return;

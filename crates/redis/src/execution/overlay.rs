@@ -54,7 +54,7 @@ pub(crate) struct Overlay<'a> {
     /// Why none of the changes may be written.
     pub(crate) refusal: Option<Failure>,
     pub(super) asker: Option<Asker<'a>>,
-    receiver_counts: ReceiverCounts,
+    receiver_counts: Option<Box<ReceiverCounts>>,
     /// The request's survey once it has listed keys, and the changed keys that this lacks.
     view: Option<Box<View<'a>>>,
     unreported: BTreeSet<Vec<u8>>,
@@ -112,7 +112,7 @@ impl<'a> Overlay<'a> {
             savepoint: None,
             refusal: None,
             asker: None,
-            receiver_counts: ReceiverCounts::default(),
+            receiver_counts: None,
             view: None,
             unreported: BTreeSet::new(),
         }
@@ -452,15 +452,17 @@ impl Keyspace for Overlay<'_> {
 
     fn receiver_count(&mut self, message: Message<'_>) -> Outcome<i64> {
         let channel = (message.kind, message.channel.to_vec());
-        if let Some(count) = self.receiver_counts.get(&channel) {
+        let counts = self.receiver_counts.get_or_insert_default();
+        if let Some(count) = counts.get(&channel) {
             return Ok(count);
         }
         let since = self.source.records.locked_at();
         let asked = self.source.records.ask_servers(Exit::Subscribers, &mut |server| {
-            self.receiver_counts.fetch(&channel, since, server.exchange());
+            counts.fetch(&channel, since, server.exchange());
         });
+        let count = counts.get(&channel).unwrap_or(0);
         self.or_refuse(asked)?;
-        Ok(self.receiver_counts.get(&channel).unwrap_or(0))
+        Ok(count)
     }
 
     fn note_failure(&mut self, failure: &Failure) {

@@ -186,9 +186,13 @@ impl<'k> Database<'k> {
         buffered: Buffered,
     ) -> Outcome<Collection<'_>> {
         let name = self.cx.name(key);
-        let empty = || kinds.first().map(|kind| (Head::new(*kind), None));
-        let found = self.head(&name)?.or_else(empty).filter(|(head, _)| kinds.contains(&head.kind));
-        let (head, expires_at_ms) = found.ok_or(Failure::WRONG_TYPE)?;
+        let mut found = None;
+        let expires_at_ms = self.read_head(&name, &mut found)?;
+        let head = match (found, kinds) {
+            (Some(head), _) if kinds.contains(&head.kind) => head,
+            (None, [kind, ..]) => Head::new(*kind),
+            _ => return Err(Failure::WRONG_TYPE),
+        };
         let mut collection = self.opened(&name, head, expires_at_ms);
         if buffered == Buffered::MovesToTree && collection.buffers.count() > 0 {
             collection.flush_buffers();
@@ -221,12 +225,25 @@ impl<'k> Database<'k> {
 
     #[inline(always)]
     fn head(&self, name: &[u8]) -> Outcome<Option<(Head, Option<u64>)>> {
-        let mut found = Ok(None);
+        let mut found = None;
+        let expires_at_ms = self.read_head(name, &mut found)?;
+        Ok(found.map(|head| (head, expires_at_ms)))
+    }
+
+    /// Reads a key's head into `found`, and returns when it expires. A head is large, and each result
+    /// that wrapped it would copy it.
+    #[inline(always)]
+    fn read_head(&self, name: &[u8], found: &mut Option<Head>) -> Outcome<Option<u64>> {
+        let mut outcome = Ok(None);
         self.look(name, &mut |Current { value, expires_at_ms }| {
-            let failure = if is_head(value) { DAMAGED.into() } else { Failure::WRONG_TYPE };
-            found = Head::parse(value).map(|head| Some((head, expires_at_ms))).ok_or(failure);
+            *found = Head::parse(value);
+            outcome = match found {
+                Some(_) => Ok(expires_at_ms),
+                None if is_head(value) => Err(DAMAGED.into()),
+                None => Err(Failure::WRONG_TYPE),
+            };
         })?;
-        found
+        outcome
     }
 
     #[inline(always)]

@@ -9,6 +9,7 @@ use crate::connection::hits;
 use crate::connection::session::Context;
 use crate::connection::stats::Totals;
 use crate::pubsub::subscriptions::Kind;
+use crate::server::Facts;
 use crate::survey::Inquiry;
 
 type Fields = Vec<(&'static str, String)>;
@@ -31,6 +32,9 @@ const SECTIONS: [&str; 11] = [
 /// The section that is not among the default ones.
 const COMMANDSTATS: &str = "Commandstats";
 
+/// The default sections have fewer bytes.
+const USUAL_LEN: usize = 2048;
+
 pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let has =
         |word: &str| call.args_from(1).iter().any(|arg| arg.eq_ignore_ascii_case(word.as_bytes()));
@@ -38,21 +42,27 @@ pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> O
     let is_asked = |section: &&str| {
         has(section) || has("all") || has("everything") || wants_default && *section != COMMANDSTATS
     };
-    let texts = SECTIONS.into_iter().filter(is_asked).map(|section| {
-        let fields = match section {
-            COMMANDSTATS => cx.shared().stats.lines(),
-            "Keyspace" => keyspace(cx),
-            _ => fields(section, call, cx)
-                .into_iter()
-                .map(|(name, value)| (name.into(), value))
-                .collect(),
-        };
-        let lines: String =
-            fields.iter().map(|(name, value)| format!("{name}:{value}\r\n")).collect();
-        format!("# {section}\r\n{lines}")
-    });
-    out.verbatim(&texts.collect::<Vec<_>>().join("\r\n"));
+    let facts = cx.server.facts();
+    let mut text = String::with_capacity(USUAL_LEN);
+    for section in SECTIONS.into_iter().filter(is_asked) {
+        if !text.is_empty() {
+            text.push_str("\r\n");
+        }
+        text.extend(["# ", section, "\r\n"]);
+        match section {
+            COMMANDSTATS => write_fields(&cx.shared().stats.lines(), &mut text),
+            "Keyspace" => write_fields(&keyspace(cx), &mut text),
+            _ => write_fields(&fields(section, &facts, call, cx), &mut text),
+        }
+    }
+    out.verbatim(&text);
     Ok(())
+}
+
+fn write_fields(fields: &[(impl AsRef<str>, String)], text: &mut String) {
+    for (name, value) in fields {
+        text.extend([name.as_ref(), ":", value, "\r\n"]);
+    }
 }
 
 /// Returns a line for each database that has keys, and that the user may use.
@@ -111,11 +121,11 @@ fn memory_fields(database: u8, cx: &Inquiry<'_>) -> Fields {
     fields
 }
 
-fn client_fields(cx: &Inquiry<'_>) -> Fields {
+fn client_fields(facts: &Facts, cx: &Inquiry<'_>) -> Fields {
     let shared = cx.shared();
     vec![
         ("connected_clients", shared.clients.count().to_string()),
-        ("maxclients", cx.server.facts().connection_count_max.to_string()),
+        ("maxclients", facts.connection_count_max.to_string()),
         ("blocked_clients", shared.blocked.count().to_string()),
         ("tracking_clients", shared.tracking.size().client_count.to_string()),
         ("pubsub_clients", shared.clients.count_of(ClientInfo::is_subscribed).to_string()),
@@ -174,11 +184,10 @@ fn stats_fields(cx: &Inquiry<'_>) -> Fields {
 }
 
 /// Returns a section with the fields that Redis clients and monitors read.
-fn fields(section: &str, call: &Call<'_>, cx: &Inquiry<'_>) -> Fields {
-    let facts = cx.server.facts();
+fn fields(section: &str, facts: &Facts, call: &Call<'_>, cx: &Inquiry<'_>) -> Fields {
     let shared = cx.shared();
     let uptime = facts.uptime_s;
-    let run_id = format!("{:040x}", facts.id ^ u128::from(facts.run_id));
+    let run_id = || format!("{:040x}", facts.id ^ u128::from(facts.run_id));
     let text = |text: &str| text.to_owned();
     match section {
         "Server" => vec![
@@ -188,13 +197,13 @@ fn fields(section: &str, call: &Call<'_>, cx: &Inquiry<'_>) -> Fields {
             ("os", text(std::env::consts::OS)),
             ("arch_bits", usize::BITS.to_string()),
             ("process_id", std::process::id().to_string()),
-            ("run_id", run_id),
+            ("run_id", run_id()),
             ("tcp_port", facts.port.to_string()),
             ("server_time_usec", (call.cx.now_ms * 1000).to_string()),
             ("uptime_in_seconds", uptime.to_string()),
             ("uptime_in_days", (uptime / 86_400).to_string()),
         ],
-        "Clients" => client_fields(cx),
+        "Clients" => client_fields(facts, cx),
         "Memory" => memory_fields(call.cx.database, cx),
         "Persistence" => persistence_fields(cx),
         "CPU" => processor_fields(cx),
@@ -204,7 +213,7 @@ fn fields(section: &str, call: &Call<'_>, cx: &Inquiry<'_>) -> Fields {
             ("role", text("master")),
             ("connected_slaves", text("0")),
             ("master_failover_state", text("no-failover")),
-            ("master_replid", run_id),
+            ("master_replid", run_id()),
             ("master_repl_offset", text("0")),
             ("repl_backlog_active", text("0")),
         ],

@@ -11,21 +11,20 @@ const LISTED_COUNT_MAX: usize = 16;
 pub(crate) type PageList<T> = SmallVec<[(u64, T); 8]>;
 
 /// Something for each of some pages.
+#[derive(Default)]
 pub(super) enum PageMap<T> {
+    /// Unlike an empty list, this has no bytes that a move must copy.
+    #[default]
+    Unused,
     Listed(PageList<T>),
     Hashed(HashMap<u64, T>),
-}
-
-impl<T> Default for PageMap<T> {
-    fn default() -> Self {
-        Self::Listed(PageList::new())
-    }
 }
 
 impl<T> PageMap<T> {
     #[inline]
     pub(super) fn get(&self, page: u64) -> Option<&T> {
         match self {
+            Self::Unused => None,
             Self::Listed(list) => list.iter().find(|it| it.0 == page).map(|(_, value)| value),
             Self::Hashed(table) => table.get(&page),
         }
@@ -34,7 +33,11 @@ impl<T> PageMap<T> {
     /// Stores a page's value, and returns the old one.
     #[inline]
     pub(super) fn insert(&mut self, page: u64, value: T) -> Option<T> {
+        if let Self::Unused = self {
+            *self = Self::Listed(PageList::new());
+        }
         let list = match self {
+            Self::Unused => unreachable!("it was just replaced"),
             Self::Listed(list) => list,
             Self::Hashed(table) => return table.insert(page, value),
         };
@@ -50,6 +53,7 @@ impl<T> PageMap<T> {
 
     pub(super) fn remove(&mut self, page: u64) -> Option<T> {
         match self {
+            Self::Unused => None,
             Self::Listed(list) => {
                 let index = list.iter().position(|it| it.0 == page)?;
                 Some(list.swap_remove(index).1)
@@ -61,6 +65,7 @@ impl<T> PageMap<T> {
     /// Takes all pages out, in no order.
     pub(super) fn take_all(&mut self) -> PageList<T> {
         match std::mem::take(self) {
+            Self::Unused => PageList::new(),
             Self::Listed(list) => list,
             Self::Hashed(table) => table.into_iter().collect(),
         }
