@@ -3,7 +3,7 @@
 //!
 //! | the most urgent record that waits | the sync begins after | because |
 //! |---|---|---|
-//! | a resolution | half a sync's time | nobody waits for it, and the client's next request is near |
+//! | a resolution | a sync's time | nobody waits for it, and the client's next request is near |
 //! | a vote | an eighth of that time | the votes of the other slots are on their way |
 //! | any other | no time | |
 
@@ -70,7 +70,7 @@ impl SyncPace {
         let sync_time = last.min(before);
         let wait = match urgency {
             _ if sync_time < SLOW_SYNC => Duration::ZERO,
-            Urgency::Resolution => RESOLUTION_WAIT_MAX.min(sync_time / 2),
+            Urgency::Resolution => RESOLUTION_WAIT_MAX.min(sync_time),
             Urgency::Vote => VOTE_WAIT_MAX.min(sync_time / 8),
             Urgency::Now => Duration::ZERO,
         };
@@ -128,12 +128,12 @@ mod tests {
         let us = Duration::from_micros;
         for (sync_times_us, records, due_us) in [
             ([2000, 2000], &[Now][..], 0),
-            ([2000, 2000], &[Resolution, Resolution], 1000),
+            ([2000, 2000], &[Resolution, Resolution], 2000),
             ([2000, 2000], &[Resolution, Vote, Vote, Resolution], 350),
             ([2000, 2000], &[Vote, Now], 100),
             ([20_000, 20_000], &[Resolution], 3000),
             ([20_000, 20_000], &[Vote], 1000),
-            ([1000, 1000], &[Resolution], 500),
+            ([1000, 1000], &[Resolution], 1000),
             ([999, 20_000], &[Resolution], 0),
         ] {
             let mut pace = SyncPace::default();

@@ -98,11 +98,11 @@ impl Node {
             let mut must_wait = false;
             if let Some(urgency) = urgency.filter(|_| upto > state.begun) {
                 let now = clock::now();
-                let was_waiting = state.is_passed && !state.pace.wait(now).is_zero();
+                let old_wait = state.pace.wait(now);
                 state.pace.note_records(now, urgency);
-                must_wait = !state.pace.wait(now).is_zero();
-                if was_waiting {
-                    // The sync may be due sooner now.
+                let wait = state.pace.wait(now);
+                must_wait = !wait.is_zero();
+                if state.is_passed && wait < old_wait {
                     self.disk.syncer.wake_helper();
                 }
             }
