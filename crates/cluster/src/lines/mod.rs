@@ -91,7 +91,7 @@
 //!
 //! **Owns** the text form of messages, and the part of a message that a [`Reader`] has read so far.
 //!
-//! **May call** `gossip/` and `map/`, for the types that it converts.
+//! **May call** `gossip/` and `map/`, for the types that it converts; `txn/` for the key of votes.
 
 mod announcement;
 mod beacon;
@@ -125,7 +125,7 @@ pub use limits::{
 pub use opening::{
     GroupOpening, Opening, PROTOCOL_VERSION, Secret, read_opening, write_opening, write_refusal,
 };
-pub use peer_lines::{write_message, write_message_unescaped};
+pub use peer_lines::{write_message, write_message_binary, write_message_unescaped};
 pub use reader::{Consumed, Reader};
 pub use welcome::{
     NO_CLUSTER, REPLICA_COUNT_MAX, Welcome, read_belongs, read_welcome, write_belongs,

@@ -12,7 +12,10 @@ use crate::message::{CommitPoint, Message, RepairMessage, SlotMessage, State};
 use crate::types::{Bytes, Epoch, Incarnation, Lsn, Record, Session, SlotId};
 
 /// The shortest value that is sent unescaped. Escaping a shorter one takes a fifth of a millisecond at most.
-const UNESCAPED_LEN_MIN: usize = 16 << 10;
+pub(super) const UNESCAPED_LEN_MIN: usize = 16 << 10;
+
+/// The same from format level 6 on. Votes and pages are full of bytes that need escapes.
+const SHORT_UNESCAPED_LEN_MIN: usize = 32;
 
 /// Appends a message: one line, and one more for each record of a chunk or a report, each with its end (LF).
 pub fn write_message(out: &mut Vec<u8>, message: &Message) {
@@ -22,6 +25,13 @@ pub fn write_message(out: &mut Vec<u8>, message: &Message) {
 /// Appends a message with its large values unescaped. Only servers that [state terms](crate::Server::has_terms) can read that.
 pub fn write_message_unescaped(out: &mut Vec<u8>, message: &Message) {
     write(out, message, UNESCAPED_LEN_MIN);
+}
+
+/// Appends a message with all but its shortest values unescaped. That needs
+/// [`Feature::ShortUnescapedValues`](crate::Feature).
+#[doc(hidden)]
+pub fn write_message_binary(out: &mut Vec<u8>, message: &Message) {
+    write(out, message, SHORT_UNESCAPED_LEN_MIN);
 }
 
 fn write(out: &mut Vec<u8>, message: &Message, unescaped_len_min: usize) {

@@ -10,13 +10,13 @@
 //! can read a trace. The records kept between lines are limited by [`RECORD_COUNT_MAX`], and by [`RECORDS_LEN_MAX`] plus one
 //! record. No memory is allocated for records before they arrive.
 //!
-//! A large value comes unescaped before its record's line. [`Reader::read_bytes`] takes it piece by piece, as it arrives.
+//! A value may come unescaped before its record's line. [`Reader::read_bytes`] takes it piece by piece, as it arrives.
 
 use protocol::Limits;
 
 use super::error::{Fault, LineError};
 use super::limits::{RECORD_COUNT_MAX, RECORDS_LEN_MAX};
-use super::peer_lines::{Begun, read_first, refusal};
+use super::peer_lines::{Begun, UNESCAPED_LEN_MIN, read_first, refusal};
 use super::record;
 use super::words::Words;
 use crate::message::{Message, SlotMessage, State};
@@ -40,7 +40,7 @@ pub struct Reader {
 pub struct Consumed {
     /// The bytes used. The others begin a line, and must be passed again with what follows them.
     pub len: usize,
-    /// How many of the used bytes belong to unescaped values.
+    /// How many of the used bytes belong to large unescaped values.
     pub value_len: usize,
 }
 
@@ -74,8 +74,20 @@ impl Reader {
         loop {
             if let Some((value, len)) = self.arriving.as_mut().filter(|it| it.0.len() < it.1) {
                 let (taken, after) = rest.split_at(rest.len().min(*len - value.len()));
-                value.extend_from_slice(taken);
-                (rest, value_len) = (after, value_len + taken.len());
+                if *len >= UNESCAPED_LEN_MIN {
+                    value_len += taken.len();
+                }
+                if taken.len() == *len
+                    && let [b'\n', after @ ..] = after
+                {
+                    // The value has come in one piece, and needs only one copy.
+                    self.value = Some(taken.into());
+                    self.arriving = None;
+                    rest = after;
+                } else {
+                    value.extend_from_slice(taken);
+                    rest = after;
+                }
             }
             let searched_len = std::mem::take(&mut self.searched_len).min(rest.len());
             let found = memchr::memchr(b'\n', rest.get(searched_len..).unwrap_or_default());

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! <lsn> <expires> <request> put <key> <value>        a value, which is the rest of the line
-//! <lsn> <expires> <request> put_value <key>          a large value, which came unescaped before this line
+//! <lsn> <expires> <request> put_value <key>          a value that came unescaped before this line
 //! <lsn> <expires> <request> delete <key>             a tombstone
 //! <lsn> - <request> request                          only a request id
 //!
@@ -15,6 +15,7 @@ use protocol::Limits;
 use super::error::{Fault, LineError};
 use super::text;
 use super::words::Words;
+use crate::txn::ledger::{FIRST_VOTE, vote_key};
 use crate::types::{Bytes, Record, Request};
 
 /// Appends a record's value as `value <len>`, a line end, its bytes and a line end, if it has at least `len_min` bytes. Returns whether
@@ -90,12 +91,12 @@ pub(super) fn read(
     let kind = words.word("kind of record")?;
     let (key, value) = match kind {
         b"put" => {
-            let key = Bytes::from(&*words.token("key", limits.key_len_max)?);
+            let key = read_key(words, limits)?;
             (key, Some(Bytes::from(&*words.value("value", limits.value_len_max)?)))
         }
         b"put_value" if value.is_none() => return Err(before_kind.error(Fault::Missing, "value")),
-        b"put_value" => (Bytes::from(&*words.token("key", limits.key_len_max)?), value.take()),
-        b"delete" => (Bytes::from(&*words.token("key", limits.key_len_max)?), None),
+        b"put_value" => (read_key(words, limits)?, value.take()),
+        b"delete" => (read_key(words, limits)?, None),
         b"request" if expires_at_ms.is_some() => {
             return Err(before_expiry.error(Fault::Unexpected, "lsn"));
         }
@@ -107,6 +108,12 @@ pub(super) fn read(
     };
     words.end("record")?;
     Ok(Record { lsn, key, value, expires_at_ms, request })
+}
+
+#[inline]
+fn read_key(words: &mut Words<'_>, limits: &Limits) -> Result<Bytes, LineError> {
+    let key = words.token("key", limits.key_len_max)?;
+    Ok(if *key == FIRST_VOTE { vote_key(0) } else { Bytes::from(&*key) })
 }
 
 fn read_request(words: &mut Words<'_>) -> Result<Request, LineError> {

@@ -46,6 +46,10 @@ pub enum Feature {
     ListBuffers,
     /// A step may ask for the outlines of long strings, in place of their values.
     Outlines,
+    /// Short values travel unescaped. An older server would report each as progress on a large one (R16).
+    ShortUnescapedValues,
+    /// Primaries tell which of their slots have no keys (R98).
+    EmptySlots,
     /// Geo commands, and those that both Redis 8 and Valkey 9 have added.
     NewerCommands,
     /// Numbers have their shortest form, and scripts may give blocking commands, as in Redis 7.4.
@@ -82,6 +86,8 @@ impl Level {
             | Feature::PagedStrings
             | Feature::ListBuffers
             | Feature::Outlines
+            | Feature::ShortUnescapedValues
+            | Feature::EmptySlots
             | Feature::NewerCommands
             | Feature::Redis74Replies
             | Feature::DatabaseClearings

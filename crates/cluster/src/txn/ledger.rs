@@ -11,6 +11,8 @@
 //! an open vote if and only if place zero has a record. They are used again, so that transactions
 //! leave no tombstones behind.
 
+use std::sync::LazyLock;
+
 use bitcask::reserved::PREFIX;
 
 use crate::request_id::RequestId;
@@ -39,6 +41,9 @@ pub const FIRST_VOTE: [u8; PREFIX.len() + 2] = {
     rest.copy_from_slice(b"v\0");
     key
 };
+
+/// Nearly every vote has this key, so all records share one copy.
+static SHARED_FIRST_VOTE: LazyLock<Bytes> = LazyLock::new(|| FIRST_VOTE.into());
 
 /// A slot's promise to apply changes if the home slot commits them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,7 +83,7 @@ fn key(kind: u8, number: u64) -> Vec<u8> {
 }
 
 pub(crate) fn vote_key(place: usize) -> Bytes {
-    if place == 0 { FIRST_VOTE.into() } else { key(VOTE, place as u64).into() }
+    if place == 0 { SHARED_FIRST_VOTE.clone() } else { key(VOTE, place as u64).into() }
 }
 
 pub(crate) fn commit_key(place: usize) -> Bytes {

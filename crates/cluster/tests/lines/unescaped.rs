@@ -1,6 +1,6 @@
 //! Large values that travel unescaped, read in pieces as they arrive.
 
-use cluster::lines::{Fault, Reader, write_message, write_message_unescaped};
+use cluster::lines::{Fault, Reader, write_message, write_message_binary, write_message_unescaped};
 use cluster::{Capabilities, Epoch, Message, Record, SlotId, SlotMessage, Terms};
 use protocol::Limits;
 
@@ -52,6 +52,18 @@ fn large_values_are_sent_as_they_are_and_read_in_pieces_of_any_length() {
         let mut piece_len = || rng.usize(1..=piece_len_max);
         assert!(read(&unescaped, &mut piece_len) == Ok((all.clone(), 136_384)));
         assert!(read(&escaped, &mut piece_len) == Ok((all.clone(), 0)));
+    }
+}
+
+#[test]
+fn short_values_are_sent_as_they_are_too_and_count_as_no_progress_r16() {
+    let records = [0, 31, 32, 1000, 16_383, 16_384].map(record).to_vec();
+    let group = message(SlotMessage::Group { commit: None, records });
+    let mut bytes = Vec::new();
+    write_message_binary(&mut bytes, &group);
+    assert_eq!(String::from_utf8_lossy(&bytes).matches(" put_value ").count(), 4);
+    for piece_len in (1..200).chain([1 << 20]) {
+        assert!(read(&bytes, || piece_len) == Ok((vec![group.clone()], 16_384)));
     }
 }
 

@@ -14,10 +14,10 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use bitcask::SyncPolicy;
 use cluster::feed::{Collected, Setting};
-use cluster::lines::{write_message, write_message_unescaped};
+use cluster::lines::{write_message, write_message_binary, write_message_unescaped};
 use cluster::{
-    Action, Bytes, Delta, Event, Link, Map, Message, OpId, ReadTicket, Refusal, Reply, Server,
-    SlotId, Time,
+    Action, Bytes, Delta, Event, Feature, Link, Map, Message, OpId, ReadTicket, Refusal, Reply,
+    Server, SlotId, Time,
 };
 use crossbeam_channel::Sender;
 
@@ -350,8 +350,13 @@ impl Core {
     }
 
     fn send(&mut self, link: Link, message: &Message) {
-        let has_terms = self.machine.has_terms(link.peer());
-        let write = if has_terms { write_message_unescaped } else { write_message };
+        let write = if self.machine.map().allows(Feature::ShortUnescapedValues) {
+            write_message_binary
+        } else if self.machine.has_terms(link.peer()) {
+            write_message_unescaped
+        } else {
+            write_message
+        };
         let Some(sender) = self.links.queue(link, |line| write(line, message)) else { return };
         if !self.effects.flushes.contains(&link) {
             self.effects.flushes.push(link);

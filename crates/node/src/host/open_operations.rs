@@ -83,7 +83,9 @@ impl Queued {
         };
         self.len += key.len() + len;
         self.indexes.push(index);
-        self.operations.push((slot, key.into(), ask));
+        // Steps have no key, and the default needs no allocation.
+        let key = if key.is_empty() { Bytes::default() } else { key.into() };
+        self.operations.push((slot, key, ask));
     }
 }
 
@@ -111,7 +113,7 @@ struct Place {
 #[derive(Debug, Default)]
 pub(super) struct Answers {
     /// Each outcome with its position in its batch.
-    outcomes: Vec<(usize, Outcome)>,
+    outcomes: SmallVec<[(usize, Outcome); 1]>,
     /// Their batches in the same order, with the number of outcomes.
     batches: SmallVec<[(Arc<Batch>, usize); 1]>,
 }

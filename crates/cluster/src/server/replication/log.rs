@@ -1,6 +1,8 @@
 //! This server's copy of a slot: appends records as pending, and publishes them when they are
 //! committed (R2).
 
+use std::borrow::Cow;
+
 use super::pending::Pending;
 use super::replica::Replica;
 use crate::rules::whole_groups;
@@ -62,9 +64,12 @@ impl Replica {
         if let [record] = batch {
             return self.keep(record, storage);
         }
-        let lacking: Vec<Record> =
-            batch.iter().filter(|record| !self.has(record, storage)).cloned().collect();
-        match lacking.as_slice() {
+        let mut lacking = Cow::from(batch);
+        // Only a batch that is sent again needs a copy.
+        if batch.iter().any(|record| self.has(record, storage)) {
+            lacking.to_mut().retain(|record| !self.has(record, storage));
+        }
+        match &*lacking {
             [] => true,
             [record] => self.keep(record, storage),
             several => {
