@@ -119,6 +119,7 @@ pub const MUTANTS: &[(&str, &str)] = &[
 
 /// Every defect of transactions that can be planted, with the rule that it breaks.
 pub const TRANSACTION_MUTANTS: &[(&str, &str)] = &[
+    ("no probe while a lock is held", "R16"),
     ("an attempt goes on without its locks", "R40"),
     ("lost locks granted anew", "R40"),
     ("lost locks called intact", "R40"),

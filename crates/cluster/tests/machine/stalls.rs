@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use cluster::txn::Step;
 use cluster::{Action, Change, Event, Link, Message, SyncTimes};
 
 use crate::heard::{Heard, accused_after, assert_caught, report};
 use crate::host::{B, C, Host, ME, held, put, slot};
 use crate::moves::{follow, state};
 use crate::reads::ms;
+use crate::votes::{lock, name, take};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -139,6 +141,24 @@ fn a_slot_that_was_idle_does_not_wait_anew_for_a_dead_data_connection_r16() {
     };
     assert!(is_removed(&mut host, 0, 5000));
     assert!(is_removed(&mut host, 1, 1000));
+}
+
+#[test]
+fn a_write_that_has_waited_for_a_lock_does_not_wait_anew_for_a_dead_data_connection_r16() {
+    assert_caught(&["no probe while a lock is held"], || {
+        let (mut host, link) = primary();
+        host.ack(link);
+        take(&mut host, [lock(1, "k")]);
+        host.ask("k", put(b"v"));
+        // The lock's holder is stuck at another primary, until that has found C stalled.
+        for _ in 0..11 {
+            assert_eq!(accused_after(&mut host, ms(300), |host| Heard::of(C).both(host)), None);
+            take(&mut host, [Step::Renew(name(1))]);
+        }
+        take(&mut host, [Step::Resolve(name(1), false)]);
+        let after = accused_after(&mut host, MINUTE, |host| Heard::of(C).both(host));
+        after.is_some_and(|after| after < ms(1500))
+    });
 }
 
 #[test]

@@ -18,9 +18,10 @@ const FOUND_BY: &[(&str, u64)] = &[
 const SEED_COUNT: u64 = 50;
 
 /// The tests of single state machines, which find all the others.
-const BY_HAND: [&str; 4] = [
+const BY_HAND: [&str; 5] = [
     include_str!("../../../cluster/tests/machine/large_transactions.rs"),
     include_str!("../../../cluster/tests/machine/routing.rs"),
+    include_str!("../../../cluster/tests/machine/stalls.rs"),
     include_str!("../../../cluster/tests/machine/transactions.rs"),
     include_str!("../../../cluster/tests/machine/votes.rs"),
 ];

@@ -177,6 +177,11 @@ impl Health {
         self.is_refusing = true;
     }
 
+    /// Returns when it last answered on the data connection.
+    pub(crate) fn answered_at(&self) -> Time {
+        self.answered_at
+    }
+
     /// Records an answer on the data connection.
     pub(crate) fn note_answer(&mut self, now: Time) {
         self.answered_at = now;

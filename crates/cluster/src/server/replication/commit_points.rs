@@ -1,11 +1,16 @@
 //! A primary tells its followers what is committed, and whether they may serve reads (R14, R21).
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::replica::{Phase, Replica};
 use crate::message::{CommitPoint, Message, SlotMessage};
+use crate::server::peer::Peer;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{ServerId, SlotId};
+
+/// A data connection without an answer for so long is probed: a sixth of the default stall limit.
+const IDLE_MIN: Duration = Duration::from_millis(500);
 
 impl Server {
     /// Sends followers the new commit points since the last tick, and whether they may serve reads.
@@ -73,6 +78,26 @@ impl Server {
         for (id, has_reads) in receivers {
             let body = SlotMessage::Commit { commit, floor, request_floor, has_reads };
             self.send_slot(id, at, body, cx);
+        }
+    }
+
+    /// Sends a slot's commit point again if a follower's data connection is idle, so that the follower
+    /// owes an answer. Only then is a dead connection noticed (R16). Writes that wait for a lock send
+    /// nothing, and would otherwise wait for the detection at the lock's holder, and then for their own.
+    pub(crate) fn probe_followers(&mut self, slot: SlotId, cx: &mut Context<'_>) {
+        let Some(primary) = self.primary(slot) else { return };
+        let is_idle = |id| {
+            self.peers.get(id).is_some_and(|peer: &Peer| {
+                peer.sessions.owes_since().is_none()
+                    && cx.now.since(peer.health.answered_at()) >= IDLE_MIN
+            })
+        };
+        if primary.followers.members().any(|(id, follower)| follower.is_live() && is_idle(id))
+            && !mutant!("no probe while a lock is held")
+            && let Some(primary) = self.primary_mut(slot)
+        {
+            primary.resend_commit_points();
+            self.send_commit_point(slot, cx);
         }
     }
 

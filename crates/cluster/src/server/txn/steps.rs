@@ -89,6 +89,7 @@ impl Server {
             Step::Renew(name) => {
                 if let Some(table) = self.transactions.tables.get_mut(&slot) {
                     table.renew(name, cx.now);
+                    self.probe_followers(slot, cx);
                 }
                 Ok(Done::Told(Answer::Yes))
             }
@@ -96,6 +97,7 @@ impl Server {
                 if let Some(table) = self.transactions.tables.get_mut(&slot) {
                     table.prolong(name, cx.now);
                     self.transactions.prolonged_at = Some(cx.now);
+                    self.probe_followers(slot, cx);
                 }
                 Ok(Done::Now(reply_without_record(Answer::Yes)))
             }
@@ -142,7 +144,7 @@ impl Server {
             return Ok(Begun::Answered(reply));
         }
         let Some(step) = retry else { return self.report_state(op, slot, pending, reply, now) };
-        let asked = Operation { op, key: Bytes::from([]), ask: Ask::Step(Box::new(step)) };
+        let asked = Operation { op, key: Bytes::default(), ask: Ask::Step(Box::new(step)) };
         self.report_state_or_wait(slot, asked, pending, reply, now)
     }
 
