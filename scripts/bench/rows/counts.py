@@ -6,13 +6,13 @@ import time
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from statistics import median
+from statistics import mean, median
 from typing import NamedTuple
 
 import callgrind
 import workloads
 from load import Load, new_prefix
-from resp import expect
+from resp import Client, Command, expect
 from results import Figures
 from row import Row, Turn
 from settings import BenchError, Settings
@@ -35,6 +35,8 @@ SETTLE_SECONDS = 0.05
 # By the delay in ms. Noise is a greater part of a short sync.
 SYNC_SAMPLE_COUNTS = {20: 11, 2: 41}
 BITMAP_LEN = 1_200_000
+PLACEMENT_COUNT = 6
+FEW_KEY_COUNT = 5
 
 FILLS = (
     workloads.FILL_STRINGS,
@@ -119,8 +121,11 @@ def syncs_in_a_row(workload: Workload, delay_ms: int, has_pauses: bool, turn: Tu
     count = max(3, turn.settings.scaled(SYNC_SAMPLE_COUNTS[delay_ms]))
     one_sync = median_latency(turn, workloads.SET, count, 0)
     # In a pause, the syncs that follow the reply end.
+    before = turn.store.sync_counts()
     latency = median_latency(turn, workload, count, (3 * delay_ms + 10) / 1000 if has_pauses else 0)
-    return {"value": latency / one_sync, "ms": latency * 1000, "set_ms": one_sync * 1000}
+    # A latency includes the processor's time. This count does not, but has the syncs for which nobody waits.
+    sync_count = max(new - old for (old, _), (new, _) in zip(before, turn.store.sync_counts(), strict=True))
+    return {"value": latency / one_sync, "ms": latency * 1000, "set_ms": one_sync * 1000, "all_syncs": sync_count / (count + 1)}
 
 
 def processor_time(workload: Workload, count: int, turn: Turn) -> Figures:
@@ -131,6 +136,12 @@ def processor_time(workload: Workload, count: int, turn: Turn) -> Figures:
         load.run(count=count)
         time.sleep(SETTLE_SECONDS)
         return {"value": (turn.store.cpu_seconds() - before) / count * 1e6}
+
+
+def pipeline_time(turn: Turn) -> Figures:
+    """The pipeline's three sets have one, two or three primaries, which doubles its cost. So it runs with several names."""
+    count = turn.settings.scaled(400)
+    return {"value": mean(processor_time(workloads.TAGGED_SET, count, turn)["value"] for _ in range(PLACEMENT_COUNT))}
 
 
 def setbit_time(turn: Turn) -> Figures:
@@ -150,14 +161,28 @@ def setbit_time(turn: Turn) -> Figures:
         return {"value": (turn.store.cpu_seconds() - before) / count * 1e6}
 
 
-def info_time(turn: Turn) -> Figures:
+def call_time(client: Client, command: Command, turn: Turn) -> Figures:
     latencies = []
-    with Load(turn.store, workloads.GET), turn.store.client() as client:
-        for _ in range(turn.settings.scaled(200)):
-            begun_at = time.perf_counter()
-            client.call("INFO")
-            latencies.append(time.perf_counter() - begun_at)
+    for _ in range(turn.settings.scaled(200)):
+        begun_at = time.perf_counter()
+        client.call(*command)
+        latencies.append(time.perf_counter() - begun_at)
     return {"value": median(latencies) * 1e6}
+
+
+def info_time(turn: Turn) -> Figures:
+    with Load(turn.store, workloads.GET), turn.store.client() as client:
+        return call_time(client, ("INFO",), turn)
+
+
+def few_keys_time(command: Command, turn: Turn) -> Figures:
+    """Asks about a database that no other row uses."""
+    with turn.store.client() as client:
+        client.call("SELECT", 2)
+        for index in range(FEW_KEY_COUNT):
+            client.call("SET", f"few:{index}", 1)
+        expect(client.call("DBSIZE"), FEW_KEY_COUNT)
+        return call_time(client, command, turn)
 
 
 def instruction_rows() -> list[Row]:
@@ -212,14 +237,16 @@ def processor_rows(settings: Settings) -> list[Row]:
         ("mset50", "`MSET` of 50 keys", workloads.mset(50), settings.scaled(100)),
         ("del1000", "`DEL` of 1,000 keys", workloads.delete(1000, delete_count + 1), delete_count),
         ("script", "a script that sets 4 keys and publishes", workloads.PUBLISHING_SCRIPT, settings.scaled(400)),
-        ("pipeline", "a pipeline of `SET` and 3 `SADD`s", workloads.TAGGED_SET, settings.scaled(400)),
     ]
     unit = "µs of processor"
     rows = [Row(f"count-cpu-{name}", title, unit, partial(processor_time, load, count), cluster, peers) for name, title, load, count in operations]
     return [
         *rows,
+        Row("count-cpu-pipeline", "a pipeline of `SET` and 3 `SADD`s", unit, pipeline_time, cluster, peers),
         Row("count-cpu-setbit", "`SETBIT` in 1.2 MB", unit, setbit_time, cluster, peers),
-        Row("count-info", "`INFO`, three servers", "µs", info_time, cluster, peers),
+        Row("count-info", "`INFO`", "µs", info_time, cluster, peers),
+        Row("count-dbsize", "`DBSIZE` of 5 keys", "µs", partial(few_keys_time, ("DBSIZE",)), cluster, peers),
+        Row("count-scan", "`SCAN` of 5 keys", "µs", partial(few_keys_time, ("SCAN", 0)), cluster, peers),
         Row("count-cpu-setbit-standalone", "`SETBIT` in 1.2 MB, standalone", unit, setbit_time, standalone, peers),
         Row("count-info-standalone", "`INFO`, standalone", "µs", info_time, standalone, peers),
     ]
