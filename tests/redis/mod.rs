@@ -8,6 +8,7 @@ mod events;
 mod eviction;
 mod expiry;
 mod failover;
+mod few_keys;
 mod full_disks;
 mod functions;
 pub(crate) mod groups;

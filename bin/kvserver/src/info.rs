@@ -10,6 +10,7 @@ use protocol::InfoPair;
 
 use crate::context::ServerContext;
 use crate::memory::MemoryFigures;
+use crate::process_usage::resident_len;
 use node::request_counts::Kind;
 
 /// Returns all metrics. `more` are those that depend on whether the server is standalone.
@@ -131,29 +132,4 @@ pub(crate) fn sync_name(sync: SyncPolicy) -> String {
         SyncPolicy::Never => "never".into(),
         SyncPolicy::Interval(interval) => format!("interval={}", interval.as_millis()),
     }
-}
-
-/// Returns the resident memory of the process in bytes, on Linux.
-pub(crate) fn resident_len() -> Option<u64> {
-    let text = std::fs::read_to_string("/proc/self/statm").ok()?;
-    let pages: u64 = text.split(' ').nth(1)?.parse().ok()?;
-    Some(pages * rustix::param::page_size() as u64)
-}
-
-/// Returns the processor time that the process has used, on Linux.
-pub(crate) fn processor_times() -> Option<redis::ProcessorTimes> {
-    let text = std::fs::read_to_string("/proc/self/stat").ok()?;
-    // The program's name may have spaces. The times are the 12th and 13th field behind it.
-    let mut fields = text.rsplit_once(')')?.1.split_whitespace().skip(11);
-    let tick_rate = u32::try_from(rustix::param::clock_ticks_per_second()).ok()?;
-    let mut next =
-        || std::time::Duration::from_secs(fields.next()?.parse().ok()?).checked_div(tick_rate);
-    Some(redis::ProcessorTimes { user: next()?, system: next()? })
-}
-
-/// Returns the most memory that the process has had, in bytes.
-pub(crate) fn peak_resident_len() -> Option<u64> {
-    let text = std::fs::read_to_string("/proc/self/status").ok()?;
-    let kibibytes: u64 = text.split_once("VmHWM:")?.1.split_whitespace().next()?.parse().ok()?;
-    Some(kibibytes * 1024)
 }

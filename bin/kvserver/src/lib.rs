@@ -30,6 +30,7 @@ mod info;
 mod lines;
 mod memory;
 mod monitoring;
+mod process_usage;
 mod resp;
 mod running;
 mod server_facts;

@@ -92,6 +92,10 @@ pub use map::feature::Feature;
 pub use map::level::{Guarded, Level};
 pub use map::listed::{Server as ServerInfo, Slot, Standing};
 pub use map::names::{Endpoint, EndpointError, Names};
+#[doc(hidden)]
+pub use map::replica_sets::ReplicaSet;
+#[doc(hidden)]
+pub use map::slot_set::SlotSet;
 pub use map::zone::{Zone, ZoneError};
 pub use map::{Delta, DeltaError, Map};
 pub use message::{

@@ -403,6 +403,7 @@ pub const EXPIRY_MUTANTS: &[(&str, &str)] = &[
     ("a field renewed under a late lock", "R76"),
     ("a watch that outlasts a field", "R45"),
     ("a watch that takes a sweep for a change", "R45"),
+    ("a slot quiet without leases", "R98"),
     ("keys listed before the slot is served", "R77"),
     ("keys listed before a pending renewal", "R77"),
     ("keys listed over a vote", "R77"),

@@ -223,6 +223,13 @@ impl UsedPermits {
         }
     }
 
+    /// Returns the slots that were read lately.
+    pub(crate) fn slots(&self) -> impl Iterator<Item = SlotId> {
+        let words = self.in_use.iter().enumerate();
+        let indexes = words.flat_map(|(word, bits)| indexes_in(word, *bits));
+        indexes.filter_map(|index| SlotId::new(index.try_into().ok()?))
+    }
+
     /// Returns the slots, of those just checked, that are in use and whose permits end within `rest`.
     pub(crate) fn ending<'a>(
         &'a self,

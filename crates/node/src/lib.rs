@@ -63,6 +63,8 @@ pub use peer::audience;
 pub use peer::broadcast::Broadcast;
 pub use request::batch::{Batch, Outcome};
 pub use request::key_pages::CURSOR_END;
+#[doc(hidden)]
+pub use request::listing::Listed;
 pub use request::multi_key::{COLLECTION_REASON, MultiKey};
 pub use request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 #[doc(hidden)]

@@ -3,12 +3,11 @@
 //! A server that has a copy of every slot counts these. Any other adds the reports of the other
 //! primaries to its own count. So nothing is reported while all servers have all slots.
 
-use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bitcask::KeyCounts;
-use cluster::{Feature, Map, ServerId, Version};
+use cluster::{Feature, Map, ServerId};
 use names::DATABASE_COUNT;
 use node::Node;
 use redis::Exchange;
@@ -34,8 +33,6 @@ const CACHE_AGE_MAX: Duration = PAUSE_MIN;
 #[derive(Debug, Default)]
 pub(crate) struct KeyCountCache {
     last: Mutex<Option<(Vec<KeyCounts>, Instant)>>,
-    /// The servers that have all slots in the map of this version.
-    complete: Mutex<Option<(Version, BTreeSet<ServerId>)>>,
 }
 
 impl KeyCountCache {
@@ -57,17 +54,11 @@ impl KeyCountCache {
         }
         counts
     }
+}
 
-    /// Returns whether a server has a copy of every slot. It looks at the slots once for each map.
-    fn has_all_slots(&self, map: &Map, server: ServerId) -> bool {
-        let mut complete = self.complete.lock().unwrap_or_else(PoisonError::into_inner);
-        complete.take_if(|(version, _)| *version != map.version());
-        let (_, servers) = complete.get_or_insert_with(|| {
-            let has_all = |id: &ServerId| map.slots().all(|(_, slot)| slot.is_member(*id));
-            (map.version(), map.servers().keys().copied().filter(has_all).collect())
-        });
-        servers.contains(&server)
-    }
+/// Returns whether a server has a copy of every slot.
+fn has_all_slots(map: &Map, server: ServerId) -> bool {
+    map.replica_sets().iter().all(|set| map.slot(set.newest).is_member(server))
 }
 
 fn processor_time() -> Duration {
@@ -93,7 +84,7 @@ pub(super) fn recent(common: &ServerContext, node: &Node) -> Vec<KeyCounts> {
 
 fn count_all(common: &ServerContext, node: &Node) -> Vec<KeyCounts> {
     let map = node.map();
-    if common.key_counts.has_all_slots(&map, node.identity().0) {
+    if has_all_slots(&map, node.identity().0) {
         return for_all_databases(common.store.all_key_counts());
     }
     let mut counts = primary_counts(node);
@@ -105,7 +96,7 @@ fn count_all(common: &ServerContext, node: &Node) -> Vec<KeyCounts> {
 pub(super) fn report(common: &ServerContext, node: &Node, exchange: &Exchange) -> Duration {
     let map = node.map();
     if !map.allows(Feature::PeerQuestions)
-        || map.servers().keys().all(|id| common.key_counts.has_all_slots(&map, *id))
+        || map.servers().keys().all(|id| has_all_slots(&map, *id))
     {
         common.redis.retain_key_counts(|_| false);
         return PAUSE_MIN;

@@ -10,7 +10,7 @@
 //! | `budget` | the thresholds of the ways of execution |
 //! | `run_time`, `stored` | the time of its run, and the records at that time |
 //! | `server`, `questions` | what commands such as `SCAN` need from this server, and from the others |
-//! | `exact_count` | counts the keys of all servers for `DBSIZE` |
+//! | `exact_count`, `scans` | count and list the keys of all servers |
 //! | `forwarded`, `in_flight` | execute the requests that other servers forward |
 //! | `link_requests`, `link_replies` | their form, and that of their replies |
 //! | `compat/` | what only older servers need |
@@ -46,6 +46,7 @@ mod output;
 mod questions;
 mod replies;
 mod run_time;
+mod scans;
 mod scheduling;
 mod server;
 mod service;

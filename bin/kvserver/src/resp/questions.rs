@@ -6,6 +6,7 @@
 //! | `scan <cursor> <count> [database]` | an array: the next cursor, and keys |
 //! | `dbsize [database]` | how many keys the server is the primary of |
 //! | `slotsizes [database]` | from format level 6 on: the [counts](super::exact_count) of single slots |
+//! | `emptyslots [database]` | from format level 6 on: the slots that a [scan](super::scans) may skip |
 //! | `script\|load <source>` | `OK` |
 //!
 //! Database 0 is not named, so that older servers understand the question.
@@ -13,6 +14,7 @@
 use std::sync::Arc;
 
 use cluster::router::{self, Access};
+use cluster::txn::Wire;
 use cluster::{Refusal, Reply, SlotId};
 use node::{Attempt, BATCH_COUNT_MAX, Client, Node, Outcome, Pipeline, Routable, Task};
 use redis::{KeyPage, Request};
@@ -53,12 +55,20 @@ pub(super) fn answer_question(
     let mut out = Writer::new(&mut answer, Protocol::Resp2);
     match (&**words.first()?, words) {
         (b"dbsize", [_, rest @ ..]) => {
-            let counts = node.slot_key_counts(database_in(rest)?).into_values();
-            let Some(sum) = counts.sum::<Option<usize>>() else { return Some(Answer::NotReady) };
+            let mut uncounted = node.map().slots_led_by(node.identity().0);
+            let counts = node.slot_key_counts(database_in(rest)?);
+            uncounted.remove_all(&counts.slots);
+            if uncounted.count() > 0 {
+                return Some(Answer::NotReady);
+            }
+            let sum: usize = counts.found.iter().map(|(_, count)| count).sum();
             out.integer(sum.try_into().ok()?);
         }
         (b"slotsizes", [_, rest @ ..]) => {
-            out.bulk(exact_count::encode(&node.slot_key_counts(database_in(rest)?)));
+            out.bulk(exact_count::encode(node.slot_key_counts(database_in(rest)?)));
+        }
+        (b"emptyslots", [_, rest @ ..]) => {
+            out.bulk(node.empty_slots(database_in(rest)?).to_bytes())
         }
         (b"script|load", [_, source]) => {
             common.redis.load_script(source);
@@ -220,6 +230,14 @@ pub(super) fn read_key_page(answer: &[u8]) -> redis::Outcome<KeyPage> {
         keys.push(key.to_vec());
     }
     Ok(KeyPage { keys, next: number(next).ok_or(UNREADABLE)? })
+}
+
+/// Parses an answer that is one string in the servers' binary form.
+pub(super) fn read_binary<T: Wire>(answer: &[u8]) -> redis::Outcome<T> {
+    let Ok(Some((resp::Reply::Bulk(bytes), _))) = read_reply(answer) else {
+        return Err(UNREADABLE.into());
+    };
+    Ok(T::from_bytes(bytes).ok_or(UNREADABLE)?)
 }
 
 /// Parses the answer to `dbsize`.

@@ -18,13 +18,14 @@ use super::connection::Reach;
 use super::exact_count;
 use super::job::Job;
 use super::messages::Outlet;
-use super::questions::{self, CHANGING, about, read_key_page};
+use super::questions::{self, CHANGING};
 use super::replies::error;
 use super::run_time;
+use super::scans;
 use super::window::Window;
 use crate::cache;
 use crate::context::ServerContext;
-use crate::info::{peak_resident_len, resident_len};
+use crate::process_usage::{peak_resident_len, processor_times, resident_len};
 
 const _: () = assert!(node::CURSOR_END == redis::CURSOR_END);
 
@@ -122,13 +123,8 @@ impl redis::Server for ServerFor<'_, '_, '_> {
     }
 
     fn keys_from(&mut self, database: u8, cursor: u64, count: usize) -> redis::Outcome<KeyPage> {
-        let words = about(database, b"scan", &[cursor, count as u64]);
-        let slot = self.reach().node.slot_at(cursor);
-        match self.ask(slot, &words).pop() {
-            Some(answer) => read_key_page(&answer?),
-            // The cursor is past the last slot.
-            None => Ok(KeyPage::default()),
-        }
+        self.note_wait();
+        scans::page(self.reach(), database, cursor, count)
     }
 
     fn key_count(&mut self, database: u8) -> redis::Outcome<usize> {
@@ -218,7 +214,7 @@ impl redis::Server for ServerFor<'_, '_, '_> {
     }
 
     fn processor_times(&self) -> Option<redis::ProcessorTimes> {
-        crate::info::processor_times()
+        processor_times()
     }
 
     fn is_disk_writable(&self) -> bool {

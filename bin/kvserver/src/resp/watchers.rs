@@ -92,9 +92,9 @@ impl Watchers {
 /// Checks this server as `/readyz` does, and announces a change of the master.
 fn check(common: &ServerContext, node: &Node, exchange: &Exchange) -> Duration {
     let has_failed = common.store.poison_cause().is_some();
-    // All slots are counted only when one of a sample cannot be read.
-    let is_ready =
-        !has_failed && (node.serves_sample() || why_not_ready(has_failed, &node.info()).is_none());
+    // The fields of `info` are written only when a slot cannot be read.
+    let is_ready = !has_failed
+        && (node.serves_all_slots() || why_not_ready(has_failed, &node.info()).is_none());
     if is_ready {
         common.redis.sentinel().note_ready(now_ms());
     }

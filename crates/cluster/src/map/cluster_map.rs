@@ -25,6 +25,7 @@ use crate::map::feature::Feature;
 use crate::map::json_map;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Slot, Standing};
+use crate::map::replica_sets::ReplicaSets;
 use crate::types::{Epoch, ServerId, SlotId, Version};
 
 /// How many servers the map keeps. Above that, it forgets absent and left servers that hold nothing, the longest gone first. A
@@ -43,6 +44,7 @@ pub struct Map {
     slots: Vec<Slot>,
     /// The members that the ring asks for, for each slot.
     ideal: Vec<Vec<ServerId>>,
+    pub(super) replica_sets: ReplicaSets,
 }
 
 /// The changes from one version of the map to another.
@@ -141,6 +143,7 @@ impl Map {
             ring_changed: Version(0),
             slots: vec![Slot::default(); usize::from(slot_count)],
             ideal: vec![Vec::new(); usize::from(slot_count)],
+            replica_sets: ReplicaSets::default(),
         }
     }
 
@@ -276,6 +279,7 @@ impl Map {
             return Err(DeltaError::Gap { at: self.version });
         }
         self.check(delta)?;
+        self.replica_sets = ReplicaSets::default();
         for (id, server) in &delta.servers {
             self.servers.insert(*id, server.clone());
         }

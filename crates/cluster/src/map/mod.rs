@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `cluster_map` | the map, and the changes between two of its versions |
 //! | `listed` | a server and a slot, as the map lists them |
+//! | `replica_sets` | the slots, grouped by the servers that hold them |
+//! | `slot_set` | a set of slots |
 //! | `level`, `zone` | the cluster's format level, and the names of zones |
 //! | `json_map`, `json_ids` | the form in which it is stored and sent |
 //!
@@ -18,6 +20,8 @@ pub(crate) mod json_map;
 pub(crate) mod level;
 pub(crate) mod listed;
 pub(crate) mod names;
+pub(crate) mod replica_sets;
+pub(crate) mod slot_set;
 pub(crate) mod zone;
 
 pub use cluster_map::{Delta, DeltaError, Map};

@@ -10,8 +10,8 @@ use bitcask::reserved::is_clearing;
 
 use super::replication::Phase;
 use super::server_machine::Server;
-use super::slot_set::SlotSet;
 use crate::feed::{Announcement, Classes, Collected, Event, Events, Setting, Source};
+use crate::map::slot_set::SlotSet;
 use crate::storage::Storage;
 use crate::types::{Epoch, Lsn, SlotId, Version};
 use crate::write::Write;

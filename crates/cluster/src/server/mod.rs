@@ -13,7 +13,8 @@
 //! | `txn/` | locks, votes and commits of transactions |
 //! | `events` | the events of writes, until they are sent |
 //! | `disk` | what is durable, and whether the disk has failed |
-//! | `peer`, `slot_set` | another server; a set of slots |
+//! | `peer` | another server |
+//! | `quiet_slots` | the slots that a question about all of them need not visit |
 //! | `slot_status` | the state of a slot, for tests and people |
 //!
 //! Each folder keeps its state in structs whose fields only it can see. In a folder, `pub(super)`
@@ -32,11 +33,11 @@ mod events;
 mod liveness;
 mod membership;
 mod peer;
+mod quiet_slots;
 mod repair;
 mod replication;
 mod requests;
 mod server_machine;
-mod slot_set;
 mod slot_status;
 mod txn;
 

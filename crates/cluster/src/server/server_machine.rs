@@ -14,13 +14,13 @@ use super::peer::Peer;
 use super::repair::Repairs;
 use super::replication::{Phase, Primary, Replica, Replication};
 use super::requests::{Operation, Requests};
-use super::slot_set::SlotSet;
 use super::txn::Transactions;
 use crate::config::Config;
 use crate::event::{Action, Event, OpId, Refusal, Reply};
 use crate::map::Map;
 use crate::map::feature::Feature;
 use crate::map::listed::Standing;
+use crate::map::slot_set::SlotSet;
 use crate::permit::Permits;
 use crate::storage::Storage;
 use crate::types::{Epoch, ServerId, SlotId, Time, Version};
@@ -93,6 +93,8 @@ pub struct Server {
     pub(super) permits: Arc<Permits>,
     /// Slots that an event has touched. They are updated before the step ends.
     pub(super) touched: SlotSet,
+    /// The slots that are quiet as far as their own state tells: see `quiet_slots`.
+    pub(super) at_rest: SlotSet,
     pub(super) ticked_at: Option<Time>,
     pub(super) serials: Serials,
 
@@ -132,6 +134,7 @@ impl Server {
             peers: BTreeMap::new(),
             wanted_peers: BTreeSet::new(),
             touched: SlotSet::default(),
+            at_rest: SlotSet::default(),
             ticked_at: None,
             serials: Serials::default(),
             disk: Disk::default(),
@@ -293,6 +296,7 @@ impl Server {
             }
         }
         self.resume(slot, cx);
+        self.note_rest(slot);
     }
 
     fn tick(&mut self, cx: &mut Context<'_>) {

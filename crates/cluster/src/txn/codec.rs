@@ -9,6 +9,7 @@
 //!
 //! Records of these types are on disk, so their forms must stay readable.
 
+use crate::map::slot_set::SlotSet;
 use crate::types::{Bytes, Lsn, SlotId};
 
 /// Most steps and votes have fewer bytes, so their buffers need not grow.
@@ -123,6 +124,16 @@ impl Wire for SlotId {
 
     fn take(input: &mut &[u8]) -> Option<Self> {
         Self::new(u64::take(input)?.try_into().ok()?)
+    }
+}
+
+impl Wire for SlotSet {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.put_bits(out);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        Self::take_bits(input)
     }
 }
 

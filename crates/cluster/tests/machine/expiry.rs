@@ -234,3 +234,33 @@ fn a_list_does_not_count_if_its_slot_was_away_meanwhile_r77() {
         state(&host, &mark) == ListState::Refused
     });
 }
+
+fn is_quiet(host: &Host) -> bool {
+    host.machine.quiet_slots(host.now).contains(slot(0))
+}
+
+#[test]
+fn a_slot_is_not_quiet_while_it_reconciles_or_has_a_pending_record_or_lacks_a_lease_r98() {
+    assert_caught(&["a slot quiet without leases"], || {
+        assert!(!is_quiet(&Host::new(led(1, ME, B))));
+        let mut host = replicated();
+        host.wait(ms(50));
+        assert!(is_quiet(&host));
+        host.ask("k", put(b"v"));
+        assert!(!is_quiet(&host));
+        host.ack(host.out(B));
+        assert!(is_quiet(&host));
+        !host.machine.quiet_slots(host.now + ms(1000)).contains(slot(0))
+    });
+}
+
+#[test]
+fn a_slot_with_an_open_vote_is_not_quiet_r98() {
+    let mut host = alone();
+    take(&mut host, [lock(1, "k"), vote(1, "k")]);
+    host.wait(ms(200));
+    assert!(!is_quiet(&host));
+    take(&mut host, [Step::Resolve(name(1), true)]);
+    host.wait(ms(200));
+    assert!(is_quiet(&host));
+}

@@ -15,7 +15,7 @@ use eviction::Databases;
 use crate::node::Node;
 use crate::request::batch::Batch;
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
-use crate::storage::adapter::engine_slot;
+use crate::storage::adapter::{engine_slot, ring_slots};
 use crate::storage::expiring_fields::field_expiry;
 use crate::storage::sweeper::sweep_pause;
 use crate::wall_clock;
@@ -63,7 +63,8 @@ impl Expirer<'_> {
             return Some(());
         }
         let map = node.map();
-        for (slot, _) in map.slots().filter(|(_, slot)| slot.primary_id() == Some(node.id)) {
+        let due = ring_slots(node.store.slots_expired_by(wall_clock::merge_ms()));
+        for slot in due.filter(|slot| map.slot(*slot).primary_id() == Some(node.id)) {
             // A tombstone is final, so a clock that has jumped forward must not decide (R29).
             let now_ms = wall_clock::merge_ms();
             let names = node.store.expired_keys(engine_slot(slot), now_ms, LISTED_COUNT_MAX);

@@ -33,7 +33,7 @@ impl Node {
             false => {
                 let dead = self.dead_servers();
                 self.inspect(|core| {
-                    let slots = SlotCounts::of(core.machine(), |id| dead.contains(&id));
+                    let slots = SlotCounts::of(core.machine(), self.id, |id| dead.contains(&id));
                     let mut metrics = self.info_of(core, &slots);
                     metrics.push(pair("slots_unavailable", slots.unavailable.to_string()));
                     metrics
@@ -57,7 +57,7 @@ impl Node {
 
     /// Returns the metrics for `info` about the cluster.
     pub fn info(&self) -> Vec<protocol::InfoPair<'static>> {
-        self.inspect(|core| self.info_of(core, &SlotCounts::of(core.machine(), |_| false)))
+        self.inspect(|core| self.info_of(core, &SlotCounts::of(core.machine(), self.id, |_| false)))
     }
 
     fn info_of(&self, core: &Core, slots: &SlotCounts) -> Vec<protocol::InfoPair<'static>> {

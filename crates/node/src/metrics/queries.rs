@@ -48,8 +48,9 @@ impl Node {
     /// Returns how many other servers have all acknowledged writes of this server's slots.
     pub fn other_copy_count(&self) -> usize {
         let map = self.map();
-        let own = map.slots().filter(|(_, slot)| slot.primary_id() == Some(self.id));
-        let counts = own.map(|(_, slot)| slot.members().count());
+        let slots = map.replica_sets().iter().map(|set| map.slot(set.newest));
+        let own = slots.filter(|slot| slot.primary_id() == Some(self.id));
+        let counts = own.map(|slot| slot.members().count());
         counts.min().map_or(0, |count| count.saturating_sub(1))
     }
 
@@ -66,13 +67,8 @@ impl Node {
     /// Returns the servers that are the primary of some slot, each with the first of these.
     #[doc(hidden)]
     pub fn all_primaries(&self) -> BTreeMap<ServerId, SlotId> {
-        let mut primaries = BTreeMap::new();
-        for (id, slot) in self.map().slots() {
-            if let Some(primary) = slot.primary_id() {
-                primaries.entry(primary).or_insert(id);
-            }
-        }
-        primaries
+        let map = self.map();
+        map.primaries_of(&map.slots_like(|_| true))
     }
 
     /// Like [`all_primaries`](Self::all_primaries), without those that gossip has found dead.

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use cluster::{Event, SlotId};
 
 use crate::node::Node;
-use crate::storage::adapter::engine_slot;
+use crate::storage::adapter::{engine_slot, ring_slots};
 
 /// Most slots in which one step of the state machine removes a client's entries.
 const FORGET_COUNT_MAX: usize = 64;
@@ -34,7 +34,7 @@ impl Node {
     /// Only the slots that remember the client are told, a few at a time, so that the lock is held only briefly.
     /// Writes that are still under way leave entries, which expire by age.
     pub fn forget(self: &Arc<Self>, client: u64) {
-        let all = SlotId::all().take(usize::from(self.welcome.slot_count));
+        let all = ring_slots(self.store.slots_with_requests());
         let knows = |slot: &SlotId| self.store.request(engine_slot(*slot), client).is_some();
         let slots: Vec<SlotId> = all.filter(knows).collect();
         for slots in slots.chunks(FORGET_COUNT_MAX) {

@@ -4,14 +4,13 @@
 //! at every server and after a restart. A page has whole slots, and a part of a slot only if the slot is
 //! very large. Each slot's keys come from its primary, which knows every acknowledged write.
 
-use std::collections::BTreeMap;
-
 use bitcask::KeyCounts;
 use bitcask::reserved::{DATABASE_PREFIX_LEN, is_reserved};
-use cluster::SlotId;
+use cluster::{SlotId, SlotSet};
 use names::token_of;
 
 use crate::node::Node;
+use crate::request::listing::Listed;
 use crate::storage::adapter::engine_slot;
 
 /// Bits of a cursor.
@@ -28,6 +27,9 @@ const SLOT_KEY_COUNT_MAX: usize = 10_000;
 const PAGE_COUNT_MAX: usize = 16;
 const PAGE_LEN_MAX: usize = 8 << 20;
 
+/// After so many empty slots a page finds all the others at once, which costs about as much.
+const EMPTY_COUNT_MAX: usize = 8;
+
 fn cursor_of(key: &[u8]) -> u64 {
     u64::try_from(token_of(key).0 >> (u128::BITS - CURSOR_BITS)).unwrap_or_default()
 }
@@ -39,6 +41,8 @@ impl Node {
         let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
         let mut keys = Vec::new();
         let mut cursor = from;
+        let mut empty_count = 0;
+        let mut empty_slots = None;
         while keys.len() < count
             && let Some(slot) = self.slot_at(cursor)
         {
@@ -61,21 +65,47 @@ impl Node {
             for name in found.iter_mut().filter(|name| is_reserved(name)) {
                 name.drain(..DATABASE_PREFIX_LEN);
             }
+            empty_count += usize::from(found.is_empty());
             keys.append(&mut found);
+            if empty_count >= EMPTY_COUNT_MAX {
+                let empty = empty_slots.get_or_insert_with(|| self.empty_slots(database));
+                cursor = self.skip_slots(cursor, empty);
+            }
         }
         let next = if cursor >= CURSOR_END { 0 } else { cursor };
         Some((keys, next))
     }
 
-    /// Counts the keys of a database in each slot whose primary this server is. The count is `None`
-    /// where the slot's keys are not complete here.
-    pub fn slot_key_counts(&self, database: u8) -> BTreeMap<SlotId, Option<usize>> {
-        let map = self.map();
-        let own = map.slots().filter(|(_, slot)| slot.primary_id() == Some(self.id));
-        let own: Vec<_> = own.map(|(id, _)| id).collect();
-        let mut counts: BTreeMap<_, _> = own.iter().map(|slot| (*slot, None)).collect();
-        let count = |slot| Some(self.store.key_counts_in(database, [engine_slot(slot)]).live);
-        counts.extend(self.list_slots(&own, count));
+    /// Returns slots of this primary that are known to have no keys of a database.
+    #[doc(hidden)]
+    pub fn empty_slots(&self, database: u8) -> SlotSet {
+        let Listed { mut slots, found } = self.list_quiet_slots(database, |_| ());
+        for (slot, ()) in found {
+            slots.remove(slot);
+        }
+        slots
+    }
+
+    /// Returns the first cursor from this one on that is in none of these slots.
+    #[doc(hidden)]
+    pub fn skip_slots(&self, cursor: u64, skipped: &SlotSet) -> u64 {
+        let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
+        let Some(slot) = self.slot_at(cursor) else { return cursor };
+        cursor.max(skipped.next_gap(slot) as u64 * slot_len)
+    }
+
+    /// Counts the keys of a database in the slots whose primary this server is, without the slots
+    /// whose keys are not complete here.
+    #[doc(hidden)]
+    pub fn slot_key_counts(&self, database: u8) -> Listed<usize> {
+        let count = |slot| self.store.key_counts_in(database, [engine_slot(slot)]).live;
+        let mut counts = self.list_quiet_slots(database, count);
+        let mut busy = self.map().slots_led_by(self.id);
+        busy.remove_all(&counts.slots);
+        for (slot, count) in self.list_slots(&Vec::from_iter(busy.iter()), count) {
+            counts.slots.insert(slot);
+            counts.found.push((slot, count));
+        }
         counts
     }
 
@@ -97,9 +127,8 @@ impl Node {
     /// Does the same for each database, up to the highest that was used.
     #[doc(hidden)]
     pub fn own_key_counts_by_database(&self) -> Vec<KeyCounts> {
-        let map = self.map();
-        let own = map.slots().filter(|(_, slot)| slot.primary_id() == Some(self.id));
-        self.store.key_counts_by_database(own.map(|(id, _)| engine_slot(id)))
+        let own = self.map().slots_led_by(self.id);
+        self.store.key_counts_by_database(own.iter().map(engine_slot))
     }
 }
 

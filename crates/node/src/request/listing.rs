@@ -2,15 +2,63 @@
 
 use std::time::Duration;
 
-use cluster::{ListMark, ListState, SlotId};
+use cluster::{ListMark, ListState, SlotId, SlotSet, Version};
 
+use crate::host::machine::Core;
 use crate::node::Node;
+use crate::storage::adapter::ring_slots;
 use crate::{clock, wall_clock};
 
 /// Pause between two checks whether votes and renewals have ended: a fraction of a sync.
 const CHECK_EVERY: Duration = Duration::from_micros(200);
 
+/// What was found in slots whose keys are complete here.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Listed<T> {
+    /// The slots.
+    pub slots: SlotSet,
+    /// The results for those that may have keys.
+    pub found: Vec<(SlotId, T)>,
+}
+
 impl Node {
+    /// Lists the quiet slots of this primary. It waits for nothing, and calls `list` only for the slots
+    /// that may have keys of the database (R98).
+    pub(super) fn list_quiet_slots<T>(
+        &self,
+        database: u8,
+        list: impl Fn(SlotId) -> T,
+    ) -> Listed<T> {
+        let map = self.map();
+        let mut slots = map.slots_led_by(self.id);
+        // This time comes first: no write after the check renews what had expired by then (R76).
+        let now_ms = wall_clock::now_ms();
+        self.keep_quiet_slots(&mut slots, map.version());
+        let occupied = ring_slots(self.store.slots_with_keys(database));
+        let found = occupied.filter(|slot| slots.contains(*slot)).map(|slot| (slot, list(slot)));
+        let mut found: Vec<_> = wall_clock::as_of(now_ms, || found.collect());
+        // Like any read, the list counts only if role and leases still hold after it (R13).
+        self.keep_quiet_slots(&mut slots, map.version());
+        if !self.is_synced(self.inspect(Core::next_sync_position)) {
+            // A crash of a standalone server could take back what was seen in the other slots.
+            slots = slots.iter().filter(|slot| self.is_slot_synced(*slot)).collect();
+        }
+        found.retain(|(slot, _)| slots.contains(*slot));
+        Listed { slots, found }
+    }
+
+    /// Removes the slots that are not quiet, or all if another map is in force.
+    fn keep_quiet_slots(&self, slots: &mut SlotSet, version: Version) {
+        self.inspect(|core| {
+            if core.machine().map().version() == version {
+                slots.intersect(&core.machine().quiet_slots(clock::now()));
+            } else {
+                *slots = SlotSet::default();
+            }
+        });
+    }
+
     /// Waits until the published keys of these slots are complete. Returns the marks of those whose
     /// keys may be listed.
     pub fn begin_lists(&self, slots: &[SlotId]) -> Vec<ListMark> {

@@ -33,7 +33,7 @@ mod coordinator;
 mod forward;
 mod groups;
 pub(crate) mod key_pages;
-mod listing;
+pub(crate) mod listing;
 pub(crate) mod local;
 mod lock_keeper;
 mod mailbox;

@@ -123,6 +123,11 @@ pub fn engine_slot(slot: SlotId) -> bitcask::SlotId {
     id
 }
 
+/// Returns the ring's numbers of the engine's slots.
+pub(crate) fn ring_slots(slots: Vec<bitcask::SlotId>) -> impl Iterator<Item = SlotId> {
+    slots.into_iter().filter_map(|slot| SlotId::new(slot.index()))
+}
+
 /// Reads so much of a key's live value, if what must be read has at most `len_max` bytes.
 #[inline]
 pub(crate) fn get<'b>(

@@ -21,7 +21,7 @@ use names::{Cut, FieldExpiry, PagesId};
 use crate::node::Node;
 use crate::request::batch::{Batch, Outcome};
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
-use crate::storage::adapter::engine_slot;
+use crate::storage::adapter::{engine_slot, ring_slots};
 use crate::{clock, simulation, wall_clock};
 
 /// The pause between two rounds.
@@ -167,8 +167,7 @@ impl Sweeper<'_> {
     fn look_at_anchors(&mut self) -> Option<Vec<(SlotId, Epoch, Garbage)>> {
         let mut known = std::mem::take(&mut self.live);
         let mut all = Vec::new();
-        let anchored = self.node.store.anchored_slots().into_iter();
-        for slot in anchored.filter_map(|slot| SlotId::new(slot.index())) {
+        for slot in ring_slots(self.node.store.anchored_slots()) {
             let Some(epoch) = self.own_epoch(slot) else { continue };
             let garbage = self.find_garbage(slot, known.remove(&slot).unwrap_or_default())?;
             if !garbage.suspects.is_empty() || !garbage.cuts.is_empty() {

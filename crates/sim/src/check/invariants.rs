@@ -538,6 +538,9 @@ impl World {
                 wrong =
                     Some(format!("s{} is in epoch {} before it is logged", node + 1, status.epoch));
             }
+            if machine.is_wrongly_quiet(host.local(self.now), slot) {
+                wrong = Some(format!("s{} counts it as quiet, and it is not (R98)", node + 1));
+            }
             if machine.overlooks(slot) {
                 wrong =
                     Some(format!("s{} has something to do for it, and does not look", node + 1));

@@ -11,6 +11,9 @@
 //! The count loses a sixtieth of itself each second. Reads on replicas are not counted. Every
 //! member gets a similar part of a slot's reads, so slots can still be compared.
 //!
+//! A report measures only the slots that are new, in use, or about to be repeated. Merges shrink other
+//! slots too, so all are measured every [`MEASURE_ALL_EVERY`].
+//!
 //! | property | value |
 //! |---|---|
 //! | time to report all 1,365 slots of one of three servers | 1 s |
@@ -21,10 +24,13 @@
 
 use std::time::Duration;
 
+use crate::map::slot_set::SlotSet;
 use crate::types::{SlotId, SlotLoad, Time, millis};
 
 /// The shortest time between two reports.
 const TELL_EVERY: Duration = Duration::from_secs(1);
+/// How often idle slots are measured.
+const MEASURE_ALL_EVERY: Duration = Duration::from_secs(30);
 /// The most changed slots in one request: about 4 KB of text, so that a busy server's requests stay
 /// short.
 const CHANGED_COUNT_MAX: usize = 256;
@@ -50,6 +56,12 @@ pub(super) struct Loads {
     pub(super) from: Option<SlotId>,
     /// By the slots' numbers too.
     pub(super) rates: Vec<Option<Rate>>,
+    /// The slots that this server led at the last report.
+    led: SlotSet,
+    /// The slots whose loads may differ from what was reported.
+    pub(super) used: SlotSet,
+    /// When all slots are measured next.
+    all_due_at: Time,
 }
 
 /// How often a slot is used.
@@ -67,11 +79,31 @@ impl Loads {
         self.reported.clear();
         self.reported_at = None;
         self.from = None;
+        self.all_due_at = Time(0);
     }
 
-    /// Returns the loads to report now. `all` has the current loads, sorted by slot.
+    /// Takes the slots that this server leads, and returns those that the next report must measure.
+    pub(super) fn slots_to_measure(&mut self, led: SlotSet, now: Time) -> SlotSet {
+        let mut slots = led.clone();
+        if now >= self.all_due_at {
+            self.all_due_at = now + MEASURE_ALL_EVERY;
+        } else {
+            slots.remove_all(&self.led);
+        }
+        slots.add_all(&std::mem::take(&mut self.used));
+        slots.intersect(&led);
+        // One more than are repeated, because the next report begins there.
+        let in_turn = self.from.into_iter().flat_map(|from| led.iter_from(from)).chain(led.iter());
+        let idle = in_turn.filter(|slot| !slots.contains(*slot)).take(AGAIN_COUNT + 1).collect();
+        slots.add_all(&idle);
+        self.forget_others(led);
+        slots
+    }
+
+    /// Returns the loads to report now. `all` has the measured loads, sorted by slot.
     pub(super) fn next_report(&mut self, all: &[(SlotId, SlotLoad)]) -> Vec<(SlotId, SlotLoad)> {
-        self.forget_others(all);
+        let end = all.last().map_or(0, |(id, _)| usize::from(id.index()) + 1);
+        self.reported.resize(end.max(self.reported.len()), None);
         let first = all.partition_point(|(id, _)| Some(*id) < self.from);
         let mut news = Vec::new();
         let mut changed = Vec::new();
@@ -91,6 +123,7 @@ impl Loads {
                 changed.push((id, load));
             } else if is_changed {
                 left_over.get_or_insert(id);
+                self.used.insert(id);
             } else if again.len() < AGAIN_COUNT {
                 again.push((id, load));
             } else {
@@ -107,15 +140,18 @@ impl Loads {
         news
     }
 
-    /// Forgets what was reported of the slots that are not among these.
-    fn forget_others(&mut self, all: &[(SlotId, SlotLoad)]) {
-        let mut next = 0;
-        for index in all.iter().map(|(id, _)| usize::from(id.index())) {
-            let index_end = index.min(self.reported.len());
-            self.reported.get_mut(next..index_end).unwrap_or_default().fill(None);
-            next = index + 1;
+    /// Forgets the slots that are not among these. Their counts start again if they come back.
+    fn forget_others(&mut self, led: SlotSet) {
+        let mut lost = std::mem::replace(&mut self.led, led);
+        lost.remove_all(&self.led);
+        for index in lost.iter().map(|slot| usize::from(slot.index())) {
+            if let Some(reported) = self.reported.get_mut(index) {
+                *reported = None;
+            }
+            if let Some(rate) = self.rates.get_mut(index) {
+                *rate = None;
+            }
         }
-        self.reported.resize(next, None);
     }
 
     pub(super) fn is_due(&self, now: Time) -> bool {
@@ -154,6 +190,21 @@ mod tests {
     }
 
     #[test]
+    fn idle_slots_are_measured_in_turn_and_new_or_used_ones_at_once_r98() {
+        let report = |loads: &mut Loads, led_count, now| {
+            let slots = loads.slots_to_measure(SlotId::all().take(led_count).collect(), now);
+            loads.next_report(&Vec::from_iter(slots.iter().map(|id| (id, SlotLoad::of_len(1)))));
+            Vec::from_iter(slots.iter().map(SlotId::index))
+        };
+        let loads = &mut Loads::default();
+        assert_eq!(report(loads, 1000, Time(0)).len(), 1000);
+        assert_eq!(report(loads, 1000, Time(1)), Vec::from_iter(0..=8));
+        loads.used.extend([500, 2000].into_iter().filter_map(SlotId::new));
+        assert_eq!(report(loads, 1001, Time(2)), Vec::from_iter((8..=16).chain([500, 1000])));
+        assert_eq!(report(loads, 1001, Time(0) + MEASURE_ALL_EVERY).len(), 1001);
+    }
+
+    #[test]
     fn what_was_never_told_is_told_at_once_and_what_changed_in_turn() {
         let mut loads = Loads::default();
         assert_eq!(
@@ -168,7 +219,8 @@ mod tests {
             assert!(reported.len() <= CHANGED_COUNT_MAX + AGAIN_COUNT);
         }
         assert_eq!(loads.reported, vec![Some(SlotLoad::of_len(7)); all(7).len()]);
-        loads.next_report(&all(7)[5..9]);
+        loads.slots_to_measure(SlotId::all().collect(), Time(0));
+        loads.slots_to_measure(SlotId::all().skip(5).take(4).collect(), Time(0));
         assert_eq!(loads.reported.iter().flatten().count(), 4, "others are primary of the rest");
     }
 }

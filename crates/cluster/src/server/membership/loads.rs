@@ -14,26 +14,28 @@ impl Server {
         if self.config.is_standalone || !self.membership.ecs.loads.is_due(cx.now) {
             return Vec::new();
         }
-        let me = self.me();
+        let led = self.map.slots_led_by(self.me());
+        let read = self.slots_read_lately().collect();
         let loads = &mut self.membership.ecs.loads;
         let span = loads.reported_at.map_or(Duration::ZERO, |at| cx.now.since(at));
         loads.reported_at = Some(cx.now);
+        loads.used.add_all(&read);
         loads.rates.resize(self.replicas.len(), None);
-        let mut all = Vec::new();
-        for (((id, slot), replica), rate) in
-            self.map.slots().zip(&self.replicas).zip(&mut loads.rates)
-        {
-            if slot.primary_id() != Some(me) {
-                // The count starts again when this server becomes primary.
-                *rate = None;
-                continue;
-            }
+        let mut measured = Vec::new();
+        for id in loads.slots_to_measure(led, cx.now).iter() {
+            let index = usize::from(id.index());
+            let Some(replica) = self.replicas.get(index) else { continue };
+            let Some(rate) = loads.rates.get_mut(index) else { continue };
             let count = replica.op_count() + self.permits.read_count(id);
             let rate = rate.get_or_insert(Rate { count, parts: 0 });
             rate.note(count, span);
+            if rate.parts > 0 {
+                // Its rate is still falling.
+                loads.used.insert(id);
+            }
             let op_rate = rate.parts / RATE_PARTS;
-            all.push((id, SlotLoad { stored_len: cx.storage.slot_len(id), op_rate }));
+            measured.push((id, SlotLoad { stored_len: cx.storage.slot_len(id), op_rate }));
         }
-        loads.next_report(&all)
+        loads.next_report(&measured)
     }
 }

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::ecs_link::Ecs;
 use super::stopping::Stopping;
 use crate::map::Delta;
+use crate::map::slot_set::SlotSet;
 use crate::message::Change;
-use crate::server::slot_set::SlotSet;
 use crate::types::{Incarnation, Number, SlotId, Time};
 
 /// The state of membership that belongs to no single slot.
@@ -99,6 +99,18 @@ impl Membership {
 
     pub(crate) fn has_resignations(&self) -> bool {
         !self.resigning.is_empty()
+    }
+
+    /// Removes the slots from a set in which this server has asked to be replaced.
+    pub(crate) fn remove_resigning(&self, slots: &mut SlotSet) {
+        for slot in self.resigning.keys() {
+            slots.remove(*slot);
+        }
+    }
+
+    /// Has the next report of loads look at a slot, because clients use it.
+    pub(crate) fn note_use(&mut self, slot: SlotId) {
+        self.ecs.loads.used.insert(slot);
     }
 
     /// Has a slot checked regularly, until it has the right members and all are connected.

@@ -132,6 +132,11 @@ impl Server {
         self.repairs.comparisons.unverified.contains(&slot) && self.has_repairs()
     }
 
+    /// Returns whether any slot [is unverified](Self::is_unverified).
+    pub(crate) fn has_unverified_copies(&self) -> bool {
+        !self.repairs.comparisons.unverified.is_empty() && self.has_repairs()
+    }
+
     /// Returns whether this server must not ask for a member's removal, because its own copy is
     /// unverified and no other member could show what it lacks.
     pub(crate) fn needs_to_compare_with(&self, slot: SlotId, member: ServerId, now: Time) -> bool {

@@ -182,6 +182,7 @@ impl Server {
         if replica.is_learner() {
             cx.storage.keep_commit_point(slot);
         }
+        self.note_rest(slot);
     }
 
     /// Publishes records up to the commit points of many slots. Points of an old epoch are ignored:
@@ -208,5 +209,6 @@ impl Server {
             role.has_stopped = true;
             role.has_reads = false;
         }
+        self.note_rest(slot);
     }
 }

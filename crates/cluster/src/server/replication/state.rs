@@ -1,7 +1,7 @@
 //! The state of replication that belongs to no single slot or peer.
 
 use super::throttle::Throttle;
-use crate::server::slot_set::SlotSet;
+use crate::map::slot_set::SlotSet;
 use crate::types::Time;
 
 #[derive(Debug, Default)]

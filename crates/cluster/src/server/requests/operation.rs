@@ -88,6 +88,7 @@ impl Server {
             && let Some(replica) = self.replica_mut(slot)
         {
             replica.count_operation();
+            self.membership.note_use(slot);
         }
         match begun {
             Ok(Begun::Waits) => {}

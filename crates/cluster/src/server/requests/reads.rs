@@ -98,6 +98,11 @@ impl Server {
         self.permit(slot, now);
     }
 
+    /// Returns the slots whose permits are in use.
+    pub(crate) fn slots_read_lately(&self) -> impl Iterator<Item = SlotId> {
+        self.requests.permits_used.slots()
+    }
+
     /// Renews permits that are in use and end soon.
     pub(crate) fn renew_permits(&mut self, now: Time) {
         let mut used = std::mem::take(&mut self.requests.permits_used);

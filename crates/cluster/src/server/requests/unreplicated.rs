@@ -54,6 +54,7 @@ impl Server {
             Effect::Writes(outcome) => {
                 let lsn = replica.commit_write(write, outcome, storage)?;
                 self.events.add(slot, &events);
+                self.membership.note_use(slot);
                 outcome.reply(lsn)
             }
             Effect::Reports(reply) => Some(reply),
@@ -75,6 +76,7 @@ impl Server {
         let replica = self.replica_alone(slot, write.request_id(), storage)?;
         let lsn = replica.commit_write(write, Outcome::Replaced, storage)?;
         self.events.add(slot, &events);
+        self.membership.note_use(slot);
         Outcome::Replaced.reply(lsn)
     }
 
@@ -106,6 +108,7 @@ impl Server {
                 && let Some(replica) = self.replica_mut(slot)
             {
                 replica.note_direct_commit(lsn);
+                self.membership.note_use(slot);
             }
         }
         for slot in slots {

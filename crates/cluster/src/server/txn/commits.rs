@@ -140,7 +140,7 @@ impl Server {
         let lsn = self.write_step(slot, proposals, cx)?;
         if let Some(place) = place {
             let due_at = cx.now + time_to_tell(&others);
-            let table = self.transactions.tables.entry(slot).or_default();
+            let table = self.transactions.tables.get_or_add(slot);
             table.commits.fill(place, Committed { name, others, lsn, due_at });
             table.tidy_at = cx.now + TELL_EVERY;
         }
@@ -203,7 +203,7 @@ impl Server {
         }
         let tombstones = table.commits.free_tail().map(commit_key).map(place_tombstone).collect();
         if self.write_step(slot, tombstones, cx).is_ok() {
-            self.transactions.tables.entry(slot).or_default().commits.drop_free_tail();
+            self.transactions.tables.get_or_add(slot).commits.drop_free_tail();
         }
     }
 }

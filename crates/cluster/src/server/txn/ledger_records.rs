@@ -52,7 +52,7 @@ impl Server {
             }
         }
         if !table.is_empty() {
-            self.transactions.tables.insert(slot, table);
+            *self.transactions.tables.get_or_add(slot) = table;
         }
         !votes.has_unreadable && !commits.has_unreadable
     }

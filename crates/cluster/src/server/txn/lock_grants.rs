@@ -19,8 +19,8 @@ impl Server {
     pub(super) fn ask_for_locks(&mut self, slot: SlotId, op: OpId, lock: Lock, now: Time) {
         self.transactions.age_max = self.transactions.age_max.max(lock.age);
         let rank = Rank::of(&lock);
-        let candidate = Box::new(Candidate { op, lock, since: now, renewed_at: now });
-        self.transactions.tables.entry(slot).or_default().candidates.insert(rank, candidate);
+        let candidate = Candidate { op, lock, since: now, renewed_at: now };
+        self.transactions.tables.get_or_add(slot).candidates.insert(rank, candidate);
         self.transactions.grants_due.insert(slot);
     }
 
@@ -46,7 +46,7 @@ impl Server {
                 reserved.extend(candidate.lock.read.keys.iter().cloned());
                 true
             });
-            self.transactions.tables.entry(slot).or_default().candidates = candidates;
+            self.transactions.tables.get_or_add(slot).candidates = candidates;
         }
         self.transactions.grants_due.extend(due_again);
     }
@@ -180,7 +180,7 @@ impl Server {
 
     /// Forgets the locks of all slots, because this server stops.
     pub(crate) fn drop_all_locks(&mut self, cx: &mut Context<'_>) {
-        while let Some(slot) = self.transactions.tables.keys().next().copied() {
+        for slot in self.transactions.slots().clone().iter() {
             self.drop_locks(slot, cx);
         }
     }

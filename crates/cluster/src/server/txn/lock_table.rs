@@ -12,10 +12,13 @@
 //! contradict each other after damage or a forced recovery. Such a table is used without the
 //! assertions, until it is empty.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
+use smallvec::SmallVec;
+
 use super::places::Places;
+use super::small_map::SmallMap;
 use crate::event::OpId;
 use crate::rules::pages;
 use crate::server::HAS_SLOW_CHECKS;
@@ -35,7 +38,7 @@ pub(super) struct Holder {
     /// From then on, whoever wants one of its keys ends its locks, unless it has voted.
     pub(super) until: Time,
     /// Its keys, and what it has seen of each.
-    pub(super) keys: BTreeMap<Bytes, Seen>,
+    pub(super) keys: SmallMap<Bytes, Seen>,
     pub(super) open: Option<OpenVote>,
 }
 
@@ -102,22 +105,20 @@ pub(super) struct Resolving {
 /// The transactions of a slot.
 #[derive(Debug, Default)]
 pub(super) struct LockTable {
-    /// Holders and candidates are boxed. A slot mostly has one, and a map's first node has room for
-    /// eleven, which would make it too large for the allocator's quick path.
-    holders: BTreeMap<Name, Box<Holder>>,
+    holders: SmallMap<Name, Holder>,
     /// The holder of each locked key.
-    owners: BTreeMap<Bytes, Name>,
+    owners: SmallMap<Bytes, Name>,
     votes: Places<Name>,
     /// Whether two stored votes had the same key.
     has_contradiction: bool,
     /// The oldest first.
-    pub(super) candidates: BTreeMap<Rank, Box<Candidate>>,
+    pub(super) candidates: SmallMap<Rank, Candidate>,
     /// Since when they have let waiting scripts go first.
     pub(super) yielding_since: Option<Time>,
     pub(super) commits: Places<Committed>,
     /// When the records of free places for commits are deleted.
     pub(super) tidy_at: Time,
-    pub(super) resolving: VecDeque<Resolving>,
+    pub(super) resolving: SmallVec<[Resolving; 1]>,
 }
 
 impl Rank {
@@ -182,11 +183,11 @@ impl LockTable {
     }
 
     pub(super) fn holders(&self) -> impl Iterator<Item = (Name, &Holder)> {
-        self.holders.iter().map(|(name, holder)| (*name, &**holder))
+        self.holders.iter().map(|(name, holder)| (*name, holder))
     }
 
     pub(super) fn holder(&self, name: Name) -> Option<&Holder> {
-        self.holders.get(&name).map(Box::as_ref)
+        self.holders.get(&name)
     }
 
     pub(super) fn votes(&self) -> &Places<Name> {
@@ -217,14 +218,14 @@ impl LockTable {
         let is_exempt = self.is_exempt();
         let age = lock.age;
         let lifetime = Duration::from_millis(lock.lifetime_ms);
-        let new = || Box::new(Holder { age, lifetime, ..Holder::default() });
-        let holder = self.holders.entry(lock.name).or_insert_with(new);
+        let new = || Holder { age, lifetime, ..Holder::default() };
+        let holder = self.holders.get_or_insert_with(lock.name, new);
         holder.until = now + lifetime;
         holder.age = holder.age.min(age);
         let if_live = if lock.read.len_max.is_some() { Seen::Value } else { Seen::Existence };
         let keys = lock.read.keys.iter().zip(were_live);
         for (key, was_live) in keys.filter(|(key, _)| pages::stands_for_itself(key)) {
-            let seen = holder.keys.entry(key.clone()).or_default();
+            let seen = holder.keys.get_or_insert_with(key.clone(), Seen::default);
             if was_live {
                 *seen = if_live.max(*seen);
             }
@@ -292,9 +293,9 @@ impl LockTable {
         }
         self.votes.fill(open.place, name);
         // Once it has voted, its age and its lifetime no longer matter.
-        let holder = self.holders.entry(name).or_default();
+        let holder = self.holders.get_or_insert_with(name, Holder::default);
         for key in open.vote.keys() {
-            holder.keys.entry(key.clone()).or_default();
+            holder.keys.get_or_insert_with(key.clone(), Seen::default);
         }
         match &mut holder.open {
             Some(first) => first.later.push_back((open.place, open.vote)),
@@ -310,16 +311,12 @@ impl LockTable {
     /// If the place has no open vote, or a part that is not the next.
     pub(super) fn close(&mut self, place: usize, lsn: Lsn) {
         let holder = self.votes.free(place).and_then(|name| self.holders.get_mut(&name));
-        let Some(Holder { open: Some(open), keys, .. }) = holder.map(Box::as_mut) else {
+        let Some(Holder { open: Some(open), keys, .. }) = holder else {
             unreachable!("only an open vote is resolved")
         };
         assert!(open.place == place, "parts are resolved in order");
         self.votes.drop_free_tail();
-        self.resolving.push_back(Resolving {
-            lsn,
-            open_since: open.since,
-            heard_at: open.heard_at(),
-        });
+        self.resolving.push(Resolving { lsn, open_since: open.since, heard_at: open.heard_at() });
         if let Some((place, next)) = open.later.pop_front() {
             open.place = place;
             for key in std::mem::replace(&mut open.vote, next).keys() {
@@ -344,7 +341,7 @@ impl LockTable {
         true
     }
 
-    fn remove_holder(&mut self, name: Name) -> Option<Box<Holder>> {
+    fn remove_holder(&mut self, name: Name) -> Option<Holder> {
         let holder = self.holders.remove(&name)?;
         for key in holder.keys.keys() {
             self.owners.remove(key);

@@ -201,8 +201,8 @@ impl Server {
     /// Returns whether any slot has such a vote whose changes will soon be published.
     #[must_use]
     pub fn has_vote_from_before(&self, at: Time, now: Time) -> bool {
-        let slots = self.transactions.tables.keys();
-        let mut votes = slots.flat_map(|slot| self.votes_from_before(*slot, at));
+        let slots = self.transactions.slots().iter();
+        let mut votes = slots.flat_map(|slot| self.votes_from_before(slot, at));
         votes.any(|heard_at| now.since(heard_at) < self.stuck_after())
     }
 }

@@ -14,7 +14,7 @@
 //! | `overdue` | finishes transactions without their coordinator |
 //! | `ledger_records` | loads votes and commits for a new primary |
 //! | `backup_cuts` | the moment of a cluster's backup |
-//! | `state`, `lock_table`, `places` | the state, and its invariants |
+//! | `state`, `lock_tables`, `lock_table`, `places`, `small_map` | the state, and its invariants |
 //!
 //! **Owns** `Transactions`: the locks, open votes and commits of each slot.
 //!
@@ -28,9 +28,11 @@ mod key_reads;
 mod ledger_records;
 mod lock_grants;
 mod lock_table;
+mod lock_tables;
 mod lock_waits;
 mod overdue;
 mod places;
+mod small_map;
 mod staged_pages;
 mod state;
 mod step_writes;

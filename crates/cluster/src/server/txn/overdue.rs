@@ -39,7 +39,7 @@ impl Server {
         self.forget_old_waits(cx.now);
         self.ask_about_votes(cx);
         let mut untidy = Vec::new();
-        for (&slot, table) in &mut self.transactions.tables {
+        for (slot, table) in self.transactions.tables.iter_mut() {
             let commit_point =
                 self.replicas.get(usize::from(slot.index())).map(Replica::commit_point);
             table.resolving.retain(|vote| Some(vote.lsn) > commit_point);
@@ -56,13 +56,13 @@ impl Server {
         for slot in untidy {
             self.delete_forgotten_commits(slot, cx);
         }
-        self.transactions.tables.retain(|_, table| !table.is_empty());
+        self.transactions.tables.remove_empty();
     }
 
     /// Asks the home slots about the open votes that have been due for longest.
     fn ask_about_votes(&mut self, cx: &mut Context<'_>) {
         let mut due = Vec::new();
-        for (&slot, table) in &mut self.transactions.tables {
+        for (slot, table) in self.transactions.tables.iter_mut() {
             let votes = table.open_votes_mut().filter(|open| open.due_at <= cx.now);
             due.extend(votes.map(|open| (slot, open)));
         }

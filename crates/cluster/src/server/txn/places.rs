@@ -5,16 +5,18 @@
 
 use std::ops::Range;
 
+use smallvec::SmallVec;
+
 use crate::event::Refusal;
 use crate::txn::ledger::PLACE_COUNT_MAX;
 
 /// The places that have a record. `None` is free.
 #[derive(Debug)]
-pub(super) struct Places<T>(Vec<Option<T>>);
+pub(super) struct Places<T>(SmallVec<[Option<T>; 1]>);
 
 impl<T> Default for Places<T> {
     fn default() -> Self {
-        Self(Vec::new())
+        Self(SmallVec::new())
     }
 }
 

@@ -1,19 +1,17 @@
 //! The state of the transactions at one server, and its metrics.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::lock_table::LockTable;
+use super::lock_tables::LockTables;
 use crate::execution::KnownWaits;
+use crate::map::slot_set::SlotSet;
 use crate::server::server_machine::Server;
-use crate::server::slot_set::SlotSet;
 use crate::types::{SlotId, Time};
 
 /// The transactions in the slots with this server as primary.
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
-    /// Only slots that have a transaction have a table.
-    pub(super) tables: BTreeMap<SlotId, LockTable>,
+    pub(super) tables: LockTables,
     /// Slots whose requests for locks are checked when this step ends.
     pub(super) grants_due: SlotSet,
     /// When all tables were last checked for what is overdue.
@@ -54,6 +52,11 @@ impl Transactions {
         self.prolonged_at >= Some(at)
     }
 
+    /// Returns the slots that have a transaction, or had one a moment ago.
+    pub(crate) fn slots(&self) -> &SlotSet {
+        self.tables.slots()
+    }
+
     /// Returns whether no slot has a transaction.
     pub(crate) fn is_idle(&self) -> bool {
         self.tables.is_empty()
@@ -65,14 +68,14 @@ impl Server {
     #[must_use]
     pub fn transaction_counts(&self, now: Time) -> TransactionCounts {
         let mut counts = self.transactions.counts.clone();
-        for (slot, table) in &self.transactions.tables {
+        for (slot, table) in self.transactions.tables.iter() {
             counts.holder_count +=
                 table.holders().filter(|(_, holder)| !holder.has_expired(now)).count();
             counts.open_count += table.votes().iter().count();
             for open in table.open_votes() {
                 let age = now.since(open.since);
                 if now.since(open.heard_at()) >= self.stuck_after() {
-                    counts.stuck.push((*slot, open.vote.home, age));
+                    counts.stuck.push((slot, open.vote.home, age));
                 }
             }
         }

@@ -45,7 +45,7 @@ impl Server {
         };
         let proposals = resolving_batch(edits, place, table.votes());
         let lsn = self.write_step(slot, proposals, cx)?;
-        self.transactions.tables.entry(slot).or_default().close(place, lsn);
+        self.transactions.tables.get_or_add(slot).close(place, lsn);
         self.wake_lock_waiters(slot);
         Ok(if is_last_part { Done::Written(lsn) } else { Done::Told(Answer::Undecided) })
     }

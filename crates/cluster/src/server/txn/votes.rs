@@ -59,7 +59,7 @@ impl Server {
         if is_long {
             open.prolong(cx.now);
         }
-        let table = self.transactions.tables.entry(slot).or_default();
+        let table = self.transactions.tables.get_or_add(slot);
         if is_part {
             table.add_part(open);
         } else {

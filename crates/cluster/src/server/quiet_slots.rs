@@ -1,0 +1,82 @@
+//! Finds the *quiet* slots without looking at them (R98).
+//!
+//! A quiet slot may be read here. At its primary it also has no pending record, lock, vote or learner,
+//! so its published keys are complete (R77: a list waits for votes and pending renewals). A question
+//! about all slots treats the quiet ones alike, and visits only the others.
+//!
+//! ```text
+//! quiet = leased (by replica set) ∩ at rest (noted when a slot changes) − resigning − unverified − in a transaction
+//! ```
+//!
+//! A slot that is wrongly left out only costs a visit.
+
+use super::replication::{Phase, RoleState};
+use super::server_machine::Server;
+use crate::map::slot_set::SlotSet;
+use crate::types::{SlotId, Time};
+
+impl Server {
+    /// Returns the quiet slots.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn quiet_slots(&self, now: Time) -> SlotSet {
+        if !self.membership.is_registered()
+            || self.has_stopped()
+            || self.disk.has_failed()
+            || self.has_unverified_copies()
+        {
+            return SlotSet::default();
+        }
+        let mut quiet = self.map.slots_like(|newest| self.has_leases_for(newest, now));
+        quiet.intersect(&self.at_rest);
+        // A write that began at the very end of a step is noted only in the next.
+        quiet.remove_all(&self.touched);
+        quiet.remove_all(self.transactions.slots());
+        self.membership.remove_resigning(&mut quiet);
+        quiet
+    }
+
+    /// Returns whether this server has the leases that its role in the map needs for reads (R13, R14).
+    fn has_leases_for(&self, slot: SlotId, now: Time) -> bool {
+        if mutant!("a slot quiet without leases") {
+            return true;
+        }
+        let listed = self.map.slot(slot);
+        let Some(primary) = listed.primary_id() else { return false };
+        if primary == self.me() {
+            // A learner that is about to join must give a lease too (R22).
+            return listed.learner.is_none()
+                && listed.backups.iter().all(|id| self.has_lease(slot, *id, now));
+        }
+        listed.is_member(self.me()) && self.read_lease_until(slot, primary) > Some(now)
+    }
+
+    /// Notes whether a slot is at rest, after its role, its phase or its pending records have changed.
+    pub(super) fn note_rest(&mut self, slot: SlotId) {
+        if self.is_at_rest(slot) {
+            self.at_rest.insert(slot);
+        } else {
+            self.at_rest.remove(slot);
+        }
+    }
+
+    fn is_at_rest(&self, slot: SlotId) -> bool {
+        self.replica(slot).is_some_and(|replica| match replica.role() {
+            RoleState::None => false,
+            RoleState::Follower(role) => role.has_reads,
+            RoleState::Primary(primary) => {
+                primary.phase() == Phase::Serving && replica.pending.is_empty()
+            }
+        })
+    }
+
+    /// Returns whether a slot counts as quiet although a visit would show otherwise. This must never
+    /// happen.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_wrongly_quiet(&self, now: Time, slot: SlotId) -> bool {
+        self.at_rest.contains(slot)
+            && !(self.is_at_rest(slot) && self.can_read(now, slot))
+            && self.quiet_slots(now).contains(slot)
+    }
+}
