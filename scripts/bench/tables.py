@@ -106,5 +106,5 @@ TABLES = {
             median_of("Valkey, 20 ms", "valkey", suffix="-20ms"),
         ),
     ),
-    "processor": Table("µs", (*names("count-cpu-", "set-get mset50 del1000 script pipeline setbit"), "count-info"), BESIDE_REDIS),
+    "processor": Table("µs", (*names("count-cpu-", "set-get mset50 del1000 script pipeline setbit"), *names("count-", "info dbsize scan")), BESIDE_REDIS),
 }
