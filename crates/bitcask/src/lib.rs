@@ -133,7 +133,7 @@ pub use found::Found;
 pub use keydir::Intent;
 pub use keydir::entry::EntryInfo;
 #[doc(hidden)]
-pub use keydir::{CACHED_LEN_MAX, Sampled, Usage};
+pub use keydir::{CACHED_LEN_MAX, Sampled, Usage, UsageSums};
 pub use lsn::Lsn;
 pub use merge::run::MergeReport;
 #[cfg(feature = "mutants")]

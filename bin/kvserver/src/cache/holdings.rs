@@ -1,43 +1,33 @@
 //! Measures what this server's databases take, and how full its disk and its memory are.
 
 use bitcask::Usage;
-use cluster::{Map, ServerId, SlotId};
+use cluster::{Map, ServerId, SlotId, SlotSet};
 use eviction::{Amounts, Holdings, Report, Settings, Space};
-use names::DATABASE_COUNT;
-use node::{Node, engine_slot};
+use node::Node;
 
 use crate::context::ServerContext;
 
 /// Returns the slots whose primary a server is.
-pub(super) fn primary_slots(map: &Map, id: ServerId) -> impl Iterator<Item = SlotId> {
-    map.slots().filter(move |(_, slot)| slot.primary_id() == Some(id)).map(|(slot, _)| slot)
+pub(super) fn primary_slots(map: &Map, id: ServerId) -> SlotSet {
+    map.slots_like(|slot| map.slot(slot).primary_id() == Some(id))
 }
 
-/// Returns what each database takes in some slots.
-pub(super) fn amounts(common: &ServerContext, slots: impl Iterator<Item = SlotId>) -> Amounts {
-    let mut sums = [Usage::default(); DATABASE_COUNT as usize];
-    for slot in slots {
-        common.store.add_usage(engine_slot(slot), &mut sums);
-    }
-    Amounts(sums.map(Into::into))
-}
-
-/// Brings the measurements of all slots up to date. It may read the disk.
-pub(super) fn measure(common: &ServerContext, node: &Node, settings: &Settings) {
-    let counted = settings.counted_databases();
-    for (slot, _) in node.map().slots() {
-        common.store.measure(engine_slot(slot), counted.0);
-    }
+/// Returns the engine's usage of each database in the planner's form.
+pub(super) fn amounts(databases: &[Usage]) -> Amounts {
+    Amounts(std::array::from_fn(|index| databases.get(index).copied().unwrap_or_default().into()))
 }
 
 /// Returns this server's report. It reads no file.
 pub(super) fn report(common: &ServerContext, node: &Node, settings: &Settings) -> Report {
     let map = node.map();
     let (id, _) = node.identity();
-    let primary = amounts(common, primary_slots(&map, id));
+    let slots = primary_slots(&map, id);
+    let is_primary =
+        |slot: bitcask::SlotId| SlotId::new(slot.index()).is_some_and(|slot| slots.contains(slot));
+    let usage = common.store.usage(map.version().0, is_primary);
+    let primary = amounts(&usage.selected);
     // Copies that are still being made count too, because they take the same space.
-    let all_slots = map.slots().map(|(slot, _)| slot);
-    let held = if node.is_standalone() { primary } else { amounts(common, all_slots) };
+    let held = amounts(&usage.all);
     let files_len = common.store.stats().disk_len;
     let disk = common
         .store

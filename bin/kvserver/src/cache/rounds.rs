@@ -193,7 +193,7 @@ impl Rounds {
     fn round(&mut self, settings: &Arc<Settings>, until_ms: u64) -> Duration {
         let common = Arc::clone(&self.common);
         let node = Arc::clone(&self.node);
-        holdings::measure(&common, &node, settings);
+        common.store.measure(settings.counted_databases().0);
         let before = lock(&common.rounds.measured).replace(Arc::clone(settings));
         let others = questions::ask_reports(&node);
         let own = holdings::report(&common, &node, settings);

@@ -11,12 +11,13 @@ use crate::context::ServerContext;
 
 /// Returns a sample from the slots whose primary this server is.
 pub(super) fn sample(common: &ServerContext, node: &Arc<Node>, task: &Task) -> Vec<Candidate> {
-    let mut slots: Vec<_> = primary_slots(&node.map(), node.identity().0).collect();
+    let mut slots: Vec<_> = primary_slots(&node.map(), node.identity().0).iter().collect();
     fastrand::shuffle(&mut slots);
     let mut progress = SampleProgress::default();
     let mut sample = Vec::new();
     for slot in slots {
-        let key_count = amounts(common, std::iter::once(slot)).evictable(task.pool).key_count;
+        let held = common.store.with_usage_in(engine_slot(slot), amounts);
+        let key_count = held.evictable(task.pool).key_count;
         let count = task.slot_sample_count(key_count, progress).try_into().unwrap_or(usize::MAX);
         if count > 0 {
             let is_wanted = |database, has_expiry| task.takes(database, has_expiry);

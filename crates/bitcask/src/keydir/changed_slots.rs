@@ -36,7 +36,23 @@ impl Default for ChangedSlots {
     }
 }
 
+/// The changed slots of each reader.
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    pub(super) totals: ChangedSlots,
+    pub(super) key_counts: ChangedSlots,
+    /// The slots whose ledgers may lack something.
+    pub(super) ledgers: ChangedSlots,
+    pub(super) usage: ChangedSlots,
+}
+
 impl ChangedSlots {
+    pub(super) fn insert_all(&self) {
+        for word in &self.0 {
+            word.store(u64::MAX, Ordering::SeqCst);
+        }
+    }
+
     pub(super) fn insert(&self, slot: SlotId) {
         let index = usize::from(slot.index());
         if let Some(word) = self.0.get(index / WORD_LEN) {
@@ -58,7 +74,7 @@ impl ChangedSlots {
 pub(crate) struct SlotGuard<'a> {
     pub(super) slot: MutexGuard<'a, Slot>,
     pub(super) id: SlotId,
-    pub(super) changed: &'a [ChangedSlots; 2],
+    pub(super) changed: &'a Changes,
 }
 
 impl SlotGuard<'_> {
@@ -87,7 +103,10 @@ impl SlotGuard<'_> {
     #[cold]
     fn mark(&mut self) {
         self.slot.is_marked = true;
-        self.changed.iter().for_each(|changed| changed.insert(self.id));
+        let Changes { totals, key_counts, ledgers, usage } = self.changed;
+        for changed in [totals, key_counts, ledgers, usage] {
+            changed.insert(self.id);
+        }
     }
 }
 

@@ -20,6 +20,7 @@ mod request_table;
 mod slot_index;
 mod table;
 mod totals;
+mod usage_sums;
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -34,7 +35,7 @@ use crate::lsn::Lsn;
 use crate::rules::{commit_points, tombstones};
 use crate::slot_id::{Generation, SlotId};
 use cache_budget::CacheBudget;
-use changed_slots::ChangedSlots;
+use changed_slots::Changes;
 pub(crate) use changed_slots::SlotGuard;
 pub(crate) use pending_table::{Pending, PendingTable};
 pub use prefetch::Intent;
@@ -45,6 +46,9 @@ pub(crate) use slot_index::Holding;
 pub(crate) use table::{ENTRY_LEN, INDEX_ENTRY_LEN, Published, Table};
 pub use table::{Sampled, Usage};
 use totals::{KeptKeyCounts, KeptTotals};
+use usage_sums::KeptUsage;
+pub(crate) use usage_sums::Measuring;
+pub use usage_sums::UsageSums;
 
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
@@ -142,10 +146,11 @@ pub(crate) struct Keydir {
     slots: Box<[Mutex<Slot>]>,
     hasher: RandomState,
     cache_budget: Arc<CacheBudget>,
-    /// The slots whose shares are outdated: in `totals`, and in `key_counts`.
-    changed: [ChangedSlots; 2],
+    /// The slots whose shares in the sums below are outdated.
+    changed: Changes,
     totals: Mutex<KeptTotals>,
     key_counts: Mutex<KeptKeyCounts>,
+    usage: Mutex<KeptUsage>,
     /// The seconds since the opening, by which uses of keys are stamped.
     use_time_s: AtomicU32,
 }
@@ -158,9 +163,10 @@ impl Keydir {
             slots,
             hasher: RandomState::default(),
             cache_budget: CacheBudget::new(cache_len),
-            changed: Default::default(),
+            changed: Changes::default(),
             totals: Mutex::default(),
             key_counts: Mutex::default(),
+            usage: Mutex::default(),
             use_time_s: AtomicU32::new(0),
         }
     }

@@ -121,20 +121,20 @@ impl SlotKeyCounts {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Keydir {
     /// Locks a slot that has changed, so that its next change is noted again.
-    fn lock_changed(&self, slot: SlotId) -> MutexGuard<'_, Slot> {
+    pub(super) fn lock_changed(&self, slot: SlotId) -> MutexGuard<'_, Slot> {
         let mut slot = lock(self.mutex(slot));
         slot.is_marked = false;
         slot
     }
 
     fn present_totals(&self) -> MutexGuard<'_, KeptTotals> {
-        let [changed, _] = &self.changed;
+        let changed = &self.changed.totals;
         let mut kept = lock(&self.totals);
         let KeptTotals { sum, shares, index } = &mut *kept;
         shares.resize(SLOT_COUNT.into(), Totals::default());
@@ -164,7 +164,7 @@ impl Keydir {
     }
 
     fn present_key_counts(&self, now_ms: u64) -> MutexGuard<'_, KeptKeyCounts> {
-        let [_, changed] = &self.changed;
+        let changed = &self.changed.key_counts;
         let mut kept = lock(&self.key_counts);
         let KeptKeyCounts { sums, shares, counted_at_ms, until_ms } = &mut *kept;
         shares.resize(SLOT_COUNT.into(), SlotKeyCounts::default());

@@ -3,7 +3,7 @@
 
 use std::cell::Cell;
 
-use crate::keydir::{Sampled, SlotGuard, Usage};
+use crate::keydir::{Measuring, Sampled, SlotGuard, Usage, UsageSums};
 use crate::reserved::{ANCHOR, PREFIX, Space};
 use crate::slot_id::SlotId;
 use crate::store::Store;
@@ -55,17 +55,23 @@ impl Store {
         keydir.lock(slot).table.coldness(hash, key, keydir.use_time_s())
     }
 
-    /// Brings a slot's [usage](Self::add_usage) up to date, for which it reads the anchors of new
+    /// Brings the [usage](Self::usage) up to date, for which it reads the anchors of new
     /// collections. The databases with a bit in `counted_databases` count uses from now on.
-    pub fn measure(&self, slot: SlotId, counted_databases: u32) {
+    pub fn measure(&self, counted_databases: u32) {
+        let is_memory_short = self.engine.memory_pressure.wants_memory();
+        let measuring = Measuring { counted_databases, is_memory_short };
+        self.engine.keydir.measure_changed(measuring, |slot| self.measure_slot(slot, measuring));
+    }
+
+    fn measure_slot(&self, slot: SlotId, measuring: Measuring) {
         let keydir = &self.engine.keydir;
         let Ok((_, mut locked)) = keydir.lock_living(slot) else { return };
         // The tombstone of an evicted key takes another place than its value had.
-        if self.engine.memory_pressure.wants_memory() {
-            locked.table.compact_early(keydir.hasher());
+        if measuring.is_memory_short {
+            locked.change_memory(|slot| slot.table.compact_early(keydir.hasher()));
         }
         let table = locked.unmarked_table();
-        table.count_uses_of(counted_databases, keydir.use_time_s());
+        table.count_uses_of(measuring.counted_databases, keydir.use_time_s());
         let new_anchors = table.open_ledger();
         drop(locked);
         for id in new_anchors {
@@ -86,11 +92,19 @@ impl Store {
             locked.table.count_uses_of(0, keydir.use_time_s());
             locked.table.close_ledger();
         }
+        keydir.forget_usage();
     }
 
-    /// Adds what each database takes in a [measured](Self::measure) slot to `sums`.
-    pub fn add_usage(&self, slot: SlotId, sums: &mut [Usage]) {
-        self.engine.keydir.lock(slot).table.add_usage(sums);
+    /// Returns what each database takes in the [measured](Self::measure) slots, and in a selection
+    /// of them. It visits only the slots that have changed, so another selection needs another
+    /// `version`.
+    pub fn usage(&self, version: u64, is_selected: impl Fn(SlotId) -> bool) -> UsageSums {
+        self.engine.keydir.usage(version, is_selected)
+    }
+
+    /// Gives `look` what each database takes in one measured slot, which is locked meanwhile.
+    pub fn with_usage_in<T>(&self, slot: SlotId, look: impl FnOnce(&[Usage]) -> T) -> T {
+        look(self.engine.keydir.lock(slot).table.usage())
     }
 
     /// Returns up to `count` random keys of a slot that have a value, which may have expired.

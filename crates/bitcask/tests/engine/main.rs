@@ -27,3 +27,4 @@ mod slot_index;
 mod small;
 mod sweeps;
 mod threads;
+mod usage;

@@ -43,14 +43,14 @@ impl Usage {
         }
     }
 
-    fn add(&mut self, other: Self) {
+    pub(in crate::keydir) fn add(&mut self, other: Self) {
         self.key_count += other.key_count;
         self.expiring_count += other.expiring_count;
         self.len += other.len;
         self.memory_len += other.memory_len;
     }
 
-    fn subtract(&mut self, other: Self) {
+    pub(in crate::keydir) fn subtract(&mut self, other: Self) {
         self.key_count -= other.key_count;
         self.expiring_count -= other.expiring_count;
         self.len -= other.len;
@@ -211,11 +211,8 @@ impl Table {
         }
     }
 
-    /// Adds what each database takes to `sums`, if there is a ledger.
-    pub(crate) fn add_usage(&self, sums: &mut [Usage]) {
-        let own = self.ledger.iter().flat_map(|ledger| &ledger.databases);
-        for (sum, usage) in sums.iter_mut().zip(own) {
-            sum.add(*usage);
-        }
+    /// Returns what each database takes, if there is a ledger.
+    pub(crate) fn usage(&self) -> &[Usage] {
+        self.ledger.as_ref().map_or(&[], |ledger| &ledger.databases)
     }
 }

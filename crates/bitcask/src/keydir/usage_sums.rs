@@ -1,0 +1,95 @@
+//! Sums of the slots' ledgers. Eviction asks for them many times a second, so they are kept as the
+//! other [totals](super::totals) are, and only the slots that have changed are visited (R98).
+
+use smallvec::SmallVec;
+
+use super::totals::lock;
+use super::{Keydir, Usage};
+use crate::slot_id::{SLOT_COUNT, SlotId};
+
+/// What each database takes, up to the highest that was used.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct UsageSums {
+    /// In all slots.
+    pub all: Vec<Usage>,
+    /// In the slots that the caller has selected.
+    pub selected: Vec<Usage>,
+}
+
+/// The settings by which slots are measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Measuring {
+    /// A bit for each database whose keys count their uses.
+    pub(crate) counted_databases: u32,
+    pub(crate) is_memory_short: bool,
+}
+
+/// The sums, and each slot's share. The shares are made at the first question.
+#[derive(Debug, Default)]
+pub(super) struct KeptUsage {
+    sums: UsageSums,
+    shares: Vec<Share>,
+    selection_version: Option<u64>,
+    measuring: Option<Measuring>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Share {
+    databases: SmallVec<[Usage; 1]>,
+    is_selected: bool,
+}
+
+impl UsageSums {
+    /// Adds a share to the sums that it belongs to, or subtracts it.
+    fn apply(&mut self, share: &Share, operation: fn(&mut Usage, Usage)) {
+        let apply_to = |sums: &mut Vec<Usage>| {
+            sums.resize(sums.len().max(share.databases.len()), Usage::default());
+            for (sum, usage) in sums.iter_mut().zip(&share.databases) {
+                operation(sum, *usage);
+            }
+        };
+        apply_to(&mut self.all);
+        if share.is_selected {
+            apply_to(&mut self.selected);
+        }
+    }
+}
+
+impl Keydir {
+    /// Gives `measure` the slots that have changed since the last call, or all if the settings have.
+    /// `measure` may change a slot's ledger without marking the slot.
+    pub(crate) fn measure_changed(&self, measuring: Measuring, mut measure: impl FnMut(SlotId)) {
+        if lock(&self.usage).measuring.replace(measuring) != Some(measuring) {
+            self.changed.ledgers.insert_all();
+        }
+        self.changed.ledgers.drain(|slot| {
+            drop(self.lock_changed(slot));
+            measure(slot);
+            self.changed.usage.insert(slot);
+        });
+    }
+
+    /// Frees the sums. The next measurement and the next question visit all slots.
+    pub(crate) fn forget_usage(&self) {
+        *lock(&self.usage) = KeptUsage::default();
+    }
+
+    /// Implements [`Store::usage`](crate::Store::usage). The caller must have no slot locked.
+    pub(crate) fn usage(&self, version: u64, is_selected: impl Fn(SlotId) -> bool) -> UsageSums {
+        let mut kept = lock(&self.usage);
+        let KeptUsage { sums, shares, selection_version, .. } = &mut *kept;
+        shares.resize(SLOT_COUNT.into(), Share::default());
+        if selection_version.replace(version) != Some(version) {
+            self.changed.usage.insert_all();
+        }
+        self.changed.usage.drain(|slot| {
+            let Some(share) = shares.get_mut(usize::from(slot.index())) else { return };
+            sums.apply(share, Usage::subtract);
+            share.databases = SmallVec::from_slice(self.lock_changed(slot).table.usage());
+            share.is_selected = is_selected(slot);
+            sums.apply(share, Usage::add);
+        });
+        sums.clone()
+    }
+}
