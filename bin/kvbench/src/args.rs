@@ -132,6 +132,11 @@ pub(crate) struct Args {
     #[arg(long, value_name = "COUNT", default_value = "1", value_parser = number::count)]
     pub(crate) runs: u64,
 
+    /// Seed of the first run's requests. Each further run takes the next. A repeated seed asks for the same keys, which
+    /// a server may have cached
+    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
+    pub(crate) seed: u32,
+
     /// Print one JSON object instead of a table
     #[arg(long)]
     pub(crate) json: bool,

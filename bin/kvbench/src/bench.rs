@@ -43,7 +43,7 @@ pub(crate) fn run(plan: &Plan, out: &mut dyn Write) -> Result<()> {
         plan.targets.iter().map(|target| Series::new(target.clone())).collect();
     for number in 0..plan.runs {
         for (bench, series) in benches.iter_mut().zip(&mut all) {
-            let found = bench.run(number)?;
+            let found = bench.run(u64::from(plan.seed) + number)?;
             total.merge(&found.stats);
             series.runs.push(Summary::new(&found));
         }

@@ -97,6 +97,7 @@ pub(crate) struct Plan {
     pub(crate) workload: Workload,
     pub(crate) load: bool,
     pub(crate) runs: u64,
+    pub(crate) seed: u32,
     pub(crate) format: Format,
 }
 
@@ -144,7 +145,7 @@ impl TryFrom<Args> for Plan {
             (false, Some(title)) => Format::Row(title),
             (false, None) => Format::Table,
         };
-        Ok(Self { targets, workload, load: args.load, runs: args.runs, format })
+        Ok(Self { targets, workload, load: args.load, runs: args.runs, seed: args.seed, format })
     }
 }
 

@@ -99,7 +99,7 @@ impl<'a> TargetBench<'a> {
         self.run_workers((&routes, None), setups.collect(), depth, &bar, |ops, _| ops)
     }
 
-    /// Makes one measurement. `number` counts the runs from 0.
+    /// Makes one measurement. Runs with the same `number` choose the same keys.
     ///
     /// # Errors
     /// If the server cannot be reached, closes a connection or speaks another protocol.

@@ -56,7 +56,7 @@ fn help_names_every_flag_with_its_default() {
     assert_eq!(output.status.code(), Some(0));
     let help = text(&output.stdout);
     let all = "--server|--proto|--compare|--connections|--depth|--mix|--dist|--keys|--key-bytes|\
-        --value-bytes|--load|--rate|--warmup|--duration|--ops|--runs|--json|--row|\
+        --value-bytes|--load|--rate|--warmup|--duration|--ops|--runs|--seed|--json|--row|\
         [default: 50]|[default: 1m]|YCSB";
     for flag in all.split('|') {
         assert!(help.contains(flag), "{flag}");
@@ -120,6 +120,19 @@ fn an_honest_server_of_each_protocol_gets_a_clean_report() {
             assert!(run["ops_per_second"].as_f64().unwrap() > 0.0);
         }
     }
+}
+
+#[test]
+fn the_same_seed_sends_the_same_requests_and_each_further_run_takes_the_next() {
+    let server = fake::start("ringcask", Manner::Honest);
+    let get_counts = |seed: u32| {
+        let args = format!("--load --json --mix mixed=50 --ops 1000 --runs 2 --seed {seed}");
+        let report = json(&bench("ringcask", server, &args));
+        [0, 1].map(|run| report["targets"][0]["runs"][run]["gets"].as_u64().unwrap())
+    };
+    let [first, second] = get_counts(6);
+    assert_ne!(first, second);
+    assert_eq!(get_counts(7)[0], second);
 }
 
 #[test]
