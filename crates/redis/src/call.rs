@@ -64,6 +64,12 @@ impl Failure {
     const NO_NEWER_COMMANDS: Self =
         Self(Cow::Borrowed("ERR this command needs Ringcask 0.1.13 or later on all servers"));
 
+    /// Returns the error for a key or a value of more than `len_max` bytes.
+    #[cold]
+    fn too_long(what: &str, len_max: usize) -> Self {
+        format!("ERR a {what} has at most {len_max} bytes").into()
+    }
+
     /// Returns whether the cluster's format level is too low (R48). That refuses a whole request.
     pub(crate) fn is_missing_level(&self) -> bool {
         [Self::NO_COLLECTIONS, Self::NO_MESSAGES, Self::NO_REDIS_74, Self::NO_NEWER_COMMANDS]
@@ -256,9 +262,7 @@ impl CallContext {
             _ if bitcask::reserved::is_reserved(key) && !mutant!("a client writes a page") => {
                 Err("ERR this key is reserved for the servers".into())
             }
-            len if len > self.key_len_max => {
-                Err(format!("ERR a key has at most {} bytes", self.key_len_max).into())
-            }
+            len if len > self.key_len_max => Err(Failure::too_long("key", self.key_len_max)),
             len if self.database > 0 => check_name_len(DATABASE_PREFIX_LEN + len),
             _ => Ok(()),
         }
@@ -319,8 +323,7 @@ impl<'a> Call<'a> {
             return Err("ERR Please specify at least one argument for this redis lib call");
         };
         let arg_count = args.len();
-        let whole =
-            Some(name).filter(|name| !name.contains(&b'|')).and_then(|name| (cx.find)(name));
+        let whole = (cx.find)(name).filter(|found| !found.is(Flag::Sub));
         let sub = || (cx.find)(&[name, &b"|"[..], args.get(1)?].concat());
         let command = whole.or_else(sub).ok_or("ERR Unknown Redis command called from script")?;
         if !command.has_right_arity(arg_count) {
@@ -440,6 +443,7 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the keys among the arguments. For a script, these are the keys that it declares.
+    #[inline]
     pub(crate) fn named_keys(&self) -> impl Iterator<Item = &[u8]> {
         let indexes = if self.is_script() { self.declared_indexes() } else { self.key_indexes() };
         indexes.map(|index| self.arg(index))
@@ -494,14 +498,14 @@ impl<'a> Call<'a> {
         let CallContext { key_len_max, value_len_max, .. } = self.cx;
         if self.command.has_fixed_key() {
             self.cx.check_key_len(self.key())?;
-        } else {
+        } else if self.args.len() > 1 {
             self.key_indexes().try_for_each(|at| self.cx.check_key_len(self.arg(at)))?;
         }
         match self.args.iter().all(|arg| arg.len() <= value_len_max.max(key_len_max)) {
             true => Ok(()),
             // A payload holds a whole collection. Its elements are checked when they are read.
             false if self.command.is(Flag::Unpacks) && self.cx.has_newer_commands => Ok(()),
-            false => Err(format!("ERR a value has at most {value_len_max} bytes").into()),
+            false => Err(Failure::too_long("value", value_len_max)),
         }
     }
 
@@ -519,6 +523,7 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the call with its own copy of the arguments.
+    #[inline]
     pub(crate) fn to_owned(&self) -> Call<'static> {
         let args = self.args.iter().map(|arg| Cow::Owned(arg.to_vec())).collect();
         Call { command: self.command, args, cx: self.cx, script: self.script.clone() }

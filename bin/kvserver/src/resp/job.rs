@@ -111,7 +111,8 @@ fn profile_of(request: &Request<'_>, slot: SlotId, shape: u64, node: &Node) -> P
     } else {
         None
     };
-    let is_spanning = node.is_spanning(request.keys(), request.may_be_forwarded());
+    let is_spanning =
+        !node.is_standalone() && node.is_spanning(request.keys(), request.may_be_forwarded());
     Profile { nature, slot, is_spanning, has_script, expected_exit }
 }
 
@@ -126,12 +127,13 @@ impl<'a> Job<'a> {
     }
 
     fn with_reach(node: &Node, reach: Option<&Arc<Reach>>, request: Request<'a>) -> Self {
+        let key = request.key();
         // A request that clears a slot names the slot instead of a key.
         let token = match request.cleared_position().and_then(SlotId::new) {
             Some(slot) => slot.first_token(),
             // The keys of strings are too many to repeat soon.
-            None if request.is_simple() => token_of(request.key()),
-            None => cached_token_of(request.key()),
+            None if request.is_simple() => token_of(key),
+            None => cached_token_of(key),
         };
         // Scripts, transactions, and commands for collections or several keys.
         let may_run_long = !request.is_simple();
@@ -153,7 +155,7 @@ impl<'a> Job<'a> {
             is_script: may_run_long,
             is_spanning: choice.is_coordinated,
         };
-        node.note_request(request.key());
+        node.note_request(key);
         let refused = node.refused_databases();
         let needs_run = refused.has(request.database()) || request.noloop_client().is_some();
         Self {
@@ -455,7 +457,9 @@ impl Compute for Job<'_> {
         };
         let (notices, tally) =
             Tally::of(|| self.reading(|| self.request.run_at(time, &mut stored, &mut reply)));
-        stored.announcer.finish(stored.records);
+        if !self.event_classes.is_empty() {
+            stored.announcer.finish(stored.records);
+        }
         // Its messages and hints travel with the reply, because the client's server sends them.
         self.with_tally(notices.around(reply), tally)
     }

@@ -137,13 +137,11 @@ impl Store {
         if let Some((_, value)) = locked.table.cached_value(hash, key) {
             return measure(value);
         }
-        let Some(entry) = locked.table.find(hash, key).filter(|it| !it.is_tombstone) else {
-            return 0;
-        };
         match self.read_file(locked, hash, key, CACHED_LEN_MAX, &mut Vec::new()) {
             Ok(found) => found.map_or(0, |found| measure(found.value)),
+            Err(Error::Limit { len, .. }) => to_usize(len),
             // Damage shows when the value is needed.
-            Err(_) => entry.record_len as usize,
+            Err(_) => self.entry(slot, key).map_or(0, |entry| entry.record_len as usize),
         }
     }
 

@@ -86,6 +86,9 @@ pub(super) fn choose(all: &[Routed], first: usize, map: &Map, settings: Settings
 
 /// Returns how many commands edit a string that an earlier one edits too.
 fn rewrite_count_of(commands: &[Routed]) -> usize {
+    if commands.len() < 2 {
+        return 0;
+    }
     let mut keys = BTreeSet::new();
     commands.iter().filter(|routed| routed.is_edit && !keys.insert(routed.command.key)).count()
 }

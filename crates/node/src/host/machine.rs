@@ -259,8 +259,10 @@ impl Core {
         let mut done_count = 0;
         let mut scripts_since = None;
         for operation @ Operation { index, slot, task } in operations {
-            let is_late = operation.may_run_long()
-                && clock::since(*scripts_since.get_or_insert_with(clock::now)) >= TURN_MAX;
+            let is_late = operation.may_run_long() && {
+                let now = clock::now();
+                now.since(*scripts_since.get_or_insert(now)) >= TURN_MAX
+            };
             let reply = match task {
                 Task::Write(write) => self.machine.write_alone(slot, &write, &mut self.storage),
                 Task::Put(write) => self.machine.put_alone(slot, &write, &mut self.storage),

@@ -273,29 +273,35 @@ impl Session {
             ReplyMode::SkipThis => ReplyMode::On,
             mode => mode,
         };
-        let allowed = self.parse(args).and_then(|call| {
-            if self.listed_command.replace(call.command).is_none_or(|it| !ptr::eq(it, call.command))
-            {
-                self.registration.info.activity.note_command(call.command);
-            }
-            self.check(&call)
-                .inspect_err(|_| self.queue.note_refusal(call.command))
-                .map_err(|Failure(text)| (Some(call.command), text.as_bytes().to_vec()))
-                .map(|()| call)
-        });
-        let (command, error) = match allowed {
-            Ok(call) if self.queue.takes(call.command) => {
-                match self.queue.push(&call, &self.shared.client_budget) {
-                    Ok(()) => {
-                        out.extend_from_slice(b"+QUEUED\r\n");
-                        return Accepted::Queued(call);
-                    }
-                    Err(error) => (Some(call.command), error.into_bytes()),
-                }
-            }
-            Ok(call) => return self.begin(call, server, out),
-            Err(rejection) => rejection,
+        let call = match self.parse(args) {
+            Ok(call) => call,
+            Err((command, error)) => return self.reject(command, error, out),
         };
+        if self.listed_command.replace(call.command).is_none_or(|it| !ptr::eq(it, call.command)) {
+            self.registration.info.activity.note_command(call.command);
+        }
+        if let Err(Failure(text)) = self.check(&call) {
+            self.queue.note_refusal(call.command);
+            return self.reject(Some(call.command), text.as_bytes().to_vec(), out);
+        }
+        if !self.queue.takes(call.command) {
+            return self.begin(call, server, out);
+        }
+        if let Err(error) = self.queue.push(&call, &self.shared.client_budget) {
+            return self.reject(Some(call.command), error.into_bytes(), out);
+        }
+        out.extend_from_slice(b"+QUEUED\r\n");
+        Accepted::Queued(call)
+    }
+
+    /// Answers a command that is refused before it runs.
+    #[cold]
+    fn reject(
+        &mut self,
+        command: Option<&'static Command>,
+        error: Vec<u8>,
+        out: &mut Vec<u8>,
+    ) -> Accepted<'static> {
         Writer::new(out, Protocol::Resp2).error(self.queue.note_error(command, error));
         Accepted::Rejected(command)
     }
@@ -326,7 +332,13 @@ impl Session {
             },
             Run::Plain(_) | Run::Session(_) => {
                 self.answer(&call, server, out);
-                let Some(request) = self.request.take() else { return Accepted::Answered(call) };
+                let Some(mut request): Option<Request<'a>> = self.request.take() else {
+                    return Accepted::Answered(call);
+                };
+                // The server takes the memory of the arguments back from the request.
+                call.args.clear();
+                call.args.append(&mut request.call.args);
+                request.call.args = call.args;
                 request
             }
         };
@@ -389,6 +401,7 @@ impl Session {
     }
 
     /// Returns the command with its arguments, whose number is right.
+    #[inline(always)]
     pub(crate) fn parse<'a>(&mut self, mut args: Vec<Arg<'a>>) -> Result<Call<'a>, Rejection> {
         let (arg_count, name) = (args.len(), args.first().map_or(&[][..], |name| name));
         let last = self.last_command.filter(|last| last.name.as_bytes().eq_ignore_ascii_case(name));
@@ -411,7 +424,7 @@ impl Session {
     fn find(&mut self, args: &[Arg<'_>]) -> Result<&'static Command, Rejection> {
         let name = args.first().map_or(&[][..], |name| name);
         // The table has subcommands behind a bar, which is no part of a name.
-        let found = Some(name).filter(|name| !name.contains(&b'|')).and_then(table::find);
+        let found = table::find(name).filter(|found| !found.is(Flag::Sub));
         let is_offered = self.offers(name);
         let found = found.filter(|_| is_offered);
         let is_plain = |found: &&Command| !found.is(Flag::HasSubs);

@@ -4,9 +4,10 @@
 //! together. Commands that follow see them. A value is copied when it first changes, and edited in
 //! place from then on. After a savepoint the overlay also keeps what it needs to go back.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use budget::Exit;
+use foldhash::fast::FixedState;
 use hashring::SlotId;
 use names::{Name, PagesId, is_page};
 use resp::Writer;
@@ -42,7 +43,7 @@ pub(crate) struct Overlay<'a> {
     /// Bytes of the changes in each slot, without pages. It is made when a slot may have too many.
     slot_lens: Option<BTreeMap<SlotId, usize>>,
     /// The ids of pages that this request has made.
-    pub(super) new_ids: BTreeSet<PagesId>,
+    pub(super) new_ids: HashSet<PagesId, FixedState>,
     /// Bytes of strings in pages that the request has read and written.
     strings_len: usize,
     memory: Memory,
@@ -103,7 +104,7 @@ impl<'a> Overlay<'a> {
             len_max,
             slot_len_max: usize::MAX,
             slot_lens: None,
-            new_ids: BTreeSet::new(),
+            new_ids: HashSet::default(),
             strings_len: 0,
             memory: Memory::default(),
             notices: Vec::new(),

@@ -76,8 +76,14 @@ impl Notices {
 type Names<'a> = SmallVec<[&'a [u8]; 2]>;
 
 /// Takes a line with this first byte and a number from the front of `bytes`.
+#[inline]
 fn take_number(kind: u8, bytes: &mut &[u8]) -> Option<i64> {
     let rest = bytes.strip_prefix(&[kind])?;
+    // Most counts have one digit.
+    if let [digit @ b'0'..=b'9', b'\r', b'\n', rest @ ..] = rest {
+        *bytes = rest;
+        return Some((digit - b'0').into());
+    }
     let (digits, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'\r')?);
     *bytes = rest.strip_prefix(b"\r\n")?;
     parse_integer(digits)

@@ -73,14 +73,34 @@ impl Exchange {
         reply: Cow<'r, [u8]>,
         await_commit: impl FnOnce() -> bool,
     ) -> Cow<'r, [u8]> {
-        let Some(envelope) = Envelope::open(&reply) else { return reply };
+        let opened = match &reply {
+            Cow::Borrowed(bytes) => {
+                Envelope::open(bytes).map(|it| self.announce(&it, await_commit))
+            }
+            Cow::Owned(bytes) => {
+                Envelope::open(bytes).map(|it| self.announce(&it, await_commit).into_owned().into())
+            }
+        };
+        opened.unwrap_or(reply)
+    }
+
+    /// Sends an envelope's hints and messages, and returns its reply.
+    fn announce<'r>(
+        &self,
+        envelope: &Envelope<'r>,
+        await_commit: impl FnOnce() -> bool,
+    ) -> Cow<'r, [u8]> {
         for name in &envelope.names {
             self.shared.blocked.hint(name);
             self.peers.hint(name);
         }
         let is_sent = !envelope.messages.is_empty()
             && (mutant!("a message sent before its commit") || await_commit());
-        envelope.reply_with(if is_sent { self.send(&envelope.messages) } else { Vec::new() }).into()
+        if is_sent {
+            envelope.reply_with(self.send(&envelope.messages)).into()
+        } else {
+            envelope.reply.into()
+        }
     }
 
     fn send(&self, messages: &[Message<'_>]) -> Vec<i64> {

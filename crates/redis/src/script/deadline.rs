@@ -130,17 +130,17 @@ pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
 
 /// Returns whether the time of this thread's scripts is over. If it is, it stays over.
 pub(crate) fn is_over() -> bool {
-    let Some(deadline @ Deadline { until, not_before, watch, .. }) = DEADLINE.get() else {
-        return false;
-    };
-    if watch.is_some_and(Watch::was_killed) {
-        return true;
-    }
+    let Some(Deadline { not_before, watch, .. }) = DEADLINE.get() else { return false };
+    watch.is_some_and(Watch::was_killed) || wall_time() >= not_before && is_used_up()
+}
+
+/// Returns whether the processor time has reached the deadline, and notes when to look again.
+#[cold]
+#[inline(never)]
+fn is_used_up() -> bool {
+    let Some(deadline) = DEADLINE.get() else { return false };
     let now = wall_time();
-    if now < not_before {
-        return false;
-    }
-    let left = until.saturating_sub(processor_time());
+    let left = deadline.until.saturating_sub(processor_time());
     DEADLINE.set(Some(Deadline { not_before: now + left, ..deadline }));
     left.is_zero() && !extend(deadline)
 }

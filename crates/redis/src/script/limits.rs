@@ -57,10 +57,9 @@ pub(super) fn start(lua: &Lua) -> mlua::Result<()> {
     hook_every(lua, instruction_count_at(used_len))
 }
 
-/// Does the same after the script's arguments were made. The heap had `used_len` bytes at the
-/// [`start`].
-pub(super) fn start_again(lua: &Lua, used_len: usize) -> mlua::Result<()> {
-    BASE_LEN.set(lua.used_memory());
+/// Does the same after the [`start`], when the script is compiled and its arguments are made.
+pub(super) fn start_again(lua: &Lua) -> mlua::Result<()> {
+    let used_len = BASE_LEN.replace(lua.used_memory());
     let count = instruction_count_at(BASE_LEN.get());
     if count < instruction_count_at(used_len) { hook_every(lua, count) } else { Ok(()) }
 }

@@ -226,8 +226,11 @@ fn execute(
     let mut reply = Vec::with_capacity(USUAL_REPLY_LEN);
     let cx =
         CallContext { protocol, database: script.database.get(), is_in_script: true, ..script.cx };
-    let call = call_of(args, texts, cx).map_err(Failure::from);
-    let admitted = call.and_then(|call| keyspace.admit(&call).map(|()| call));
+    let call = call_of(args, texts, cx);
+    let admitted = match &call {
+        Ok(call) => keyspace.admit(call).map(|()| call),
+        Err(text) => Err(Failure::from(*text)),
+    };
     let is_old = !cx.has_redis_74_replies;
     let refused: &str = match admitted {
         Err(Failure(ref text)) => text,
@@ -261,7 +264,7 @@ fn execute(
             return reply;
         }
         Ok(call) => {
-            keyspace::execute(&call, keyspace, &mut reply);
+            keyspace::execute(call, keyspace, &mut reply);
             return reply;
         }
     };

@@ -220,16 +220,14 @@ impl Vm {
         keyspace: &mut dyn Keyspace,
         out: &mut Vec<u8>,
     ) -> Result<(), Stop> {
-        let used_len = self.lua.used_memory();
         let (function, sha) = self.compiled(script.source, script.sha, Origin::of(script))?;
         let version = script.cx.redis_version();
         if version != self.redis_version {
             redis_library::set_version(&self.redis, version)?;
             self.redis_version = version;
         }
-        let keys = self.table_of(script.keys)?;
-        let arguments = self.table_of(script.args)?;
-        limits::start_again(&self.lua, used_len)?;
+        let (keys, arguments) = self.tables_of(script)?;
+        limits::start_again(&self.lua)?;
         random::seed_script(None);
         let (is_done, value): (bool, Value) =
             redis_library::with_keyspace(script, keyspace, || {
@@ -277,13 +275,21 @@ impl Vm {
         Ok(functions.collect::<mlua::Result<_>>()?)
     }
 
-    fn table_of(&self, texts: &[Arg<'_>]) -> mlua::Result<Table> {
-        let len = texts.iter().map(|text| TEXT_HEAD_LEN + text.len()).sum();
-        if len <= limits::WORK_LEN_MAX {
-            // These take no time to speak of.
-            let make = || self.lua.create_sequence_from(texts.iter().map(LuaString::wrap));
-            return limits::making_small_values(&self.lua, len, make);
+    /// Returns a script's `KEYS` and `ARGV`.
+    fn tables_of(&self, script: &Script<'_>) -> mlua::Result<(Table, Table)> {
+        let Script { keys, args, .. } = *script;
+        let len = keys.iter().chain(args).map(|text| TEXT_HEAD_LEN + text.len()).sum();
+        if len > limits::WORK_LEN_MAX {
+            return Ok((self.table_in_time(keys)?, self.table_in_time(args)?));
         }
+        // These take no time to speak of.
+        let table =
+            |texts: &[Arg<'_>]| self.lua.create_sequence_from(texts.iter().map(LuaString::wrap));
+        limits::making_small_values(&self.lua, len, || Ok((table(keys)?, table(args)?)))
+    }
+
+    /// Returns a table of texts, unless the script's time ends first.
+    fn table_in_time(&self, texts: &[Arg<'_>]) -> mlua::Result<Table> {
         let table = self.lua.create_table_with_capacity(texts.len(), 0)?;
         for (index, text) in texts.iter().enumerate() {
             limits::check(&self.lua)?;

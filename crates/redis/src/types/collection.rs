@@ -112,6 +112,12 @@ impl Collection<'_> {
         self.len() > 0 || matches!(self.kind, Kind::Stream | Kind::String) && !self.meta.is_empty()
     }
 
+    /// Remembers what it is now, so that saving it can tell what has changed.
+    #[inline]
+    fn note_opened(&mut self) {
+        self.opened = Some(Opened { count: self.len(), meta: Meta::from_slice(&self.meta) });
+    }
+
     /// Returns whether a blocked client may find something now that it has not found before.
     fn is_ready(&self) -> bool {
         let count = self.opened.as_ref().map_or(0, |opened| opened.count);
@@ -193,7 +199,8 @@ impl<'k> Database<'k> {
             (None, [kind, ..]) => Head::new(*kind),
             _ => return Err(Failure::WRONG_TYPE),
         };
-        let mut collection = self.opened(&name, head, expires_at_ms);
+        let mut collection = self.collection(&name, head, expires_at_ms);
+        collection.note_opened();
         if buffered == Buffered::MovesToTree && collection.buffers.count() > 0 {
             collection.flush_buffers();
         }
@@ -207,15 +214,9 @@ impl<'k> Database<'k> {
         if head.kind != Kind::List {
             return Err(Failure::WRONG_TYPE);
         }
-        Ok(Some(self.opened(&name, head, expires_at_ms)))
-    }
-
-    #[inline(always)]
-    fn opened(&self, name: &[u8], head: Head, expires_at_ms: Option<u64>) -> Collection<'_> {
-        let mut collection = self.collection(name, head, expires_at_ms);
-        let meta = Meta::from_slice(&collection.meta);
-        collection.opened = Some(Opened { count: collection.len(), meta });
-        collection
+        let mut collection = self.collection(&name, head, expires_at_ms);
+        collection.note_opened();
+        Ok(Some(collection))
     }
 
     /// Returns an empty collection that replaces a key's value and expiry when it is saved.
@@ -264,8 +265,8 @@ impl<'k> Database<'k> {
         let [main, second] = roots;
         let main = Tree::new(main, ROOT_NUMBERS[0], &pages);
         let second = Tree::new(second, ROOT_NUMBERS[1], &pages);
-        let deadlines = Deadlines::default();
-        let mut collection = Collection {
+        let deadlines = Deadlines::at(self.cx.now_ms, expiry, &second);
+        Collection {
             main,
             second,
             meta,
@@ -278,9 +279,7 @@ impl<'k> Database<'k> {
             id,
             opened: None,
             side_event: None,
-        };
-        collection.set_time(self.cx.now_ms, expiry);
-        collection
+        }
     }
 
     /// Stores the changes of a collection, if it has any. Each change writes the head, so the head's
@@ -302,6 +301,7 @@ impl<'k> Database<'k> {
         let has_expired_fields = collection.deadlines.has_removed_expired;
         let (exists, is_ready) = (collection.exists(), collection.is_ready());
         let old_id = collection.id;
+        let had_elements = collection.opened.as_ref().is_some_and(|opened| opened.count > 0);
         let Collection { main, second, meta, kind, buffers, pages, name, expires_at_ms, .. } =
             collection;
         let id = if exists || pages.count.get() == 0 {
@@ -312,7 +312,7 @@ impl<'k> Database<'k> {
             None
         };
         let mut keyspace = self.access.keyspace.borrow_mut();
-        if !exists && !keyspace.has_value(&name, self.cx.now_ms)? {
+        if !exists && !had_elements && !keyspace.has_value(&name, self.cx.now_ms)? {
             return Ok(());
         }
         let page_count = pages.count.get();

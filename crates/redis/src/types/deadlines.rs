@@ -15,6 +15,7 @@ use names::FieldExpiry;
 
 use super::collection::{Collection, Kind};
 use super::members::{ORDER_LEN, hashed, number_in, order_of, parts};
+use super::tree::Tree;
 
 const BY_DEADLINE: u8 = 0;
 const BY_FIELD: u8 = 1;
@@ -40,6 +41,19 @@ pub(super) struct Deadlines {
     pub(super) has_removed_expired: bool,
 }
 
+impl Deadlines {
+    /// Returns the state of a collection that is opened at `now_ms`. `second` is its second tree.
+    #[inline]
+    pub(super) fn at(now_ms: u64, expiry: Option<FieldExpiry>, second: &Tree<'_>) -> Self {
+        let mut expired_count = 0;
+        if expiry.is_some_and(|expiry| expiry.first_ms <= now_ms) {
+            let next = order_of(now_ms.min(Collection::DEADLINE_MS_MAX) + 1);
+            expired_count = second.find(&[&[BY_DEADLINE][..], &next].concat()).0;
+        }
+        Self { now_ms, expired_count, ..Self::default() }
+    }
+}
+
 fn by_deadline(at_ms: u64, field: &[u8]) -> Vec<u8> {
     [&[BY_DEADLINE][..], &order_of(at_ms), &hashed(field)].concat()
 }
@@ -51,16 +65,6 @@ fn by_field(field: &[u8]) -> Vec<u8> {
 impl Collection<'_> {
     /// The latest deadline of a field, as in Redis.
     pub(crate) const DEADLINE_MS_MAX: u64 = (1 << 46) - 1;
-
-    /// Sets the time at which the collection is seen, and counts the fields that have expired.
-    pub(super) fn set_time(&mut self, now_ms: u64, expiry: Option<FieldExpiry>) {
-        self.deadlines.now_ms = now_ms;
-        if expiry.is_some_and(|expiry| expiry.first_ms <= now_ms) {
-            let next = order_of(now_ms.min(Self::DEADLINE_MS_MAX) + 1);
-            self.deadlines.expired_count =
-                self.second.find(&[&[BY_DEADLINE][..], &next].concat()).0;
-        }
-    }
 
     /// Returns how many entries of the main tree are expired fields.
     pub(crate) fn expired_count(&self) -> usize {
