@@ -4,7 +4,7 @@
 |---|---|
 | rows/ | what is measured, a module for each question |
 | runner, row | the rounds of a row |
-| stores, processes, syncs.c, auxv | the servers |
+| stores, processes, page_cache, syncs.c, auxv | the servers |
 | load, workloads, resp | the benchmark's own client |
 | tools, relay | other clients: kvbench, redis-benchmark, Sidekiq and BullMQ |
 | callgrind | counts instructions |

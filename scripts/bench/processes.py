@@ -84,6 +84,10 @@ class Server:
             raise BenchError(f"{self.log.stem} has ended: {self.output()[-500:]}")
         return time.clock_gettime(clock.value)
 
+    def disk_read_len(self) -> int:
+        """Returns the bytes that it has read from disks, and not from the page cache."""
+        return int(re.findall(r"read_bytes: (\d+)", Path(f"/proc/{self.pid}/io").read_text())[0])
+
     def memory_mb(self) -> float:
         """Returns the resident memory without the page cache."""
         status = Path(f"/proc/{self.pid}/status").read_text()

@@ -74,7 +74,7 @@ TABLES = {
         names("failover-", "term kill stop"),
         (median_of("median"), Column("longest", lambda row: number(max(row.values()))), median_of("Valkey, median", "valkey")),
     ),
-    "data": Table("", names("data-", "memory restart get set"), BESIDE_REDIS),
+    "data": Table("", names("data-", "memory restart get get-cold set"), BESIDE_REDIS),
     "cache": Table(
         "",
         ("cache-hits",),
@@ -106,5 +106,5 @@ TABLES = {
             median_of("Valkey, 20 ms", "valkey", suffix="-20ms"),
         ),
     ),
-    "processor": Table("µs", (*names("count-cpu-", "set-get mset50 del1000 script pipeline setbit"), *names("count-", "info dbsize scan")), BESIDE_REDIS),
+    "processor": Table("µs", (*names("count-cpu-", "set-get mset50 del1000 script pipeline setbit idle-cache"), *names("count-", "info dbsize scan")), BESIDE_REDIS),
 }

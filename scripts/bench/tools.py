@@ -65,10 +65,11 @@ def kvbench_queues(turn: Turn, ports: list[int], *flags: object) -> Figures:
 
 
 def kvbench(turn: Turn, *flags: object) -> str:
-    """Runs kvbench in the store's own protocol."""
+    """Runs kvbench in the store's own protocol. Each call has another seed, or it would find its keys cached."""
     protocol = "ringcask" if turn.store.spec.kind == "ringcask" else "redis"
     tls = ["--tls-ca", turn.store.folder / "certs/ca.pem"] if turn.store.spec.has_tls else []
-    return output_of(turn.programs / "kvbench", "--proto", protocol, "-s", addresses(turn.store.ports), *tls, *flags)
+    seed = turn.store.random.getrandbits(32)
+    return output_of(turn.programs / "kvbench", "--proto", protocol, "-s", addresses(turn.store.ports), "--seed", seed, *tls, *flags)
 
 
 def kvbench_rate(turn: Turn, *flags: object) -> Figures:

@@ -161,6 +161,17 @@ def setbit_time(turn: Turn) -> Figures:
         return {"value": (turn.store.cpu_seconds() - before) / count * 1e6}
 
 
+def idle_cache_time(turn: Turn) -> Figures:
+    """With a limit, the servers tell each other ten times a second what their data takes."""
+    with Load(turn.store, workloads.GET), turn.store.client() as client:
+        expect(client.call("CONFIG", "SET", "maxmemory", "1gb", "maxmemory-policy", "allkeys-lru"), "OK")
+    time.sleep(1)
+    seconds = turn.settings.scaled(IDLE_SECONDS)
+    before = turn.store.cpu_seconds()
+    time.sleep(seconds)
+    return {"value": (turn.store.cpu_seconds() - before) / seconds * 1e6}
+
+
 def call_time(client: Client, command: Command, turn: Turn) -> Figures:
     latencies = []
     for _ in range(turn.settings.scaled(200)):
@@ -231,6 +242,7 @@ def processor_rows(settings: Settings) -> list[Row]:
     cluster = replace(CLUSTER, sync="never")
     standalone = replace(RINGCASK, sync="never")
     peers = {"redis": replace(REDIS, sync="never")}
+    cache_peers = {"redis": replace(REDIS, sync="never", purpose="cache")}
     delete_count = settings.scaled(10)
     operations = [
         ("set-get", "`SET`, then `GET`", workloads.SET_AND_GET, settings.scaled(1000)),
@@ -247,6 +259,7 @@ def processor_rows(settings: Settings) -> list[Row]:
         Row("count-info", "`INFO`", "µs", info_time, cluster, peers),
         Row("count-dbsize", "`DBSIZE` of 5 keys", "µs", partial(few_keys_time, ("DBSIZE",)), cluster, peers),
         Row("count-scan", "`SCAN` of 5 keys", "µs", partial(few_keys_time, ("SCAN", 0)), cluster, peers),
+        Row("count-cpu-idle-cache", "an idle second, with `maxmemory`", unit, idle_cache_time, replace(cluster, purpose="cache"), cache_peers, is_new=True),
         Row("count-cpu-setbit-standalone", "`SETBIT` in 1.2 MB, standalone", unit, setbit_time, standalone, peers),
         Row("count-info-standalone", "`INFO`, standalone", "µs", info_time, standalone, peers),
     ]
