@@ -1,4 +1,5 @@
 # Runs the steps of scripts/test.sh, scripts/check.sh and .ci/run, which read this file.
+# The installers in tests/clients read it too.
 
 # Runs a command under a heading, prints how long it took, and returns its exit code.
 step() {
@@ -10,6 +11,27 @@ step() {
     else
         echo "${0##*/}: failed in: $* (after $((SECONDS - begun)) s)" >&2
     fi
+    return "$code"
+}
+
+# Runs a program that installs packages. An installer can wait forever for a stalled download, so it
+# is stopped after $RINGCASK_DOWNLOAD_SECONDS and started again. The default is four times what the
+# slowest one needs. Any other failure is returned at once.
+download() {
+    local seconds_max=${RINGCASK_DOWNLOAD_SECONDS:-300}
+    local try_count=3
+    local try code
+    for ((try = 1; try <= try_count; try++)); do
+        code=0
+        # The program stays in the caller's process group, so that Ctrl-C reaches it.
+        timeout --foreground --kill-after=2 "$seconds_max" "$@" || code=$?
+        # `timeout` exits with 124 after SIGTERM, and with 137 after SIGKILL.
+        if [ "$code" -ne 124 ] && [ "$code" -ne 137 ]; then
+            return "$code"
+        fi
+        echo "${0##*/}: stopped after $seconds_max s (try $try of $try_count): $*" >&2
+    done
+    echo "${0##*/}: on a slow network, raise RINGCASK_DOWNLOAD_SECONDS" >&2
     return "$code"
 }
 

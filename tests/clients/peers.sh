@@ -2,6 +2,8 @@
 # Prints the path of a reference server of another version than Debian's: tests/clients/peers.sh redis6|redis74|redis8|valkey9
 # The first call installs it from conda-forge. Exits with 3 if that is not possible.
 set -euo pipefail
+# shellcheck source=scripts/steps.bash
+source "$(dirname "${BASH_SOURCE[0]}")/../../scripts/steps.bash"
 
 case ${1-} in
 redis6) package=redis-server=6.2 ;;
@@ -19,7 +21,8 @@ mkdir -p "$folder"
 # Several tests may ask at once.
 exec 9>"$folder/lock"
 flock 9
-if [ ! -x "$program" ] && ! micromamba create --quiet --yes --prefix "$folder/$1" --channel conda-forge "$package" >&2; then
+if [ ! -x "$program" ] && ! download micromamba create --quiet --yes --prefix "$folder/$1" --channel conda-forge "$package" >&2; then
+    rm -rf "${folder:?}/$1"
     echo "peers.sh: $package cannot be installed; it needs micromamba and conda-forge" >&2
     exit 3
 fi

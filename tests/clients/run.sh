@@ -16,6 +16,8 @@ seconds_max=${CLIENTS_SECONDS:-20} # for one program
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 clients=${CLIENTS_DIR:-$here/../../target/clients}
+# shellcheck source=scripts/steps.bash
+source "$here/../../scripts/steps.bash"
 
 wrong_usage() {
     echo "run.sh: $*" >&2
@@ -63,14 +65,15 @@ install_changed() {
         ! cmp -s "$file" "$python/installed" || continue
         rm -rf "$python"
         python3 -m venv "$python"
-        "$python/bin/pip" install --quiet --disable-pip-version-check --no-deps -r "$file"
+        # A try that was stopped may have left half a package.
+        download "$python/bin/pip" install --quiet --disable-pip-version-check --ignore-installed --no-deps -r "$file"
         cp "$file" "$python/installed"
     done
     if ! cmp -s "$here/package-lock.json" "$clients/node/installed"; then
         rm -rf "$clients/node"
         mkdir "$clients/node"
         cp "$here/package.json" "$here/package-lock.json" "$clients/node/"
-        (cd "$clients/node" && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error)
+        (cd "$clients/node" && download npm ci --ignore-scripts --no-audit --no-fund --loglevel=error)
         cp "$here/package-lock.json" "$clients/node/installed"
     fi >&2
     exec 9>&-

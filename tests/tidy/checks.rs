@@ -91,6 +91,35 @@ fn an_idle_job_fails_if_a_step_before_its_last_fails() {
     }
 }
 
+#[test]
+fn a_download_that_stalls_is_tried_three_times_and_one_that_fails_only_once() {
+    // The exit codes of `timeout` in each try, the number of tries, and the result.
+    for (codes, try_count, expected) in
+        [("0", 1, 0), ("7 0", 1, 7), ("124 137 0", 3, 0), ("124 124 124 0", 3, 124)]
+    {
+        let script = format!(
+            "source scripts/steps.bash
+            codes=({codes})
+            index=0
+            timeout() {{ echo tried; return ${{codes[index++]}}; }}
+            download installer"
+        );
+        let output = Command::new("bash").args(["-euc", &script]).current_dir(top()).output();
+        let output = output.unwrap();
+        assert_eq!(output.stdout, "tried\n".repeat(try_count).as_bytes(), "{codes}");
+        assert_eq!(output.status.code(), Some(expected), "{codes}");
+    }
+}
+
+#[test]
+fn a_download_that_never_ends_is_stopped_and_named() {
+    let mut bash = Command::new("bash");
+    bash.args(["-euc", "source scripts/steps.bash; download sleep 60"]).current_dir(top());
+    let output = bash.env("RINGCASK_DOWNLOAD_SECONDS", "0.1").output().unwrap();
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert!(!output.status.success() && said.contains("(try 3 of 3): sleep 60"), "{said}");
+}
+
 /// Runs `scripts/test.sh` in `package`, where the test program `failing` fails. Returns whether the
 /// script passed, and the sorted names of the programs that ran.
 fn run_test_script(package: &Path, failing: &str) -> (bool, Vec<String>) {

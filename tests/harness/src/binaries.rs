@@ -68,6 +68,8 @@ pub fn obtain_commit(repository: &Path, commit: &str) -> bool {
     let git = |words: &[&str]| {
         let mut git = Command::new("git");
         git.args(words).current_dir(repository).env("GIT_TERMINAL_PROMPT", "0");
+        // By default git waits forever for a stalled download.
+        git.env("GIT_HTTP_LOW_SPEED_LIMIT", "1").env("GIT_HTTP_LOW_SPEED_TIME", "300");
         succeeds(git.stdout(Stdio::null()))
     };
     let has_commit = || git(&["rev-parse", "--quiet", "--verify", &format!("{commit}^{{commit}}")]);
