@@ -111,6 +111,7 @@ fn profile_of(request: &Request<'_>, slot: SlotId, shape: u64, node: &Node) -> P
     } else {
         None
     };
+    // `is_spanning` makes the first check too. Here it saves a standalone server finding the keys.
     let is_spanning =
         !node.is_standalone() && node.is_spanning(request.keys(), request.may_be_forwarded());
     Profile { nature, slot, is_spanning, has_script, expected_exit }
@@ -457,6 +458,7 @@ impl Compute for Job<'_> {
         };
         let (notices, tally) =
             Tally::of(|| self.reading(|| self.request.run_at(time, &mut stored, &mut reply)));
+        // This check only saves instructions: without event classes `finish` announces nothing.
         if !self.event_classes.is_empty() {
             stored.announcer.finish(stored.records);
         }

@@ -86,6 +86,7 @@ pub(super) fn choose(all: &[Routed], first: usize, map: &Map, settings: Settings
 
 /// Returns how many commands edit a string that an earlier one edits too.
 fn rewrite_count_of(commands: &[Routed]) -> usize {
+    // Most requests come alone, and need not pay for the set.
     if commands.len() < 2 {
         return 0;
     }
