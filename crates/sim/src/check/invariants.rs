@@ -19,7 +19,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bitcask::reserved::CLEARING;
+use bitcask::reserved::{CLEARING, is_clearing};
 use cluster::coordinator::Entry;
 use cluster::{Ask, Bytes, Epoch, Lsn, Record, Reply, Role, SlotId, SlotStatus, Version};
 
@@ -117,6 +117,17 @@ impl SlotTruth {
     fn record(&self, lsn: Lsn, key: &Bytes) -> &Record {
         let own = self.named.get(&(lsn, key.clone()));
         own.unwrap_or_else(|| &self.named[&(lsn, CLEARING.into())])
+    }
+
+    /// Returns whether `record` is a tombstone that says the same as a newer, committed record
+    /// which a merge may have dropped. A tombstone below `floor` waits only for older values (R5),
+    /// so a restart may bring back an older tombstone, also one that was never committed (R20).
+    fn is_uncovered_tombstone(&self, record: &Record, floor: Lsn, now_ms: u64) -> bool {
+        if record.value.is_some() || is_clearing(&record.key) {
+            return false;
+        }
+        let newest = self.records_of(&record.key).take_while(|other| other.lsn < floor).last();
+        newest.is_some_and(|newest| newest.lsn > record.lsn && newest.is_over(now_ms))
     }
 
     fn newest_upto(&self, key: &[u8], upto: Lsn) -> Option<Lsn> {
@@ -332,14 +343,23 @@ impl World {
             && disk.newest(slot, &record.key).is_none_or(|entry| !entry.is_live)
     }
 
+    /// Returns whether a record at or below a server's commit point may be its key's newest there.
+    fn may_be_newest(&self, node: usize, slot: SlotId, record: &Record) -> bool {
+        let truth = &self.truth[at(slot)];
+        if truth.is_committed(record) || self.is_made_by_comparison(slot, record) {
+            return true;
+        }
+        let floor = self.servers[node].disk.tombstone_floor(slot);
+        truth.is_uncovered_tombstone(record, floor, self.now / MS)
+    }
+
     /// A record at or below the commit point that is its key's newest there must be committed, or hidden by a newer one
     /// above: merges may have dropped what overrode it (R20) once that was replaced itself.
     fn check_own(&mut self, node: usize, slot: SlotId, record: &Record) {
-        let (truth, disk) = (&self.truth[at(slot)], &self.servers[node].disk);
+        let disk = &self.servers[node].disk;
         let (lsn, upto) = (record.lsn, disk.commit_point(slot));
         let is_newest = || disk.newest_of(slot, &record.key) == Some(lsn);
-        let is_known = truth.is_committed(record) || self.is_made_by_comparison(slot, record);
-        if !is_known && !record.is_request_only() && is_newest() {
+        if !record.is_request_only() && !self.may_be_newest(node, slot, record) && is_newest() {
             let text = format!(
                 "commit point: s{} slot {} says {upto}, and {} below it was never committed",
                 node + 1,
@@ -360,12 +380,9 @@ impl World {
         }
         for slot in self.servers[node].disk.slots() {
             self.check_commit(node, slot);
-            let truth = &self.truth[at(slot)];
             let disk = &self.servers[node].disk;
             let is_newest = |r: &Record| disk.newest_of(slot, &r.key) == Some(r.lsn);
-            let is_wrong = |r: &Record| {
-                !truth.is_committed(r) && !self.is_made_by_comparison(slot, r) && is_newest(r)
-            };
+            let is_wrong = |r: &Record| !self.may_be_newest(node, slot, r) && is_newest(r);
             let wrong = disk.published(slot).into_iter().find(is_wrong);
             if let Some(record) = wrong {
                 let text = format!(
@@ -718,6 +735,39 @@ impl World {
         }
         if let Some(lost) = lost {
             self.fail(lost);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn record(key: &[u8], lsn: u64, value: Option<&str>) -> Record {
+        let value = value.map(|value| value.as_bytes().into());
+        Record { lsn: Lsn(lsn), key: key.into(), value, expires_at_ms: None, request: None }
+    }
+
+    #[test]
+    fn a_leftover_may_come_back_only_as_a_tombstone_of_a_key_deleted_below_the_floor_r5() {
+        let mut truth = SlotTruth::default();
+        truth.insert_committed(record(b"key", 10, None));
+        truth.insert_committed(record(b"key", 20, Some("new")));
+        truth.insert_committed(record(CLEARING, 9, None));
+        for (case, leftover, floor, is_allowed) in [
+            ("an older tombstone", record(b"key", 5, None), 11, true),
+            ("a value", record(b"key", 5, Some("old")), 11, false),
+            ("the newer tombstone must still be there", record(b"key", 5, None), 10, false),
+            ("nothing has overwritten it", record(b"key", 12, None), 15, false),
+            ("the key has a value again", record(b"key", 5, None), 21, false),
+            ("another key", record(b"other", 5, None), 11, false),
+            ("a clearing", record(CLEARING, 5, None), 11, false),
+        ] {
+            assert_eq!(
+                truth.is_uncovered_tombstone(&leftover, Lsn(floor), 0),
+                is_allowed,
+                "{case}"
+            );
         }
     }
 }
