@@ -60,6 +60,8 @@ pub enum Feature {
     Eviction,
     /// The host names of servers.
     Names,
+    /// The map marks copies that are absent, ahead or different (R100 to R102).
+    CopyMarks,
 }
 
 impl Level {
@@ -93,6 +95,7 @@ impl Level {
             | Feature::DatabaseClearings
             | Feature::Eviction
             | Feature::Names => Self::REPAIRS,
+            Feature::CopyMarks => Self::COPY_MARKS,
         }
     }
 }
