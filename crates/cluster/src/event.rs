@@ -407,9 +407,11 @@ pub enum Event {
         /// The client.
         client: u64,
     },
-    /// An operator asks this server to compare its replicas with their primaries. The result is its
+    /// An operator or a scrub asks this server to compare its replicas with their primaries. The result is its
     /// [`verification`](crate::Server::verification).
     Verify,
+    /// Whether the host has done what [`Action::SetAside`] asked for.
+    SetAside(bool),
     /// An operator or a signal asks this server to leave the ring.
     Leave,
     /// A signal asks this server to stop. It gives up its roles, and then sends [`Action::Stop`].
@@ -449,6 +451,10 @@ pub enum Action {
         /// Why.
         cause: Cause,
     },
+    /// Log a finding about this server's copies.
+    Notice(crate::Notice),
+    /// Keep all of the storage's files in a folder of their own, and then report [`Event::SetAside`].
+    SetAside,
     /// Close a connection.
     Close(Link),
     /// Send a message. If that fails, drop the message and report the connection closed.

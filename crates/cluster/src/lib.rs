@@ -91,6 +91,7 @@ pub use heartbeats::Heartbeats;
 pub use map::feature::Feature;
 pub use map::level::{Guarded, Level};
 pub use map::listed::{Server as ServerInfo, Slot, Standing};
+pub use map::marks::{CopyState, Mark, Marks};
 pub use map::names::{Endpoint, EndpointError, Names};
 #[doc(hidden)]
 pub use map::replica_sets::ReplicaSet;
@@ -99,22 +100,23 @@ pub use map::slot_set::SlotSet;
 pub use map::zone::{Zone, ZoneError};
 pub use map::{Delta, DeltaError, Map};
 pub use message::{
-    Beacon, Change, CommitPoint, FromEcs, Heartbeat, ListRequest, Listing, Message, RecordName,
-    RepairMessage, RequestEntry, SlotMessage, State, SyncTimes, Terms, ToEcs, Vitals,
+    Beacon, Change, CommitPoint, CopyReport, FromEcs, Heartbeat, ListRequest, Listing, Message,
+    RecordName, RepairMessage, RequestEntry, SlotMessage, State, SyncTimes, Terms, ToEcs, Vitals,
 };
 #[cfg(feature = "mutants")]
 pub use mutant::is_planted;
 #[cfg(feature = "mutants")]
 pub use mutants::{
     CACHE_MUTANTS, COLLECTION_MUTANTS, ELASTIC_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS,
-    GOSSIP_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MEMORY_MUTANTS, MUTANTS, Planted,
-    REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    GOSSIP_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, LINEAGE_MUTANTS, MEMORY_MUTANTS, MUTANTS,
+    Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
 #[doc(hidden)]
 pub use rules::expiry::has_just_expired;
 pub use server::{
-    Identity, ListMark, ListState, Role, Server, SlotStatus, TransactionCounts, Verification, Waits,
+    Identity, ListMark, ListState, Notice, Role, Server, SlotStatus, TransactionCounts,
+    Verification, Waits,
 };
 pub use slot_copies::SlotCopy;
 pub use storage::Storage;

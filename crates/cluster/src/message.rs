@@ -420,12 +420,57 @@ pub enum Change {
         /// Its epoch, as the sender knows it.
         epoch: Epoch,
     },
+    /// From a primary that has not served since its start: have the copies that the slot has lost
+    /// checked for records that it lacks (R101).
+    AskForChecks {
+        /// The slot.
+        slot: SlotId,
+        /// Its epoch, as the sender knows it.
+        epoch: Epoch,
+        /// Where the sender's log ends.
+        log_end: Lsn,
+    },
+    /// From any server: what it has found out about its own copy.
+    Report {
+        /// The slot.
+        slot: SlotId,
+        /// Its epoch, as the sender knows it.
+        epoch: Epoch,
+        /// The finding.
+        report: CopyReport,
+    },
+    /// From the primary, which has stopped serving the slot: give it to a server with another
+    /// history (R101, R103).
+    GiveWay {
+        /// The slot.
+        slot: SlotId,
+        /// Its epoch, as the sender knows it.
+        epoch: Epoch,
+    },
     /// The sender's disk has failed. Remove it from all slots that have other members.
     Fail,
     /// The sender wants to leave the ring. It stops when it holds no more slots.
     Leave,
     /// The sender is stopping. Mark it in the map, until it registers again (R58).
     Stop,
+}
+
+/// What a server has found out about its copy of a slot. It needs format level 7.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CopyReport {
+    /// The copy has no committed record beyond the primary's log.
+    Behind,
+    /// The copy has such records, and all before them.
+    Ahead,
+    /// The copy has such records, but may lack others.
+    AheadWithHoles,
+    /// The replica differs from its primary.
+    Differs,
+    /// The replica no longer differs from its primary.
+    Equal,
+    /// The wrong copy is dropped.
+    Dropped,
 }
 
 /// A message from the ECS to a server.
@@ -455,6 +500,8 @@ pub enum FromEcs {
     Push(Delta),
     /// The request came from an earlier life of the server. The server must stop or register again.
     Superseded,
+    /// How long absent servers may take to return. It comes before `Registered`, from format level 7 on.
+    RejoinGrace(Duration),
 }
 
 /// A client's request id, with the lsn of its record. The higher lsn is newer.
@@ -494,6 +541,9 @@ pub enum RepairMessage {
     Listing(Listing),
     /// The answer to `List` from a server that cannot describe its records now.
     Unlisted,
+    /// Between a primary and a replica, from format level 7 on: a record with this lsn is committed.
+    /// A member whose log ends before it is outdated (R100).
+    Committed(Lsn),
 }
 
 /// The contents of [`RepairMessage::List`].
@@ -538,7 +588,7 @@ impl RepairMessage {
     pub(crate) fn records(&self) -> &[Record] {
         match self {
             Self::Fetched { records, .. } | Self::Listing(Listing { records, .. }) => records,
-            Self::Fetch(_) | Self::List(_) | Self::Unlisted => &[],
+            Self::Fetch(_) | Self::List(_) | Self::Unlisted | Self::Committed(_) => &[],
         }
     }
 
@@ -546,7 +596,7 @@ impl RepairMessage {
     pub(crate) fn records_mut(&mut self) -> Option<&mut Vec<Record>> {
         match self {
             Self::Fetched { records, .. } | Self::Listing(Listing { records, .. }) => Some(records),
-            Self::Fetch(_) | Self::List(_) | Self::Unlisted => None,
+            Self::Fetch(_) | Self::List(_) | Self::Unlisted | Self::Committed(_) => None,
         }
     }
 
@@ -557,6 +607,7 @@ impl RepairMessage {
             Self::List(request) => request.above.max(request.floor),
             Self::Listing(it) => it.commit.max(it.above).max(it.upto).max(it.floor),
             Self::Unlisted => Lsn(0),
+            Self::Committed(lsn) => *lsn,
         };
         self.records().iter().map(|record| record.lsn).fold(named, Lsn::max)
     }

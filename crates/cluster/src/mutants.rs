@@ -328,6 +328,24 @@ pub const REPAIR_MUTANTS: &[(&str, &str)] = &[
     ("a record ended on an unverified word", "R81"),
     ("a compared copy keeps its lower floor", "R81"),
     ("old tombstones kept to itself", "R81"),
+    ("a value that may be deleted not named", "R81"),
+];
+
+/// Every defect of the defence against old images and differing copies that can be planted.
+pub const LINEAGE_MUTANTS: &[(&str, &str)] = &[
+    ("an outdated member stays", "R100"),
+    ("a restarted server removes the last other member", "R100"),
+    ("a restarted only member serves at once", "R100"),
+    ("absent copies not checked", "R101"),
+    ("an unchecked copy learns", "R101"),
+    ("a marked copy dropped as surplus", "R101"),
+    ("a copy with holes takes over", "R101"),
+    ("a copy with new writes gives way", "R101"),
+    ("a replaced copy continued", "R101"),
+    ("a difference not reported", "R102"),
+    ("a disputed slot gets new copies", "R102"),
+    ("a failover ends a dispute", "R102"),
+    ("a wrong copy dropped before it is set aside", "R103"),
 ];
 
 /// Every defect of the scrub's schedule that can be planted. The unit tests of `node` find them.
@@ -443,6 +461,7 @@ impl Planted {
             COLLECTION_MUTANTS,
             GOSSIP_MUTANTS,
             REPAIR_MUTANTS,
+            LINEAGE_MUTANTS,
             SCRUB_MUTANTS,
             GROUP_MUTANTS,
             LOST_FOLDER_MUTANTS,

@@ -49,6 +49,15 @@ pub trait Storage {
     fn keep_commit_point(&mut self, slot: SlotId);
     /// Returns the lsn below which tombstones may be gone (R5). Those above the last durable commit point are all there.
     fn tombstone_floor(&self, slot: SlotId) -> Lsn;
+    /// Returns the highest lsn of a key's published record, or zero. It may be that of a tombstone
+    /// which has gone. This only reads memory.
+    fn highest_published(&self, slot: SlotId) -> Lsn {
+        let mut highest = Lsn(0);
+        while let Some(record) = self.list(slot, highest, usize::MAX).pop() {
+            highest = record.lsn;
+        }
+        highest
+    }
     /// Returns the lsn below which a key's record may have vanished without a trace.
     fn horizon(&self, slot: SlotId) -> Lsn {
         self.tombstone_floor(slot)

@@ -79,6 +79,8 @@ pub enum Kind {
     Choke,
     /// The time of day is wrong at one server, always the same (R29).
     WrongClock,
+    /// A disk goes back in time, or a copy changes unnoticed (R99 to R103). It is no usual kind.
+    Image,
 }
 
 /// The kinds, each with its usual weight.
@@ -171,6 +173,10 @@ pub struct Plan {
     pub has_crowds: bool,
     /// Whether bits flip in several copies at once.
     pub has_rot: bool,
+    /// Whether disks are restored from old images.
+    pub has_images: bool,
+    /// Whether servers compare their replicas with the primaries every few seconds, as after a scrub.
+    pub has_comparisons: bool,
     /// Whether keyspace notifications are switched on.
     pub has_events: bool,
     /// Whether keys are evicted, and clients keep caches.
@@ -256,6 +262,8 @@ impl Plan {
             drill: None,
             has_crowds: false,
             has_rot: false,
+            has_images: false,
+            has_comparisons: false,
             has_events: false,
             has_caches: false,
             strain,

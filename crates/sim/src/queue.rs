@@ -94,6 +94,10 @@ pub enum What {
     HangSeen,
     /// The operator looks for servers that never come back.
     Operate,
+    /// The operator looks for copies that differ.
+    SettleDisputes,
+    /// A server's files are set aside.
+    SetAside { node: usize, boot: u32 },
     /// All faults end.
     Heal,
     /// Clients begin nothing new.

@@ -65,6 +65,14 @@ pub struct Report {
     pub unknown: u64,
     /// Slots that lost their last complete copy as the plan allowed.
     pub excused: u64,
+    /// Disks that were restored from images.
+    pub restores: u64,
+    /// Slots that an old copy has served.
+    pub forks: u64,
+    /// Those of them whose lost records could not be told from leftovers.
+    pub undecidable: u64,
+    /// Runs that have ended at a deleted value that came back, and that the log names (R81).
+    pub revived: u64,
     /// Operations begun while faults came, and of those the ones done before the faults ended.
     pub during: (u64, u64),
     /// Operations whose outcome stayed unknown.
@@ -90,6 +98,10 @@ impl Report {
         self.refused += other.refused;
         self.unknown += other.unknown;
         self.excused += other.excused;
+        self.restores += other.restores;
+        self.forks += other.forks;
+        self.undecidable += other.undecidable;
+        self.revived += other.revived;
         self.during.0 += other.during.0;
         self.during.1 += other.during.1;
         self.info += other.info;

@@ -165,10 +165,11 @@ impl World {
     }
 
     fn conclude(&mut self) {
-        if self.violation.is_some() || self.plan.faulty_for == 0 {
+        if self.violation.is_some() || self.plan.faulty_for == 0 || self.tally.revived > 0 {
             return;
         }
         self.check_end();
+        self.check_forks();
         self.check_pipelines();
         self.check_transactions();
         self.check_subscriptions();
@@ -178,6 +179,10 @@ impl World {
                 .err()
                 .into_iter()
                 .for_each(|text| self.fail(text));
+        }
+        if self.forks.is_any_forked() {
+            let is_forked = |key: &[u8]| self.forks.is_forked(slot_of(key, self.plan.slots));
+            self.history.forget_keys(is_forked);
         }
         let checked = || match self.plan.has_clearings {
             true => crate::check::check_registers(&self.history),

@@ -46,8 +46,10 @@ pub fn delta(delta: &Delta) -> String {
         let primary = slot.primary_id().map_or("—".to_owned(), name);
         let backups: Vec<_> = slot.backups.iter().map(|b| name(*b)).collect();
         let learner = slot.learner_id().map(|l| format!(" +{}", name(l))).unwrap_or_default();
-        text +=
-            &format!(" [{} e{} {primary},{}{learner}]", id.index(), slot.epoch, backups.join(","));
+        let mark = |mark: &cluster::Mark| format!(" {}:{:?}", name(mark.server), mark.state);
+        let marks: String = slot.marks.copies.iter().map(mark).collect();
+        let backups = backups.join(",");
+        text += &format!(" [{} e{} {primary},{backups}{learner}{marks}]", id.index(), slot.epoch);
     }
     text
 }
@@ -149,6 +151,13 @@ fn change(change: &cluster::Change) -> String {
             format!("hand over to {} slot {} e{epoch}", name(*to), slot.index())
         }
         Change::Resign { slot, epoch } => format!("resign slot {} e{epoch}", slot.index()),
+        Change::AskForChecks { slot, epoch, log_end } => {
+            format!("check above {log_end} slot {} e{epoch}", slot.index())
+        }
+        Change::Report { slot, epoch, report } => {
+            format!("copy {report:?} slot {} e{epoch}", slot.index())
+        }
+        Change::GiveWay { slot, epoch } => format!("give way slot {} e{epoch}", slot.index()),
         Change::Fail | Change::Leave | Change::Stop => format!("{change:?}"),
     }
 }
@@ -162,6 +171,7 @@ pub fn from_ecs(message: &FromEcs) -> String {
         FromEcs::Answer { number, delta: d, .. } => format!("answer {number} {}", delta(d)),
         FromEcs::Push(d) => format!("push {}", delta(d)),
         FromEcs::Superseded => "superseded".to_owned(),
+        FromEcs::RejoinGrace(grace) => format!("rejoin grace {grace:?}"),
     }
 }
 

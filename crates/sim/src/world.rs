@@ -9,13 +9,14 @@
 //! Every purpose draws from a stream of its own, so that a draw more here does not shift the others. A run depends on its plan
 //! only, and a plan on its seed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::coordinator::ConnectionId;
 use cluster::coordinator::Event as EcsEvent;
-use cluster::{Action, Map, ServerId, SlotId};
+use cluster::{Action, Bytes, Map, ServerId, SlotId};
 use fastrand::Rng;
 
+use crate::check::forks::Forks;
 use crate::check::history::History;
 use crate::check::invariants::SlotTruth;
 use crate::faults::load::Crowd;
@@ -88,6 +89,10 @@ pub struct World {
     pub faults: Faults,
     /// What is known of each slot.
     pub truth: Vec<SlotTruth>,
+    /// What is known of old and forged copies.
+    pub forks: Forks,
+    /// The keys that a server has logged as values that may be deleted (R81).
+    pub doubtful_keys: BTreeSet<(SlotId, Bytes)>,
     /// What is known of each slot's pair of counters.
     pub pairs: Vec<Pair>,
     /// The connections that send pipelines.
@@ -171,6 +176,8 @@ impl World {
             asked: Vec::new(),
             faults: Faults::new(node_count, plan.rng(5)),
             truth: (0..plan.slots).map(|_| SlotTruth::default()).collect(),
+            forks: Forks::default(),
+            doubtful_keys: BTreeSet::new(),
             pairs: (0..pair_count).map(|slot| Pair::new(slot, plan.slots)).collect(),
             pipelines: Pipelines::new(plan.rng(21)),
             clearings: vec![Clearings::default(); usize::from(plan.slots)],
@@ -259,6 +266,7 @@ impl World {
             | What::ReadDone { node, .. }
             | What::Permitted { node, .. }
             | What::PageDone { node, .. }
+            | What::SetAside { node, .. }
             | What::Gathered { node, .. }
             | What::EcsConnect { node, .. }
             | What::Group(Happening::LinkClosed { node, .. })
@@ -348,6 +356,8 @@ impl World {
             What::AmbushCloses => self.close_ambush(),
             What::HangSeen => self.check_hang(),
             What::Operate => self.operate(),
+            What::SettleDisputes => self.settle_disputes(),
+            What::SetAside { node, boot } => self.set_aside(node, boot),
             What::Heal => self.heal(),
             What::StopClients => self.stop_clients(),
             What::CheckDone => self.look(),

@@ -101,7 +101,7 @@ impl Played {
             FromEcs::Registered { delta, .. }
             | FromEcs::Answer { delta, .. }
             | FromEcs::Push(delta) => self.take(delta),
-            FromEcs::Superseded => {}
+            FromEcs::Superseded | FromEcs::RejoinGrace(_) => {}
         }
         message
     }

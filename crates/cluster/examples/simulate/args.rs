@@ -91,6 +91,10 @@ pub struct Args {
     #[arg(long = "rot", global = true, conflicts_with_all = ["is_standalone", "storage"])]
     pub has_rot: bool,
 
+    /// Restore disks from old images, cut synced files, and forge copies
+    #[arg(long = "images", global = true, conflicts_with_all = ["is_standalone", "storage", "has_rot"])]
+    pub has_images: bool,
+
     /// Run a standalone server in place of a cluster, on the engine itself
     #[arg(long = "standalone", global = true, conflicts_with_all = [
         "storage", "is_elastic", "has_group", "has_restarts", "has_pairs", "has_clearings", "has_transactions",

@@ -5,8 +5,8 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use cluster::{
-    CACHE_MUTANTS, COLLECTION_MUTANTS, FEED_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, MUTANTS,
-    Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    CACHE_MUTANTS, COLLECTION_MUTANTS, FEED_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS,
+    LINEAGE_MUTANTS, MUTANTS, Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -62,6 +62,13 @@ pub fn timed<T>(work: impl FnOnce() -> T) -> (T, Duration) {
 
 /// Returns the plan of a seed, as it is asked for.
 pub fn plan(seed: u64, args: &Args) -> Plan {
+    let plan = plan_of_mode(seed, args);
+    // No comparison may raise a false alarm. The tests of planted defects have none.
+    let compares = args.mutant.is_none() && args.command.is_none() && seed % 7 == 6;
+    Plan { has_comparisons: plan.has_comparisons || compares, ..plan }
+}
+
+fn plan_of_mode(seed: u64, args: &Args) -> Plan {
     if args.is_standalone {
         let plan = Plan::standalone(seed);
         return Plan {
@@ -72,6 +79,9 @@ pub fn plan(seed: u64, args: &Args) -> Plan {
     }
     if args.has_rot {
         return Plan::with_rot(seed);
+    }
+    if args.has_images {
+        return Plan::with_images(seed);
     }
     if args.has_clearings {
         return Plan::with_clearings(seed);
@@ -120,6 +130,7 @@ fn known_mutant(name: &str) -> Result<&'static str, String> {
         FEED_MUTANTS,
         CACHE_MUTANTS,
         REPAIR_MUTANTS,
+        LINEAGE_MUTANTS,
     ];
     let known = known.into_iter().flatten().map(|(known, _)| *known);
     known.clone().find(|known| *known == name).ok_or_else(|| {
@@ -195,12 +206,13 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let events = if args.has_events { " --events" } else { "" };
     let deadlines = if args.has_close_deadlines { " --deadlines" } else { "" };
     let rot = if args.has_rot { " --rot" } else { "" };
+    let images = if args.has_images { " --images" } else { "" };
     let restarts = if args.has_restarts { " --restarts" } else { "" };
     let ecs = if args.has_group { " --ecs" } else { "" };
     let standalone = if args.is_standalone { " --standalone" } else { "" };
     let elastic = if args.is_elastic { " --elastic" } else { "" };
     say(&format!(
-        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{caches}{deadlines}{rot}{restarts}{ecs}{elastic}{clearings}{standalone} --trace\n"
+        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{caches}{deadlines}{rot}{images}{restarts}{ecs}{elastic}{clearings}{standalone} --trace\n"
     ));
 }
 
@@ -261,6 +273,10 @@ impl Sum {
             ),
             ("healed after the faults in", format!("{:.2} s", all.healed_in as f64 / 1e9 / runs)),
             ("slots that lost their last copy", all.excused.to_string()),
+            ("disks restored from images", all.restores.to_string()),
+            ("slots served from an old image", all.forks.to_string()),
+            ("… whose loss no commit point showed", all.undecidable.to_string()),
+            ("deleted values that came back, and were logged", all.revived.to_string()),
             ("violations", self.violations.to_string()),
         ];
         say("| | |\n|---|---|");

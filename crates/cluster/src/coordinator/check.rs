@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::map::listed::Slot;
+use crate::map::marks::Mark;
 use crate::map::{Delta, Map};
 use crate::types::{Epoch, SlotId};
 
@@ -64,7 +65,8 @@ fn broken_by_slot(map: &Map, id: SlotId, slot: &Slot) -> Option<&'static str> {
     }
     let was_member =
         |id| before.is_member(id) || before.former.contains(&id) || before.epoch == Epoch(0);
-    if !slot.primary_id().is_none_or(was_member) && !is_recovered {
+    let was_other_side = |id| before.marks.of(id).is_some_and(Mark::is_dispute);
+    if !slot.primary_id().is_none_or(|id| was_member(id) || was_other_side(id)) && !is_recovered {
         return Some("a primary was a member before (R17)");
     }
     None

@@ -8,6 +8,7 @@
 //! | rebalance | | the shares of all servers are levelled, by bytes or by operations |
 //! | retire | on standby, and empty | leaving: it cannot join while its process is being stopped |
 //! | force complete | the last holder of slots without a primary | their primary: **acknowledged writes may be lost** |
+//! | discard | one side of slots whose copies differ | a learner of these slots, after it has set its files aside |
 
 use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
@@ -33,6 +34,7 @@ impl Coordinator {
                 draft.set_ring(self.ring_planner.rebalance(self.map.ring(), by));
                 ("rebalance", None)
             }
+            Command::Discard(server) => ("discard", self.command_discard(now, server, &mut draft)),
             Command::RaiseLevel => return self.raise_hold(),
             Command::Retire(server) => ("retire", self.command_retire(server, &mut draft)),
             Command::ForceComplete(server) => {
@@ -46,6 +48,7 @@ impl Coordinator {
             Command::Join(id)
             | Command::Leave(id)
             | Command::Retire(id)
+            | Command::Discard(id)
             | Command::ForceComplete(id) => format!(" {id}"),
             Command::Rebalance(By::Bytes) | Command::RaiseLevel => String::new(),
             Command::Rebalance(By::Operations) => " by operations".to_owned(),

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use hashring::Ring;
 
 use super::event::Entry;
+use super::mark_changes;
+use crate::map::feature::Feature;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Slot};
 use crate::map::{Delta, Map};
@@ -71,7 +73,10 @@ impl<'a> Draft<'a> {
 
     /// Changes a slot, if `slot` is not `None`. Returns whether it did.
     pub(super) fn set_slot(&mut self, id: SlotId, kind: &'static str, slot: Option<Slot>) -> bool {
-        let Some(slot) = slot else { return false };
+        let Some(mut slot) = slot else { return false };
+        if self.level.allows(Feature::CopyMarks) {
+            mark_changes::follow(self.map.slot(id), &mut slot, self.map.replica_count());
+        }
         let before = self.slots.insert(id, slot);
         assert!(before.is_none(), "a slot changes once in a decision");
         *self.counts.entry(kind).or_default() += 1;

@@ -92,6 +92,8 @@ pub enum Command {
     ForceComplete(ServerId),
     /// Let a held format level rise to the highest that this version knows.
     RaiseLevel,
+    /// Where copies differ, replace this server's by the other side's. The server keeps its files aside.
+    Discard(ServerId),
 }
 
 /// The reply to an operator's command.

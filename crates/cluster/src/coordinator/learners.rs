@@ -279,6 +279,7 @@ impl Coordinator {
             let strikes = self.peers.get(*server).map_or(0, |peer| peer.strikes);
             let place_count = place_count.checked_shr(strikes).unwrap_or(0).max(1);
             !slot.is_member(*server)
+                && slot.marks.allows_learner(*server)
                 && self.is_seen(now, *server)
                 && !self.has_failed(*server)
                 && !self.map.is_stopping(*server)

@@ -18,6 +18,7 @@
 //! | `command` | operators' commands |
 //! | `founding` | the first members of a new cluster's slots |
 //! | `slot_changes` | the changes that one slot's members can go through |
+//! | `mark_changes`, `differences` | the marks of copies that are absent, ahead or different, and what operators see of them |
 //! | `learners`, `copy_quota` | names learners, gives them up, and takes absent servers off the ring |
 //! | `recover` | recovery of slots whose members are all lost |
 //! | `replaced` | forgets servers whose address another one has taken |
@@ -46,6 +47,7 @@ mod check;
 mod command;
 mod coordinator_machine;
 mod copy_quota;
+mod differences;
 mod draft;
 pub mod elastic;
 mod error;
@@ -56,6 +58,7 @@ mod group_status;
 mod journal;
 mod learners;
 mod levels;
+mod mark_changes;
 mod memory;
 mod moves;
 mod outgoing;
@@ -73,6 +76,7 @@ mod zone_status;
 mod zones;
 
 pub use coordinator_machine::Coordinator;
+pub use differences::Difference;
 pub use error::Error;
 pub use event::{
     Action, Answer, Command, ConnectionId, Entry, Event, Settings, SurvivingCopies, Ticket,

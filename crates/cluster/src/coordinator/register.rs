@@ -194,9 +194,10 @@ impl Coordinator {
         }
     }
 
-    /// Returns whether a server holds a slot, or was the last to hold a slot that has no primary now.
+    /// Returns whether a server holds a slot, was the last to hold a slot that has no primary now,
+    /// or has one side of a dispute.
     pub(super) fn holds(&self, server: ServerId) -> bool {
-        self.map.slots().any(|(_, slot)| slot.is_holder(server) || slot.former.contains(&server))
+        self.map.slots().any(|(_, slot)| slot.needs(server))
     }
 
     /// Changes the slots of a server that has restarted.

@@ -11,6 +11,7 @@
 //! | promote | the primary | the learner becomes a backup, if it has not restarted since |
 //! | hand over | the primary | the backup becomes primary in a new term, and the old primary its backup |
 //! | resign | a member | it is no longer a member, if another member is seen |
+//! | ask for checks, report, give way | see `mark_changes` | the slot's marks change |
 //! | fail | any server, for itself | it is removed from every slot that has another member which is seen |
 //! | leave | any server, for itself | it leaves the ring, if another server is on it |
 //! | stop | any server, for itself | it is marked as stopping: it gets no new role, and removes nobody |
@@ -25,9 +26,11 @@ use std::collections::BTreeSet;
 use super::coordinator_machine::{Coordinator, PendingReply, Request};
 use super::draft::Draft;
 use super::event::{Action, ConnectionId, Entry};
+use super::mark_changes;
 use super::slot_changes::{self, Life};
+use crate::map::feature::Feature;
 use crate::map::listed::{Server, Slot, Standing};
-use crate::message::{Change, FromEcs};
+use crate::message::{Change, CopyReport, FromEcs};
 use crate::rules::accusations;
 use crate::types::{Epoch, ServerId, SlotId, Time};
 
@@ -140,6 +143,14 @@ impl Coordinator {
                 draft.set_slot(slot, "handed over", next);
             }
             Change::Resign { slot, epoch } => self.resign(now, asker.0, (slot, epoch), draft),
+            Change::AskForChecks { slot, epoch, .. }
+            | Change::Report { slot, epoch, .. }
+            | Change::GiveWay { slot, epoch } => {
+                let Some(at) = at_epoch(draft, slot, epoch) else { return };
+                if let Some((kind, next)) = self.changed_marks(now, asker, at, change) {
+                    draft.set_slot(slot, kind, Some(next));
+                }
+            }
             // `requested` has handled this before the other changes.
             Change::Fail => {}
             Change::Stop => {
@@ -153,6 +164,39 @@ impl Coordinator {
                 // The last server on the ring stays, because no other could take its slots.
                 let _is_left = self.leave(asker.0, Standing::Leaving, draft);
             }
+        }
+    }
+
+    /// Returns a slot after a change of its marks, with the words for the log.
+    fn changed_marks(
+        &self,
+        now: Time,
+        asker: Life,
+        slot: &Slot,
+        change: Change,
+    ) -> Option<(&'static str, Slot)> {
+        if !self.map.allows(Feature::CopyMarks) {
+            return None;
+        }
+        match change {
+            Change::AskForChecks { log_end, .. } => {
+                Some(("copies to check", mark_changes::ask_for_checks(slot, asker, log_end)?))
+            }
+            Change::Report { report, .. } => {
+                let kind = match report {
+                    CopyReport::Behind => "copies checked",
+                    CopyReport::Ahead | CopyReport::AheadWithHoles => "copies ahead",
+                    CopyReport::Differs => "copies differ",
+                    CopyReport::Equal => "copies equal again",
+                    CopyReport::Dropped => "copies discarded",
+                };
+                Some((kind, mark_changes::report(slot, asker.0, report)?))
+            }
+            Change::GiveWay { .. } => {
+                let successor = self.successor(now, slot)?;
+                Some(("given to the other copy", mark_changes::give_way(slot, asker, successor)?))
+            }
+            _ => None,
         }
     }
 

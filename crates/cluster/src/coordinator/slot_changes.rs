@@ -11,7 +11,7 @@
 //!
 //! A function returns `None` if the server may not request the change, or if nothing would change. Otherwise it returns the slot
 //! with the next epoch. A new or restarted primary begins a new term (R19). A new primary was a member before (R17), except after
-//! `begin`, `force` and `recover`. A learner can become primary only after `promote`.
+//! `begin`, `force`, `recover` and `mark_changes::give_way`. A learner can become primary only after `promote`.
 //!
 //! `former` has two uses. If the slot has no primary, it lists the last holders. If it has one, it lists the servers that an
 //! operator gave up when the slot was recovered. They may still have a copy that was never compared with the others, so they are
@@ -145,13 +145,13 @@ pub(super) fn recover(
     Some(with_primary(next, primary))
 }
 
-fn raised(slot: &Slot) -> Slot {
+pub(super) fn raised(slot: &Slot) -> Slot {
     assert!(slot.epoch.0 < EPOCH_MAX, "epochs are used up");
     Slot { epoch: slot.epoch.next(), ..slot.clone() }
 }
 
 /// Begins a term with a new primary. The old one is no longer a member.
-fn with_primary(mut slot: Slot, primary: Life) -> Slot {
+pub(super) fn with_primary(mut slot: Slot, primary: Life) -> Slot {
     slot.backups.retain(|backup| *backup != primary.0);
     Slot { primary: Some(primary), term: slot.epoch, ..slot }
 }

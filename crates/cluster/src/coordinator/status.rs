@@ -19,6 +19,7 @@ use hashring::Ring;
 use serde::{Deserialize, Serialize};
 
 use super::coordinator_machine::Coordinator;
+use super::differences::Difference;
 use super::elastic::By;
 use super::group_status::GroupStatus;
 use super::replaced::without_replaced;
@@ -85,6 +86,9 @@ pub struct Status {
     /// How many slots get other members when an operator has the copies spread over the zones.
     #[serde(default)]
     pub slots_to_spread: usize,
+    /// The servers whose copies differ from their primaries'. An ECS before version 0.1.14 names none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<Difference>,
 }
 
 impl Status {
@@ -319,6 +323,8 @@ impl Coordinator {
         let (slots, is_stopped) = (self.slots_status(), !self.is_half_seen(now));
         let (moves, mut hints) = (self.copies(self.map.ring()), self.hints(now, &servers, &slots));
         hints.extend(self.hints_of_unreached(&servers, &moves));
+        let differences = self.differences();
+        hints.extend(differences.iter().map(Difference::hint));
         let zones = self.zones_status(&servers);
         let slots_to_spread = self.misplaced_count();
         hints.extend(zone_status::hints(&zones, slots_to_spread));
@@ -343,6 +349,7 @@ impl Coordinator {
             level_obstacles: self.level_obstacles(now),
             zones,
             slots_to_spread,
+            differences,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Messages between servers and the ECS, as lines of text. [`super`] has the table of the lines.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::error::{Fault, LineError};
 use super::limits::{ADDRESS_LEN_MAX, CHANGE_COUNT_MAX, LOAD_COUNT_MAX};
@@ -8,8 +9,18 @@ use super::peer_lines::refusal;
 use super::words::Words;
 use super::{delta, text};
 use crate::gossip::settings::UNANIMOUS_SUSPECT_COUNT_MAX;
-use crate::message::{Change, FromEcs, ToEcs};
-use crate::types::{Epoch, Incarnation, Number, ServerId, SlotId, SlotLoad};
+use crate::message::{Change, CopyReport, FromEcs, ToEcs};
+use crate::types::{Epoch, Incarnation, Number, ServerId, SlotId, SlotLoad, millis};
+
+/// The word of each finding about a copy.
+const REPORTS: [(CopyReport, &[u8]); 6] = [
+    (CopyReport::Behind, b"behind"),
+    (CopyReport::Ahead, b"ahead"),
+    (CopyReport::AheadWithHoles, b"ahead_with_holes"),
+    (CopyReport::Differs, b"differs"),
+    (CopyReport::Equal, b"equal"),
+    (CopyReport::Dropped, b"dropped"),
+];
 
 /// Appends a server's message to the coordinator, as a line with its end (LF).
 pub fn write_to_ecs(out: &mut Vec<u8>, message: &ToEcs) {
@@ -53,14 +64,15 @@ pub fn write_to_ecs(out: &mut Vec<u8>, message: &ToEcs) {
 }
 
 fn write_change(out: &mut Vec<u8>, change: Change) {
-    let (name, slot, epoch, who): (&[u8], _, _, _) = match change {
-        Change::Depose { slot, epoch } => (b"depose:", slot, epoch, None),
-        Change::Remove { slot, epoch, member } => (b"remove:", slot, epoch, Some((member, None))),
-        Change::Promote { slot, epoch, learner: (server, life) } => {
-            (b"promote:", slot, epoch, Some((server, Some(life))))
-        }
-        Change::HandOver { slot, epoch, to } => (b"hand_over:", slot, epoch, Some((to, None))),
-        Change::Resign { slot, epoch } => (b"resign:", slot, epoch, None),
+    let (name, slot, epoch): (&[u8], _, _) = match change {
+        Change::Depose { slot, epoch } => (b"depose:", slot, epoch),
+        Change::Remove { slot, epoch, .. } => (b"remove:", slot, epoch),
+        Change::Promote { slot, epoch, .. } => (b"promote:", slot, epoch),
+        Change::HandOver { slot, epoch, .. } => (b"hand_over:", slot, epoch),
+        Change::Resign { slot, epoch } => (b"resign:", slot, epoch),
+        Change::AskForChecks { slot, epoch, .. } => (b"check:", slot, epoch),
+        Change::Report { slot, epoch, .. } => (b"report:", slot, epoch),
+        Change::GiveWay { slot, epoch } => (b"give_way:", slot, epoch),
         Change::Fail => return out.extend_from_slice(b"fail"),
         Change::Leave => return out.extend_from_slice(b"leave"),
         Change::Stop => return out.extend_from_slice(b"stop"),
@@ -69,12 +81,32 @@ fn write_change(out: &mut Vec<u8>, change: Change) {
     text::digits(out, u64::from(slot.index()));
     out.push(b':');
     text::digits(out, u64::from(epoch.0));
-    let Some((server, life)) = who else { return };
-    out.push(b':');
-    text::id(out, server);
-    let Some(life) = life else { return };
-    out.push(b':');
-    text::digits(out, life.0);
+
+    // Some changes have more parts.
+    match change {
+        Change::Remove { member: server, .. } | Change::HandOver { to: server, .. } => {
+            out.push(b':');
+            text::id(out, server);
+        }
+        Change::Promote { learner: (server, life), .. } => {
+            out.push(b':');
+            text::id(out, server);
+            out.push(b':');
+            text::digits(out, life.0);
+        }
+        Change::AskForChecks { log_end, .. } => {
+            out.push(b':');
+            text::digits(out, log_end.epoch().into());
+            out.push(b'.');
+            text::digits(out, log_end.counter());
+        }
+        Change::Report { report, .. } => {
+            out.push(b':');
+            let word = REPORTS.iter().find(|(known, _)| *known == report);
+            out.extend_from_slice(word.map_or(&[], |(_, word)| word));
+        }
+        _ => {}
+    }
 }
 
 /// Parses a server's message to the coordinator, from a line without its end.
@@ -168,12 +200,30 @@ fn read_change(words: &mut Words<'_>) -> Result<Change, LineError> {
             Ok(Change::HandOver { slot, epoch, to: who(words)? })
         }
         b"resign" => place(words).map(|(slot, epoch)| Change::Resign { slot, epoch }),
+        b"check" => {
+            let (slot, epoch) = place(words)?;
+            words.mark(b':', "lsn")?;
+            Ok(Change::AskForChecks { slot, epoch, log_end: words.lsn_in_list("lsn")? })
+        }
+        b"report" => {
+            let (slot, epoch) = place(words)?;
+            words.mark(b':', "finding")?;
+            Ok(Change::Report { slot, epoch, report: read_report(words)? })
+        }
+        b"give_way" => place(words).map(|(slot, epoch)| Change::GiveWay { slot, epoch }),
         b"fail" => Ok(Change::Fail),
         b"leave" => Ok(Change::Leave),
         b"stop" => Ok(Change::Stop),
         b"" => Err(before.error(Fault::Missing, "change")),
         _ => Err(before.error(Fault::Unknown, "change")),
     }
+}
+
+fn read_report(words: &mut Words<'_>) -> Result<CopyReport, LineError> {
+    let before = *words;
+    let name = words.name();
+    let found = REPORTS.iter().find(|(_, word)| *word == name);
+    found.map(|(report, _)| *report).ok_or_else(|| before.error(Fault::Unknown, "finding"))
 }
 
 fn read_load(words: &mut Words<'_>) -> Result<(SlotId, SlotLoad), LineError> {
@@ -204,6 +254,10 @@ pub fn write_from_ecs(out: &mut Vec<u8>, message: &FromEcs) {
             delta::write(out, delta);
         }
         FromEcs::Superseded => out.extend_from_slice(b"superseded"),
+        FromEcs::RejoinGrace(grace) => {
+            out.extend_from_slice(b"rejoin_grace");
+            text::number(out, millis(*grace));
+        }
     }
     out.push(b'\n');
 }
@@ -229,6 +283,7 @@ pub fn read_from_ecs(line: &[u8]) -> Result<FromEcs, LineError> {
         }
         b"push" => FromEcs::Push(delta::read(&mut words)?),
         b"superseded" => FromEcs::Superseded,
+        b"rejoin_grace" => FromEcs::RejoinGrace(Duration::from_millis(words.number("time")?)),
         b"error" => return Err(refusal(line)),
         _ => return Err(before.error(Fault::Unknown, "message")),
     };

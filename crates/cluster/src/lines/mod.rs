@@ -34,11 +34,12 @@
 //! | `state <slot> <epoch> <commit> <held> <marks> <count>`, then `count` lines `record <record>` | `empty`, `last` | `State` |
 //! | `reads_stopped <slot> <epoch>` | | `ReadsStopped` |
 //! | `refused <slot> <epoch> <known>` | | `Refused` |
-//! | `fetch <slot> <epoch> <lsn> <key>` | | `Repair`, as are the next four |
+//! | `fetch <slot> <epoch> <lsn> <key>` | | `Repair`, as are the next five |
 //! | `fetched <slot> <epoch> <lsn> <key> <count>`, then `count` lines `record <record>` | | the count is 0 or 1 |
 //! | `list <slot> <epoch> <above> <floor> <marks>` | `names`, `unverified` | |
 //! | `listing <slot> <epoch> <commit> <above> <upto> <floor> <now_ms> <digest> <marks> <count>`, then `count` lines `record <record>` | `names`, `unverified` | values are left empty |
 //! | `unlisted <slot> <epoch>` | | |
+//! | `committed <slot> <epoch> <lsn>` | | |
 //! | `ack <upto>` | | `Ack` |
 //!
 //! | record | meaning |
@@ -67,12 +68,15 @@
 //! | `doubts <server> <incarnation> <servers>`, sorted | | `UnanimousSuspects` |
 //!
 //! A change is `depose:<slot>:<epoch>`, `remove:<slot>:<epoch>:<server>`, `promote:<slot>:<epoch>:<server>:<incarnation>`,
-//! `hand_over:<slot>:<epoch>:<server>`, `resign:<slot>:<epoch>`, `fail`, `leave` or `stop`; a load is `<slot>:<bytes>:<operations>`.
+//! `hand_over:<slot>:<epoch>:<server>`, `resign:<slot>:<epoch>`, `check:<slot>:<epoch>:<lsn>`, `give_way:<slot>:<epoch>`,
+//! `report:<slot>:<epoch>:<finding>`, `fail`, `leave` or `stop`. A finding is `behind`, `ahead`, `ahead_with_holes`, `differs`, `equal`
+//! or `dropped`. A load is `<slot>:<bytes>:<operations>`.
 //!
 //! | from the coordinator | [`FromEcs`](crate::FromEcs) |
 //! |---|---|
 //! | `welcome <cluster> <slots> <replicas>`, always first | [`Welcome`] |
 //! | `group <json>`, only after the opening `follow` | [`Announcement`] |
+//! | `rejoin_grace <ms>` | `RejoinGrace` |
 //! | `registered <life> <incarnation> <json>` | `Registered` |
 //! | `answer <number> <json>` | `Answer` |
 //! | `push <json>` | `Push` |

@@ -233,6 +233,7 @@ fn read_slot(verb: &[u8], before: Words<'_>, mut words: Words<'_>) -> Result<Beg
         b"fetched" => repair_lines::read_fetched,
         b"list" => repair_lines::read_list,
         b"listing" => repair_lines::read_listing,
+        b"committed" => repair_lines::read_committed,
         b"unlisted" => |_| Ok((RepairMessage::Unlisted.into(), 0)),
         _ => return Err(before.error(Fault::Unknown, "message")),
     };

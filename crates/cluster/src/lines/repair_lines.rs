@@ -17,6 +17,7 @@ pub(super) fn verb(message: &RepairMessage) -> &'static [u8] {
         RepairMessage::List(_) => b"list",
         RepairMessage::Listing(_) => b"listing",
         RepairMessage::Unlisted => b"unlisted",
+        RepairMessage::Committed(_) => b"committed",
     }
 }
 
@@ -46,6 +47,7 @@ pub(super) fn write(out: &mut Vec<u8>, message: &RepairMessage) {
             text::count(out, listing.records.len());
         }
         RepairMessage::Unlisted => {}
+        RepairMessage::Committed(lsn) => text::lsn(out, *lsn),
     }
 }
 
@@ -68,6 +70,10 @@ pub(super) fn read_fetched(words: &mut Words<'_>) -> Parsed {
     let name = read_name(words)?;
     let count = words.count("records", 1)?;
     Ok((RepairMessage::Fetched { name, records: Vec::new() }.into(), count))
+}
+
+pub(super) fn read_committed(words: &mut Words<'_>) -> Parsed {
+    Ok((RepairMessage::Committed(words.lsn("lsn")?).into(), 0))
 }
 
 pub(super) fn read_list(words: &mut Words<'_>) -> Parsed {

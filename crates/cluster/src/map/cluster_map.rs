@@ -25,6 +25,7 @@ use crate::map::feature::Feature;
 use crate::map::json_map;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Slot, Standing};
+use crate::map::marks::Marks;
 use crate::map::replica_sets::ReplicaSets;
 use crate::types::{Epoch, ServerId, SlotId, Version};
 
@@ -98,8 +99,9 @@ impl Delta {
 
     /// Returns whether its versions are possible: everything in it was changed after `from`, and something at `to`.
     fn is_possible(&self) -> bool {
-        let is_epoch =
-            |(_, slot): &(SlotId, Slot)| slot.term <= slot.epoch && slot.epoch <= EPOCH_MAX;
+        let is_epoch = |(_, slot): &(SlotId, Slot)| {
+            slot.term.max(slot.marks.replaced_in) <= slot.epoch && slot.epoch <= EPOCH_MAX
+        };
         let is_after = |changed| self.from < changed && changed <= self.to;
         self.to <= VERSION_MAX
             && self.level <= Level::OWN
@@ -218,6 +220,7 @@ impl Map {
             backups: Vec::new(),
             learner: None,
             former: Vec::new(),
+            marks: Marks::NONE,
         };
         self.slots.get(usize::from(slot.index())).unwrap_or(&NONE)
     }
@@ -307,8 +310,10 @@ impl Map {
         if surplus == 0 {
             return;
         }
-        let named =
-            self.slots.iter().flat_map(|slot| slot.holders().chain(slot.former.iter().copied()));
+        let named = self.slots.iter().flat_map(|slot| {
+            let marked = slot.marks.copies.iter().map(|mark| mark.server);
+            slot.holders().chain(slot.former.iter().copied()).chain(marked)
+        });
         let needed: BTreeSet<_> = named.chain(self.ring.servers()).collect();
         let is_gone = |(id, server): &(&ServerId, &Server)| {
             matches!(server.standing, Standing::Leaving | Standing::Away)

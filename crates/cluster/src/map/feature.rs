@@ -60,7 +60,7 @@ pub enum Feature {
     Eviction,
     /// The host names of servers.
     Names,
-    /// The map marks copies that are absent, ahead or different (R100 to R102).
+    /// The map marks copies that are absent, ahead or different (R100 to R103).
     CopyMarks,
 }
 

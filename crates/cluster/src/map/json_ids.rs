@@ -1,9 +1,9 @@
-//! The JSON form of ids: servers as 32 hexadecimal digits, slots as numbers.
+//! The JSON form of ids: servers as 32 hexadecimal digits, slots and lsns as numbers.
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::types::{Incarnation, ServerId, SlotId};
+use crate::types::{Incarnation, Lsn, ServerId, SlotId};
 
 /// A server's id as text.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,6 +40,19 @@ pub(crate) mod id {
 
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<ServerId, D::Error> {
         Id::deserialize(d).map(|id| id.0)
+    }
+}
+
+/// An lsn.
+pub(crate) mod lsn {
+    use super::*;
+
+    pub(crate) fn serialize<S: Serializer>(lsn: &Lsn, serializer: S) -> Result<S::Ok, S::Error> {
+        lsn.0.serialize(serializer)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(d: D) -> Result<Lsn, D::Error> {
+        u64::deserialize(d).map(Lsn)
     }
 }
 

@@ -119,7 +119,7 @@ mod tests {
             primary: Some((A, Incarnation(3))),
             backups: vec![B],
             learner: Some((ServerId(0xc), Incarnation(1))),
-            former: Vec::new(),
+            ..Slot::default()
         };
         let given_up = Slot { epoch: Epoch(1), former: vec![A], ..Slot::default() };
         let id = |index| SlotId::new(index).unwrap();

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::map::json_ids;
+use crate::map::marks::{Mark, Marks};
 use crate::map::names::Names;
 use crate::map::zone::{Zone, host_of};
 use crate::types::{Epoch, Incarnation, ServerId, Version};
@@ -79,6 +80,9 @@ pub struct Slot {
     /// Without a primary: the last holders. With one: the servers that were given up in a recovery.
     #[serde(with = "json_ids::list", default, skip_serializing_if = "Vec::is_empty")]
     pub former: Vec<ServerId>,
+    /// The copies that are absent, ahead or different, from format level 7 on.
+    #[serde(default, skip_serializing_if = "Marks::is_none")]
+    pub marks: Marks,
 }
 
 impl Slot {
@@ -108,6 +112,14 @@ impl Slot {
     /// Returns members and learner.
     pub fn holders(&self) -> impl Iterator<Item = ServerId> + '_ {
         self.members().chain(self.learner_id())
+    }
+
+    /// Returns whether `server` must not leave for good: it is a holder, a former holder, or has a
+    /// copy that differs from the primary's.
+    pub(crate) fn needs(&self, server: ServerId) -> bool {
+        self.is_holder(server)
+            || self.former.contains(&server)
+            || self.marks.of(server).is_some_and(Mark::is_dispute)
     }
 
     /// Returns whether `server` is primary, backup or learner.

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `cluster_map` | the map, and the changes between two of its versions |
 //! | `listed` | a server and a slot, as the map lists them |
+//! | `marks` | a slot's copies that are absent, ahead or different |
 //! | `replica_sets` | the slots, grouped by the servers that hold them |
 //! | `slot_set` | a set of slots |
 //! | `level`, `zone` | the cluster's format level, and the names of zones |
@@ -19,6 +20,7 @@ pub(crate) mod json_ids;
 pub(crate) mod json_map;
 pub(crate) mod level;
 pub(crate) mod listed;
+pub(crate) mod marks;
 pub(crate) mod names;
 pub(crate) mod replica_sets;
 pub(crate) mod slot_set;

@@ -8,6 +8,7 @@
 //! | `requests/` | reads, writes and updates of clients, and their waits |
 //! | `replication/` | records, commits, and copies for other servers |
 //! | `repair/` | repairs of damaged records, and comparisons of copies |
+//! | `lineage/` | old images of a disk, and copies that differ |
 //! | `liveness/` | leases, heartbeats and failure detection |
 //! | `membership/` | maps, requests to the ECS, changes of members, and the stop |
 //! | `txn/` | locks, votes and commits of transactions |
@@ -30,6 +31,7 @@
 mod compat;
 mod disk;
 mod events;
+mod lineage;
 mod liveness;
 mod membership;
 mod peer;
@@ -41,6 +43,7 @@ mod server_machine;
 mod slot_status;
 mod txn;
 
+pub use lineage::Notice;
 pub use repair::Verification;
 pub(crate) use replication::{Newest, Replica};
 pub(crate) use requests::ChangeSize;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::disk::Disk;
 use super::events::EventLog;
+use super::lineage::Lineage;
 use super::liveness::Liveness;
 use super::membership::Membership;
 use super::peer::Peer;
@@ -101,6 +102,7 @@ pub struct Server {
     // The state of each mechanism. Only its own module sees inside.
     pub(super) disk: Disk,
     pub(super) events: EventLog,
+    pub(super) lineage: Lineage,
     pub(super) liveness: Liveness,
     pub(super) membership: Membership,
     pub(super) repairs: Repairs,
@@ -139,6 +141,7 @@ impl Server {
             serials: Serials::default(),
             disk: Disk::default(),
             events: EventLog::default(),
+            lineage: Lineage::default(),
             liveness: Liveness::default(),
             membership: Membership::default(),
             repairs: Repairs::default(),
@@ -243,6 +246,7 @@ impl Server {
             Event::PageDone(ticket, page) => self.handle_page(ticket, page, cx),
             Event::Forget { slot, client } => self.forget_client(slot, client, cx),
             Event::Verify => self.begin_verification(),
+            Event::SetAside(is_done) => self.finish_discard(is_done, cx),
             Event::Leave => self.membership.begin_leaving(),
             Event::Stop => self.begin_stop(cx.now),
             Event::Drained => self.handle_drained(cx),
@@ -318,6 +322,7 @@ impl Server {
         self.settle_overdue_transactions(cx);
         self.request_pages(cx);
         self.continue_repairs(cx);
+        self.attend_marks(cx);
         self.detect_failures(cx);
         self.raise_floors(cx);
         self.drop_surplus(cx);

@@ -92,7 +92,7 @@ fn delta_of(message: &FromEcs) -> Option<&Delta> {
         FromEcs::Registered { delta, .. }
         | FromEcs::Answer { delta, .. }
         | FromEcs::Push(delta) => Some(delta),
-        FromEcs::Superseded => None,
+        FromEcs::Superseded | FromEcs::RejoinGrace(_) => None,
     }
 }
 
@@ -505,6 +505,7 @@ fn hear(actor: &mut Actor, maps: &[Map], message: FromEcs) {
         FromEcs::Answer { number, .. } => actor.answered = number,
         FromEcs::Push(_) => {}
         FromEcs::Superseded => actor.is_superseded = true,
+        FromEcs::RejoinGrace(_) => {}
     }
 }
 

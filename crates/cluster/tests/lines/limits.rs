@@ -231,6 +231,7 @@ fn the_whole_map_of_the_largest_cluster_fits_its_limit_twice() {
         backups: vec![server(u128::MAX); 3],
         learner: Some((server(u128::MAX), Incarnation(u64::MAX))),
         former: vec![server(u128::MAX); 3],
+        marks: cluster::Marks::NONE,
     };
     let tokens = (0..4096).map(|index| (slot(index), server(u128::from(index % 1000))));
     let delta = Delta {
@@ -245,7 +246,19 @@ fn the_whole_map_of_the_largest_cluster_fits_its_limit_twice() {
     write_from_ecs(&mut out, &FromEcs::Push(delta.clone()));
     out.pop();
     assert!(2 * out.len() <= DELTA_LEN_MAX, "{} bytes", out.len());
-    assert_eq!(read_from_ecs(&out), Ok(FromEcs::Push(delta)));
+    assert_eq!(read_from_ecs(&out), Ok(FromEcs::Push(delta.clone())));
+
+    // With the most marks, it still fits once.
+    let epoch = Epoch(Lsn::EPOCH_MAX);
+    let mark = cluster::Mark::new(server(u128::MAX), cluster::CopyState::Unchecked(Lsn(u64::MAX)));
+    let copies = vec![cluster::Mark { checked_in: epoch, learned_in: epoch, ..mark }; 6];
+    let marked = Slot { marks: cluster::Marks { copies, replaced_in: epoch }, ..members };
+    let slots = (0..4096).map(|index| (slot(index), marked.clone())).collect();
+    let push = FromEcs::Push(Delta { slots, ..delta });
+    out.clear();
+    write_from_ecs(&mut out, &push);
+    out.pop();
+    assert_eq!(read_from_ecs(&out), Ok(push));
 }
 
 #[test]

@@ -145,6 +145,7 @@ impl Maker {
             backups: self.servers(),
             learner: self.is().then(|| (self.server(), self.incarnation())),
             former: self.servers(),
+            marks: cluster::Marks::NONE,
         }
     }
 
@@ -199,13 +200,20 @@ impl Maker {
 
     fn change(&mut self) -> Change {
         let (slot, epoch) = (self.slot(), self.epoch());
-        match self.0.u8(..7) {
+        match self.0.u8(..10) {
             0 => Change::Depose { slot, epoch },
             1 => Change::Remove { slot, epoch, member: self.server() },
             2 => Change::Promote { slot, epoch, learner: (self.server(), self.incarnation()) },
             3 => Change::HandOver { slot, epoch, to: self.server() },
             4 => Change::Fail,
             5 => Change::Resign { slot, epoch },
+            6 => Change::AskForChecks { slot, epoch, log_end: self.lsn() },
+            7 => Change::GiveWay { slot, epoch },
+            8 => {
+                use cluster::CopyReport::{Ahead, AheadWithHoles, Behind, Differs, Dropped, Equal};
+                let reports = [Behind, Ahead, AheadWithHoles, Differs, Equal, Dropped];
+                Change::Report { slot, epoch, report: reports[self.0.usize(..reports.len())] }
+            }
             _ if self.0.bool() => Change::Stop,
             _ => Change::Leave,
         }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use cluster::gossip::{self, Kind, Life, Load, Report, Rumor, Status};
 use cluster::lines::{GossipLine, Opening, Secret};
@@ -63,7 +64,7 @@ pub(crate) fn delta() -> (Delta, &'static str) {
         primary: Some((server(1), Incarnation(4))),
         backups: vec![server(2)],
         learner: None,
-        former: Vec::new(),
+        ..Slot::default()
     };
     let delta = Delta {
         from: Version(8),
@@ -190,6 +191,7 @@ fn repairs() -> Vec<(Message, &'static str)> {
              record 2.9 - - delete town\n",
         ),
         (RepairMessage::Unlisted, "unlisted 17 3\n"),
+        (RepairMessage::Committed(Lsn::new(3, 9)), "committed 17 3 3.9\n"),
     ];
     samples.into_iter().map(|(message, text)| (about(message.into()), text)).collect()
 }
@@ -332,6 +334,7 @@ pub(crate) fn from_ecs() -> Vec<(FromEcs, String)> {
             format!("answer 6 {},\"min_copies\":2}}\n", json.trim_end_matches('}')),
         ),
         (FromEcs::Push(change), format!("push {json}\n")),
+        (FromEcs::RejoinGrace(Duration::from_secs(10)), "rejoin_grace 10000\n".to_owned()),
         (FromEcs::Superseded, "superseded\n".to_owned()),
     ]
 }

@@ -5,7 +5,9 @@ use std::sync::atomic::Ordering;
 
 use bitcask::Error;
 use cluster::txn::{Settlement, Urgency};
-use cluster::{Bytes, Cause, Event, Link, PageTicket, ReadTicket, ServerId, StopReason, Version};
+use cluster::{
+    Bytes, Cause, Event, Link, Notice, PageTicket, ReadTicket, ServerId, StopReason, Version,
+};
 
 use crate::host::lifecycle::End;
 use crate::host::open_operations::Answers;
@@ -49,6 +51,10 @@ pub(super) struct RareEffects {
     pub(super) heartbeat_dials: Vec<(Link, String)>,
     /// The peers that this server has accused.
     pub(super) accused: Vec<(ServerId, Cause)>,
+    /// Findings about this server's copies, for the log.
+    pub(super) notices: Vec<Notice>,
+    /// Whether the files must be set aside.
+    pub(super) must_set_aside: bool,
     /// Connections to close.
     pub(super) closes: Vec<net::Sender>,
     /// The version of a map that is now in force.
@@ -125,6 +131,9 @@ impl Node {
             // If this fails, the process is ending.
             self.host.pages.send(ticket).unwrap_or_default();
         }
+        if effects.must_set_aside {
+            self.set_files_aside();
+        }
         self.report(&effects);
     }
 
@@ -137,6 +146,9 @@ impl Node {
             let map = self.map();
             let address = map.servers().get(peer).map_or("", |server| &server.address);
             log::warn!("asking the ECS to replace server {peer} at {address}: {cause}");
+        }
+        for notice in &effects.notices {
+            self.log_notice(notice);
         }
         if let Some(version) = effects.version {
             log::debug!("map {version} is in force");

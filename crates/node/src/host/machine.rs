@@ -321,6 +321,8 @@ impl Core {
             Action::Mute(is_muted) => self.heartbeats.mute(is_muted),
             Action::SetTime(agreed) => wall_clock::set(agreed),
             Action::Accused { peer, cause } => self.effects.rare().accused.push((peer, cause)),
+            Action::Notice(notice) => self.effects.rare().notices.push(notice),
+            Action::SetAside => self.effects.rare().must_set_aside = true,
             Action::Send(link, message) => self.send(link, &message),
             Action::ToEcs(message) => {
                 if let Some(local) = &mut self.standalone_ecs {

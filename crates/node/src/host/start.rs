@@ -170,7 +170,7 @@ impl Start {
             requests: Requests::new(routing, self.run_id, self.long_run_max),
             peers: Peers::new(heartbeats),
             ecs: self.ecs_address.map(EcsConnector::new),
-            disk: Disk::new(metadata, unsynced_replies),
+            disk: Disk::new(self.dir.clone(), metadata, unsynced_replies),
             scrub: Scrub::new(self.dir.clone(), self.scrub),
             notifications: Notifications::new(self.dir, setting),
             cache: Cache::default(),

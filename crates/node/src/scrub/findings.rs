@@ -84,7 +84,7 @@ fn report_finding(store: &Store, finding: &Finding) {
 }
 
 /// Returns the words for the record with a stored name.
-fn describe(store: &Store, slot: SlotId, name: &[u8]) -> String {
+pub(super) fn describe(store: &Store, slot: SlotId, name: &[u8]) -> String {
     if let Some(key) = describe_key(name) {
         return key;
     }

@@ -6,6 +6,7 @@
 //! | `schedule` | decides when a pass begins and where it goes on, and stores that |
 //! | `passes` | the thread `scrub`, which reads the files |
 //! | `findings` | logs the damage that anybody has met, and its repair |
+//! | `notices` | logs what the state machine finds out about copies |
 //! | `report` | what `info` and `cluster verify` are told |
 //!
 //! **Owns** the file `scrub` in the data folder, and the progress of the running pass.
@@ -14,6 +15,7 @@
 //! for the times of syncs.
 
 mod findings;
+mod notices;
 pub(crate) mod passes;
 pub(crate) mod report;
 mod schedule;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bitcask::{Error, FileInfo};
+use cluster::{Event, Feature};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 
 use super::findings::DamageLog;
@@ -27,6 +28,8 @@ struct Scrubber<'a> {
     stored_at: Instant,
     log: DamageLog,
     logged_at: Instant,
+    /// Whether an operator has asked for the running pass. The comparison has begun with it then.
+    was_requested: bool,
 }
 
 /// Why a pass is left before its end.
@@ -51,6 +54,7 @@ pub(crate) fn run(node: &Arc<Node>, stopped: &Receiver<()>) {
         stored_at: started_at,
         log,
         logged_at: started_at,
+        was_requested: false,
     };
     while scrubber.wait(LOOK_EVERY) {
         scrubber.begin_if_due(started_at.elapsed());
@@ -101,7 +105,8 @@ impl Scrubber<'_> {
         let interval = self.node.scrub.settings.interval;
         let is_due = interval.is_some_and(|it| self.schedule.is_due(now_s(), uptime, it));
         let mut progress = self.node.scrub.progress();
-        if std::mem::take(&mut progress.is_requested) || is_due {
+        if progress.is_requested || is_due {
+            self.was_requested = std::mem::take(&mut progress.is_requested);
             let last = self.node.store.data_files().last().map_or(0, |file| file.id);
             self.schedule.begin(now_s(), last);
         }
@@ -180,5 +185,9 @@ impl Scrubber<'_> {
         progress.ended_at_s = self.schedule.ended_at_s;
         drop(progress);
         log::info!("the scrub has read all files");
+        // Checksums cannot show a record that is missing, or old (R102).
+        if !self.was_requested && self.node.map().allows(Feature::CopyMarks) {
+            self.node.handle(Event::Verify);
+        }
     }
 }

@@ -532,6 +532,11 @@ impl Storage for NodeStorage {
         stats.map(|stats| stats.tombstone_floor).unwrap_or_default()
     }
 
+    fn highest_published(&self, slot: SlotId) -> Lsn {
+        let stats = self.store.slot_stats(engine_slot(slot));
+        stats.map(|stats| stats.highest_lsn).unwrap_or_default()
+    }
+
     fn horizon(&self, slot: SlotId) -> Lsn {
         self.store.horizon(engine_slot(slot))
     }

@@ -6,6 +6,7 @@
 //! | `sync`, `unsynced_replies` | sync, and hold replies until then |
 //! | `metadata`, `metadata_updates` | store the map, the cluster's number, and how a run ended |
 //! | `backups` | copies the store, by itself or as part of a cluster's backup |
+//! | `aside` | keeps the files of copies that an operator discards |
 //! | `held_copy`, `copies` | read a backup that a client pulls, and prepare any copy for reading |
 //! | `backup_repairs` | gives such a backup the records that it cannot read |
 //! | `sweeper`, `expiring_fields` | delete the pages of collections that are gone, and expired fields |
@@ -17,6 +18,7 @@
 //! `metrics/`.
 
 pub(crate) mod adapter;
+mod aside;
 mod backup_repairs;
 pub(crate) mod backups;
 pub mod copies;
@@ -32,6 +34,7 @@ pub(crate) mod sweeper;
 pub(crate) mod sync;
 pub(crate) mod unsynced_replies;
 
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -43,6 +46,8 @@ use crate::storage::unsynced_replies::UnsyncedReplies;
 /// What a server keeps about its disk, outside the state machine's lock.
 #[derive(Debug)]
 pub(crate) struct Disk {
+    /// The data folder.
+    dir: PathBuf,
     syncer: Syncer,
     /// `None` unless this is a standalone server with `--sync always`.
     unsynced_replies: Option<Arc<UnsyncedReplies>>,
@@ -56,10 +61,12 @@ pub(crate) struct Disk {
 
 impl Disk {
     pub(crate) fn new(
+        dir: PathBuf,
         metadata: Option<Metadata>,
         unsynced_replies: Option<Arc<UnsyncedReplies>>,
     ) -> Self {
         Self {
+            dir,
             syncer: Syncer::default(),
             unsynced_replies,
             metadata: metadata.map(|metadata| Arc::new(Mutex::new(metadata))),

@@ -205,6 +205,11 @@ impl History {
         keys
     }
 
+    /// Removes all operations of some keys.
+    pub fn forget_keys(&mut self, is_forgotten: impl Fn(&[u8]) -> bool) {
+        self.operations.retain(|operation| !is_forgotten(&operation.key));
+    }
+
     pub fn counts(&self) -> Counts {
         let mut counts = Counts::default();
         for operation in &self.operations {

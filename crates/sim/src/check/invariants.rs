@@ -21,7 +21,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bitcask::reserved::{CLEARING, is_clearing};
 use cluster::coordinator::Entry;
-use cluster::{Ask, Bytes, Epoch, Lsn, Record, Reply, Role, SlotId, SlotStatus, Version};
+use cluster::{
+    Ask, Bytes, CopyState, Epoch, Lsn, Mark, Record, Reply, Role, SlotId, SlotStatus, Version,
+};
 
 use crate::hosts::disk::{Ends, Step};
 use crate::hosts::node::{Host, State};
@@ -44,6 +46,8 @@ pub struct SlotTruth {
     committed: BTreeSet<Name>,
     by_key: BTreeMap<Bytes, BTreeSet<Lsn>>,
     last: Option<Name>,
+    /// The values that a comparison has ended with a tombstone of their own lsn (R81).
+    ended_by_comparison: BTreeSet<Name>,
     /// What is remembered of requests up to here may differ since an operator recovered the slot.
     recovered_at: Lsn,
     /// Whether its last complete copy is gone as the plan allows.
@@ -75,6 +79,21 @@ impl SlotTruth {
     /// Returns the committed records of a key.
     pub fn records_of(&self, key: &Bytes) -> impl Iterator<Item = &Record> {
         self.by_key.get(key).into_iter().flatten().map(|lsn| self.record(*lsn, key))
+    }
+
+    /// Returns the newest committed record of each key.
+    pub fn newest_records(&self) -> impl Iterator<Item = &Record> {
+        self.by_key.iter().filter_map(|(key, lsns)| Some(self.record(*lsns.last()?, key)))
+    }
+
+    /// Returns the highest lsn that any server has appended.
+    pub fn newest_named(&self) -> Lsn {
+        self.named.keys().next_back().map(|(lsn, _)| *lsn).unwrap_or_default()
+    }
+
+    /// Returns the first committed lsn above another.
+    pub fn first_committed_above(&self, lsn: Lsn) -> Option<Lsn> {
+        self.committed.iter().map(|(committed, _)| *committed).find(|committed| *committed > lsn)
     }
 
     /// Adds a record that is known to be committed.
@@ -149,6 +168,11 @@ impl Seen {
         let count = usize::from(slot_count);
         Self { version: Version(0), epochs: vec![Epoch(0); count], commits: vec![Lsn(0); count] }
     }
+
+    /// Returns a slot's commit point after the server's last step.
+    pub fn commit(&self, slot: SlotId) -> Lsn {
+        self.commits[at(slot)]
+    }
 }
 
 fn may_be_batched(key: &[u8]) -> bool {
@@ -159,10 +183,20 @@ fn at(slot: SlotId) -> usize {
     usize::from(slot.index())
 }
 
+/// Returns the slots whose bits are set.
+fn slots_of(mut bits: u64) -> impl Iterator<Item = SlotId> {
+    std::iter::from_fn(move || {
+        let index = (bits != 0).then(|| bits.trailing_zeros())?;
+        bits &= bits - 1;
+        SlotId::new(index as u16)
+    })
+}
+
 impl World {
     /// Records a violation; the first one ends the run.
     pub fn fail(&mut self, what: String) {
-        if self.violation.is_none() {
+        // After a deleted value has come back, the run only finishes its step.
+        if self.violation.is_none() && self.tally.revived == 0 {
             crate::tell!(self, "VIOLATION {what}");
             self.violation = Some(crate::report::Violation { at: self.now, what });
         }
@@ -174,17 +208,22 @@ impl World {
         if step.touched == 0 {
             return;
         }
-        let Step { mut appends, mut publishes, touched } = std::mem::take(step);
+        let Step { mut appends, mut publishes, ended, touched } = std::mem::take(step);
+        for (slot, record) in ended {
+            self.truth[at(slot)].ended_by_comparison.insert((record.lsn, record.key));
+        }
+        if self.plan.has_images {
+            slots_of(touched).for_each(|slot| self.watch_history(node, slot));
+            appends.retain(|(slot, _)| !self.forks.is_forked(*slot));
+            publishes.retain(|(slot, _)| !self.forks.is_forked(*slot));
+        }
         for (slot, record) in &appends {
             self.check_append(node, *slot, record);
         }
         for (slot, record) in &publishes {
             self.check_publish(node, *slot, record);
         }
-        let mut left = touched;
-        while left != 0 {
-            let slot = SlotId::new(left.trailing_zeros() as u16).unwrap();
-            left &= left - 1;
+        for slot in slots_of(touched) {
             self.check_commit(node, slot);
         }
         for (slot, record) in &appends {
@@ -194,14 +233,16 @@ impl World {
         }
         appends.clear();
         publishes.clear();
-        *self.servers[node].disk.step() = Step { appends, publishes, touched: 0 };
+        *self.servers[node].disk.step() = Step { appends, publishes, ..Step::default() };
     }
 
-    /// Returns whether a record may be the tombstone with which a comparison ends a value, because a
+    /// Returns whether a record is the tombstone with which a comparison has ended a value, because a
     /// newer record was hidden. It has the lsn of that value, committed or not (R81).
     fn is_made_by_comparison(&self, slot: SlotId, record: &Record) -> bool {
-        let is_replaced = || self.truth[at(slot)].newest(&record.key) > Some(record.lsn);
-        self.plan.has_rot && record.value.is_none() && is_replaced()
+        let truth = &self.truth[at(slot)];
+        record.value.is_none()
+            && truth.ended_by_comparison.contains(&(record.lsn, record.key.clone()))
+            && truth.newest(&record.key) > Some(record.lsn)
     }
 
     fn check_append(&mut self, node: usize, slot: SlotId, record: &Record) {
@@ -216,7 +257,8 @@ impl World {
         // A value past its end may have become a tombstone.
         let is_ended = record.value.is_none() && known.is_over(self.now / MS);
         // A comparison brings a tombstone and its request apart (R81).
-        let is_compared = self.plan.has_rot && record.value.is_none() && record.request.is_none();
+        let has_unnamed_damage = self.plan.has_rot || self.plan.has_images;
+        let is_compared = has_unnamed_damage && record.value.is_none() && record.request.is_none();
         let is_same = known == record
             || is_compared && known.key == record.key && (is_ended || known.value.is_none())
             || is_ended && (&known.key, known.request) == (&record.key, record.request)
@@ -264,10 +306,11 @@ impl World {
         if self.plan.policy == Policy::Always {
             // Who is a member no more, though the primary does not know yet, may have dropped its copy.
             let now = self.ecs.map.slot(slot);
-            let lacks = self.servers.iter().position(|other| {
+            let lacks = self.servers.iter().enumerate().position(|(index, other)| {
                 members.is_member(other.id)
                     && now.is_member(other.id)
                     && !other.disk.holds(slot, record, true)
+                    && !self.forks.may_have_lost(index, slot, lsn)
             });
             if let Some(other) = lacks {
                 let text = format!(
@@ -297,7 +340,7 @@ impl World {
     fn check_commit(&mut self, node: usize, slot: SlotId) {
         let upto = self.servers[node].disk.commit_point(slot);
         let before = std::mem::replace(&mut self.servers[node].seen.commits[at(slot)], upto);
-        if upto > before {
+        if upto > before && !self.forks.is_forked(slot) {
             self.check_promises(node, slot, before, upto);
         }
     }
@@ -330,7 +373,7 @@ impl World {
     /// Returns whether a server has a committed record or a newer one of its key, or need not have it: below the floor a
     /// tombstone may be gone, with the values that it hid, and is not sent to who lacks it. An older tombstone may still lie
     /// in another file and be the key's newest record after a restart: the key is absent either way.
-    fn has(&self, node: usize, slot: SlotId, record: &Record) -> bool {
+    pub(super) fn has(&self, node: usize, slot: SlotId, record: &Record) -> bool {
         let (truth, disk) = (&self.truth[at(slot)], &self.servers[node].disk);
         if disk.holds(slot, record, false) {
             return true;
@@ -384,7 +427,7 @@ impl World {
             let is_newest = |r: &Record| disk.newest_of(slot, &r.key) == Some(r.lsn);
             let is_wrong = |r: &Record| !self.may_be_newest(node, slot, r) && is_newest(r);
             let wrong = disk.published(slot).into_iter().find(is_wrong);
-            if let Some(record) = wrong {
+            if let Some(record) = wrong.filter(|_| !self.forks.is_forked(slot)) {
                 let text = format!(
                     "R2: s{} slot {} starts with {}, which no primary committed",
                     node + 1,
@@ -454,7 +497,9 @@ impl World {
             let Some(primary) = new.primary_id() else { continue };
             let was_member = old.is_member(primary) || old.former.contains(&primary);
             let is_recovered = entry.why.starts_with("operator: recover");
-            if old.epoch > Epoch(0) && !was_member && !is_recovered {
+            // `check_marks` says when the other side of a dispute may take over.
+            let is_other_side = old.marks.of(primary).is_some_and(Mark::is_dispute);
+            if old.epoch > Epoch(0) && !was_member && !is_recovered && !is_other_side {
                 wrong = Some(format!(
                     "R17: slot {} gets primary {}, which was no member",
                     id.index(),
@@ -506,7 +551,7 @@ impl World {
             }
             _ => true,
         };
-        if wrong {
+        if wrong && !self.forks.is_forked(slot) {
             let text = format!(
                 "R13/R14: s{} slot {} key {} answers {} where {} was committed before",
                 node + 1,
@@ -562,7 +607,7 @@ impl World {
                 wrong =
                     Some(format!("s{} has something to do for it, and does not look", node + 1));
             }
-            if !status.can_read {
+            if !status.can_read || self.forks.is_forked(slot) {
                 continue;
             }
             if let Some(other) = self.newer_without(host, slot, &status) {
@@ -635,6 +680,10 @@ impl World {
                 ));
             }
             let members: Vec<_> = slot.members().collect();
+            let is_open = |mark: &&Mark| mark.state != CopyState::Absent && self.is_up(mark.server);
+            if let Some(mark) = slot.marks.copies.iter().find(is_open) {
+                return Some(format!("slot {}: {mark:?}", id.index()));
+            }
             if let Some(text) = self.differs(id, &members) {
                 return Some(format!("slot {}: {text}", id.index()));
             }
@@ -726,9 +775,8 @@ impl World {
             let truth = &self.truth[at(id)];
             let Some(primary) = slot.primary_id().filter(|_| !truth.is_excused) else { continue };
             let node = self.servers.iter().position(|host| host.id == primary).unwrap();
-            for (key, lsns) in &truth.by_key {
-                let record = truth.record(*lsns.last().unwrap(), key);
-                if !self.has(node, id, record) {
+            for record in truth.newest_records() {
+                if !self.has(node, id, record) && !self.forks.is_forked(id) {
                     lost = Some(format!("P2: slot {} lost {}", id.index(), words::record(record)));
                 }
             }

@@ -17,6 +17,8 @@
 //!
 //! **May call** `hosts/` and `workloads/`, to read their state.
 
+#[cfg(feature = "simulator")]
+pub mod forks;
 pub mod history;
 #[cfg(feature = "simulator")]
 pub mod invariants;

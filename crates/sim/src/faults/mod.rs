@@ -7,14 +7,16 @@
 //! | `load`, `strain` | heavy writers, little bandwidth and slow disks |
 //! | `restarts`, `zones` | stops in good order; servers that change their zones |
 //! | `rot` | bits that flip in several copies |
+//! | `images` | old images of disks, cut files and forged copies |
 //! | `operator` | restarts servers and changes the ring |
 //!
 //! **Owns** the faults that are in force.
 //!
-//! **May call** `hosts/`, to break and repair them.
+//! **May call** `hosts/`, to break and repair them; `check/`, to tell it what a fault has done.
 
 pub mod ambush;
 pub mod hang;
+pub mod images;
 pub mod load;
 pub mod operator;
 pub mod restarts;

@@ -5,13 +5,15 @@
 //! before the faults end, so reads, reports and copies meet the damage first.
 //!
 //! In the end every member must be able to read all its records. A slot is excused only if no server
-//! has a readable copy of some record any more, or if its only member's copy is unverified.
+//! has a readable copy of some record any more, or if its only member's copy is unverified. If
+//! all copies are unverified, a deleted value may come back, but the log must name its key.
 
-use cluster::{Identity, Record, ServerId, SlotId};
+use cluster::{Action, Bytes, Identity, Lsn, Notice, Record, Role, ServerId, SlotId};
 
-use crate::hosts::disk::SimStorage;
+use crate::hosts::disk::{Ends, SimStorage};
 use crate::hosts::node::{Host, State};
 use crate::plan::{Kind, Plan, Policy};
+use crate::queue::MS;
 use crate::world::World;
 
 impl Plan {
@@ -98,21 +100,43 @@ impl World {
         !host.disk.has_unnamed_damage() || Identity::can_verify_copies(host.id, &host.map)
     }
 
-    /// Returns whether a comparison can find a record that is hidden from a server. It cannot if no
-    /// other member has it. Nor can it tell a hidden tombstone that the others have forgotten from a
-    /// value that is hidden from them, if all their copies are unverified too.
+    /// Returns whether a comparison can find a record that is hidden from a server, because another
+    /// member has it.
     fn may_hide(&self, node: usize, slot: SlotId, record: &Record) -> bool {
-        let may_vanish = |record: &Record| record.value.is_none() || record.expires_at_ms.is_some();
         let id = self.servers[node].id;
-        let others = || self.servers.iter().filter(|host| host.id != id);
-        // A copy stays unverified after its own hidden records are back.
-        let is_another_unverified = others().any(|host| host.disk.has_unnamed_damage());
-        let mut hidden = others().filter_map(|host| host.disk.model()).flat_map(SimStorage::hidden);
-        let is_ambiguous = (may_vanish(record) && is_another_unverified)
-            || hidden.any(|it| may_vanish(it) || (it.lsn, &it.key) == (record.lsn, &record.key));
+        let others = self.servers.iter().filter(|host| host.id != id);
+        let mut hidden = others.filter_map(|host| host.disk.model()).flat_map(SimStorage::hidden);
+        let is_hidden_elsewhere = hidden.any(|it| (it.lsn, &it.key) == (record.lsn, &record.key));
         let members = self.ecs.map.slot(slot).members().filter(|member| *member != id);
         let mut disks = members.filter_map(|member| self.model_of(member));
-        !is_ambiguous && disks.any(|disk| disk.can_supply(slot, record))
+        !is_hidden_elsewhere && disks.any(|disk| disk.can_supply(slot, record))
+    }
+
+    /// Notes the keys that a server's step has logged as perhaps deleted. Ends the run when a
+    /// primary has verified its copy, and one of them has really come back: that is the limit of
+    /// R81. A value that comes back without being named fails the usual checks.
+    pub fn watch_doubtful_keys(&mut self, node: usize, actions: &[Action]) {
+        for action in actions {
+            if let Action::Notice(Notice::MayBeDeleted(slot, key)) = action {
+                self.doubtful_keys.insert((*slot, key.clone()));
+            }
+        }
+        let host = &self.servers[node];
+        let Some(machine) = host.machine.as_ref() else { return };
+        let is_revived = |(slot, key): &(SlotId, Bytes)| {
+            let last = self.truth[usize::from(slot.index())].records_of(key).last();
+            let Some(deleted) = last.filter(|last| last.is_over(self.now / MS)) else {
+                return false;
+            };
+            let newest = host.disk.newest(*slot, key);
+            machine.role_in(*slot) == Role::Primary
+                && !machine.is_unverified(*slot)
+                && newest.is_some_and(|newest| newest.lsn < deleted.lsn && newest.is_live)
+        };
+        if self.doubtful_keys.iter().any(is_revived) {
+            self.tally.revived = 1;
+            self.is_done = true;
+        }
     }
 
     /// Lets a server meet all its damage, if the plan has a scrub at this time.
@@ -140,7 +164,8 @@ impl World {
         };
         let is_unverified = |host: &Host| {
             // The damage ends without a comparison where the copy is empty, but the ECS still waits.
-            let is_given_up = listed.primary.is_none() && host.was_unverifiable;
+            let is_empty = host.disk.is_empty(slot) && host.disk.commit_point(slot) == Lsn(0);
+            let is_given_up = listed.primary.is_none() && host.was_unverifiable && is_empty;
             last == [host.id] && (host.disk.has_unnamed_damage() || is_given_up)
         };
         is_lost || self.servers.iter().any(is_unverified)

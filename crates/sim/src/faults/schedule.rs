@@ -157,6 +157,7 @@ impl World {
             Kind::Lose => self.lose(node),
             Kind::Hang | Kind::Stuck | Kind::Choke => self.stall(kind, node),
             Kind::WrongClock => self.set_clock_wrong(),
+            Kind::Image => self.strike_disk(node),
             Kind::Damage if self.plan.has_rot => self.rot(),
             Kind::Damage => self.damage(node),
         }
@@ -494,7 +495,8 @@ impl World {
         self.faults.lost_at = self.now;
     }
 
-    fn is_up(&self, id: ServerId) -> bool {
+    /// Returns whether a server's process runs.
+    pub fn is_up(&self, id: ServerId) -> bool {
         self.servers.iter().any(|host| host.id == id && host.state == State::Up)
     }
 
@@ -526,5 +528,8 @@ impl World {
         self.deadline = self.now + self.plan.heal_max;
         self.queue.push(self.now + SECOND, What::StopClients);
         self.queue.push(self.now + OPERATOR_AFTER, What::Operate);
+        if self.plan.has_images {
+            self.queue.push(self.now + OPERATOR_AFTER, What::SettleDisputes);
+        }
     }
 }

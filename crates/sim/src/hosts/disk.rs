@@ -43,12 +43,14 @@ pub enum Crash {
 }
 
 /// What a step of the machine did to its storage.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Step {
     /// What it appended.
     pub appends: Vec<(SlotId, Record)>,
     /// What it published.
     pub publishes: Vec<(SlotId, Record)>,
+    /// The values that a comparison has ended with a tombstone of their own lsn (R81).
+    pub ended: Vec<(SlotId, Record)>,
     /// Slots it changed, as bits.
     pub touched: u64,
 }
@@ -133,7 +135,7 @@ pub(super) fn record_of(lsn: Lsn, write: &Write<'_>) -> Record {
 }
 
 /// A record in the files.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Held {
     position: u64,
     record: Record,
@@ -156,7 +158,7 @@ fn first(lsn: Lsn) -> Name {
 }
 
 /// One slot's files and memory.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Slot {
     held: BTreeMap<Name, Held>,
     pending: BTreeSet<Name>,
@@ -176,7 +178,7 @@ struct Slot {
 }
 
 /// What is in force and not durable yet, and how to take it back.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Undo {
     Drop(SlotId, Box<Slot>),
     Floor(SlotId, Lsn),
@@ -184,7 +186,7 @@ enum Undo {
 }
 
 /// The storage of one server.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct SimStorage {
     /// What a crash may take back: the last of these.
     undos: Vec<Undo>,
@@ -620,6 +622,10 @@ impl Storage for SimStorage {
 
     fn tombstone_floor(&self, slot: SlotId) -> Lsn {
         self.get(slot).map_or(Lsn(0), |s| s.floor)
+    }
+
+    fn highest_published(&self, slot: SlotId) -> Lsn {
+        self.get(slot).and_then(|s| s.newest.values().max().copied()).unwrap_or_default()
     }
 
     fn raise_tombstone_floors(&mut self, floors: &[(SlotId, Lsn)]) {

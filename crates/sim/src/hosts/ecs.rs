@@ -3,10 +3,12 @@
 //! The log is written synchronously: what follows an entry among the actions is carried out only with the entry durable.
 //! A crash in the middle of a step keeps the entry it was writing, or not.
 
+use std::time::Duration;
+
 use cluster::coordinator::{
     Action, Answer, Command, ConnectionId, Coordinator, Entry, Event, Settings, Ticket,
 };
-use cluster::{Map, SlotLoad, Time, ToEcs};
+use cluster::{FromEcs, Map, SlotLoad, Time, ToEcs, Version};
 use fastrand::Rng;
 
 use crate::hosts::network::Parcel;
@@ -35,6 +37,10 @@ pub struct EcsHost {
     ticket: u64,
     /// The last answer to an operator.
     pub answer: Option<Answer>,
+    /// Whether an operator has recovered slots.
+    pub has_recovered: bool,
+    /// The map's version when the operator last looked for copies that differ.
+    pub version_at_last_look: Version,
     actions: Vec<Action>,
     /// Its own draws.
     pub rng: Rng,
@@ -55,6 +61,8 @@ impl EcsHost {
             offset: rng.u64(..1 << 40),
             ticket: 0,
             answer: None,
+            has_recovered: false,
+            version_at_last_look: Version(0),
             actions: Vec::new(),
             rng,
         }
@@ -193,6 +201,7 @@ impl World {
     fn act_ecs(&mut self, action: Action) {
         match action {
             Action::Log(entry) => self.log(entry),
+            Action::Send(to, FromEcs::RejoinGrace(grace)) => self.state_grace(to, grace),
             Action::Send(ConnectionId(id), message) => {
                 let conn = id as usize;
                 tell!(
@@ -221,13 +230,22 @@ impl World {
         }
     }
 
+    /// Tells a registering server the rejoin grace. That line leaves together with the answer, so it
+    /// has no delay of its own.
+    pub fn state_grace(&mut self, ConnectionId(id): ConnectionId, grace: Duration) {
+        let node = self.net.conns[id as usize].nodes[0];
+        self.servers[node].stated_grace = Some(grace);
+    }
+
     /// An entry is durable.
     pub fn log(&mut self, entry: Entry) {
         tell!(self, "ecs logs  {}: {}", entry.why, crate::words::delta(&entry.delta));
         self.tally.elastic += u64::from(entry.why.starts_with("elastic"));
         self.strike_at_change(&entry);
         self.ambush(&entry);
+        self.ecs.has_recovered |= entry.why.starts_with("operator: recover");
         self.check_decision(&entry);
+        self.check_marks(&entry);
         self.ecs.map.apply(&entry.delta).expect("the log has a gap");
         if entry.delta.ring.is_some() {
             self.check_zones();

@@ -487,6 +487,10 @@ impl Storage for EngineStorage {
         self.adapter().tombstone_floor(slot)
     }
 
+    fn highest_published(&self, slot: SlotId) -> Lsn {
+        self.adapter().highest_published(slot)
+    }
+
     fn horizon(&self, slot: SlotId) -> Lsn {
         self.adapter().horizon(slot)
     }

@@ -1,13 +1,15 @@
 //! The host of one server: its process, clock, disk and connections; it carries out what the machine says.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
 
 use cluster::{
-    Action, Change, Config, Delta, Event, Identity, Link, Map, PageTicket, Position, Server,
-    ServerId, StopReason, Time, ToEcs, Version,
+    Action, Change, Config, Delta, Event, FromEcs, Identity, Link, Map, PageTicket, Position,
+    Server, ServerId, StopReason, Time, ToEcs, Version,
 };
 use fastrand::Rng;
 
+use crate::faults::images::Image;
 use crate::hosts::disk::{Crash, Disk, Renewals, SimStorage};
 use crate::hosts::engine::EngineStorage;
 use crate::hosts::gossip::Talk;
@@ -70,10 +72,16 @@ pub struct Host {
     /// Whether the next life waits in standby.
     pub is_standby: bool,
     /// Whether an earlier life lost what it may have acknowledged, and the coordinator was not told yet.
-    owes: bool,
+    pub owes: bool,
     /// Whether it has started with unnamed damage in a slot that it had no other member for.
     pub was_unverifiable: bool,
     is_complete: bool,
+    /// Old images of its disk.
+    pub images: Vec<Image>,
+    /// When its process started.
+    pub started_at: Nanos,
+    /// The rejoin grace, which arrives with the answer to its registration.
+    pub stated_grace: Option<Duration>,
     /// Drawn by each life.
     pub life: u64,
     /// Reads under way.
@@ -139,6 +147,9 @@ impl Host {
             owes: false,
             was_unverifiable: false,
             is_complete: true,
+            images: Vec::new(),
+            started_at: 0,
+            stated_grace: None,
             life: 0,
             reads: Reads::default(),
             pages: Vec::new(),
@@ -229,6 +240,7 @@ impl World {
         let can_verify = self.hide_damage(node);
         let host = &mut self.servers[node];
         host.state = State::Up;
+        host.started_at = self.now;
         (host.locked_until, host.is_powered_off) = (0, false);
         host.offset = host.rng.u64(..1 << 40);
         host.life = host.rng.u64(1..);
@@ -322,6 +334,7 @@ impl World {
                 }
                 disk.merge();
                 self.scrub(node);
+                self.compare_copies(node);
             }
             let next = 18 * MS + self.servers[node].rng.u64(0..=MS);
             self.queue.push(self.now + next, What::Tick { node, boot });
@@ -338,6 +351,8 @@ impl World {
         assert!(actions.is_empty());
         let slots = self.ecs.map.slots().map(|(slot, _)| slot);
         let mut watch = Watch::new(&mut *host.disk, machine, now, slots);
+        let grace = host.stated_grace.take().map(|it| Event::FromEcs(FromEcs::RejoinGrace(it)));
+        let events = grace.into_iter().chain(events);
         machine.step_all(now, events, &mut watch, &mut actions);
         let wrong = watch.wrong;
         host.disk.end_step();
@@ -347,6 +362,7 @@ impl World {
             let (slot, server) = (slot.index(), node + 1);
             self.fail(format!("slot {slot}: s{server} {what} while it permits reads"));
         }
+        self.watch_doubtful_keys(node, &actions);
         self.check_step(node);
         let host = &mut self.servers[node];
         let dying = host.dying.take();
@@ -383,10 +399,17 @@ impl World {
             Action::Mute(is_muted) => self.servers[node].beats.state.mute(is_muted),
             Action::SetTime(agreed) => self.servers[node].beats.agreed = agreed,
             Action::Accused { peer, cause } => self.check_accusation(node, peer, cause),
+            Action::Notice(notice) => tell!(self, "s{} logs {notice:?}", node + 1),
+            Action::SetAside => {
+                let host = &mut self.servers[node];
+                let done = What::SetAside { node, boot: host.boot };
+                self.queue.push(now + host.rng.u64(MS..=500 * MS), done);
+            }
             Action::Close(link) => self.close(node, link),
             Action::Send(link, message) => self.send(node, link, message),
             Action::ToEcs(message) => {
                 tell!(self, "s{} → ecs  {}", node + 1, crate::words::to_ecs(&message));
+                self.note_reports(node, &message);
                 if is_giving_up(&message) {
                     self.call_operator(node);
                 }
@@ -489,6 +512,26 @@ impl World {
         let sync = host.beats.map_sync.take();
         host.beats.note_sync(sync, self.now);
         self.step(node, Event::MapPersisted(version));
+    }
+
+    /// The files are set aside, unless the disk is full.
+    pub fn set_aside(&mut self, node: usize, boot: u32) {
+        if self.is_alive(node, boot) {
+            let is_done = self.servers[node].full == 0;
+            if is_done {
+                self.note_set_aside(node);
+            }
+            self.step(node, Event::SetAside(is_done));
+        }
+    }
+
+    /// Has a server compare its replicas with their primaries now and then, as after a scrub.
+    fn compare_copies(&mut self, node: usize) {
+        let host = &mut self.servers[node];
+        let is_idle = host.machine.as_ref().is_some_and(|it| it.verification().left.is_empty());
+        if self.plan.has_comparisons && is_idle && host.rng.u8(0..8) == 0 {
+            self.step(node, Event::Verify);
+        }
     }
 
     /// A page is read.

@@ -99,6 +99,10 @@ impl Storage for Watch<'_> {
         self.disk.tombstone_floor(slot)
     }
 
+    fn highest_published(&self, slot: SlotId) -> Lsn {
+        self.disk.highest_published(slot)
+    }
+
     fn horizon(&self, slot: SlotId) -> Lsn {
         self.disk.horizon(slot)
     }

@@ -11,6 +11,7 @@ mod drills;
 mod ecs_group;
 mod events;
 mod expiry;
+mod images;
 mod memory;
 mod planted;
 mod promises;

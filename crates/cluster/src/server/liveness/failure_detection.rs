@@ -128,7 +128,7 @@ impl Server {
             if let Some(replica) = self.replica(slot)
                 && let Some(role) = replica.as_follower()
                 && !role.is_learner
-                && !self.needs_to_compare_with(slot, role.primary, now)
+                && self.can_do_without(slot, role.primary, now)
                 && let Some(cause) =
                     self.why_replace(role.primary, replica.listed_at(), extra_wait, now)
             {
@@ -137,6 +137,12 @@ impl Server {
             }
         }
         accused
+    }
+
+    /// Returns whether this server may go on without a member. It may not be left alone with a copy
+    /// that is unverified (R81), or that may be an old image (R100).
+    fn can_do_without(&self, slot: SlotId, member: ServerId, now: Time) -> bool {
+        !self.needs_to_compare_with(slot, member, now) && !self.awaits_return_of(slot, member, now)
     }
 
     /// Returns why a primary must be replaced, once its leases from this server have ended (R27).
@@ -182,7 +188,7 @@ impl Server {
             }
             let failed = primary.followers.members().find_map(|(id, follower)| {
                 let cause = self.why_remove(*id, follower, extra_wait, now)?;
-                (!self.needs_to_compare_with(slot, *id, now)).then_some((*id, cause))
+                self.can_do_without(slot, *id, now).then_some((*id, cause))
             });
             if let Some((member, cause)) = failed {
                 accused.insert(member, cause);

@@ -180,6 +180,7 @@ impl Server {
                 }
             }
             FromEcs::Push(delta) => self.take_delta(delta, cx),
+            FromEcs::RejoinGrace(grace) => self.lineage.set_rejoin_grace(grace),
             FromEcs::Superseded => {
                 self.halt(cx);
                 cx.actions.push(Action::Stop(StopReason::Superseded));

@@ -91,6 +91,8 @@ impl Server {
             self.touched.extend(self.all_slots());
             self.membership.unsettled.extend(self.all_slots());
         }
+        // A primary that must give way takes no write first.
+        self.attend_marks(cx);
         self.note_primaries();
         self.connect_by_map(cx);
     }
@@ -102,6 +104,7 @@ impl Server {
         for slot in self.all_slots() {
             self.take_role(slot, cx);
         }
+        self.plan_wait_report(cx.now);
         self.note_primaries();
         self.connect_by_map(cx);
     }

@@ -91,6 +91,10 @@ impl Server {
             }
             return;
         }
+        // A move would let one side of a dispute replace the other (R102).
+        if self.map.slot(slot).marks.is_disputed() {
+            return;
+        }
         let me = self.me();
         let ideal = self.map.ideal(slot).to_vec();
         match ideal.first() {

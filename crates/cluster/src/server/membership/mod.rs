@@ -16,7 +16,7 @@
 //! the server's map.
 //!
 //! **May call** `replication/` for roles and followers; `liveness/` for leases and the health of
-//! peers; `requests/` for whether a slot is served; `requests/` and `txn/` to end what waits at a
+//! peers; `requests/` for whether a slot is served; `lineage/` when the map changes; `requests/` and `txn/` to end what waits at a
 //! stop.
 
 mod damage;

@@ -81,6 +81,23 @@ impl Server {
         self.membership.urgent_changes.push(Change::Depose { slot, epoch });
     }
 
+    /// Requests a change that concerns this server's copy of a slot, if that is possible now. If the
+    /// change ends its role, the server does not serve the slot until the outcome is known, because
+    /// its successor does not wait for leases (R23).
+    pub(crate) fn request_for_copy(&mut self, slot: SlotId, change: Change) -> bool {
+        // The outcome of a primary's last request must be known first.
+        let is_free = self.primary(slot).is_none_or(|primary| !primary.moves.awaits_outcome());
+        if !is_free || !self.membership.can_request_changes() {
+            return false;
+        }
+        if let Change::Resign { .. } | Change::GiveWay { .. } = change {
+            self.permits.withdraw(slot);
+            self.membership.resigning.insert(slot, self.membership.next_request_number());
+        }
+        self.membership.urgent_changes.push(change);
+        true
+    }
+
     /// Returns whether there is a change to request for which clients wait.
     pub(super) fn has_urgent_change(&self) -> bool {
         let change = |slot: &SlotId| self.primary(*slot)?.moves.requested.map(|asked| asked.change);

@@ -22,9 +22,11 @@ impl Server {
         let me = self.me();
         let listed = self.map.slot(slot);
         let ideal = self.map.ideal(slot);
-        // A server that was given up in a recovery may have records that no other has.
+        // A server that was given up in a recovery may have records that no other has. So may a
+        // marked copy (R101).
         let is_elsewhere = listed.primary.is_some()
             && !listed.former.contains(&me)
+            && (!listed.marks.must_keep(me) || mutant!("a marked copy dropped as surplus"))
             && !ideal.is_empty()
             && ideal.iter().all(|id| listed.is_member(*id))
             && !listed.is_holder(me)

@@ -19,7 +19,9 @@ use serde::{Deserialize, Serialize};
 
 use super::listing::Part;
 use super::state::ANSWER_MAX;
+use crate::event::Action;
 use crate::message::{ListRequest, Listing, RepairMessage};
+use crate::server::lineage::Notice;
 use crate::server::replication::is_published;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
@@ -128,7 +130,8 @@ impl Server {
 
     /// Returns whether this server's copy of a slot must be compared before it serves.
     #[inline]
-    pub(crate) fn is_unverified(&self, slot: SlotId) -> bool {
+    #[must_use]
+    pub fn is_unverified(&self, slot: SlotId) -> bool {
         self.repairs.comparisons.unverified.contains(&slot) && self.has_repairs()
     }
 
@@ -162,6 +165,13 @@ impl Server {
             Verification { slot_count: slots.len(), left, ..Verification::default() };
         for slot in slots {
             comparisons.begin(slot);
+        }
+    }
+
+    /// Begins to compare a replica with its primary, unless that is under way.
+    pub(crate) fn compare_with_primary(&mut self, slot: SlotId) {
+        if !self.repairs.comparisons.running.contains_key(&slot) {
+            self.repairs.comparisons.begin(slot);
         }
     }
 
@@ -325,6 +335,12 @@ impl Server {
             return Next::Ask;
         }
         let is_unverified = self.is_unverified(slot);
+        if is_unverified && listing.is_unverified {
+            let is_lacking = |record: &&Record| !is_published(cx.storage, slot, record);
+            let lacking: Vec<&Record> = listing.records.iter().filter(is_lacking).collect();
+            let values = lacking.into_iter().filter(|record| record.value.is_some());
+            name_doubtful_keys(slot, values, listing, cx);
+        }
         if is_unverified && take_lacking(cx.storage, slot, &listing.records).is_err() {
             return Next::Postpone;
         }
@@ -346,6 +362,8 @@ impl Server {
                 if excess.iter().any(|tombstone| cx.storage.repair(slot, tombstone).is_err()) {
                     return Next::Postpone;
                 }
+            } else {
+                name_doubtful_keys(slot, excess.iter(), listing, cx);
             }
         }
 
@@ -373,6 +391,9 @@ impl Server {
 
     /// Ends a comparison, with its result if it has one.
     fn end_comparison(&mut self, slot: SlotId, is_equal: Option<bool>) {
+        if let Some(is_equal) = is_equal {
+            self.note_verdict(slot, is_equal);
+        }
         let comparisons = &mut self.repairs.comparisons;
         let source = comparisons.running.remove(&slot).and_then(|comparison| comparison.source);
         if comparisons.unverified.remove(&slot) {
@@ -409,6 +430,21 @@ fn take_lacking(
         }
     }
     Ok(())
+}
+
+/// Has the host log the keys whose values only one of two unverified copies has. Below the floor, the
+/// other may have dropped a tombstone that this one has lost, and then a deleted value comes back.
+fn name_doubtful_keys<'r>(
+    slot: SlotId,
+    records: impl Iterator<Item = &'r Record>,
+    listing: &Listing,
+    cx: &mut Context<'_>,
+) {
+    for record in records.filter(|record| record.lsn < listing.floor) {
+        if !mutant!("a value that may be deleted not named") {
+            cx.actions.push(Action::Notice(Notice::MayBeDeleted(slot, record.key.clone())));
+        }
+    }
 }
 
 /// Returns a record's name, and whether it has a live value.

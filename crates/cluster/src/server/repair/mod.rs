@@ -15,7 +15,8 @@
 //! **Owns** `Repairs`.
 //!
 //! **May call** `replication/` to send messages and commit points, and to resume what damage has
-//! stopped; `membership/` when a repair takes too long; `liveness/` for who is heard.
+//! stopped; `membership/` when a repair takes too long; `liveness/` for who is heard; `lineage/`
+//! with what a comparison or another member shows about a copy.
 
 mod compare;
 mod fetch;

@@ -64,6 +64,11 @@ impl Server {
                 self.take_listing(from, slot, Some(listing).filter(|_| is_current), cx);
             }
             RepairMessage::Unlisted => self.take_listing(from, slot, None, cx),
+            // A replica takes its primary's records also before it knows their epoch.
+            RepairMessage::Committed(lsn) if epoch >= replica.epoch() => {
+                self.note_committed(from, slot, lsn);
+            }
+            RepairMessage::Committed(_) => {}
         }
     }
 
@@ -80,7 +85,7 @@ impl Server {
     }
 
     /// Returns a slot's members without this server.
-    pub(super) fn other_members(&self, slot: SlotId) -> impl Iterator<Item = ServerId> {
+    pub(crate) fn other_members(&self, slot: SlotId) -> impl Iterator<Item = ServerId> {
         let me = self.me();
         self.map.slot(slot).members().filter(move |id| *id != me)
     }

@@ -23,7 +23,7 @@ use super::pending::Item;
 use super::primary::Proposal;
 use super::replica::{Phase, Replica, SlotEpoch};
 use super::session_state::Meaning;
-use crate::message::{RequestEntry, SlotMessage, State};
+use crate::message::{RepairMessage, RequestEntry, SlotMessage, State};
 use crate::rules::{clearings, complete_copies, leftovers, reconciliation, whole_groups};
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
@@ -192,6 +192,13 @@ impl Server {
     /// adopts missing records at once (R18), so that only the names of the records are kept in
     /// memory.
     fn handle_report(&mut self, from: ServerId, slot: SlotId, state: State, cx: &mut Context<'_>) {
+        if self.is_outdated(slot, cx.storage) {
+            // Adopting would not bring the deletes below the floor. This primary resigns (R100).
+            if let Some(follower) = self.follower_mut(slot, from) {
+                follower.owes_since = None;
+            }
+            return self.set_stage(slot, from, Stage::Away);
+        }
         let Some(replica) = self.replica_mut(slot) else { return };
         let at = replica.slot_epoch();
         let commit = replica.commit;
@@ -247,6 +254,12 @@ impl Server {
         // wait for.
         let lacks_nothing =
             replica.pending.is_empty() && report.commit >= replica.commit && !replica.is_unfinished;
+        let committed = self.known_committed(slot, cx.storage);
+        if committed > report.commit.max(report.upto) {
+            // The member has lost acknowledged records. It refuses what follows, and resigns (R100).
+            let at = replica.slot_epoch();
+            self.send_slot(id, at, RepairMessage::Committed(committed).into(), cx);
+        }
         let is_sent = reconciliation::send_missing(|| self.send_lacking(id, slot, report, cx));
         if !is_sent {
             // A log with a hole must not be sent, because the member would consider it complete
@@ -330,10 +343,13 @@ impl Server {
             // It is asked again later. The atomic batch is committed then.
             return self.set_stage(slot, id, Stage::Away);
         }
-        let base = replica.base_for_learner(&report, cx.storage);
+        let marks = &self.map.slot(slot).marks;
+        let is_replaced = marks.is_replaced(id, report.commit);
+        let base = if is_replaced { None } else { replica.base_for_learner(&report, cx.storage) };
         let commit = replica.commit;
         if base.is_none() {
-            if !report.is_empty && !self.may_drop_old_copy(slot, cx) {
+            // A new copy would spread the primary's side of a dispute (R102).
+            if marks.is_disputed() || !report.is_empty && !self.may_drop_old_copy(slot, cx) {
                 return self.set_stage(slot, id, Stage::Away);
             }
             self.send_slot(id, at, SlotMessage::Fresh, cx);

@@ -24,10 +24,11 @@
 //! the next age.
 
 use super::primary::Proposal;
-use super::replica::Phase;
+use super::replica::{Phase, Replica};
 use crate::map::listed::{Server as ServerInfo, Standing};
 use crate::request_id::RequestId;
 use crate::server::server_machine::{Context, Server};
+use crate::storage::Storage;
 use crate::types::{Lsn, SlotId};
 
 /// How many ages a tombstone floor waits for a missing copy.
@@ -68,12 +69,15 @@ impl Server {
             |server: &&ServerInfo| matches!(server.standing, Standing::Serving | Standing::Away);
         let holder_count = self.map.servers().values().filter(may_hold).count();
         let copy_count = holder_count.min(self.map.replica_count());
+        let has_copy_marks = self.has_copy_marks();
         let mut risen = Vec::new();
         let mut written = Vec::new();
         for replica in &mut self.replicas {
             let slot = replica.slot;
             let commit = replica.commit;
             let epoch_start = replica.epoch.lsn(0);
+            let next_floor =
+                if has_copy_marks { replica.highest_floor(cx.storage) } else { commit };
             let Some(primary) = replica.primary_mut() else { continue };
             if is_urgent && commit > primary.filler.max(epoch_start) {
                 written.push(slot);
@@ -93,7 +97,7 @@ impl Server {
             // stored nothing more. Otherwise it would have to start a new copy when its connection
             // breaks, although it may be a member by then. So the tombstones of a slot's last
             // write can remain.
-            let floor = std::mem::replace(&mut primary.next_floor, commit);
+            let floor = std::mem::replace(&mut primary.next_floor, next_floor);
             if floor > cx.storage.tombstone_floor(slot) {
                 risen.push((slot, floor));
                 primary.resend_commit_points();
@@ -146,6 +150,18 @@ impl Server {
         }
         if !risen.is_empty() {
             cx.storage.raise_request_floors(&risen);
+        }
+    }
+}
+
+impl Replica {
+    /// Returns how far the tombstone floor may rise: to the commit point, but only just past the last
+    /// record. So the floor proves that this record was committed, also when its tombstone is gone,
+    /// and shows up a member that has missed the delete (R100).
+    fn highest_floor(&self, storage: &dyn Storage) -> Lsn {
+        match self.last_committed(storage) {
+            Lsn(0) => Lsn(0),
+            Lsn(last) => Lsn(last + 1).min(self.commit),
         }
     }
 }

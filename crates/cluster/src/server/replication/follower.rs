@@ -9,6 +9,7 @@ use super::reports::ReportRequest;
 use crate::event::{Action, Link};
 use crate::message::{CommitPoint, Message, SlotMessage};
 use crate::rules::{complete_copies, old_messages, withdrawals};
+use crate::server::lineage::Confirmation;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Lsn, Record, ServerId, SlotId};
 
@@ -38,7 +39,10 @@ impl Server {
         let known = replica.epoch;
         let role = replica.as_follower();
         let is_current = epoch >= known && role.is_some_and(|role| role.primary == from);
-        if !old_messages::is_taken(&body, is_current, role.is_some()) {
+        // An outdated replica would be sent what it lacks, but not the deletes below the floor (R100).
+        if !old_messages::is_taken(&body, is_current, role.is_some())
+            || self.is_outdated(slot, cx.storage)
+        {
             return self.answer_primary(from, at, SlotMessage::Refused { known }, cx);
         }
         let has_room = match body {
@@ -182,6 +186,7 @@ impl Server {
         if replica.is_learner() {
             cx.storage.keep_commit_point(slot);
         }
+        self.confirm_copy(slot);
         self.note_rest(slot);
     }
 
@@ -197,7 +202,9 @@ impl Server {
             let Some(replica) = self.replica_mut(*slot) else { continue };
             let is_replica =
                 replica.as_follower().is_some_and(|role| role.primary == from && !role.is_learner);
-            if is_replica && replica.epoch == *epoch {
+            // An outdated replica has refused the records that came before (R100).
+            let is_confirmed = matches!(replica.confirmation, Confirmation::Given);
+            if is_replica && is_confirmed && replica.epoch == *epoch {
                 replica.publish_upto(*commit, cx.storage);
             }
         }

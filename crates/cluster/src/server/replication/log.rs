@@ -176,6 +176,27 @@ impl Replica {
         self.is_stored = false;
     }
 
+    /// Returns the lsn at which this copy's log ends.
+    pub(crate) fn log_end(&self, storage: &dyn Storage) -> Lsn {
+        let last_pending = self.pending.last().unwrap_or_default();
+        last_pending.max(self.commit).max(storage.highest_published(self.slot))
+    }
+
+    /// Returns the lsn of the newest record that this copy knows as committed, or zero. Every member
+    /// had to store that record, whereas the start of an epoch is a commit point without one.
+    pub(crate) fn last_committed(&self, storage: &dyn Storage) -> Lsn {
+        if self.commit.counter() > 0 || self.commit == Lsn(0) {
+            return self.commit;
+        }
+        let published = storage.highest_published(self.slot);
+        let requests = storage.requests(self.slot, published).into_iter().map(|entry| entry.lsn);
+        // Tombstones may be gone. The floor lies at most one above the last record (see `floors`).
+        let floor = storage.tombstone_floor(self.slot);
+        let below_floor = if floor.counter() > 1 { Lsn(floor.0 - 1) } else { Lsn(0) };
+        let known = requests.chain([published, below_floor]);
+        known.filter(|lsn| *lsn <= self.commit).max().unwrap_or_default()
+    }
+
     /// Describes the stored copy, if it has data or had some before.
     pub(crate) fn describe_copy(&self, storage: &dyn Storage) -> Option<SlotCopy> {
         if !self.is_stored {

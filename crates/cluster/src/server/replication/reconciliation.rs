@@ -44,7 +44,8 @@ impl Server {
         let last = replica.pending.last();
         let is_durable = last.is_none() || replica.committable(self.disk.durable()) == last;
         let is_acknowledged = primary.followers.members().all(|(_, follower)| follower.owes == 0);
-        if reconciliation::is_done(is_durable, is_acknowledged) {
+        if reconciliation::is_done(is_durable, is_acknowledged) && self.may_begin_term(slot, cx) {
+            self.confirm_copy(slot);
             self.begin_serving(slot, cx);
         }
     }

@@ -15,6 +15,7 @@ use super::follower_progress::{Followers, RecordNames};
 use super::pending::Pending;
 use super::waiters::Waiters;
 use crate::rules::commits;
+use crate::server::lineage::Confirmation;
 use crate::server::membership::{Damage, Moves};
 use crate::storage_types::Position;
 use crate::types::{Epoch, Lsn, ServerId, SlotId, Time};
@@ -55,6 +56,8 @@ pub(crate) struct Replica {
     pub(super) request_floor: Lsn,
     /// Kept by `membership/`.
     pub(crate) damage: Damage,
+    /// Kept by `lineage/`.
+    pub(crate) confirmation: Confirmation,
     /// Whether a published record is an open vote. Only the primary knows which keys that concerns
     /// (R42).
     pub(super) has_votes: bool,
@@ -184,6 +187,7 @@ impl Replica {
             is_unfinished: false,
             request_floor: Lsn(0),
             damage: Damage::default(),
+            confirmation: Confirmation::default(),
             has_votes: false,
             op_count: 0,
             pending: Pending::default(),

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::replica::{Replica, SlotEpoch};
-use crate::message::{SlotMessage, State};
+use crate::message::{RepairMessage, SlotMessage, State};
 use crate::rules::reconciliation;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
@@ -52,12 +52,20 @@ impl Server {
         cx: &mut Context<'_>,
     ) {
         let ReportRequest { commit, above, is_learner } = request;
+        if !is_learner && above == Lsn(0) {
+            // The primary may be outdated. It must know that before it adopts anything (R100).
+            let committed = self.known_committed(at.slot, cx.storage);
+            if committed > commit {
+                self.answer_primary(to, at, RepairMessage::Committed(committed).into(), cx);
+            }
+        }
         // A primary uses only the names of a learner's records (R20).
         let unreadable =
             if self.keeps_damaged_copies() { Unreadable::Named } else { Unreadable::Fails };
+        let is_disputed = self.map.slot(at.slot).marks.is_disputed();
         let Some(replica) = self.replica_mut(at.slot) else { return };
         let from = if above > Lsn(0) { above } else { commit.min(replica.commit) };
-        if is_learner && replica.is_mostly_pending(cx.storage) {
+        if is_learner && !is_disputed && replica.is_mostly_pending(cx.storage) {
             replica.begin_anew(cx.storage);
         }
         let part = if is_learner {

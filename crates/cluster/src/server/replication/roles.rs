@@ -30,6 +30,7 @@ impl Server {
             replica.epoch = listed.epoch;
             replica.term = listed.term;
         }
+        self.note_lineage(slot, cx.now);
         self.request_reports(slot, cx);
     }
 
@@ -42,6 +43,8 @@ impl Server {
         }
         let is_learner = listed.learner == Some((self.me(), self.incarnation()));
         let is_holder = is_learner || listed.backups.contains(&self.me());
+        // Clients get the primary's side of a dispute from every server (R102).
+        let is_marked = listed.marks.must_keep(self.me());
         let Some(replica) = self.replica_mut(slot) else { return };
         // A replica that keeps its primary goes on counting that primary's silence.
         if replica.term != listed.term || replica.as_follower().is_none_or(|role| role.is_learner) {
@@ -55,7 +58,7 @@ impl Server {
                 is_learner,
                 was_primary,
                 has_reads: hand_over::keeps_reads(was_primary),
-                has_stopped: false,
+                has_stopped: is_marked,
             }),
             _ => RoleState::None,
         };

@@ -16,7 +16,7 @@ use cluster::{Bytes, Lsn, Record, RecordName, Refused, SlotId};
 use super::{Held, Name, SimStorage, Slot, name};
 
 /// The damage of one slot.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Damage {
     /// The records that cannot be read.
     unreadable: BTreeSet<Name>,
@@ -141,6 +141,19 @@ impl SimStorage {
         self.has_unnamed_damage = true;
     }
 
+    /// Removes a committed value without a trace, and returns its key.
+    pub fn forge(&mut self, slot: SlotId) -> Option<Bytes> {
+        let commit = self.get(slot)?.kept;
+        let is_fit = |record: &&Record| record.lsn <= commit && record.value.is_some();
+        let fit = self.readable(slot).into_iter().filter(is_fit).map(|record| record.key.clone());
+        let fit: Vec<Bytes> = fit.collect();
+        let key = self.rng.choice(fit)?;
+        let s = self.at_mut(slot);
+        s.drop_tombstone(&key);
+        s.gone.remove(&key);
+        Some(key)
+    }
+
     /// Reads all records, so that the server knows of all damage.
     pub fn scrub(&mut self) {
         for s in self.slots.iter().flatten() {
@@ -172,8 +185,12 @@ impl SimStorage {
             return Err(Refused::Full);
         }
         let mut rng = self.rng.fork();
-        let s = self.at_mut(slot);
         let name = name(record);
+        let twin = self.at(slot).held.get(&name);
+        if record.value.is_none() && twin.is_some_and(|twin| twin.record.value.is_some()) {
+            self.step.ended.push((slot, record.clone()));
+        }
+        let s = self.at_mut(slot);
         s.damage.remove(&name);
         let is_pending = s.pending.contains(&name);
         // The engine keeps a request apart from its record.

@@ -15,7 +15,7 @@ use super::SimStorage;
 const KEPT_FOR_MS: u64 = 500;
 
 /// The writes that may still renew an expired value. Slots are named by their indexes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Renewals {
     /// The newest pending record of each key.
     pending: BTreeMap<(usize, Bytes), Lsn>,

@@ -329,6 +329,9 @@ impl World {
             Action::Announce(to, announcement) => {
                 self.send_to_server(to, Parcel::Announce(announcement))
             }
+            Action::ToServer(to, cluster::FromEcs::RejoinGrace(grace)) => {
+                self.state_grace(to, grace);
+            }
             Action::ToServer(to, message) => self.send_to_server(to, Parcel::FromEcs(message)),
             Action::AskCluster(to)
             | Action::Refuse(to, _)

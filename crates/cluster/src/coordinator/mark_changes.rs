@@ -1,0 +1,185 @@
+//! All changes of a slot's [marks](crate::Marks). Like those of its members, each is a function from
+//! the old slot to the new one, and returns `None` if the server may not request it.
+//!
+//! | function | requested by | what happens |
+//! |---|---|---|
+//! | `follow` | every change of a slot | a removed member is marked absent, and other marks follow the members |
+//! | `ask_for_checks` | a restarted primary | absent copies are to be checked against the end of its log (R101) |
+//! | `report` | a server, about its own copy | the result of a check, of a comparison, or of dropping a wrong copy |
+//! | `give_way` | a primary whose history is old or wrong | a server with the other history becomes primary |
+//! | `condemn` | an operator | a copy is marked wrong (R103) |
+
+use std::cmp::Reverse;
+
+use super::slot_changes::{Life, raised, with_primary};
+use crate::map::listed::Slot;
+use crate::map::marks::{CopyState, Mark};
+use crate::message::CopyReport;
+use crate::types::{Epoch, Lsn, ServerId};
+
+/// The most marks of a slot that are no disputes. Servers that never come back would let them grow
+/// without end. With this many, the largest map still fits into a message.
+const UNDISPUTED_COUNT_MAX: usize = 6;
+
+/// Makes the marks of `next` agree with its members, which have changed since `before`.
+pub(super) fn follow(before: &Slot, next: &mut Slot, replica_count: usize) {
+    // After a replacement the former members have nothing that is worth a mark.
+    if next.marks.replaced_in == before.marks.replaced_in {
+        change_sides(before, next);
+        for server in before.members() {
+            if next.marks.of(server).is_none() {
+                next.marks.set(server, CopyState::Absent);
+            }
+        }
+    }
+
+    let members: Vec<ServerId> = next.members().collect();
+    let is_disputed = next.marks.is_disputed();
+    let primary = next.primary_id();
+    let former = &next.former;
+    next.marks.copies.retain(|mark| {
+        let is_member = members.contains(&mark.server);
+        match mark.state {
+            _ if former.contains(&mark.server) => false,
+            CopyState::Absent => !is_member && members.len() < replica_count,
+            CopyState::Unchecked(_) | CopyState::Ahead(_) => !is_member,
+            CopyState::Differs => true,
+            // Nobody is left to take over from a primary that all others agree with.
+            CopyState::Wrong => is_disputed || primary != Some(mark.server),
+        }
+    });
+    forget_oldest(next);
+
+    if next.learner_id().is_some_and(|learner| !next.marks.allows_learner(learner)) {
+        next.learner = None;
+    }
+    let learner = next.learner_id();
+    let mark = next.marks.copies.iter_mut().find(|mark| Some(mark.server) == learner);
+    if let Some(mark) = mark.filter(|mark| mark.is_whole()) {
+        mark.learned_in = next.term;
+    }
+}
+
+/// A mark says who differs from the primary. So if a differing member becomes the primary, the
+/// copies that went with the old primary are the ones that differ.
+fn change_sides(before: &Slot, next: &mut Slot) {
+    let Some(primary) = next.primary_id() else { return };
+    if next.marks.state_of(primary) != Some(CopyState::Differs) {
+        return;
+    }
+    let marked = before.marks.copies.iter().map(|mark| mark.server);
+    for server in before.members().chain(marked) {
+        let is_old_side = matches!(next.marks.state_of(server), None | Some(CopyState::Absent));
+        if is_old_side && !mutant!("a failover ends a dispute") {
+            next.marks.set(server, CopyState::Differs);
+        }
+    }
+    next.marks.remove(primary);
+}
+
+fn forget_oldest(slot: &mut Slot) {
+    let copies = &mut slot.marks.copies;
+    let undisputed_count = copies.iter().filter(|mark| !mark.is_dispute()).count();
+    for _ in UNDISPUTED_COUNT_MAX..undisputed_count {
+        if let Some(index) = copies.iter().position(|mark| !mark.is_dispute()) {
+            copies.remove(index);
+        }
+    }
+}
+
+/// A primary that has not served since its start says where its log ends.
+pub(super) fn ask_for_checks(slot: &Slot, asker: Life, log_end: Lsn) -> Option<Slot> {
+    if slot.primary != Some(asker) || !slot.has_copies_to_check() {
+        return None;
+    }
+    let mut next = raised(slot);
+    for mark in next.marks.copies.iter_mut().filter(|mark| mark.checked_in != slot.term) {
+        mark.state = match mark.state {
+            CopyState::Absent => CopyState::Unchecked(log_end),
+            // An earlier primary's log may have ended sooner.
+            CopyState::Unchecked(end) => CopyState::Unchecked(end.min(log_end)),
+            CopyState::Ahead(end) => CopyState::Ahead(end.min(log_end)),
+            CopyState::Differs | CopyState::Wrong => continue,
+        };
+        mark.checked_in = slot.term;
+        // This primary has sent no learner anything yet.
+        if mark.learned_in == slot.term {
+            mark.learned_in = Epoch(0);
+        }
+    }
+    Some(next)
+}
+
+/// A server reports on its own copy.
+pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Option<Slot> {
+    let is_replica = slot.backups.contains(&server);
+    let mut next = raised(slot);
+    let marks = &mut next.marks;
+    match (slot.marks.state_of(server), report) {
+        (Some(CopyState::Unchecked(_)), CopyReport::Behind) => marks.set(server, CopyState::Absent),
+        (Some(CopyState::Unchecked(end)), CopyReport::Ahead) => {
+            marks.set(server, CopyState::Ahead(end));
+        }
+        (Some(CopyState::Unchecked(end)), CopyReport::AheadWithHoles) => {
+            marks.remove(server);
+            let mark = Mark::new(server, CopyState::Ahead(end));
+            marks.copies.push(Mark { checked_in: slot.term, learned_in: slot.epoch, ..mark });
+        }
+        (None, CopyReport::Differs) if is_replica => marks.set(server, CopyState::Differs),
+        (Some(CopyState::Differs), CopyReport::Equal) if is_replica => marks.remove(server),
+        (Some(CopyState::Wrong), CopyReport::Dropped) if !slot.is_member(server) => {
+            marks.remove(server);
+        }
+        _ => return None,
+    }
+    Some(next)
+}
+
+/// Returns the servers that may take a slot over from its primary, the best first. Unless an
+/// operator has marked the primary wrong, only whole copies that are ahead may.
+pub(super) fn successors(slot: &Slot) -> Vec<ServerId> {
+    let is_wrong =
+        slot.primary_id().and_then(|id| slot.marks.state_of(id)) == Some(CopyState::Wrong);
+    let is_fit = |mark: &&Mark| match mark.state {
+        CopyState::Ahead(_) => is_wrong || mark.is_whole(),
+        CopyState::Differs => is_wrong,
+        CopyState::Absent | CopyState::Unchecked(_) | CopyState::Wrong => false,
+    };
+    let mut fit: Vec<&Mark> = slot.marks.copies.iter().filter(is_fit).collect();
+    fit.sort_by_key(|mark| Reverse((slot.is_member(mark.server), mark.is_whole())));
+    fit.into_iter().map(|mark| mark.server).collect()
+}
+
+/// The primary gives the slot to one of its [`successors`]. All copies that went with the old
+/// primary are replaced.
+pub(super) fn give_way(slot: &Slot, asker: Life, successor: Life) -> Option<Slot> {
+    if slot.primary != Some(asker) {
+        return None;
+    }
+    let mut next = with_primary(Slot { learner: None, ..raised(slot) }, successor);
+    next.backups.retain(|id| slot.marks.state_of(*id) == Some(CopyState::Differs));
+    next.marks.replaced_in = next.epoch;
+    next.marks.remove(successor.0);
+    next.marks.copies.retain(|mark| mark.state != CopyState::Absent);
+    for mark in &mut next.marks.copies {
+        // These have the successor's history, and perhaps more of it. It has them checked anew.
+        if let CopyState::Unchecked(_) | CopyState::Ahead(_) = mark.state {
+            mark.state = CopyState::Absent;
+        }
+    }
+    Some(next)
+}
+
+/// An operator says that a server's copy is wrong, if it is one side of a dispute.
+pub(super) fn condemn(slot: &Slot, server: ServerId) -> Option<Slot> {
+    let is_side = match slot.marks.of(server) {
+        Some(mark) => mark.is_dispute(),
+        None => slot.primary_id() == Some(server) && slot.marks.is_disputed(),
+    };
+    if !is_side {
+        return None;
+    }
+    let mut next = raised(slot);
+    next.marks.set(server, CopyState::Wrong);
+    Some(next)
+}

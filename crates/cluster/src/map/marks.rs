@@ -1,0 +1,165 @@
+//! What the map knows of a slot's copies besides its members (R101 to R103).
+//!
+//! ```text
+//!  member ──is removed──▶ Absent ◀──has nothing more── Unchecked ──has more──▶ Ahead ──takes over──▶ primary
+//!                           └──a restarted primary asks──▶┘                      │
+//!  member ──a comparison──▶ Differs ──an operator──▶ Wrong ◀──an operator────────┘
+//!                              └──equal again          └──files set aside, copy dropped
+//! ```
+//!
+//! A slot is *disputed* while a copy is ahead or differs. Marks need format level 7.
+
+use serde::{Deserialize, Serialize};
+
+use crate::map::json_ids;
+use crate::map::listed::Slot;
+use crate::types::{Epoch, Lsn, ServerId};
+
+/// The marked copies of one slot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Marks {
+    /// At most one mark for each server, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub copies: Vec<Mark>,
+    /// The epoch in which one history of the slot last replaced another. An unmarked copy from
+    /// before it may belong to the replaced history, and is not continued.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub replaced_in: Epoch,
+}
+
+/// What is known of one server's copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mark {
+    /// The server.
+    #[serde(with = "json_ids::id")]
+    pub server: ServerId,
+    /// The state of its copy.
+    pub state: CopyState,
+    /// The last term whose primary has had this copy checked.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub checked_in: Epoch,
+    /// The first term in which the server was a learner since its removal, if there was one. A
+    /// learner gets new records before old ones, so its copy may have holes.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub learned_in: Epoch,
+}
+
+/// The state of a marked copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum CopyState {
+    /// The server was removed, and the slot has not had all its copies since.
+    Absent,
+    /// A restarted primary's log ended at this lsn. The server has yet to say whether it has more.
+    Unchecked(#[serde(with = "json_ids::lsn")] Lsn),
+    /// The copy has committed records above this lsn, which the primary's history lacks.
+    Ahead(#[serde(with = "json_ids::lsn")] Lsn),
+    /// A comparison has found other records than the primary's.
+    Differs,
+    /// An operator has said that the copy is wrong, and the server has yet to drop it.
+    Wrong,
+}
+
+fn is_zero(epoch: &Epoch) -> bool {
+    *epoch == Epoch(0)
+}
+
+impl Mark {
+    /// Returns the mark of a copy that nothing else is known of.
+    #[must_use]
+    pub fn new(server: ServerId, state: CopyState) -> Self {
+        Self { server, state, checked_in: Epoch(0), learned_in: Epoch(0) }
+    }
+
+    /// Returns whether the copy has no holes, so that it can take the slot over by itself.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.learned_in == Epoch(0)
+    }
+
+    /// Returns whether the copy is known to differ from the primary's.
+    #[must_use]
+    pub fn is_dispute(&self) -> bool {
+        matches!(self.state, CopyState::Ahead(_) | CopyState::Differs)
+    }
+}
+
+impl Marks {
+    /// No marks.
+    pub const NONE: Self = Self { copies: Vec::new(), replaced_in: Epoch(0) };
+
+    pub(crate) fn is_none(&self) -> bool {
+        *self == Self::NONE
+    }
+
+    /// Returns a server's mark.
+    #[must_use]
+    pub fn of(&self, server: ServerId) -> Option<&Mark> {
+        self.copies.iter().find(|mark| mark.server == server)
+    }
+
+    /// Returns the state of a server's copy, if it is marked.
+    #[must_use]
+    pub fn state_of(&self, server: ServerId) -> Option<CopyState> {
+        self.of(server).map(|mark| mark.state)
+    }
+
+    /// Returns whether some copy is known to differ from the primary's.
+    #[must_use]
+    pub fn is_disputed(&self) -> bool {
+        self.copies.iter().any(Mark::is_dispute)
+    }
+
+    /// Returns whether a server must keep its copy even if the ring does not ask for it.
+    pub(crate) fn must_keep(&self, server: ServerId) -> bool {
+        self.state_of(server).is_some_and(|state| state != CopyState::Absent)
+    }
+
+    /// Returns whether a server may be the slot's learner.
+    ///
+    /// Learning changes a copy, so one that may be ahead stays as it is (R101). A disputed slot gets
+    /// no new copy (R102). Only the copies that it had may catch up with its writes, and not even
+    /// those while it has two histories.
+    pub(crate) fn allows_learner(&self, server: ServerId) -> bool {
+        let has_two_histories =
+            self.copies.iter().any(|it| matches!(it.state, CopyState::Ahead(_)));
+        match self.state_of(server) {
+            Some(CopyState::Unchecked(_)) => mutant!("an unchecked copy learns"),
+            Some(CopyState::Ahead(_) | CopyState::Wrong) => false,
+            Some(CopyState::Absent | CopyState::Differs) => !has_two_histories,
+            None => !self.is_disputed() || mutant!("a disputed slot gets new copies"),
+        }
+    }
+
+    /// Returns whether a learner's old copy with this commit point may belong to a history that
+    /// was replaced.
+    pub(crate) fn is_replaced(&self, server: ServerId, commit: Lsn) -> bool {
+        commit > Lsn(0)
+            && commit < self.replaced_in.lsn(0)
+            && self.of(server).is_none()
+            && !mutant!("a replaced copy continued")
+    }
+
+    /// Gives a server's copy a state, and keeps what else its mark says.
+    pub(crate) fn set(&mut self, server: ServerId, state: CopyState) {
+        match self.copies.iter_mut().find(|mark| mark.server == server) {
+            Some(mark) => mark.state = state,
+            None => self.copies.push(Mark::new(server, state)),
+        }
+    }
+
+    pub(crate) fn remove(&mut self, server: ServerId) {
+        self.copies.retain(|mark| mark.server != server);
+    }
+}
+
+impl Slot {
+    /// Returns whether the slot has lost a member whose copy was not checked against the log of
+    /// its present primary.
+    pub(crate) fn has_copies_to_check(&self) -> bool {
+        self.marks.copies.iter().any(|mark| {
+            mark.checked_in != self.term
+                && !matches!(mark.state, CopyState::Differs | CopyState::Wrong)
+        })
+    }
+}

@@ -1,0 +1,199 @@
+//! Does what a slot's marks ask of this server (R101 to R103).
+//!
+//! | the map says | this server |
+//! |---|---|
+//! | its copy is unchecked | reports whether it has committed records beyond the primary's log |
+//! | another copy is ahead | as the primary, gives way if the slot has taken no write since |
+//! | its copy differs | compares it again from time to time, and reports when it is equal |
+//! | its copy is wrong | gives up its role, and then has the copy discarded |
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::notice::Notice;
+use super::state::Verdict;
+use crate::event::Action;
+use crate::map::marks::{CopyState, Mark};
+use crate::message::{Change, CopyReport};
+use crate::server::server_machine::{Context, Server};
+use crate::storage::Storage;
+use crate::types::{Lsn, ServerId, SlotId};
+
+/// How often differing replicas are compared again. Clients may have overwritten what differed.
+const COMPARE_EVERY: Duration = Duration::from_secs(5);
+
+/// How many slots were reported for the first time in one step, for the log.
+#[derive(Default)]
+struct Findings {
+    outdated_count: usize,
+    ahead_count: usize,
+    giving_way_count: usize,
+    differing_count: usize,
+}
+
+impl Server {
+    /// Takes the next step in all slots whose marks concern this server.
+    pub(crate) fn attend_marks(&mut self, cx: &mut Context<'_>) {
+        if !self.has_copy_marks() || self.disk.has_failed() {
+            return;
+        }
+        self.report_wait(cx);
+        self.compare_differing_copies(cx);
+        let due: Vec<SlotId> = self.lineage.due.iter().collect();
+        let old_disks = self.old_disks(&due, cx.storage);
+        let mut findings = Findings::default();
+        let mut wrong = Vec::new();
+        for slot in due {
+            if let Some(change) = self.wanted_change(slot, &old_disks, cx.storage) {
+                if self.ask_once(slot, change, cx.now) {
+                    findings.count(change, self.is_wrong(slot));
+                }
+            } else if self.is_wrong(slot) {
+                wrong.push(slot);
+            } else {
+                self.put_to_rest(slot);
+            }
+        }
+        self.begin_discard(wrong, cx);
+        findings.report(cx);
+    }
+
+    /// Forgets a slot that needs no request. A differing replica is compared again later.
+    fn put_to_rest(&mut self, slot: SlotId) {
+        self.lineage.due.remove(slot);
+        let verdict = self.lineage.verdicts.remove(&slot);
+        let listed = self.map.slot(slot);
+        // A difference may have been found just before the primary changed.
+        let is_in_doubt = verdict.is_some_and(|verdict| !verdict.is_equal);
+        if is_in_doubt || listed.marks.state_of(self.me()) == Some(CopyState::Differs) {
+            self.lineage.differing.insert(slot);
+        }
+    }
+
+    fn is_wrong(&self, slot: SlotId) -> bool {
+        self.map.slot(slot).marks.state_of(self.me()) == Some(CopyState::Wrong)
+    }
+
+    /// Returns the change that this server needs in a slot.
+    fn wanted_change(
+        &self,
+        slot: SlotId,
+        old_disks: &BTreeSet<ServerId>,
+        storage: &dyn Storage,
+    ) -> Option<Change> {
+        let listed = self.map.slot(slot);
+        let epoch = listed.epoch;
+        let is_replica = listed.backups.contains(&self.me());
+        if self.must_give_way(slot, storage) {
+            return Some(Change::GiveWay { slot, epoch });
+        }
+        if self.is_outdated(slot, storage) || is_replica && self.is_wrong(slot) {
+            return Some(Change::Resign { slot, epoch });
+        }
+        let verdict = self.lineage.verdicts.get(&slot);
+        let verdict = verdict.filter(|verdict| is_replica && verdict.term == listed.term);
+        let is_equal = verdict.map(|verdict| verdict.is_equal);
+        let report = match (listed.marks.state_of(self.me()), is_equal) {
+            (Some(CopyState::Unchecked(end)), _) => self.check_copy(slot, end, old_disks, storage),
+            (None, Some(false)) if !mutant!("a difference not reported") => CopyReport::Differs,
+            (Some(CopyState::Differs), Some(true)) => CopyReport::Equal,
+            (Some(CopyState::Wrong), _) if self.is_discarded(slot, storage) => CopyReport::Dropped,
+            _ => return None,
+        };
+        Some(Change::Report { slot, epoch, report })
+    }
+
+    /// Returns whether this server's copy has more than a primary's log that ended at `end`.
+    fn check_copy(
+        &self,
+        slot: SlotId,
+        end: Lsn,
+        old_disks: &BTreeSet<ServerId>,
+        storage: &dyn Storage,
+    ) -> CopyReport {
+        let listed = self.map.slot(slot);
+        let Some(replica) = self.replica(slot) else { return CopyReport::Behind };
+        let is_whole =
+            listed.marks.of(self.me()).is_some_and(Mark::is_whole) && !self.is_unverified(slot);
+        // Commit points are stored late, so the last acknowledged writes are pending after a crash.
+        // They look like leftovers (R20), unless other slots show that the primary's disk is old.
+        let is_old_disk = listed.primary_id().is_some_and(|id| old_disks.contains(&id));
+        let has_pending = is_whole && is_old_disk && replica.pending.last() > Some(end);
+        match replica.last_committed(storage) > end || has_pending {
+            true if is_whole || mutant!("a copy with holes takes over") => CopyReport::Ahead,
+            true => CopyReport::AheadWithHoles,
+            false => CopyReport::Behind,
+        }
+    }
+
+    /// Returns the primaries that lack records which this server knows as committed.
+    fn old_disks(&self, slots: &[SlotId], storage: &dyn Storage) -> BTreeSet<ServerId> {
+        let old_primary = |slot: &SlotId| {
+            let listed = self.map.slot(*slot);
+            let CopyState::Unchecked(end) = listed.marks.state_of(self.me())? else { return None };
+            let is_ahead = self.replica(*slot)?.last_committed(storage) > end;
+            if is_ahead { listed.primary_id() } else { None }
+        };
+        slots.iter().filter_map(old_primary).collect()
+    }
+
+    /// Returns whether this server is a slot's primary, and must leave it to another history: an
+    /// operator has said so, or a whole copy has all that this one has, and more.
+    pub(super) fn must_give_way(&self, slot: SlotId, storage: &dyn Storage) -> bool {
+        let Some(replica) = self.replica(slot).filter(|it| it.primary().is_some()) else {
+            return false;
+        };
+        let covers_this_copy = |mark: &Mark| {
+            let CopyState::Ahead(end) = mark.state else { return false };
+            let has_written =
+                replica.last_committed(storage) > end || replica.pending.last() > Some(end);
+            mark.is_whole() && (!has_written || mutant!("a copy with new writes gives way"))
+        };
+        self.is_wrong(slot) || self.map.slot(slot).marks.copies.iter().any(covers_this_copy)
+    }
+
+    /// Notes the result of comparing a verified replica with its primary.
+    pub(crate) fn note_verdict(&mut self, slot: SlotId, is_equal: bool) {
+        let listed = self.map.slot(slot);
+        if self.has_copy_marks() && (!is_equal || listed.marks.of(self.me()).is_some()) {
+            self.lineage.verdicts.insert(slot, Verdict { term: listed.term, is_equal });
+            self.lineage.due.insert(slot);
+        }
+    }
+
+    fn compare_differing_copies(&mut self, cx: &mut Context<'_>) {
+        if cx.now < self.lineage.compare_at {
+            return;
+        }
+        self.lineage.compare_at = cx.now + COMPARE_EVERY;
+        while let Some(slot) = self.lineage.differing.pop_first() {
+            self.compare_with_primary(slot);
+        }
+    }
+}
+
+impl Findings {
+    fn count(&mut self, change: Change, is_wrong: bool) {
+        match change {
+            Change::Resign { .. } if !is_wrong => self.outdated_count += 1,
+            Change::GiveWay { .. } => self.giving_way_count += 1,
+            Change::Report { report: CopyReport::Ahead | CopyReport::AheadWithHoles, .. } => {
+                self.ahead_count += 1;
+            }
+            Change::Report { report: CopyReport::Differs, .. } => self.differing_count += 1,
+            _ => {}
+        }
+    }
+
+    fn report(self, cx: &mut Context<'_>) {
+        let mut report = |count: usize, notice: fn(usize) -> Notice| {
+            if count > 0 {
+                cx.actions.push(Action::Notice(notice(count)));
+            }
+        };
+        report(self.outdated_count, Notice::Outdated);
+        report(self.ahead_count, Notice::Ahead);
+        report(self.giving_way_count, Notice::GivingWay);
+        report(self.differing_count, Notice::Differs);
+    }
+}

@@ -1,0 +1,27 @@
+//! What a server has found out about its copies, for the host's log.
+
+use std::time::Duration;
+
+use crate::types::{Bytes, SlotId};
+
+/// A finding that an operator should know of.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Notice {
+    /// This server lacks committed records in so many slots, and resigns from them (R100).
+    Outdated(usize),
+    /// This server serves some slots only when their other servers are back, or after this time
+    /// (R100).
+    Waiting(Duration),
+    /// In so many slots this server has committed records that the primary lacks (R101).
+    Ahead(usize),
+    /// This server gives so many slots to a server with a better history (R101, R103).
+    GivingWay(usize),
+    /// In so many slots a comparison has found this replica different from its primary (R102).
+    Differs(usize),
+    /// This server has dropped so many copies that an operator has marked wrong (R103).
+    Discarded(usize),
+    /// A comparison among unverified copies has kept this key's value, which may have been deleted
+    /// (R81).
+    MayBeDeleted(SlotId, Bytes),
+}

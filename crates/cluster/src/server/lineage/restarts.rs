@@ -1,0 +1,171 @@
+//! A restarted member does not trust its own copy until another has confirmed it (R100, R101).
+//!
+//! ```text
+//! unconfirmed ──another member has committed records beyond its log──▶ resigns, and learns
+//!      ├──a serving primary sends it the commit point───────────────▶ confirmed
+//!      └──as the primary: has absent copies checked ──▶ waits if alone ──▶ serves: confirmed
+//! ```
+//!
+//! A member acknowledges records in order, and every committed record is on all members (R10). So a
+//! member whose log ends before a committed record has lost acknowledged writes.
+
+use super::notice::Notice;
+use crate::event::Action;
+use crate::map::listed::Standing;
+use crate::map::marks::{CopyState, Mark};
+use crate::message::Change;
+use crate::server::server_machine::{Context, Server};
+use crate::storage::Storage;
+use crate::types::{Lsn, ServerId, SlotId, Time};
+
+/// Whether a copy is known to have all acknowledged writes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) enum Confirmation {
+    /// The server is no member, and its copy may be old.
+    #[default]
+    NoMember,
+    /// The server is a member, and no other copy has vouched for its copy yet.
+    Awaited {
+        /// When the server took the role.
+        since: Time,
+        /// The newest record that another member has named as committed.
+        committed: Lsn,
+    },
+    /// The copy has been part of a serving slot in this incarnation.
+    Given,
+}
+
+impl Server {
+    /// Notes that a slot has a new epoch, whose role this server has taken.
+    pub(crate) fn note_lineage(&mut self, slot: SlotId, now: Time) {
+        let listed = self.map.slot(slot);
+        let is_member = listed.is_member(self.me());
+        if !listed.marks.copies.is_empty() {
+            self.lineage.due.insert(slot);
+        }
+        let Some(replica) = self.replica_mut(slot) else { return };
+        match replica.confirmation {
+            _ if !is_member => replica.confirmation = Confirmation::NoMember,
+            Confirmation::NoMember => {
+                replica.confirmation = Confirmation::Awaited { since: now, committed: Lsn(0) };
+            }
+            Confirmation::Awaited { .. } | Confirmation::Given => {}
+        }
+    }
+
+    /// Notes that a copy belongs to the slot's present history: its primary has accepted it, or it
+    /// is the primary's and may serve.
+    pub(crate) fn confirm_copy(&mut self, slot: SlotId) {
+        if let Some(replica) = self.replica_mut(slot) {
+            replica.confirmation = Confirmation::Given;
+        }
+    }
+
+    /// Returns the lsn of the newest record that this server knows as committed, by its own copy or
+    /// from another member. It is zero below format level 7.
+    pub(crate) fn known_committed(&self, slot: SlotId, storage: &dyn Storage) -> Lsn {
+        let Some(replica) = self.replica(slot).filter(|_| self.has_copy_marks()) else {
+            return Lsn(0);
+        };
+        let own = replica.last_committed(storage);
+        match replica.confirmation {
+            Confirmation::Awaited { committed, .. } => own.max(committed),
+            Confirmation::NoMember | Confirmation::Given => own,
+        }
+    }
+
+    /// Handles another member's word that a record with this lsn is committed.
+    pub(crate) fn note_committed(&mut self, from: ServerId, slot: SlotId, lsn: Lsn) {
+        let is_from_member = self.map.slot(slot).is_member(from);
+        if let Some(replica) = self.replica_mut(slot).filter(|_| is_from_member)
+            && let Confirmation::Awaited { committed, .. } = &mut replica.confirmation
+        {
+            *committed = lsn.max(*committed);
+            self.lineage.due.insert(slot);
+        }
+    }
+
+    /// Returns whether this member lacks a committed record, and must leave the slot to the others.
+    /// An unverified copy need not: its comparison brings what it lacks (R81).
+    #[inline]
+    pub(crate) fn is_outdated(&self, slot: SlotId, storage: &dyn Storage) -> bool {
+        let Some(replica) = self.replica(slot) else { return false };
+        let Confirmation::Awaited { committed, .. } = replica.confirmation else { return false };
+        committed > replica.log_end(storage)
+            && self.other_members(slot).next().is_some()
+            && !self.is_unverified(slot)
+            && !mutant!("an outdated member stays")
+    }
+
+    /// Returns whether this member's copy is unconfirmed, and the others may still return.
+    fn is_in_rejoin_grace(&self, slot: SlotId, now: Time) -> bool {
+        let confirmation = self.replica(slot).map(|replica| replica.confirmation);
+        let Some(Confirmation::Awaited { since, .. }) = confirmation else { return false };
+        self.has_copy_marks() && now.since(since) < self.lineage.rejoin_grace()
+    }
+
+    /// Returns whether this server must not ask for a member's removal yet, because it would be
+    /// left alone with an unconfirmed copy.
+    pub(crate) fn awaits_return_of(&self, slot: SlotId, member: ServerId, now: Time) -> bool {
+        self.is_in_rejoin_grace(slot, now)
+            && self.other_members(slot).all(|id| id == member || self.is_missed(id, now))
+            && !mutant!("a restarted server removes the last other member")
+    }
+
+    /// Returns whether this primary must not serve yet, because a copy that the slot has lost may
+    /// be better than its own.
+    fn awaits_absent_copies(&self, slot: SlotId, now: Time, storage: &dyn Storage) -> bool {
+        // A server that an operator has told to leave may never come back.
+        let may_return = |mark: &Mark| {
+            let server = self.map.servers().get(&mark.server);
+            matches!(mark.state, CopyState::Unchecked(_))
+                && server.is_some_and(|server| server.standing != Standing::Leaving)
+        };
+        let is_alone = self.other_members(slot).next().is_none();
+        let is_awaited = is_alone && self.map.slot(slot).marks.copies.iter().any(may_return);
+        self.is_in_rejoin_grace(slot, now)
+            && (is_awaited || self.must_give_way(slot, storage))
+            && !mutant!("a restarted only member serves at once")
+    }
+
+    /// Returns whether a primary that has reconciled may begin its term. If its copy is unconfirmed,
+    /// the map must first record where its log ends, because serving moves the commit point.
+    pub(crate) fn may_begin_term(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
+        let Some(replica) = self.replica(slot) else { return false };
+        if matches!(replica.confirmation, Confirmation::Given) {
+            return true;
+        }
+        if self.is_outdated(slot, cx.storage) {
+            return false;
+        }
+        let listed = self.map.slot(slot);
+        if listed.has_copies_to_check() && !mutant!("absent copies not checked") {
+            let log_end = replica.log_end(cx.storage);
+            self.ask_once(
+                slot,
+                Change::AskForChecks { slot, epoch: listed.epoch, log_end },
+                cx.now,
+            );
+            return false;
+        }
+        !self.awaits_absent_copies(slot, cx.now, cx.storage)
+    }
+
+    /// Plans to log whether this server waits for others, once it would usually have taken over.
+    pub(crate) fn plan_wait_report(&mut self, now: Time) {
+        self.lineage.report_wait_at = Some(now + 2 * self.config.grace);
+    }
+
+    pub(super) fn report_wait(&mut self, cx: &mut Context<'_>) {
+        if self.lineage.report_wait_at.take_if(|at| *at <= cx.now).is_none() {
+            return;
+        }
+        let is_waiting = |slot: SlotId| {
+            self.is_in_rejoin_grace(slot, cx.now)
+                && self.other_members(slot).all(|id| self.is_missed(id, cx.now))
+        };
+        if self.all_slots().any(is_waiting) {
+            cx.actions.push(Action::Notice(Notice::Waiting(self.lineage.rejoin_grace())));
+        }
+    }
+}

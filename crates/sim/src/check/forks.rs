@@ -1,0 +1,313 @@
+//! What must hold when disks go back in time, or copies change unnoticed (R100 to R103).
+//!
+//! A slot *forks* when a primary that lacks committed records begins to serve it, or when a copy is
+//! forged. Clients may then see old values, so the slot's keys are left to these checks. Until
+//! then every other check applies, also to restored servers.
+//!
+//! | checked | when |
+//! |---|---|
+//! | an old copy serves alone only after the rejoin grace, or when the good copies have answered | a slot forks |
+//! | no copy is called different or ahead without a fault that explains it | the ECS logs |
+//! | a dispute gets no new copy, and ends only by a comparison, an operator or a better copy | the same |
+//! | a primary that has committed writes gives way only on an operator's command | the same |
+//! | a wrong copy is set aside before it is reported as dropped | the same |
+//! | a dispute lasts only if both sides took writes, a copy was forged, or the better one has holes | the operator looks |
+//! | the good history has won, unless an operator has discarded it | the end |
+//!
+//! One loss is excused at the end: no good copy had stored a commit point for any of the records
+//! that the old one lacks, so they could not be told from leftovers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cluster::coordinator::Entry;
+use cluster::{Change, CopyReport, CopyState, Epoch, Lsn, Record, Slot, SlotId, Standing, ToEcs};
+
+use crate::hosts::node::State;
+use crate::queue::Nanos;
+use crate::words;
+use crate::world::World;
+
+/// What is known of old and forged copies.
+#[derive(Debug, Default)]
+pub struct Forks {
+    by_slot: BTreeMap<SlotId, Fork>,
+    /// For each restored server and slot: the newest record at the time of the restore. The server
+    /// may have acknowledged these before it lost them.
+    lost_upto: BTreeMap<(usize, SlotId), Lsn>,
+    /// The commit point with which a server has last reported its copy as behind.
+    reported_behind: BTreeMap<(usize, SlotId), Lsn>,
+    /// The slots of which an operator has discarded a good copy.
+    given_up: BTreeSet<SlotId>,
+    /// The copies that are marked wrong, and whose files were not set aside since.
+    not_set_aside: BTreeSet<(usize, SlotId)>,
+}
+
+/// A slot whose copies have two histories.
+#[derive(Debug, Default)]
+struct Fork {
+    /// Each key's newest committed record before the fork. Empty after a forgery.
+    good: Vec<Record>,
+    /// The servers that had all of those.
+    keepers: Vec<usize>,
+    /// The first committed record that the old copy lacked.
+    first_lost: Lsn,
+    is_forged: bool,
+    /// Whether the present primary has a history that lacks good records.
+    is_old: bool,
+    /// The epoch in which that history began to serve.
+    began_in: Epoch,
+    /// Whether it has appended a record since, and whether it has committed one.
+    has_appended: bool,
+    has_committed: bool,
+}
+
+impl Forks {
+    /// Returns whether the usual checks no longer apply to a slot.
+    pub fn is_forked(&self, slot: SlotId) -> bool {
+        self.by_slot.contains_key(&slot)
+    }
+
+    /// Returns whether any slot has forked.
+    pub fn is_any_forked(&self) -> bool {
+        !self.by_slot.is_empty()
+    }
+
+    /// Returns whether a server may have acknowledged a record before a restore took it.
+    pub fn may_have_lost(&self, node: usize, slot: SlotId, lsn: Lsn) -> bool {
+        self.lost_upto.get(&(node, slot)).is_some_and(|upto| lsn <= *upto)
+    }
+}
+
+impl World {
+    /// Notes that a server's disk has gone back in time.
+    pub fn note_restore(&mut self, node: usize) {
+        self.tally.restores += 1;
+        for (slot, _) in self.ecs.map.slots() {
+            let newest = self.truth[usize::from(slot.index())].newest_named();
+            self.forks.lost_upto.insert((node, slot), newest);
+        }
+    }
+
+    /// Notes that a copy of a slot has changed unnoticed.
+    pub fn note_forgery(&mut self, slot: SlotId) {
+        self.forks.by_slot.insert(slot, Fork { is_forged: true, ..Fork::default() });
+    }
+
+    /// Notes that a server's files are set aside.
+    pub fn note_set_aside(&mut self, node: usize) {
+        self.forks.not_set_aside.retain(|(of, _)| *of != node);
+    }
+
+    /// Notes what a server tells the ECS of its copies.
+    pub fn note_reports(&mut self, node: usize, message: &ToEcs) {
+        let ToEcs::Request { changes, .. } = message else { return };
+        for change in changes {
+            if let Change::Report { slot, report: CopyReport::Behind, .. } = *change {
+                let commit = self.servers[node].disk.commit_point(slot);
+                self.forks.reported_behind.insert((node, slot), commit);
+            }
+        }
+    }
+
+    /// Returns whether a server has the newest committed record of each of a slot's keys.
+    pub fn has_all_committed(&self, node: usize, slot: SlotId) -> bool {
+        let mut newest = self.truth[usize::from(slot.index())].newest_records();
+        newest.all(|record| self.has(node, slot, record))
+    }
+
+    /// Returns whether a server has all of the history that a slot had before it forked, if it has.
+    fn is_good(&self, node: usize, slot: SlotId) -> bool {
+        match self.forks.by_slot.get(&slot) {
+            Some(fork) => fork.good.iter().all(|record| self.has(node, slot, record)),
+            None => self.has_all_committed(node, slot),
+        }
+    }
+
+    /// Looks at a step that has changed a server's copy, before the usual checks do.
+    pub(super) fn watch_history(&mut self, node: usize, slot: SlotId) {
+        let host = &self.servers[node];
+        let Some(machine) = host.machine.as_ref() else { return };
+        let listed = machine.map().slot(slot).clone();
+        let commit = host.disk.commit_point(slot);
+        if listed.primary != Some((host.id, machine.incarnation())) || commit < listed.term.lsn(0) {
+            return;
+        }
+        let has_pending = !host.disk.pending(slot).is_empty();
+        let Some(fork) = self.forks.by_slot.get(&slot) else {
+            let has_just_begun = host.seen.commit(slot) < listed.term.lsn(0);
+            if has_just_begun && !self.has_all_committed(node, slot) {
+                self.begin_fork(node, slot, &listed);
+            }
+            return;
+        };
+        let is_new_history = listed.marks.replaced_in > fork.began_in;
+        let is_old = is_new_history.then(|| !self.is_good(node, slot));
+        let Some(fork) = self.forks.by_slot.get_mut(&slot) else { return };
+        if let Some(is_old) = is_old {
+            fork.is_old = is_old;
+            fork.began_in = listed.term;
+            fork.has_appended = false;
+            fork.has_committed = false;
+        }
+        if listed.term >= fork.began_in {
+            fork.has_committed |= commit.counter() > 0;
+            fork.has_appended |= has_pending || fork.has_committed;
+        }
+    }
+
+    /// Notes that a primary which lacks committed records serves, if the rules allow that. If they
+    /// do not, the usual checks fail next.
+    fn begin_fork(&mut self, node: usize, slot: SlotId, listed: &Slot) {
+        let nodes = 0..self.servers.len();
+        let keepers: Vec<usize> = nodes.filter(|it| self.has_all_committed(*it, slot)).collect();
+        let is_heard_out = |keeper: &usize| {
+            let id = self.servers[*keeper].id;
+            let is_leaving = self.ecs.map.servers()[&id].standing == Standing::Leaving;
+            let mark = listed.marks.of(id);
+            let has_answered = mark.is_none_or(|it| !matches!(it.state, CopyState::Unchecked(_)));
+            has_answered && mark.is_none_or(|it| it.checked_in == listed.term) || is_leaving
+        };
+        // Clocks differ by a hundredth.
+        let grace = self.plan.settings.rejoin_grace.as_nanos() as Nanos * 98 / 100;
+        let has_waited = self.now >= self.servers[node].started_at + grace;
+        let is_alone = listed.backups.is_empty();
+        let has_good_member = keepers.iter().any(|it| listed.is_member(self.servers[*it].id));
+        let is_early = is_alone && !has_waited && !keepers.iter().all(is_heard_out);
+        if self.tally.restores == 0 || has_good_member || is_early {
+            return;
+        }
+
+        let truth = &self.truth[usize::from(slot.index())];
+        let held = self.servers[node].disk.records(slot, Lsn(0), Lsn(u64::MAX));
+        let log_end = held.last().map(|record| record.lsn).unwrap_or_default();
+        let fork = Fork {
+            good: truth.newest_records().cloned().collect(),
+            keepers,
+            first_lost: truth.first_committed_above(log_end).unwrap_or_default(),
+            is_old: true,
+            began_in: listed.term,
+            ..Fork::default()
+        };
+        self.forks.by_slot.insert(slot, fork);
+        self.tally.forks += 1;
+        crate::tell!(self, "FORK of slot {} at s{}", slot.index(), node + 1);
+    }
+
+    /// Looks at the marks in a decision of the ECS.
+    pub fn check_marks(&mut self, entry: &Entry) {
+        for (slot, new) in &entry.delta.slots {
+            let old = self.ecs.map.slot(*slot).clone();
+            if old.marks.copies.is_empty() && new.marks.copies.is_empty() {
+                continue;
+            }
+            if let Some(wrong) = self.complaint_of_marks(*slot, &old, new, &entry.why) {
+                self.fail(format!("slot {}: {wrong}", slot.index()));
+            }
+            self.follow_wrong_copies(*slot, &old, new);
+        }
+    }
+
+    fn complaint_of_marks(
+        &self,
+        slot: SlotId,
+        old: &Slot,
+        new: &Slot,
+        why: &str,
+    ) -> Option<String> {
+        let fork = self.forks.by_slot.get(&slot);
+        for mark in &new.marks.copies {
+            let is_explained = match mark.state {
+                CopyState::Ahead(_) => self.tally.restores > 0 || self.ecs.has_recovered,
+                CopyState::Differs => fork.is_some() || self.ecs.has_recovered,
+                _ => true,
+            };
+            if !is_explained {
+                return Some(format!(
+                    "a false alarm: {} {:?}",
+                    words::name(mark.server),
+                    mark.state
+                ));
+            }
+        }
+        if new.marks.is_disputed() && new.learner_id().is_some_and(|id| new.marks.of(id).is_none())
+        {
+            return Some("R102: a disputed slot gets a new copy".to_owned());
+        }
+        let reasons = ["equal again", "marked wrong", "given to the other", "recover"];
+        let has_ended = old.marks.is_disputed() && !new.marks.is_disputed();
+        if has_ended && !reasons.iter().any(|reason| why.contains(reason)) {
+            return Some(format!("R102: a dispute ends by {why:?}"));
+        }
+        let is_condemned = old.primary_id().and_then(|id| old.marks.state_of(id));
+        let gives_way = new.marks.replaced_in > old.marks.replaced_in;
+        let has_writes =
+            fork.is_some_and(|it| it.has_committed && old.marks.replaced_in <= it.began_in);
+        if gives_way && has_writes && is_condemned != Some(CopyState::Wrong) {
+            return Some("R101: a copy with acknowledged writes is replaced unasked".to_owned());
+        }
+        None
+    }
+
+    /// Notes the copies that an operator has marked wrong, and checks those that are dropped.
+    fn follow_wrong_copies(&mut self, slot: SlotId, old: &Slot, new: &Slot) {
+        for node in 0..self.servers.len() {
+            let id = self.servers[node].id;
+            let is_wrong = |listed: &Slot| listed.marks.state_of(id) == Some(CopyState::Wrong);
+            if is_wrong(new) && !is_wrong(old) {
+                // Newer records of the old history make its copies look good.
+                let is_old = self.forks.by_slot.get(&slot).is_some_and(|fork| fork.is_old);
+                if !(is_old && new.is_member(id)) && self.is_good(node, slot) {
+                    self.forks.given_up.insert(slot);
+                }
+                if !self.servers[node].disk.is_empty(slot) {
+                    self.forks.not_set_aside.insert((node, slot));
+                }
+            } else if is_wrong(old) && !is_wrong(new) {
+                let was_kept = !self.forks.not_set_aside.remove(&(node, slot));
+                if !was_kept && self.servers[node].disk.is_empty(slot) {
+                    self.fail(format!("R103: s{} drops slot {} unsaved", node + 1, slot.index()));
+                }
+            }
+        }
+    }
+
+    /// Looks at the disputes that the cluster has not ended by itself, long after the faults.
+    pub fn check_lasting_disputes(&mut self) {
+        let is_unexplained = |(slot, listed): &(SlotId, &Slot)| {
+            let fork = self.forks.by_slot.get(slot);
+            let is_whole_and_ahead = listed.marks.copies.iter().any(|mark| {
+                matches!(mark.state, CopyState::Ahead(_)) && mark.learned_in == Epoch(0)
+            });
+            // A mark that has just been made has had no time yet.
+            let has_lasted = listed.changed <= self.ecs.version_at_last_look;
+            is_whole_and_ahead && has_lasted && fork.is_none_or(|fork| !fork.has_appended)
+        };
+        let unexplained = self.ecs.map.slots().find(is_unexplained).map(|(slot, _)| slot.index());
+        self.ecs.version_at_last_look = self.ecs.map.version();
+        if let Some(slot) = unexplained {
+            self.fail(format!("R101: slot {slot} has taken no write, and its old copy stays"));
+        }
+    }
+
+    /// Looks whether an old history has won.
+    pub fn check_forks(&mut self) {
+        let mut lost = None;
+        for (slot, fork) in self.forks.by_slot.iter().filter(|(_, it)| it.is_old && !it.is_forged) {
+            let can_prove = |keeper: &usize| {
+                let reported = self.forks.reported_behind.get(&(*keeper, *slot));
+                self.servers[*keeper].state != State::Out
+                    && reported.is_none_or(|commit| *commit >= fork.first_lost)
+            };
+            if self.forks.given_up.contains(slot) {
+                continue;
+            }
+            if fork.keepers.is_empty() || fork.keepers.iter().any(can_prove) {
+                lost = Some(format!("R101: an old copy of slot {} has won", slot.index()));
+            }
+            self.tally.undecidable += 1;
+        }
+        if let Some(lost) = lost {
+            self.fail(lost);
+        }
+    }
+}

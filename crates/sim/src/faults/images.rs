@@ -1,0 +1,199 @@
+//! Disks that go back in time, and copies that change unnoticed (R99 to R103): `simulate --images`.
+//!
+//! | fault | what happens |
+//! |---|---|
+//! | a restore | servers start from old images of their disks, alone or after a power cut, in any order |
+//! | a cut | a server starts without its newest synced records, and knows that some are missing |
+//! | a forgery | a key vanishes from one copy, and nothing but a comparison can show it |
+//!
+//! A restore or a cut leaves each slot one member that has all committed records.
+//! [`forks`](crate::check::forks) says what must hold.
+
+use std::collections::BTreeSet;
+
+use cluster::coordinator::Command;
+use cluster::{Lsn, Map, SlotId};
+
+use crate::check::invariants::Seen;
+use crate::hosts::disk::{Crash, Disk, SimStorage};
+use crate::hosts::node::State;
+use crate::plan::{Kind, Plan, Policy};
+use crate::queue::{MS, Nanos, SECOND, What};
+use crate::world::World;
+
+/// The most images that are kept of one disk.
+const IMAGE_COUNT_MAX: usize = 3;
+
+/// How often the operator looks for copies that differ, once the faults have ended.
+const LOOK_EVERY: Nanos = 3 * SECOND;
+
+/// What a server's disk held at one moment.
+#[derive(Clone, Debug)]
+pub struct Image {
+    disk: SimStorage,
+    map: Map,
+    taken_at: Nanos,
+}
+
+impl Plan {
+    /// Returns the plan of a seed, with old images, cut files and forged copies.
+    pub fn with_images(seed: u64) -> Self {
+        let plan = Self::new(seed);
+        let weight = plan.kinds.iter().map(|(_, weight)| weight).sum::<u32>();
+        // These would take the last good copy.
+        let is_kept = |(kind, _): &(Kind, u32)| !matches!(kind, Kind::Lose | Kind::Damage);
+        let kinds = plan.kinds.iter().copied().filter(is_kept);
+        let replica_count = plan.settings.replica_count.max(2);
+        Self {
+            has_images: true,
+            has_comparisons: true,
+            servers: plan.servers.max(3),
+            standbys: plan.standbys.min(1),
+            policy: Policy::Always,
+            kinds: kinds.chain([(Kind::Image, weight / 2 + 1)]).collect(),
+            settings: cluster::coordinator::Settings { replica_count, ..plan.settings },
+            ..plan
+        }
+    }
+}
+
+impl World {
+    /// Begins one of this file's faults at a server, or only takes images.
+    pub(super) fn strike_disk(&mut self, node: usize) {
+        // What is committed in a forked slot is not known, so no copy is known to be good.
+        if self.forks.is_any_forked() {
+            return;
+        }
+        match self.faults.rng.u8(0..16) {
+            0..4 => self.restore_running(node),
+            4..8 => self.restore_after_power_cut(node),
+            8..10 => self.cut_file(node),
+            10 => self.forge(node),
+            _ => {}
+        }
+        self.take_images();
+    }
+
+    fn take_images(&mut self) {
+        for host in &mut self.servers {
+            let Some(disk) = host.disk.model().filter(|disk| !disk.is_failed()) else { continue };
+            // A server that has never registered has no folder of a cluster.
+            if host.map.servers().contains_key(&host.id) && !host.owes {
+                let mut disk = disk.clone();
+                disk.crash(Crash::Power);
+                if host.images.len() == IMAGE_COUNT_MAX {
+                    host.images.remove(host.rng.usize(..IMAGE_COUNT_MAX));
+                }
+                host.images.push(Image { disk, map: host.map.clone(), taken_at: self.now });
+            }
+        }
+    }
+
+    /// Returns whether each slot has a good member besides this server.
+    fn can_spare_disk(&self, node: usize) -> bool {
+        let can_start = matches!(self.servers[node].state, State::Up | State::Down);
+        can_start
+            && self.ecs.map.slots().all(|(slot, listed)| {
+                let is_good = |other: usize| {
+                    let host = &self.servers[other];
+                    listed.is_member(host.id)
+                        && !host.owes
+                        && !host.disk.has_unnamed_damage()
+                        && self.has_all_committed(other, slot)
+                };
+                (0..self.servers.len()).any(|other| other != node && is_good(other))
+            })
+    }
+
+    /// Restores one server, while the others run.
+    fn restore_running(&mut self, node: usize) {
+        if self.can_spare_disk(node) && self.servers[node].machine.is_some() {
+            let after = self.faults.span(20 * MS, 5 * SECOND);
+            self.crash(node, Crash::Power, Some(after));
+            self.restore(node);
+        }
+    }
+
+    /// Cuts the power of all servers, and restores one or two. Any of them may start first, and
+    /// the last may come after the rejoin grace.
+    fn restore_after_power_cut(&mut self, node: usize) {
+        self.note("power cut".to_owned());
+        let is_first = self.faults.rng.bool();
+        for other in 0..self.servers.len() {
+            let earliest = if is_first && other != node { SECOND } else { 100 * MS };
+            let latest = if is_first && other == node { SECOND } else { 15 * SECOND };
+            let after = self.faults.span(earliest, latest);
+            self.crash(other, Crash::Power, Some(after));
+        }
+        let second = self.faults.rng.usize(0..3 * self.servers.len());
+        for node in [node, second] {
+            let is_down = self.servers.get(node).is_some_and(|host| host.state == State::Down);
+            if is_down && self.can_spare_disk(node) {
+                self.restore(node);
+            }
+        }
+    }
+
+    /// Gives a server that is down an old image of its disk, if there is one.
+    fn restore(&mut self, node: usize) {
+        let host = &mut self.servers[node];
+        let Some(image) = self.faults.rng.choice(&host.images).cloned() else { return };
+        host.seen = Seen::new(self.plan.slots);
+        host.disk = Box::new(image.disk);
+        host.map = image.map;
+        self.note_restore(node);
+        let age_ms = (self.now - image.taken_at) / MS;
+        self.note(format!("s{} is restored from an image of {age_ms} ms ago", node + 1));
+    }
+
+    /// Ends a server, and takes the newest records of some slots off its disk.
+    fn cut_file(&mut self, node: usize) {
+        if !self.can_spare_disk(node) || self.servers[node].machine.is_none() {
+            return;
+        }
+        let after = self.faults.span(20 * MS, 5 * SECOND);
+        self.crash(node, Crash::Kill, Some(after));
+        let count_max = [1, 3, usize::MAX][self.faults.rng.usize(0..3)];
+        for slot in self.servers[node].disk.slots() {
+            let Some(disk) = self.servers[node].disk.model_mut() else { return };
+            let lsns: BTreeSet<Lsn> =
+                disk.records(slot, Lsn(0), Lsn(u64::MAX)).iter().map(|it| it.lsn).collect();
+            let count = self.faults.rng.usize(0..=count_max.min(lsns.len()));
+            let Some(first) = lsns.into_iter().rev().take(count).next_back() else { continue };
+            let lost = disk.records(slot, Lsn(first.0 - 1), Lsn(u64::MAX));
+            for record in lost.into_iter().cloned().collect::<Vec<_>>() {
+                disk.hide(slot, &record);
+            }
+        }
+        self.note(format!("s{} has lost the end of its file", node + 1));
+    }
+
+    /// Removes a key from one member's copy of a slot, without a trace.
+    fn forge(&mut self, node: usize) {
+        let Some(slot) = SlotId::new(self.faults.rng.u16(0..self.plan.slots)) else { return };
+        let host = &mut self.servers[node];
+        if !self.ecs.map.slot(slot).is_member(host.id) {
+            return;
+        }
+        let Some(key) = host.disk.model_mut().and_then(|disk| disk.forge(slot)) else { return };
+        self.note_forgery(slot);
+        let key = String::from_utf8_lossy(&key).into_owned();
+        self.note(format!("{key} of slot {} vanishes from s{}", slot.index(), node + 1));
+    }
+
+    /// The operator names one side of a dispute as wrong, without knowing which is, and looks again
+    /// later.
+    pub fn settle_disputes(&mut self) {
+        self.queue.push(self.now + LOOK_EVERY, What::SettleDisputes);
+        self.check_lasting_disputes();
+        let mut sides = BTreeSet::new();
+        for (_, slot) in self.ecs.map.slots().filter(|(_, slot)| slot.marks.is_disputed()) {
+            let marks = slot.marks.copies.iter().filter(|mark| mark.is_dispute());
+            sides.extend(marks.map(|mark| mark.server).chain(slot.primary_id()));
+        }
+        if let Some(wrong) = self.faults.rng.choice(sides) {
+            self.note(format!("the operator discards {}", crate::words::name(wrong)));
+            self.command(Command::Discard(wrong));
+        }
+    }
+}
