@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::append::durability::Durability;
 use crate::append::log::{Log, LogContext};
+use crate::append::sync_note_writer::SyncNoteWriter;
 use crate::background::rate_limit::{LastRun, RateLimit};
 use crate::background::signals::Background;
 use crate::background::trim::Trimmer;
@@ -46,6 +47,7 @@ pub(crate) struct Engine {
     pub(crate) files: FileTable,
     pub(crate) log: Log,
     pub(crate) durability: Durability,
+    pub(crate) sync_note: SyncNoteWriter,
     pub(crate) health: Health,
     pub(crate) counters: Counters,
     pub(crate) damage: Ledger,

@@ -3,7 +3,7 @@
 //! A defect is planted in one thread, so an engine under such a test has no threads of its own.
 
 /// Every defect that can be planted.
-pub const MUTANTS: [&str; 53] = [
+pub const MUTANTS: [&str; 60] = [
     "a damaged twin wins at opening",
     "a file removed before its repair",
     "a file with unnamed damage removed",
@@ -17,14 +17,18 @@ pub const MUTANTS: [&str; 53] = [
     "commit point before its records",
     "commit point falls",
     "commit point owed for ever",
+    "commit points stored before the note",
     "copy of a pending record uncounted",
     "corruption taken for a tear",
+    "cut file taken for a torn one",
     "ended value dropped before older records",
     "fresh checksum for damage",
+    "half a batch kept before a cut",
     "hint taken unchecked",
     "inputs removed before the log is durable",
     "last record wins",
     "lock file blocks",
+    "lost edits of the manifest ignored",
     "lower request lsn wins",
     "merge drops what a pending record will replace",
     "merge drops what is pending",
@@ -33,7 +37,9 @@ pub const MUTANTS: [&str; 53] = [
     "merge without gain",
     "name never synced",
     "name of a merged file never synced",
+    "no note at a clean stop",
     "no sync at rotation",
+    "note of another server used",
     "overwrite in two records",
     "pending record not relocated",
     "pending record published at opening",
@@ -55,6 +61,7 @@ pub const MUTANTS: [&str; 53] = [
     "tombstone told by its value",
     "twenty errors a file",
     "unreadable is not found",
+    "unsynced bytes noted",
     "value counted as ended before its end",
     "zeros taken for corruption",
 ];

@@ -14,6 +14,7 @@
 //! A slot without a commit point is on this server only. An opening publishes all its records.
 
 use crate::append::durability::Position;
+use crate::append::sync_note_writer::Flush;
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::format::manifest::Edit;
@@ -59,6 +60,10 @@ fn write_promised(engine: &Engine, points: &[(Generation, Lsn)]) -> Result<()> {
 /// synced since.
 pub(crate) fn write(engine: &Engine, points: &[(Generation, Lsn)]) -> Result<()> {
     let edit = (!points.is_empty()).then(|| Edit::CommitPoints(points.to_vec()));
+    if edit.is_some() && !mutant!("commit points stored before the note") {
+        // Nobody sends records below a commit point again, so their loss must be noticed (R99).
+        engine.write_sync_note(Flush::Later);
+    }
     let committed = engine.lock_manifest().commit(edit.as_slice());
     engine.health.poison_on_failure(committed)?;
     for (generation, lsn) in points {

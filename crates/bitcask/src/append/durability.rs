@@ -148,7 +148,7 @@ impl Durability {
         let file = turn.file.clone();
         drop(turn);
         let begun_at = Instant::now();
-        let synced = health.poison_on_failure(file.map_or(Ok(()), |file| file.sync()));
+        let synced = health.poison_on_failure(file.map_or(Ok(()), |file| file.sync_records()));
         let took_us = u64::try_from(begun_at.elapsed().as_micros()).unwrap_or(u64::MAX);
         self.sync_count.fetch_add(1, Ordering::Relaxed);
         self.sync_us.fetch_add(took_us, Ordering::Relaxed);

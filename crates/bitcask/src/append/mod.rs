@@ -8,6 +8,7 @@
 //! | `durability` | shares one sync among all threads that wait |
 //! | `publish` | makes records visible to readers |
 //! | `commit_point_writer` | stores how far each slot is committed |
+//! | `sync_note_writer` | notes how much is durable, so that a start notices its loss |
 //!
 //! **Owns** the end of the log, and how much of it is durable.
 //!
@@ -20,3 +21,4 @@ pub(crate) mod durability;
 pub(crate) mod free_space;
 pub(crate) mod log;
 pub(crate) mod publish;
+pub(crate) mod sync_note_writer;

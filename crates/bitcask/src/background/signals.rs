@@ -69,15 +69,15 @@ impl Background {
         }
     }
 
-    /// Waits until a commit point has risen; returns `false` when the threads must end.
-    pub(crate) fn wait_for_commit_points(&self) -> bool {
+    /// Waits until a commit point has risen or the threads must end, for `time` at most. Returns
+    /// whether one has risen.
+    pub(crate) fn wait_for_commit_points(&self, time: Duration) -> bool {
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let is_idle =
             |state: &mut State| !state.is_stopping && !self.has_points.load(Ordering::Acquire);
-        let state = self.bell.wait_while(state, is_idle).unwrap_or_else(PoisonError::into_inner);
+        drop(self.bell.wait_timeout_while(state, time, is_idle));
         // Gathered later than this: what rises from now on is either gathered or asked for anew.
-        self.has_points.store(false, Ordering::Release);
-        !state.is_stopping
+        self.has_points.swap(false, Ordering::AcqRel)
     }
 
     /// Waits for `time`, or until the threads must end.

@@ -5,6 +5,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crate::append::commit_point_writer;
+use crate::append::sync_note_writer::Flush;
 use crate::background::maintain;
 use crate::config::SyncPolicy;
 use crate::engine::Engine;
@@ -21,6 +22,8 @@ const WRITE_BACK_EVERY: Duration = Duration::from_millis(100);
 const WRITE_BACK_LEN: u64 = 16 << 20;
 /// Time between two writes of commit points. Records that were committed since the last one are pending after a crash.
 const KEEP_EVERY: Duration = Duration::from_secs(1);
+/// Time between two updates of the sync note while no commit point rises.
+const NOTE_EVERY: Duration = Duration::from_secs(1);
 /// How long the thread for commit points waits for another thread's sync before it syncs itself.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Time between two checks for that sync.
@@ -105,9 +108,13 @@ fn run_syncs(engine: &Engine) {
     }
 }
 
-/// Writes commit points to the manifest until the store is closed.
+/// Writes commit points to the manifest, and updates the sync note, until the store is closed.
 fn run_commit_points(engine: &Engine) {
-    while engine.background.wait_for_commit_points() {
+    while !engine.is_stopping() {
+        engine.write_sync_note(Flush::Begin);
+        if !engine.background.wait_for_commit_points(NOTE_EVERY) {
+            continue;
+        }
         engine.background.pause(KEEP_EVERY);
         let points = commit_point_writer::risen(engine);
         let upto = engine.durability.appended();

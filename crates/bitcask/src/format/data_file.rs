@@ -108,6 +108,8 @@ pub(crate) struct DataFile {
     folder: Arc<dyn Disk>,
     /// Where its records end.
     data_end: AtomicU64,
+    /// Where its synced records end; zero if not even the header is known to be durable.
+    synced_end: AtomicU64,
     /// Bytes of the records that the keydir points to.
     live_len: AtomicU64,
     /// Of these, the records that end in time.
@@ -195,6 +197,7 @@ impl DataFile {
             file,
             folder: Arc::clone(folder),
             data_end: AtomicU64::new(FILE_HEADER_LEN),
+            synced_end: AtomicU64::new(0),
             live_len: AtomicU64::new(0),
             expiry_counts: Mutex::default(),
             internal_expiry_counts: Mutex::default(),
@@ -230,6 +233,18 @@ impl DataFile {
 
     pub(crate) fn sync(&self) -> Result<()> {
         self.file.sync().context("sync", || self.path())
+    }
+
+    /// Syncs the file, and remembers that the records which it had before are durable.
+    pub(crate) fn sync_records(&self) -> Result<()> {
+        let end = self.data_end();
+        self.sync()?;
+        self.synced_end.store(end, Ordering::Release);
+        Ok(())
+    }
+
+    pub(crate) fn synced_end(&self) -> u64 {
+        self.synced_end.load(Ordering::Acquire)
     }
 
     pub(crate) fn set_len(&self, len: u64) -> Result<()> {
@@ -278,6 +293,7 @@ impl DataFile {
 
     fn note_sealed(&self, data_end: u64) {
         self.data_end.store(data_end, Ordering::Release);
+        self.synced_end.store(data_end, Ordering::Release);
         self.is_sealed.store(true, Ordering::Release);
     }
 

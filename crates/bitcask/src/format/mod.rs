@@ -2,7 +2,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `record`, `data_file`, `hint_file`, `manifest/` | the formats |
+//! | `record`, `data_file`, `hint_file`, `manifest/`, `sync_note` | the formats |
 //! | `scan` | reads a data file from front to back, and goes on behind damage |
 //! | `file_id`, `record_info`, `codec` | names of files, what the keydir needs of a record, and numbers |
 //! | `probe` | what must hold of the readers for any bytes, for fuzzers |
@@ -22,3 +22,4 @@ pub mod probe;
 pub(crate) mod record;
 pub(crate) mod record_info;
 pub(crate) mod scan;
+pub(crate) mod sync_note;

@@ -6,14 +6,17 @@
 //! | `passes` | plans that within a limit of memory |
 //! | `loader` | puts one file's records into the keydir |
 //! | `survey` | checks a data file, and tells damage from a torn tail |
+//! | `losses` | finds synced bytes that are gone |
 //! | `verify` | checks a store that is not open, without changing it |
 //!
 //! **Owns** nothing once the store is open.
 //!
-//! **May call** `disk/`, `format/`, `keydir/` and `rules/`; `append/` to begin the log, and the
+//! **May call** `disk/`, `format/`, `keydir/` and `rules/`; `append/` to begin the log and to note
+//! what is synced, and the
 //! writer of `merge/` to copy records, and its sweep; `damage/` to list what cannot be read.
 
 mod loader;
+mod losses;
 pub(crate) mod open;
 mod passes;
 pub(crate) mod survey;

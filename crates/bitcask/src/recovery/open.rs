@@ -8,9 +8,11 @@
 //! A file without a footer was growing when its process ended. Its whole records are copied to a new file, which is synced before anything is
 //! served. Damaged bytes in it can mean two things:
 //!
-//! * **Before an offset that a mark proves durable**, the disk has changed them. The records behind them are kept, the damage is reported, and the old file stays as
+//! * **Before an offset that a mark or the sync note proves durable**, the disk has changed them. The records behind them are kept, the damage is reported, and the old file stays as
 //!   `….damaged`. A key whose newest value was hit gets an error and never an older value.
 //! * **Behind all such offsets**, the log is torn: the write was never finished. The log ends there. Zeros at the end, which ext4 leaves after a power cut, are such a tear.
+//!
+//! A file that ends before the offset in the sync note has [lost records](super::losses). That is damage too, and nothing names it.
 //!
 //! If there is no room for the copy and nothing is damaged, the same bytes are written again in place, so that a store opens on a full disk. If not even a
 //! footer fits, the next write waits until it does.
@@ -21,6 +23,7 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 
 use crate::append::log;
+use crate::append::sync_note_writer::Flush;
 use crate::damage::removal::{self, SET_ASIDE_SUFFIX};
 use crate::engine::Engine;
 use crate::error::{Context, Error, Result};
@@ -35,8 +38,11 @@ use crate::format::scan::{Item, Scan};
 use crate::merge::data_file_writer::{DataFileWriter, remove_file};
 use crate::merge::sweep;
 use crate::recovery::loader::Loader;
+use crate::recovery::losses::Expected;
 use crate::recovery::passes::{Estimate, Pass};
-use crate::recovery::survey::{Damage, Survey, damage, survey, survey_once_sealed};
+use crate::recovery::survey::{
+    Damage, Survey, damage, lost_end, survey_growing, survey_once_sealed,
+};
 use crate::rules;
 
 /// Threads that read data files at opening, at most; more only wait for the same disk.
@@ -80,6 +86,8 @@ impl Recovery {
 /// take at most `keys_len_max` bytes.
 pub(crate) fn run(engine: &Engine, keys_len_max: u64) -> Result<Recovery> {
     let mut recovery = Recovery::default();
+    let mut expected = Expected::load(&*engine.disk, engine.id, &engine.lock_manifest().state)?;
+    recovery.damage.extend(expected.manifest_damage.take());
     let (leftovers, adopted) = sort_names(engine)?;
     if !adopted.is_empty() {
         engine.lock_manifest().commit(&adopted)?;
@@ -98,15 +106,19 @@ pub(crate) fn run(engine: &Engine, keys_len_max: u64) -> Result<Recovery> {
                     // file has begun, a missing footer is damage.
                     file.seal(&footer)?;
                 }
+                recovery.damage.extend(lost_end(&file, footer.data_end, expected.synced_end(id)));
                 sealed.push((file, footer));
             }
             None => unsealed.push(file),
         }
     }
+    if !recovery.damage.is_empty() {
+        removal::mark_unnamed(engine)?;
+    }
     let files: Vec<_> = sealed.iter().map(|(file, _)| Arc::clone(file)).collect();
     engine.files.change(&[], &files);
     for file in unsealed {
-        recovery.add(salvage(engine, &file, &mut sealed)?);
+        recovery.add(salvage(engine, &file, expected.synced_end(file.id), &mut sealed)?);
     }
     recovery.add(load_in_passes(engine, &sealed, keys_len_max)?);
     recovery.damage.sort_by(|a, b| (&a.path, a.offset).cmp(&(&b.path, b.offset)));
@@ -115,6 +127,8 @@ pub(crate) fn run(engine: &Engine, keys_len_max: u64) -> Result<Recovery> {
         let path = || engine.disk.path().join(&name);
         engine.disk.remove(&name).context("remove", path)?;
     }
+    // The old note may go only now that its losses are marked. It must not report them again.
+    engine.write_sync_note(if recovery.damage.is_empty() { Flush::Begin } else { Flush::Wait });
     if has_space(engine, 0) {
         log::hold_room(&engine.log_context());
     }
@@ -265,10 +279,12 @@ fn load(engine: &Engine, file: &Arc<DataFile>, footer: &Footer, pass: Pass) -> R
 fn salvage(
     engine: &Engine,
     file: &Arc<DataFile>,
+    synced_end: u64,
     sealed: &mut Vec<SealedFile>,
 ) -> Result<Recovery> {
     let may_be_torn = engine.lock_manifest().state.growing.contains(&file.id);
-    let surveyed = if may_be_torn { survey(file, 0)? } else { survey_once_sealed(file)? };
+    let surveyed =
+        if may_be_torn { survey_growing(file, synced_end)? } else { survey_once_sealed(file)? };
     let Survey { end, torn_len, corruption, .. } = surveyed;
     let recovery = Recovery { torn_len, damage: corruption, ..Recovery::default() };
     let is_copied = rules::opening::is_copied(has_space(engine, end));
@@ -352,7 +368,7 @@ fn write_again(file: &DataFile, store_id: u128, end: u64) -> Result<Footer> {
     }
     footer.data_end = end;
     file.set_data_end(end);
-    file.sync()?;
+    file.sync_records()?;
     Ok(footer)
 }
 

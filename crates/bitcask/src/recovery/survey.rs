@@ -35,15 +35,47 @@ pub(crate) struct Survey {
     pub(crate) corruption: Vec<Damage>,
 }
 
+/// What is known of a file's end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    /// The file was sealed, so each record stands for itself.
+    Sealed,
+    /// The file may have been growing, so it ends with a whole atomic batch.
+    Open,
+}
+
+/// Checks every record of a file with a footer.
+pub(crate) fn survey_sealed(file: &DataFile) -> Result<Survey> {
+    survey(file, file.data_end(), Ending::Sealed)
+}
+
+/// Checks every record of a file that may have been growing, and had synced records up to
+/// `synced_end`. What is missing of those is damage, and no tear (R99).
+pub(crate) fn survey_growing(file: &DataFile, synced_end: u64) -> Result<Survey> {
+    let mut found = survey(file, synced_end, Ending::Open)?;
+    if let Some(loss) = lost_end(file, found.end, synced_end) {
+        found.corruption.push(loss);
+        found.torn_len = file.data_end().saturating_sub(synced_end);
+    }
+    Ok(found)
+}
+
+/// Returns the damage of a file whose records end at `end`, if they were synced further.
+pub(crate) fn lost_end(file: &DataFile, end: u64, synced_end: u64) -> Option<Damage> {
+    (end < synced_end).then(|| damage(file, end, synced_end - end, "synced records are missing"))
+}
+
 /// Checks every record of `file`, which is known to have been durable up to `durable_min`.
-pub(crate) fn survey(file: &DataFile, durable_min: u64) -> Result<Survey> {
+fn survey(file: &DataFile, durable_min: u64, ending: Ending) -> Result<Survey> {
     let file_end = file.data_end();
     let mut scan = Scan::new(file, file_end);
     let (mut durable_upto, mut bad) = (durable_min, Vec::new());
     let mut record_count = 0;
+    let mut ends_in_garbage = false;
     // Nobody may see half of a group. So a log that is torn within a group ends before it: for each bad place, that is here.
     let (mut group_start, mut ends) = (None, Vec::new());
     while let Some((at, item)) = scan.next()? {
+        ends_in_garbage = matches!(item, Item::Damage(_));
         match item {
             Item::Record(head) if head.kind == Kind::Mark => {
                 durable_upto = durable_upto.max(head.lsn.0);
@@ -68,10 +100,16 @@ pub(crate) fn survey(file: &DataFile, durable_min: u64) -> Result<Survey> {
         }
     }
     let corruption_end = rules::damage::corruption_end(durable_upto, file_end);
-    let tear = bad.iter().position(|bad| bad.offset >= corruption_end);
+    // A log that has lost its synced end also ends before the batch that was hit.
+    let has_lost_end = ending == Ending::Open
+        && (file_end < durable_min || ends_in_garbage && durable_min > 0)
+        && !mutant!("half a batch kept before a cut");
+    let is_last = |bad: &Damage| bad.offset + bad.len >= file_end;
+    let tear =
+        bad.iter().position(|bad| bad.offset >= corruption_end || has_lost_end && is_last(bad));
     let end = match tear {
         Some(index) => ends.get(index).copied(),
-        None => group_start.filter(|start| *start >= corruption_end),
+        None => group_start.filter(|start| *start >= corruption_end || has_lost_end),
     };
     let end = end.unwrap_or(file_end);
     bad.truncate(tear.unwrap_or(bad.len()));
@@ -84,7 +122,7 @@ pub(crate) fn survey(file: &DataFile, durable_min: u64) -> Result<Survey> {
 /// Checks every record of `file`, which was sealed once and has no footer any more: something is wrong with its end,
 /// if nowhere else.
 pub(crate) fn survey_once_sealed(file: &DataFile) -> Result<Survey> {
-    let mut found = survey(file, file.data_end())?;
+    let mut found = survey_sealed(file)?;
     if found.corruption.is_empty() {
         found.corruption.push(damage(file, found.end, 0, "cut off"));
     }

@@ -10,7 +10,10 @@ use crate::format::data_file::DataFile;
 use crate::format::file_id::FileId;
 use crate::format::hint_file;
 use crate::format::manifest;
-use crate::recovery::survey::{Damage, survey, survey_once_sealed};
+use crate::recovery::losses::Expected;
+use crate::recovery::survey::{
+    Damage, lost_end, survey_growing, survey_once_sealed, survey_sealed,
+};
 
 /// How far a check has come.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,7 +56,7 @@ impl VerifyReport {
 /// Checks the store in the folder `path`, which must not be open, and tells `progress` after each file.
 ///
 /// # Errors
-/// `Missing` when there is no store; `Busy` when it is open; `Corrupt` when its manifest is not readable; `Io`.
+/// `Missing` when there is no store, or its manifest has lost edits of slots; `Busy` when it is open; `Corrupt` when its manifest is not readable; `Io`.
 pub fn verify(path: &Path, progress: &mut dyn FnMut(&Progress)) -> Result<VerifyReport> {
     // Any other error is reported below: the folder may be another user's.
     if path.join(manifest::NAME).try_exists().is_ok_and(|is_there| !is_there) {
@@ -76,6 +79,8 @@ pub fn verify_on(
     let manifest = manifest::load(disk)?;
     let names = disk.list().context("list", || disk.path().to_owned())?;
     let mut report = VerifyReport::default();
+    let mut expected = Expected::load(&**disk, manifest.store_id, &manifest.state)?;
+    report.damage.extend(expected.manifest_damage.take());
     let (mut files, mut total_len) = (Vec::new(), 0);
     for id in &manifest.state.files {
         let path = disk.path().join(id.data_name());
@@ -89,7 +94,7 @@ pub fn verify_on(
     }
     for file in files {
         let file_len = file.data_end();
-        verify_file(disk, &manifest, &file, &mut report)?;
+        verify_file(disk, &manifest, &file, expected.synced_end(file.id), &mut report)?;
         report.len += file_len;
         progress(&Progress { path: file.path(), done_len: report.len, total_len });
     }
@@ -100,19 +105,21 @@ fn verify_file(
     disk: &Arc<dyn Disk>,
     manifest: &manifest::Parsed,
     file: &DataFile,
+    synced_end: u64,
     report: &mut VerifyReport,
 ) -> Result<()> {
     report.file_count += 1;
     let footer = file.read_footer()?;
     // In a file that was sealed all damage is damage; a growing one may have torn.
     let found = match footer {
-        Some(footer) => survey(file, footer.data_end)?,
-        None if manifest.state.growing.contains(&file.id) => survey(file, 0)?,
+        Some(_) => survey_sealed(file)?,
+        None if manifest.state.growing.contains(&file.id) => survey_growing(file, synced_end)?,
         None => survey_once_sealed(file)?,
     };
     report.record_count += found.record_count;
     report.torn_len += found.torn_len;
     report.damage.extend(found.corruption);
+    report.damage.extend(footer.and_then(|footer| lost_end(file, footer.data_end, synced_end)));
     if let Some(footer) = footer
         && hint_file::read(disk, manifest.store_id, file, &footer, &mut |_| {}).is_err()
         && has_hint_file(disk, file.id)?

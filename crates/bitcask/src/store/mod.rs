@@ -34,6 +34,7 @@ use std::sync::{Arc, Mutex};
 use crate::append::commit_point_writer;
 use crate::append::durability::Durability;
 use crate::append::log::Log;
+use crate::append::sync_note_writer::{Flush, SyncNoteWriter};
 use crate::background::rate_limit::{LastRun, RateLimit};
 use crate::background::signals::Background;
 use crate::background::threads::{self, Threads};
@@ -129,6 +130,7 @@ impl Store {
             files: FileTable::new(manifest.state.last_file),
             log: Log::new(),
             durability: Durability::default(),
+            sync_note: SyncNoteWriter::default(),
             health: Health::default(),
             counters: Counters::default(),
             damage: Ledger::default(),
@@ -209,7 +211,11 @@ impl Store {
             return Err(Error::Poisoned { cause: cause.to_owned() });
         }
         let points = commit_point_writer::risen(&self.engine);
-        self.engine.log.seal(&self.engine.log_context())?;
-        commit_point_writer::write(&self.engine, &points)
+        let sealed = self.engine.log.seal(&self.engine.log_context());
+        let closed = sealed.and_then(|()| commit_point_writer::write(&self.engine, &points));
+        if !mutant!("no note at a clean stop") {
+            self.engine.write_sync_note(Flush::Wait);
+        }
+        closed
     }
 }

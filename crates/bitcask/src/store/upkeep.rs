@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use crate::append::free_space::Share;
+use crate::append::sync_note_writer::Flush;
 use crate::background::maintain;
 use crate::backup::{BackupReport, OpenBackup};
 use crate::error::Result;
@@ -24,6 +25,7 @@ impl Store {
     /// As [`merge`](Self::merge).
     pub fn maintain(&self) -> Result<()> {
         let kept = self.persist_commit_points();
+        self.engine.write_sync_note(Flush::Begin);
         // A full disk that has no room for commit points needs its merges all the more.
         maintain::run(&self.engine, None).and(kept)
     }

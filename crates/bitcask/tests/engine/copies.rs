@@ -320,8 +320,8 @@ fn a_commit_point_without_room_leaves_the_log_short_of_it_until_there_is() {
     let appended = store.appended();
     set_commit_point(&store, 1);
     let at = store.keep_commit_point(slot());
-    // The log's sync is next, then the manifest's write.
-    world.fail(Fault::once(world.op_count() + 2, FaultKind::Enospc));
+    // The log's sync is next, then the writes of the sync note and of the manifest.
+    world.fail(Fault::once(world.op_count() + 3, FaultKind::Enospc));
     assert!(store.wait_durable(at).is_err_and(|error| error.is_full()));
     assert_eq!((store.durable(), store.kept_commit_point(slot())), (appended, Some(Lsn(0))));
     store.wait_durable(at).unwrap();

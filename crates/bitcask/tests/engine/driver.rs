@@ -14,6 +14,7 @@ use fastrand::Rng;
 
 use crate::look::{Trip, as_write, get, observe};
 use crate::oracle::{Oracle, Presence, Rec, State};
+use crate::small::{copy, data_names};
 
 /// Where the store is.
 pub(crate) const FOLDER: &str = "/store";
@@ -24,6 +25,9 @@ const BEGIN_MS: u64 = 1_000_000_000_000;
 const FAR_FUTURE_MS: u64 = 10 * BEGIN_MS;
 /// The longest time that passes in one step: values are merged away a minute after their end.
 const STEP_MS_MAX: u64 = 200_000;
+
+/// The name of the sync note.
+const NOTE: &str = "SYNCED";
 
 /// Slots a history uses, the first and the last possible among them.
 const SLOTS: [u16; 3] = [0, 7, 4095];
@@ -68,6 +72,8 @@ pub(crate) struct Driver {
     /// Something failed, and the store is to be opened again soon.
     is_broken: bool,
     is_small: bool,
+    /// The sync notes that openings have found.
+    old_notes: Vec<Vec<u8>>,
     pub(crate) steps: Vec<String>,
 }
 
@@ -100,6 +106,7 @@ impl Driver {
             is_sync_failed: false,
             is_broken: false,
             is_small: false,
+            old_notes: Vec::new(),
             steps: Vec::new(),
         }
     }
@@ -173,11 +180,12 @@ impl Driver {
         self.pending.clear();
         self.is_broken = false;
         self.is_sync_failed = false;
+        self.age_note();
         loop {
             let disk = Arc::new(self.world.folder(FOLDER));
             match Store::open_on(disk, self.config.clone()) {
                 Ok((store, recovery)) => {
-                    if !recovery.damage.is_empty() {
+                    if !recovery.damage.is_empty() || store.damage_counts().has_unnamed {
                         return Err(format!("damage after a power cut: {:?}", recovery.damage));
                     }
                     self.store = Some(store);
@@ -205,6 +213,52 @@ impl Driver {
         self.oracle.settle(observed, is_whole)?;
         self.epoch = self.epoch.max(store.highest_lsn().epoch()) + 1;
         Ok(())
+    }
+
+    /// Sometimes puts an earlier sync note back, as if an older version had run since (R99).
+    fn age_note(&mut self) {
+        let disk = self.world.folder(FOLDER);
+        self.old_notes.extend(disk.contents(NOTE));
+        let mut rng = self.side_rng();
+        if let Some(note) = rng.choice(&self.old_notes).filter(|_| rng.u8(..3) == 0) {
+            disk.place(NOTE, note.clone());
+        }
+    }
+
+    /// Returns a generator whose draws leave the steps of the history as they are.
+    fn side_rng(&self) -> Rng {
+        Rng::with_seed(self.rng.get_seed())
+    }
+
+    /// Takes the end off a data file in a copy of the folder, whose records are all synced and
+    /// noted. The copy must report that, unless it has lost nothing (R99).
+    fn lose_synced_bytes(&mut self) -> Check {
+        let mut rng = self.side_rng();
+        if self.is_faulty || rng.bool() {
+            return Ok(());
+        }
+        let (whole, cut) = (copy(&self.world), copy(&self.world));
+        let names = data_names(&cut);
+        let name = if rng.bool() { names.last() } else { rng.choice(&names) };
+        let Some(name) = name else { return Ok(()) };
+        let disk = cut.folder(FOLDER);
+        let len = disk.contents(name).map_or(0, |bytes| bytes.len());
+        let at = rng.usize(..=len);
+        if rng.bool() {
+            disk.cut(name, at);
+        } else {
+            disk.zero(name, at..len);
+        }
+        let open = |world: &SimWorld| {
+            let opened = Store::open_on(Arc::new(world.folder(FOLDER)), self.config.clone());
+            opened.map(|(store, _)| store).map_err(|error| format!("a copy: {error}"))
+        };
+        let shown = |store: &Store| observe(store, &self.oracle).map_err(Trip::text);
+        let store = open(&cut)?;
+        if store.damage_counts().has_unnamed || shown(&store)? == shown(&open(&whole)?)? {
+            return Ok(());
+        }
+        Err(format!("{name} has lost its bytes from {at} of {len} on, and nobody has noticed"))
     }
 
     /// Puts an end to planned failures, with a power cut if one was planned or has begun.
@@ -266,6 +320,9 @@ impl Driver {
                 self.say("close");
                 self.oracle.acknowledge_all();
                 self.verify()?;
+                if !self.is_small {
+                    self.lose_synced_bytes()?;
+                }
                 if self.is_faulty {
                     self.end_trouble();
                 } else if self.rng.bool() {
@@ -634,12 +691,19 @@ impl Driver {
 
     /// Lets the store write its hint files, and merge until there is nothing to gain.
     fn maintain(&mut self, store: &Store) -> Check {
+        let is_synced = store.durable() == store.appended();
         match store.maintain() {
             Ok(()) => self.say("maintain"),
             Err(error) => self.excuse("maintain", &error)?,
         }
         self.check_visible()?;
-        if self.is_faulty || self.is_small { Ok(()) } else { check_live_len(store) }
+        if self.is_faulty || self.is_small {
+            return Ok(());
+        }
+        if is_synced {
+            self.lose_synced_bytes()?;
+        }
+        check_live_len(store)
     }
 
     fn backup(&mut self) -> Check {
@@ -667,6 +731,9 @@ impl Driver {
             let disk = Arc::new(self.world.folder(&path));
             let (store, _) = Store::open_on(disk, self.config.clone())
                 .map_err(|error| format!("the copy {}: {error}", path.display()))?;
+            if store.damage_counts().has_unnamed {
+                return Err(format!("the copy {} reports damage", path.display()));
+            }
             oracle.settle_slots(|slot| store.has_slot(slot))?;
             let observed = observe(&store, &oracle).map_err(Trip::text)?;
             oracle.check_prefix(&observed, true)?;

@@ -7,7 +7,7 @@ use crate::small::{copy, disk, get, last_data_name, magic, open, put, slot};
 const KEYS: [&str; 3] = ["apple", "banana", "cherry"];
 
 /// Writes `value` under all keys, as one group.
-fn put_group(store: &Store, lsn: u64, value: &str) {
+pub(crate) fn put_group(store: &Store, lsn: u64, value: &str) {
     let writes = KEYS.map(|key| Write::put(slot(), Lsn(lsn), key.as_bytes(), value.as_bytes()));
     let mut prepared = store.prepare(&writes).unwrap();
     prepared.group(0..KEYS.len());
@@ -16,7 +16,7 @@ fn put_group(store: &Store, lsn: u64, value: &str) {
     store.publish(store.append_prepared(prepared).unwrap());
 }
 
-fn values(store: &Store) -> Vec<Option<String>> {
+pub(crate) fn values(store: &Store) -> Vec<Option<String>> {
     KEYS.iter().map(|key| get(store, key)).collect()
 }
 

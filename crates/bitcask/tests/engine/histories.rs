@@ -226,6 +226,15 @@ fn histories_of_copied_slots_find_the_planted_defects_of_commit_points_and_reque
     }
 }
 
+#[test]
+fn histories_find_the_planted_defects_of_the_sync_note() {
+    for name in ["cut file taken for a torn one", "no note at a clean stop", "unsynced bytes noted"]
+    {
+        let is_found = is_found(name, |seed| Driver::new(seed, Trouble::Any).run(STEP_COUNT));
+        assert!(is_found, "{name} was planted, and no history fails");
+    }
+}
+
 /// Planted defects that histories of values with an end in time find by themselves.
 const FOUND_IN_TIME: [&str; 2] =
     ["ended value dropped before older records", "record of a dropped key kept in memory"];

@@ -14,6 +14,7 @@ mod groups;
 mod histories;
 mod ledger;
 mod look;
+mod losses;
 mod memory;
 mod mutants;
 mod oracle;

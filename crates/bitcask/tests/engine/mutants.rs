@@ -4,10 +4,10 @@ use std::panic::catch_unwind;
 
 use bitcask::{MUTANTS, Planted};
 
-use crate::{clearings, copies, defects as check, ended, repairs, requests};
+use crate::{clearings, copies, defects as check, ended, losses, repairs, requests};
 
 /// Which test guards against which defect.
-const GUARDS: [(&str, fn()); 53] = [
+const GUARDS: [(&str, fn()); 60] = [
     (
         "a damaged twin wins at opening",
         repairs::a_repair_outlasts_a_restart_before_the_damaged_file_is_gone,
@@ -48,6 +48,10 @@ const GUARDS: [(&str, fn()); 53] = [
         copies::a_commit_point_is_kept_when_the_log_is_durable_where_it_was_asked_for,
     ),
     (
+        "commit points stored before the note",
+        losses::records_below_a_stored_commit_point_are_never_lost_unnoticed,
+    ),
+    (
         "copy of a pending record uncounted",
         copies::the_copies_of_a_pending_record_are_counted_when_it_is_published,
     ),
@@ -56,10 +60,18 @@ const GUARDS: [(&str, fn()); 53] = [
         check::damage_in_what_was_synced_is_no_tear_and_costs_only_itself,
     ),
     (
+        "cut file taken for a torn one",
+        losses::a_file_cut_at_any_byte_after_a_clean_stop_is_unnamed_damage_r99,
+    ),
+    (
         "ended value dropped before older records",
         ended::a_value_that_has_ended_hides_an_older_one_after_a_merge_too,
     ),
     ("fresh checksum for damage", check::a_damaged_value_never_gets_a_fresh_checksum),
+    (
+        "half a batch kept before a cut",
+        losses::a_file_that_has_lost_its_end_keeps_no_half_of_a_batch,
+    ),
     ("hint taken unchecked", check::a_hint_file_is_used_whole_or_not_at_all),
     (
         "inputs removed before the log is durable",
@@ -67,6 +79,10 @@ const GUARDS: [(&str, fn()); 53] = [
     ),
     ("last record wins", check::an_older_lsn_that_comes_later_changes_nothing_r1),
     ("lock file blocks", check::a_lock_file_left_behind_does_not_block_the_start),
+    (
+        "lost edits of the manifest ignored",
+        losses::a_manifest_cut_at_any_byte_is_refused_or_reported_unless_it_says_the_same,
+    ),
     (
         "lower request lsn wins",
         requests::the_highest_lsn_wins_whatever_the_order_of_numbers_and_of_records,
@@ -87,7 +103,15 @@ const GUARDS: [(&str, fn()); 53] = [
         "name of a merged file never synced",
         check::what_was_merged_survives_a_power_cut_with_its_files_names,
     ),
+    (
+        "no note at a clean stop",
+        losses::a_file_cut_at_any_byte_after_a_clean_stop_is_unnamed_damage_r99,
+    ),
     ("no sync at rotation", check::a_file_is_durable_before_the_next_one_takes_a_write),
+    (
+        "note of another server used",
+        losses::a_backup_that_is_restored_beside_a_later_note_raises_no_alarm,
+    ),
     ("overwrite in two records", check::an_overwrite_torn_at_any_byte_keeps_old_or_new),
     (
         "pending record not relocated",
@@ -142,6 +166,7 @@ const GUARDS: [(&str, fn()); 53] = [
     ("tombstone told by its value", check::a_value_that_looks_like_a_tombstone_is_a_value),
     ("twenty errors a file", check::forty_damaged_records_cost_no_more_than_themselves),
     ("unreadable is not found", check::what_cannot_be_read_is_an_error_and_never_not_found),
+    ("unsynced bytes noted", losses::no_power_loss_raises_an_alarm),
     ("value counted as ended before its end", ended::values_that_end_later_are_no_reason_to_merge),
     ("zeros taken for corruption", check::zeros_behind_the_last_record_are_a_torn_tail),
 ];

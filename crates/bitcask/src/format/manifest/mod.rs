@@ -28,7 +28,7 @@ pub(crate) use edit::Edit;
 pub(crate) use format::Parsed;
 #[cfg(any(test, feature = "sim"))]
 pub(crate) use format::{compose, encode, parse};
-pub(crate) use state::{State, Version};
+pub(crate) use state::{Progress, State, Version};
 
 pub(crate) const NAME: &str = "MANIFEST";
 /// The name under which a new one is written.

@@ -44,6 +44,16 @@ pub(crate) enum Version {
     PagedStrings = 7,
 }
 
+/// How far a manifest has come. No edit lowers it, and it does not depend on how the edits are
+/// written, so a manifest with less progress than before has lost edits (R99).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Progress {
+    /// Rises when a slot is created, gets its first commit point, or is dropped.
+    pub(crate) slot_changes: u64,
+    /// The sum of the commit points and floors of copied slots. It falls only when a slot changes.
+    pub(crate) point_sum: u128,
+}
+
 /// What is alive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct State {
@@ -103,6 +113,20 @@ impl State {
             Edit::End => {}
             Edit::Together(edits) => edits.iter().for_each(|edit| self.apply(edit)),
         }
+    }
+
+    pub(crate) fn progress(&self) -> Progress {
+        let mut progress = Progress::default();
+        for slot in self.slots.values() {
+            // Each generation goes through up to three stages.
+            let stage = if slot.is_live { u64::from(slot.commit_point.is_some()) } else { 2 };
+            progress.slot_changes += 3 * u64::from(slot.generation.life()) + stage;
+            if let Some(commit_point) = slot.commit_point {
+                let points = [commit_point, slot.tombstone_floor, slot.request_floor];
+                progress.point_sum += points.iter().map(|lsn| u128::from(lsn.0)).sum::<u128>();
+            }
+        }
+        progress
     }
 
     /// Changes the slot of a living generation; an edit that names another comes too late and changes nothing.
