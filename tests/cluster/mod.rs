@@ -2,6 +2,7 @@
 
 mod clocks;
 mod comings_and_goings;
+pub(crate) mod cut_files;
 mod damage;
 mod ecs_group;
 pub(crate) mod elastic;

@@ -2,6 +2,7 @@
 
 mod connections;
 mod crowds;
+mod cut_files;
 mod durability;
 mod failing_disks;
 mod life;

@@ -412,6 +412,13 @@ pub enum Event {
     Verify,
     /// Whether the host has done what [`Action::SetAside`] asked for.
     SetAside(bool),
+    /// The answers to a [`DamageInquiry`](crate::DamageInquiry).
+    DamageReports {
+        /// The inquiry's number.
+        inquiry: u64,
+        /// The servers that have answered that they have no damage.
+        undamaged: BTreeSet<ServerId>,
+    },
     /// An operator or a signal asks this server to leave the ring.
     Leave,
     /// A signal asks this server to stop. It gives up its roles, and then sends [`Action::Stop`].

@@ -114,6 +114,7 @@ pub use mutants::{
 pub use permit::{PermitSnapshot, Permits};
 #[doc(hidden)]
 pub use rules::expiry::has_just_expired;
+pub use server::{DamageInquiry, Renewal};
 pub use server::{
     Identity, ListMark, ListState, Notice, Role, Server, SlotStatus, TransactionCounts,
     Verification, Waits,

@@ -352,6 +352,13 @@ pub const LINEAGE_MUTANTS: &[(&str, &str)] = &[
 const SCRUB_MUTANTS: &[(&str, &str)] =
     &[("a scrub timed from the last start", "R82"), ("a scrub forgets what it has read", "R82")];
 
+/// Every defect of new copies below format level 6. The tests of one state machine find them.
+const RENEWAL_MUTANTS: &[(&str, &str)] = &[
+    ("a copy renewed although another is damaged", "R4"),
+    ("a copy renewed while another is missing", "R4"),
+    ("a copy with unnamed damage continued", "R4"),
+];
+
 /// Every defect of group commit that can be planted, with the rule that it breaks.
 #[doc(hidden)]
 pub const GROUP_COMMIT_MUTANTS: &[(&str, &str)] = &[
@@ -463,6 +470,7 @@ impl Planted {
             REPAIR_MUTANTS,
             LINEAGE_MUTANTS,
             SCRUB_MUTANTS,
+            RENEWAL_MUTANTS,
             GROUP_MUTANTS,
             LOST_FOLDER_MUTANTS,
             GROUP_COMMIT_MUTANTS,

@@ -155,6 +155,9 @@ fn of_standalone(session: &mut Session) -> Option<Answer> {
         _ if is("memory_full", "yes") => {
             (Status::Unserved, "refuses puts, because its memory is full")
         }
+        _ if is("damage_unnamed", "yes") => {
+            (Status::Unserved, "has lost records, so any key may have an older value or none")
+        }
         [0, 0] => (Status::Done, "serves all keys, from its one copy"),
         _ => (Status::Unserved, "has damaged files, so some keys may not be readable"),
     };

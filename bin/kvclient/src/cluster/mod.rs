@@ -266,9 +266,14 @@ fn find(args: &ClusterArgs, session: &mut Session) -> Result<Coordinator, Answer
     if let Some(address) = &args.ecs {
         return Ok(Coordinator::new(address.clone(), config));
     }
-    let address = session.client()?.ecs().map_err(|error| match error {
+    let client = session.client()?;
+    let address = client.ecs().map_err(|error| match error {
         Error::Rejected { server, .. } => {
-            let message = format!("{server} is a single server without a cluster; `kvserver -b ECS` starts a server of a cluster");
+            let mut message = format!("{server} is a single server without a cluster; `kvserver -b ECS` starts a server of a cluster");
+            let info = client.info().unwrap_or_default();
+            if figure::<String>(&info, "damage_unnamed").is_some_and(|it| it == "yes") {
+                message += ". This server has lost records, so any key may have an older value or none";
+            }
             Answer::failed(Status::Refused, message)
         }
         other => other.into(),

@@ -146,6 +146,9 @@ fn problems(report: &VerifyReport) -> Vec<String> {
         let files = show::count(report.damaged_files, "file");
         lines.push(format!("still damaged: {records} and {files}; the server's log names them"));
     }
+    if report.has_unnamed_damage {
+        lines.push("has lost records, so any key may have an older value or none there".into());
+    }
     if report.skipped_files > 0 {
         lines.push(format!(
             "not read: {}; its log says why",

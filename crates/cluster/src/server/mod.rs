@@ -44,6 +44,7 @@ mod slot_status;
 mod txn;
 
 pub use lineage::Notice;
+pub use membership::{DamageInquiry, Renewal};
 pub use repair::Verification;
 pub(crate) use replication::{Newest, Replica};
 pub(crate) use requests::ChangeSize;

@@ -155,6 +155,7 @@ impl Server {
             }
         }
         server.note_unnamed_damage(storage);
+        server.note_copies_to_renew(storage);
         server
     }
 
@@ -247,6 +248,9 @@ impl Server {
             Event::Forget { slot, client } => self.forget_client(slot, client, cx),
             Event::Verify => self.begin_verification(),
             Event::SetAside(is_done) => self.finish_discard(is_done, cx),
+            Event::DamageReports { inquiry, undamaged } => {
+                self.handle_damage_reports(inquiry, &undamaged, cx);
+            }
             Event::Leave => self.membership.begin_leaving(),
             Event::Stop => self.begin_stop(cx.now),
             Event::Drained => self.handle_drained(cx),
@@ -323,6 +327,7 @@ impl Server {
         self.request_pages(cx);
         self.continue_repairs(cx);
         self.attend_marks(cx);
+        self.renew_copies(cx);
         self.detect_failures(cx);
         self.raise_floors(cx);
         self.drop_surplus(cx);

@@ -29,6 +29,7 @@ mod large_transactions;
 mod lives;
 mod moves;
 mod reads;
+mod renewals;
 mod repairs;
 mod rounds;
 mod routing;

@@ -40,7 +40,10 @@ impl DamageLog {
         }
         match (std::mem::replace(&mut self.had_unnamed, counts.has_unnamed), counts.has_unnamed) {
             (false, true) if node.is_standalone() => log::error!(
-                "nothing says which records were in the damaged bytes, so any key may have an older value or none"
+                "records are lost: nothing says which records were in the damaged bytes, so any key may have an older value or none"
+            ),
+            (false, true) if !node.can_compare() => log::warn!(
+                "nothing says which records were in the damaged bytes, so this server gets new copies of all its slots"
             ),
             (false, true) => {
                 log::warn!(

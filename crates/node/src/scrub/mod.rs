@@ -7,16 +7,18 @@
 //! | `passes` | the thread `scrub`, which reads the files |
 //! | `findings` | logs the damage that anybody has met, and its repair |
 //! | `notices` | logs what the state machine finds out about copies |
+//! | `renewals` | asks other servers about their damage, before a damaged copy is given up |
 //! | `report` | what `info` and `cluster verify` are told |
 //!
 //! **Owns** the file `scrub` in the data folder, and the progress of the running pass.
 //!
-//! **May call** `storage/` to write the metadata again; `host/` to have copies compared; `metrics/`
-//! for the times of syncs.
+//! **May call** `storage/` to write the metadata again; `host/` to have copies compared or
+//! renewed; `metrics/` for the times of syncs.
 
 mod findings;
 mod notices;
 pub(crate) mod passes;
+mod renewals;
 pub(crate) mod report;
 mod schedule;
 

@@ -8,6 +8,7 @@ use cluster::{Event, Feature};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 
 use super::findings::DamageLog;
+use super::renewals::RenewalLog;
 use super::schedule::Schedule;
 use crate::node::Node;
 use crate::wall_clock;
@@ -27,6 +28,7 @@ struct Scrubber<'a> {
     stored: Schedule,
     stored_at: Instant,
     log: DamageLog,
+    renewals: RenewalLog,
     logged_at: Instant,
     /// Whether an operator has asked for the running pass. The comparison has begun with it then.
     was_requested: bool,
@@ -53,6 +55,7 @@ pub(crate) fn run(node: &Arc<Node>, stopped: &Receiver<()>) {
         stored,
         stored_at: started_at,
         log,
+        renewals: RenewalLog::default(),
         logged_at: started_at,
         was_requested: false,
     };
@@ -77,6 +80,7 @@ impl Scrubber<'_> {
         if self.logged_at.elapsed() >= LOOK_EVERY {
             self.logged_at = Instant::now();
             self.log.report(self.node);
+            self.renewals.serve(self.node);
         }
         if self.stored_at.elapsed() >= STORE_EVERY {
             self.store_schedule();

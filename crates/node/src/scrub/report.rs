@@ -27,6 +27,9 @@ pub struct VerifyReport {
     pub damaged_files: usize,
     /// The records that cannot be read now.
     pub damaged_records: usize,
+    /// Whether records may be missing that nobody can name.
+    #[serde(default)]
+    pub has_unnamed_damage: bool,
     /// The damaged files that were found since the server's start.
     pub damage_found: u64,
     /// The records that were repaired since then.
@@ -61,12 +64,13 @@ impl Node {
             comparison: self.can_compare().then(comparison),
             damaged_files: counts.file_count.max(counts.has_unnamed.into()),
             damaged_records: counts.record_count,
+            has_unnamed_damage: counts.has_unnamed,
             damage_found: counts.found_count,
             records_repaired: counts.repaired_count,
         }
     }
 
-    fn can_compare(&self) -> bool {
+    pub(super) fn can_compare(&self) -> bool {
         self.map().allows(Feature::Repairs)
     }
 

@@ -126,7 +126,6 @@ impl Server {
     /// Asks to resign from slots whose copy here is damaged, if they have other members.
     pub(crate) fn resign(&mut self, now: Time) {
         let me = self.me();
-        let number = self.membership.ecs.next_number();
         let damaged: Vec<SlotId> = self.membership.damaged.iter().collect();
         for slot in damaged {
             let Some(replica) = self.replica(slot).filter(|replica| replica.damage.is_found) else {
@@ -143,16 +142,25 @@ impl Server {
                 continue;
             }
             let has_others = listed.is_member(me) && listed.members().any(|id| id != me);
-            // The outcome of the primary's own request must be known first.
-            let is_free = replica.primary().is_none_or(|primary| !primary.moves.awaits_outcome());
-            let is_due = replica.damage.resign_at <= now && !self.membership.is_resigning(slot);
-            let epoch = replica.epoch();
-            if has_others && is_free && is_due {
-                self.permits.withdraw(slot);
-                self.membership.resigning.insert(slot, number);
-                self.membership.urgent_changes.push(Change::Resign { slot, epoch });
+            if has_others && replica.damage.resign_at <= now {
+                self.ask_to_resign(slot);
             }
         }
+    }
+
+    /// Stops serving a slot, and asks to resign from it. Returns whether that was possible now.
+    pub(super) fn ask_to_resign(&mut self, slot: SlotId) -> bool {
+        let Some(replica) = self.replica(slot) else { return false };
+        // The outcome of the primary's own request must be known first.
+        let is_busy = replica.primary().is_some_and(|primary| primary.moves.awaits_outcome());
+        if is_busy || self.membership.is_resigning(slot) {
+            return false;
+        }
+        let epoch = replica.epoch();
+        self.permits.withdraw(slot);
+        self.membership.resigning.insert(slot, self.membership.ecs.next_number());
+        self.membership.urgent_changes.push(Change::Resign { slot, epoch });
+        true
     }
 
     /// Serves slots again if the ECS refused the resignation.

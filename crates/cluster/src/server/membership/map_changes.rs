@@ -117,6 +117,7 @@ impl Server {
             self.map.slot(*slot).is_holder(me) || self.map.ideal(*slot).contains(&me)
         };
         let held: Vec<SlotId> = slots.filter(is_held).collect();
+        self.drop_copies_to_renew(&held, cx);
         let keeps_damaged = self.keeps_damaged_copies();
         let mut missing = Vec::new();
         for slot in held {

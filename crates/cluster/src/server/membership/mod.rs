@@ -7,6 +7,7 @@
 //! | `member_changes` | as a primary: promotions, hand-overs and removals |
 //! | `requested_changes` | the changes whose outcome is not known yet |
 //! | `damage` | gives up the role in a slot whose damage is not repaired in time |
+//! | `renewal` | replaces damaged copies by new ones, below format level 6 |
 //! | `surplus_copies` | drops copies that have moved away |
 //! | `stopping` | gives up all roles before the process ends |
 //! | `loads`, `load_report` | reports each slot's bytes and operations |
@@ -26,11 +27,13 @@ mod load_report;
 mod loads;
 mod map_changes;
 mod member_changes;
+mod renewal;
 mod requested_changes;
 mod state;
 mod stopping;
 mod surplus_copies;
 
 pub(super) use damage::Damage;
+pub use renewal::{DamageInquiry, Renewal};
 pub(super) use requested_changes::Moves;
 pub(super) use state::Membership;

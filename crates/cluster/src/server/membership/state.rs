@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::ecs_link::Ecs;
+use super::renewal::Renewals;
 use super::stopping::Stopping;
 use crate::map::Delta;
 use crate::map::slot_set::SlotSet;
@@ -42,6 +43,7 @@ pub(crate) struct Membership {
     pub(super) damaged: SlotSet,
     /// Slots that this server has asked to resign from, with the number of the request.
     pub(super) resigning: BTreeMap<SlotId, Number>,
+    pub(super) renewals: Renewals,
     /// Slots that this server may drop, because other servers hold all copies.
     pub(super) surplus: SlotSet,
     pub(super) dropped_at: Time,

@@ -1,0 +1,169 @@
+//! A server's newest data file loses synced bytes. The server notices that, and no client gets an
+//! older value (R99).
+
+use std::fs;
+use std::path::PathBuf;
+
+use harness::cluster::Setup;
+use harness::resp::Resp;
+use harness::{Cluster, Server, copies, eventually, kvclient};
+
+/// Keeps all records in one file.
+pub(crate) const NO_MERGES: &str = "--merge-dead-percent=90";
+
+pub(crate) const CUT_LEN: u64 = 64 << 10;
+
+const KEY_COUNT: usize = 3_000;
+
+/// Requests that are sent before their replies are read.
+const PIPELINE_COUNT: usize = 250;
+
+fn value(age: &str, number: usize) -> String {
+    format!("{age}-{number:060}")
+}
+
+/// Returns the reply that a read of a key must get after [`fill`].
+fn expected(number: usize) -> String {
+    match number % 6 {
+        0 => "$-1".to_owned(),
+        1 | 2 => value("newer", number),
+        _ => value("first", number),
+    }
+}
+
+fn ask_all(server: &Server, requests: &[String]) -> Vec<String> {
+    let mut redis = Resp::connect(server.address());
+    let mut replies = Vec::new();
+    for part in requests.chunks(PIPELINE_COUNT) {
+        redis.send_together(part);
+        replies.extend(part.iter().map(|_| redis.gist()));
+    }
+    replies
+}
+
+/// Writes the keys, and then overwrites a third of them and deletes a sixth. A list in pages comes last.
+pub(crate) fn fill(server: &Server) {
+    let set = |age, number| format!("SET key{number} {}", value(age, number));
+    let mut requests: Vec<_> = (0..KEY_COUNT).map(|number| set("first", number)).collect();
+    requests.extend((0..KEY_COUNT).filter_map(|number| match number % 6 {
+        0 => Some(format!("DEL key{number}")),
+        1 | 2 => Some(set("newer", number)),
+        _ => None,
+    }));
+    requests.push(format!("RPUSH list {}", elements()));
+    let replies = ask_all(server, &requests);
+    assert_eq!(replies.iter().find(|reply| reply.starts_with('-')), None);
+}
+
+fn elements() -> String {
+    (0..200).map(|number| value("element", number)).collect::<Vec<_>>().join(" ")
+}
+
+/// Reads all keys until the server answers for each, and fails at the first wrong answer.
+fn assert_right(server: &Server) {
+    let mut requests: Vec<_> = (0..KEY_COUNT).map(|number| format!("GET key{number}")).collect();
+    requests.push("LRANGE list 0 -1".to_owned());
+    eventually("all keys are served", || {
+        let replies = ask_all(server, &requests);
+        let right = (0..KEY_COUNT).map(expected).chain([elements()]);
+        for ((request, reply), right) in requests.iter().zip(&replies).zip(right) {
+            assert!(*reply == right || reply.starts_with('-'), "{request}: {reply}");
+        }
+        !replies.iter().any(|reply| reply.starts_with('-'))
+    });
+}
+
+fn newest_file(server: &Server) -> PathBuf {
+    let paths = fs::read_dir(server.dir()).unwrap().map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.extension().is_some_and(|it| it == "data")).max().unwrap()
+}
+
+/// Takes up to `cut_len` bytes off the newest data file of a server that has ended.
+pub(crate) fn cut(server: &Server, cut_len: u64) {
+    let file = fs::File::options().write(true).open(newest_file(server)).unwrap();
+    let len = file.metadata().unwrap().len();
+    assert!(len > 2 * CUT_LEN, "the newest file has only {len} bytes");
+    file.set_len(len.saturating_sub(cut_len)).unwrap();
+}
+
+/// Kills a server when its note covers all that it has written so far.
+pub(crate) fn kill_when_noted(server: &mut Server) {
+    let len = fs::metadata(newest_file(server)).unwrap().len();
+    eventually("the sync is noted", || {
+        let note = fs::read(server.dir().join("SYNCED")).unwrap();
+        u64::from_le_bytes(note[69..77].try_into().unwrap()) >= len
+    });
+    server.kill();
+}
+
+fn wait_until_healthy(cluster: &Cluster) {
+    cluster.wait_until_settled();
+    eventually("no server has damage", || {
+        let is_whole = |info: String| {
+            info.contains(" damaged_records 0 ") && info.contains(" damage_unnamed no ")
+        };
+        cluster.running().all(|server| is_whole(server.ask("info")))
+    });
+    kvclient(&cluster.servers[0], &["cluster", "health", "--wait", "120"]).succeeded();
+}
+
+fn filled(setup: Setup) -> Cluster {
+    let cluster = setup.with_servers(&[NO_MERGES]).start();
+    fill(&cluster.servers[0]);
+    cluster
+}
+
+/// Starts the first server after its cut, and then replaces the disks of the others in turn.
+fn assert_recovers(mut cluster: Cluster) {
+    cluster.servers[0].start_again();
+    assert!(cluster.servers[0].log().contains("synced records are missing"));
+    assert_right(&cluster.servers[0]);
+    wait_until_healthy(&cluster);
+    assert_right(&cluster.servers[0]);
+    eventually("the mark of the damage is gone", || {
+        !cluster.servers[0].dir().join("UNVERIFIED").exists()
+    });
+
+    for index in [1, 2] {
+        let address = cluster.servers[index].address();
+        cluster.servers[index].terminate();
+        fs::remove_dir_all(cluster.servers[index].dir()).unwrap();
+        cluster.order("leave", address);
+        cluster.servers[index].start_again();
+        wait_until_healthy(&cluster);
+    }
+    cluster.servers.iter().for_each(assert_right);
+    copies::assert_equal(&mut cluster);
+}
+
+#[test]
+fn all_copies_are_right_after_64_kib_are_cut_off_and_the_good_disks_are_replaced_r99() {
+    let mut cluster = filled(Setup::of(3));
+    cluster.servers[0].terminate();
+    cut(&cluster.servers[0], CUT_LEN);
+    assert_recovers(cluster);
+}
+
+#[test]
+fn all_copies_are_right_after_a_file_is_emptied_and_the_good_disks_are_replaced_r99() {
+    let mut cluster = filled(Setup::of(3));
+    cluster.servers[0].terminate();
+    cut(&cluster.servers[0], u64::MAX);
+    assert_recovers(cluster);
+}
+
+#[test]
+fn a_primary_whose_file_is_cut_after_a_kill_serves_no_older_value_r99() {
+    let mut cluster = filled(Setup::steady(3));
+    kill_when_noted(&mut cluster.servers[0]);
+    cut(&cluster.servers[0], CUT_LEN);
+    assert_recovers(cluster);
+}
+
+#[test]
+fn below_level_6_a_server_with_a_cut_file_gets_new_copies_r99() {
+    let mut cluster = filled(Setup::of(3).with_ecs(&["--max-format-level", "5"]));
+    cluster.servers[0].terminate();
+    cut(&cluster.servers[0], CUT_LEN);
+    assert_recovers(cluster);
+}

@@ -1,0 +1,83 @@
+//! A standalone server's newest data file loses synced bytes, and the server says so (R99).
+
+use std::fs;
+use std::process::Command;
+
+use harness::binaries::{binary, released};
+use harness::{Launch, Server, eventually, kvclient, run};
+
+use crate::cluster::cut_files::{CUT_LEN, NO_MERGES, cut, fill, kill_when_noted};
+
+fn assert_reports_loss(server: &Server) {
+    assert!(server.ask("info").contains(" damage_unnamed yes "));
+    eventually("the log tells", || server.log().contains("records are lost"));
+    for (verb, code) in [("health", 2), ("status", 1)] {
+        let ended = kvclient(server, &["cluster", verb]);
+        assert!(ended.code() == code && ended.stderr.contains("has lost records"), "{ended:?}");
+    }
+}
+
+#[test]
+fn a_standalone_server_reports_a_cut_file_until_an_operator_accepts_the_loss_r99() {
+    let mut server = Server::start(&[NO_MERGES]);
+    fill(&server);
+    server.terminate();
+    cut(&server, CUT_LEN);
+    let checked = run(Command::new(binary("kvclient")).arg("verify").arg(server.dir()));
+    let told = format!("{}{}", checked.stdout, checked.stderr);
+    assert!(checked.code() == 1 && told.contains("synced records are missing"), "{checked:?}");
+
+    server.start_again();
+    assert!(server.log().contains("synced records are missing"));
+    assert_reports_loss(&server);
+    server.terminate();
+    server.start_again();
+    assert_reports_loss(&server);
+    let verified = kvclient(&server, &["cluster", "verify"]);
+    assert!(verified.code() == 1 && verified.stderr.contains("has lost records"), "{verified:?}");
+
+    server.terminate();
+    fs::remove_file(server.dir().join("UNVERIFIED")).unwrap();
+    server.start_again();
+    kvclient(&server, &["cluster", "health"]).succeeded();
+}
+
+#[test]
+fn a_standalone_server_reports_a_file_that_is_emptied_after_a_kill_r99() {
+    for sync in ["--sync=always", "--sync=interval=50"] {
+        let mut server = Server::start(&[NO_MERGES, sync]);
+        fill(&server);
+        kill_when_noted(&mut server);
+        cut(&server, u64::MAX);
+        server.start_again();
+        assert_reports_loss(&server);
+    }
+}
+
+#[test]
+fn a_released_version_ignores_the_note_and_its_runs_raise_no_false_alarm_r99() {
+    let Some(binaries) = released("ecf31804") else { return };
+    let mut server = Server::start(&[NO_MERGES]);
+    fill(&server);
+    // The released server replaces a file without a footer, and continues behind a sealed one.
+    for is_killed in [true, false] {
+        if is_killed {
+            kill_when_noted(&mut server);
+        } else {
+            server.terminate();
+        }
+        let note = fs::read(server.dir().join("SYNCED")).unwrap();
+        run(Command::new(binaries.join("kvclient")).arg("verify").arg(server.dir())).succeeded();
+        server.start_again_as(Launch::new(&[]).of_version(&binaries));
+        fill(&server);
+        let backup = server.dir().with_file_name(format!("backup-{is_killed}"));
+        assert!(server.ask(&format!("backup {}", backup.display())).starts_with("backup_success"));
+        server.kill();
+        assert_eq!(fs::read(server.dir().join("SYNCED")).unwrap(), note);
+        assert!(!backup.join("SYNCED").exists());
+
+        server.start_again_as(Launch::new(&[NO_MERGES]));
+        assert!(server.ask("info").contains(" damage_unnamed no "));
+        fill(&server);
+    }
+}
