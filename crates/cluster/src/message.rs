@@ -395,6 +395,16 @@ pub enum Change {
         /// The backup.
         member: ServerId,
     },
+    /// From a primary that has not served since its start: remove this backup, and remember its copy
+    /// although the slot has enough others (R101). It needs format level 7.
+    Exclude {
+        /// The slot.
+        slot: SlotId,
+        /// Its epoch, as the sender knows it.
+        epoch: Epoch,
+        /// The backup.
+        member: ServerId,
+    },
     /// From the primary: the learner's copy is complete. Make it a backup.
     Promote {
         /// The slot.

@@ -341,7 +341,7 @@ pub const LINEAGE_MUTANTS: &[(&str, &str)] = &[
     ("a marked copy dropped as surplus", "R101"),
     ("a copy with holes takes over", "R101"),
     ("a copy with new writes gives way", "R101"),
-    ("a replaced copy continued", "R101"),
+    ("a copy of another history continued", "R101"),
     ("a difference not reported", "R102"),
     ("a disputed slot gets new copies", "R102"),
     ("a failover ends a dispute", "R102"),

@@ -46,7 +46,9 @@ pub fn delta(delta: &Delta) -> String {
         let primary = slot.primary_id().map_or("—".to_owned(), name);
         let backups: Vec<_> = slot.backups.iter().map(|b| name(*b)).collect();
         let learner = slot.learner_id().map(|l| format!(" +{}", name(l))).unwrap_or_default();
-        let mark = |mark: &cluster::Mark| format!(" {}:{:?}", name(mark.server), mark.state);
+        let mark = |mark: &cluster::Mark| {
+            format!(" {}:{:?}>{}", name(mark.server), mark.state, mark.log_end)
+        };
         let marks: String = slot.marks.copies.iter().map(mark).collect();
         let backups = backups.join(",");
         text += &format!(" [{} e{} {primary},{backups}{learner}{marks}]", id.index(), slot.epoch);
@@ -141,7 +143,7 @@ fn change(change: &cluster::Change) -> String {
     use cluster::Change;
     match change {
         Change::Depose { slot, epoch } => format!("depose slot {} e{epoch}", slot.index()),
-        Change::Remove { slot, epoch, member } => {
+        Change::Remove { slot, epoch, member } | Change::Exclude { slot, epoch, member } => {
             format!("remove {} slot {} e{epoch}", name(*member), slot.index())
         }
         Change::Promote { slot, epoch, learner } => {

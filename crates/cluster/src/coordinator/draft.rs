@@ -75,12 +75,26 @@ impl<'a> Draft<'a> {
     pub(super) fn set_slot(&mut self, id: SlotId, kind: &'static str, slot: Option<Slot>) -> bool {
         let Some(mut slot) = slot else { return false };
         if self.level.allows(Feature::CopyMarks) {
-            mark_changes::follow(self.map.slot(id), &mut slot, self.map.replica_count());
+            mark_changes::follow(self.map.slot(id), &mut slot);
         }
         let before = self.slots.insert(id, slot);
         assert!(before.is_none(), "a slot changes once in a decision");
         *self.counts.entry(kind).or_default() += 1;
         true
+    }
+
+    /// Changes a slot's members at the request of a primary that serves it. Returns whether it did.
+    pub(super) fn set_served_slot(
+        &mut self,
+        id: SlotId,
+        kind: &'static str,
+        slot: Option<Slot>,
+    ) -> bool {
+        let is_changed = self.set_slot(id, kind, slot);
+        if is_changed && let Some(slot) = self.slots.get_mut(&id) {
+            mark_changes::forget_absent(slot, self.map.replica_count());
+        }
+        is_changed
     }
 
     /// Raises the format level, if this one is higher. A version must change some part of the map,

@@ -4,6 +4,7 @@
 //! | function | requested by | what happens |
 //! |---|---|---|
 //! | `follow` | every change of a slot | a removed member is marked absent, and other marks follow the members |
+//! | `forget_absent` | a serving primary, by a change of members | a slot with all its copies no longer needs the absent ones |
 //! | `ask_for_checks` | a restarted primary | absent copies are to be checked against the end of its log (R101) |
 //! | `report` | a server, about its own copy | the result of a check, of a comparison, or of dropping a wrong copy |
 //! | `give_way` | a primary whose history is old or wrong | a server with the other history becomes primary |
@@ -22,7 +23,7 @@ use crate::types::{Epoch, Lsn, ServerId};
 const UNDISPUTED_COUNT_MAX: usize = 6;
 
 /// Makes the marks of `next` agree with its members, which have changed since `before`.
-pub(super) fn follow(before: &Slot, next: &mut Slot, replica_count: usize) {
+pub(super) fn follow(before: &Slot, next: &mut Slot) {
     // After a replacement the former members have nothing that is worth a mark.
     if next.marks.replaced_in == before.marks.replaced_in {
         change_sides(before, next);
@@ -41,8 +42,7 @@ pub(super) fn follow(before: &Slot, next: &mut Slot, replica_count: usize) {
         let is_member = members.contains(&mark.server);
         match mark.state {
             _ if former.contains(&mark.server) => false,
-            CopyState::Absent => !is_member && members.len() < replica_count,
-            CopyState::Unchecked(_) | CopyState::Ahead(_) => !is_member,
+            CopyState::Absent | CopyState::Unchecked | CopyState::Ahead => !is_member,
             CopyState::Differs => true,
             // Nobody is left to take over from a primary that all others agree with.
             CopyState::Wrong => is_disputed || primary != Some(mark.server),
@@ -57,6 +57,14 @@ pub(super) fn follow(before: &Slot, next: &mut Slot, replica_count: usize) {
     let mark = next.marks.copies.iter_mut().find(|mark| Some(mark.server) == learner);
     if let Some(mark) = mark.filter(|mark| mark.is_whole()) {
         mark.learned_in = next.term;
+    }
+}
+
+/// Removes the marks of absent copies, if the slot has all its copies. Its primary must be serving:
+/// until then, all members may be old images.
+pub(super) fn forget_absent(slot: &mut Slot, replica_count: usize) {
+    if slot.members().count() >= replica_count {
+        slot.marks.copies.retain(|mark| mark.state != CopyState::Absent);
     }
 }
 
@@ -89,18 +97,17 @@ fn forget_oldest(slot: &mut Slot) {
 
 /// A primary that has not served since its start says where its log ends.
 pub(super) fn ask_for_checks(slot: &Slot, asker: Life, log_end: Lsn) -> Option<Slot> {
-    if slot.primary != Some(asker) || !slot.has_copies_to_check() {
+    if slot.primary != Some(asker) || !slot.has_copies_to_check(log_end) {
         return None;
     }
     let mut next = raised(slot);
-    for mark in next.marks.copies.iter_mut().filter(|mark| mark.checked_in != slot.term) {
-        mark.state = match mark.state {
-            CopyState::Absent => CopyState::Unchecked(log_end),
-            // An earlier primary's log may have ended sooner.
-            CopyState::Unchecked(end) => CopyState::Unchecked(end.min(log_end)),
-            CopyState::Ahead(end) => CopyState::Ahead(end.min(log_end)),
-            CopyState::Differs | CopyState::Wrong => continue,
-        };
+    for mark in next.marks.copies.iter_mut().filter(|mark| mark.needs_check(slot.term, log_end)) {
+        if mark.state == CopyState::Absent {
+            mark.state = CopyState::Unchecked;
+            mark.log_end = log_end;
+        }
+        // An earlier primary's log may have ended sooner.
+        mark.log_end = mark.log_end.min(log_end);
         mark.checked_in = slot.term;
         // This primary has sent no learner anything yet.
         if mark.learned_in == slot.term {
@@ -116,14 +123,12 @@ pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Optio
     let mut next = raised(slot);
     let marks = &mut next.marks;
     match (slot.marks.state_of(server), report) {
-        (Some(CopyState::Unchecked(_)), CopyReport::Behind) => marks.set(server, CopyState::Absent),
-        (Some(CopyState::Unchecked(end)), CopyReport::Ahead) => {
-            marks.set(server, CopyState::Ahead(end));
-        }
-        (Some(CopyState::Unchecked(end)), CopyReport::AheadWithHoles) => {
-            marks.remove(server);
-            let mark = Mark::new(server, CopyState::Ahead(end));
-            marks.copies.push(Mark { checked_in: slot.term, learned_in: slot.epoch, ..mark });
+        (Some(CopyState::Unchecked), CopyReport::Behind) => marks.set(server, CopyState::Absent),
+        (Some(CopyState::Unchecked), CopyReport::Ahead) => marks.set(server, CopyState::Ahead),
+        (Some(CopyState::Unchecked), CopyReport::AheadWithHoles) => {
+            let mark = marks.copies.iter_mut().find(|mark| mark.server == server)?;
+            mark.state = CopyState::Ahead;
+            mark.learned_in = slot.epoch;
         }
         (None, CopyReport::Differs) if is_replica => marks.set(server, CopyState::Differs),
         (Some(CopyState::Differs), CopyReport::Equal) if is_replica => marks.remove(server),
@@ -141,9 +146,9 @@ pub(super) fn successors(slot: &Slot) -> Vec<ServerId> {
     let is_wrong =
         slot.primary_id().and_then(|id| slot.marks.state_of(id)) == Some(CopyState::Wrong);
     let is_fit = |mark: &&Mark| match mark.state {
-        CopyState::Ahead(_) => is_wrong || mark.is_whole(),
+        CopyState::Ahead => is_wrong || mark.is_whole(),
         CopyState::Differs => is_wrong,
-        CopyState::Absent | CopyState::Unchecked(_) | CopyState::Wrong => false,
+        CopyState::Absent | CopyState::Unchecked | CopyState::Wrong => false,
     };
     let mut fit: Vec<&Mark> = slot.marks.copies.iter().filter(is_fit).collect();
     fit.sort_by_key(|mark| Reverse((slot.is_member(mark.server), mark.is_whole())));
@@ -157,16 +162,18 @@ pub(super) fn give_way(slot: &Slot, asker: Life, successor: Life) -> Option<Slot
         return None;
     }
     let mut next = with_primary(Slot { learner: None, ..raised(slot) }, successor);
-    next.backups.retain(|id| slot.marks.state_of(*id) == Some(CopyState::Differs));
     next.marks.replaced_in = next.epoch;
     next.marks.remove(successor.0);
     next.marks.copies.retain(|mark| mark.state != CopyState::Absent);
-    for mark in &mut next.marks.copies {
+    if slot.marks.state_of(successor.0) == Some(CopyState::Ahead) {
+        // Replicas that differ belong to the replaced history too.
+        next.marks.copies.retain(|mark| mark.state != CopyState::Differs);
         // These have the successor's history, and perhaps more of it. It has them checked anew.
-        if let CopyState::Unchecked(_) | CopyState::Ahead(_) = mark.state {
+        for mark in next.marks.copies.iter_mut().filter(|mark| mark.state != CopyState::Wrong) {
             mark.state = CopyState::Absent;
         }
     }
+    next.backups.retain(|id| next.marks.state_of(*id) == Some(CopyState::Differs));
     Some(next)
 }
 

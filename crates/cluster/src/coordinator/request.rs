@@ -8,6 +8,7 @@
 //! |---|---|---|
 //! | depose | a backup | it becomes primary in a new term; the old primary is no longer a member |
 //! | remove | the primary | the backup is no longer a member |
+//! | exclude | a primary that has not served since its start | the same, and the backup is marked absent even if the slot has all its copies |
 //! | promote | the primary | the learner becomes a backup, if it has not restarted since |
 //! | hand over | the primary | the backup becomes primary in a new term, and the old primary its backup |
 //! | resign | a member | it is no longer a member, if another member is seen |
@@ -114,11 +115,14 @@ impl Coordinator {
     fn apply_change(&self, now: Time, asker: Life, change: Change, draft: &mut Draft<'_>) {
         match change {
             // Right after a recovery, a silent member may have unique records.
-            Change::Depose { slot, .. } | Change::Remove { slot, .. }
+            Change::Depose { slot, .. }
+            | Change::Remove { slot, .. }
+            | Change::Exclude { slot, .. }
                 if self.is_merging(now, slot) => {}
             // These were requested before the mark was known. They would leave the slot to a
             // server that is about to end (R58).
-            Change::Depose { .. } | Change::Remove { .. } if is_stopping(draft, asker.0) => {}
+            Change::Depose { .. } | Change::Remove { .. } | Change::Exclude { .. }
+                if is_stopping(draft, asker.0) => {}
             Change::HandOver { to, .. } if is_stopping(draft, to) => {}
             Change::Depose { slot, epoch } => self.depose(now, asker, (slot, epoch), draft),
             Change::Remove { slot, epoch, member } => {
@@ -127,20 +131,27 @@ impl Coordinator {
                 let is_right =
                     self.is_surplus(slot, at, member) || self.believes(now, asker.0, member);
                 if is_stopping(draft, member) {
-                    draft.set_slot(slot, "stopped", next);
-                } else if is_right && draft.set_slot(slot, "removed", next) {
+                    draft.set_served_slot(slot, "stopped", next);
+                } else if is_right && draft.set_served_slot(slot, "removed", next) {
+                    draft.accuse(member);
+                }
+            }
+            Change::Exclude { slot, epoch, member } => {
+                let Some(at) = at_epoch(draft, slot, epoch) else { return };
+                let next = slot_changes::remove(at, asker, member);
+                if self.believes(now, asker.0, member) && draft.set_slot(slot, "removed", next) {
                     draft.accuse(member);
                 }
             }
             Change::Promote { slot, epoch, learner } => {
                 let Some(at) = at_epoch(draft, slot, epoch) else { return };
                 let next = slot_changes::promote(at, asker, learner);
-                draft.set_slot(slot, "promoted", next);
+                draft.set_served_slot(slot, "promoted", next);
             }
             Change::HandOver { slot, epoch, to } => {
                 let Some(at) = at_epoch(draft, slot, epoch) else { return };
                 let next = self.life(to).and_then(|to| slot_changes::hand_over(at, asker, to));
-                draft.set_slot(slot, "handed over", next);
+                draft.set_served_slot(slot, "handed over", next);
             }
             Change::Resign { slot, epoch } => self.resign(now, asker.0, (slot, epoch), draft),
             Change::AskForChecks { slot, epoch, .. }

@@ -67,6 +67,7 @@ fn write_change(out: &mut Vec<u8>, change: Change) {
     let (name, slot, epoch): (&[u8], _, _) = match change {
         Change::Depose { slot, epoch } => (b"depose:", slot, epoch),
         Change::Remove { slot, epoch, .. } => (b"remove:", slot, epoch),
+        Change::Exclude { slot, epoch, .. } => (b"exclude:", slot, epoch),
         Change::Promote { slot, epoch, .. } => (b"promote:", slot, epoch),
         Change::HandOver { slot, epoch, .. } => (b"hand_over:", slot, epoch),
         Change::Resign { slot, epoch } => (b"resign:", slot, epoch),
@@ -84,7 +85,9 @@ fn write_change(out: &mut Vec<u8>, change: Change) {
 
     // Some changes have more parts.
     match change {
-        Change::Remove { member: server, .. } | Change::HandOver { to: server, .. } => {
+        Change::Remove { member: server, .. }
+        | Change::Exclude { member: server, .. }
+        | Change::HandOver { to: server, .. } => {
             out.push(b':');
             text::id(out, server);
         }
@@ -188,6 +191,10 @@ fn read_change(words: &mut Words<'_>) -> Result<Change, LineError> {
         b"remove" => {
             let (slot, epoch) = place(words)?;
             Ok(Change::Remove { slot, epoch, member: who(words)? })
+        }
+        b"exclude" => {
+            let (slot, epoch) = place(words)?;
+            Ok(Change::Exclude { slot, epoch, member: who(words)? })
         }
         b"promote" => {
             let (slot, epoch) = place(words)?;

@@ -69,8 +69,8 @@
 //!
 //! A change is `depose:<slot>:<epoch>`, `remove:<slot>:<epoch>:<server>`, `promote:<slot>:<epoch>:<server>:<incarnation>`,
 //! `hand_over:<slot>:<epoch>:<server>`, `resign:<slot>:<epoch>`, `check:<slot>:<epoch>:<lsn>`, `give_way:<slot>:<epoch>`,
-//! `report:<slot>:<epoch>:<finding>`, `fail`, `leave` or `stop`. A finding is `behind`, `ahead`, `ahead_with_holes`, `differs`, `equal`
-//! or `dropped`. A load is `<slot>:<bytes>:<operations>`.
+//! `exclude:<slot>:<epoch>:<server>`, `report:<slot>:<epoch>:<finding>`, `fail`, `leave` or `stop`. A finding is `behind`, `ahead`,
+//! `ahead_with_holes`, `differs`, `equal` or `dropped`. A load is `<slot>:<bytes>:<operations>`.
 //!
 //! | from the coordinator | [`FromEcs`](crate::FromEcs) |
 //! |---|---|

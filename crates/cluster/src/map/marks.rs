@@ -38,6 +38,10 @@ pub struct Mark {
     /// The last term whose primary has had this copy checked.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub checked_in: Epoch,
+    /// Where that primary's log ended. Until the check is done, the lowest end of any primary that
+    /// has asked for one.
+    #[serde(with = "json_ids::lsn", default, skip_serializing_if = "is_zero")]
+    pub log_end: Lsn,
     /// The first term in which the server was a learner since its removal, if there was one. A
     /// learner gets new records before old ones, so its copy may have holes.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -51,36 +55,43 @@ pub struct Mark {
 pub enum CopyState {
     /// The server was removed, and the slot has not had all its copies since.
     Absent,
-    /// A restarted primary's log ended at this lsn. The server has yet to say whether it has more.
-    Unchecked(#[serde(with = "json_ids::lsn")] Lsn),
-    /// The copy has committed records above this lsn, which the primary's history lacks.
-    Ahead(#[serde(with = "json_ids::lsn")] Lsn),
+    /// The server has yet to say whether it has more than a restarted primary's log.
+    Unchecked,
+    /// The copy has committed records beyond that log, which the primary's history lacks.
+    Ahead,
     /// A comparison has found other records than the primary's.
     Differs,
     /// An operator has said that the copy is wrong, and the server has yet to drop it.
     Wrong,
 }
 
-fn is_zero(epoch: &Epoch) -> bool {
-    *epoch == Epoch(0)
+fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
+    *number == T::default()
 }
 
 impl Mark {
     /// Returns the mark of a copy that nothing else is known of.
     #[must_use]
     pub fn new(server: ServerId, state: CopyState) -> Self {
-        Self { server, state, checked_in: Epoch(0), learned_in: Epoch(0) }
+        Self { server, state, checked_in: Epoch(0), log_end: Lsn(0), learned_in: Epoch(0) }
     }
 
     /// Returns whether the copy has no holes, so that it can take the slot over by itself.
     pub(crate) fn is_whole(&self) -> bool {
-        self.learned_in == Epoch(0)
+        self.learned_in == Epoch(0) || mutant!("a copy with holes takes over")
+    }
+
+    /// Returns whether the copy must be checked against a log that ends at `log_end`, for the
+    /// primary of `term`.
+    pub(crate) fn needs_check(&self, term: Epoch, log_end: Lsn) -> bool {
+        !matches!(self.state, CopyState::Differs | CopyState::Wrong)
+            && (self.checked_in != term || self.log_end > log_end)
     }
 
     /// Returns whether the copy is known to differ from the primary's.
     #[must_use]
     pub fn is_dispute(&self) -> bool {
-        matches!(self.state, CopyState::Ahead(_) | CopyState::Differs)
+        matches!(self.state, CopyState::Ahead | CopyState::Differs)
     }
 }
 
@@ -121,23 +132,27 @@ impl Marks {
     /// no new copy (R102). Only the copies that it had may catch up with its writes, and not even
     /// those while it has two histories.
     pub(crate) fn allows_learner(&self, server: ServerId) -> bool {
-        let has_two_histories =
-            self.copies.iter().any(|it| matches!(it.state, CopyState::Ahead(_)));
+        let has_two_histories = self.copies.iter().any(|it| it.state == CopyState::Ahead);
         match self.state_of(server) {
-            Some(CopyState::Unchecked(_)) => mutant!("an unchecked copy learns"),
-            Some(CopyState::Ahead(_) | CopyState::Wrong) => false,
+            Some(CopyState::Unchecked) => mutant!("an unchecked copy learns"),
+            Some(CopyState::Ahead | CopyState::Wrong) => false,
             Some(CopyState::Absent | CopyState::Differs) => !has_two_histories,
             None => !self.is_disputed() || mutant!("a disputed slot gets new copies"),
         }
     }
 
-    /// Returns whether a learner's old copy with this commit point may belong to a history that
-    /// was replaced.
-    pub(crate) fn is_replaced(&self, server: ServerId, commit: Lsn) -> bool {
-        commit > Lsn(0)
-            && commit < self.replaced_in.lsn(0)
-            && self.of(server).is_none()
-            && !mutant!("a replaced copy continued")
+    /// Returns whether a learner's old copy with this commit point may belong to another history than
+    /// the primary's: one that was replaced, or one that a marked copy has more of.
+    pub(crate) fn is_of_other_history(&self, server: ServerId, commit: Lsn) -> bool {
+        let is_replaced = commit > Lsn(0) && commit < self.replaced_in.lsn(0);
+        let is_beyond_log = |mark: &Mark| {
+            mark.state == CopyState::Unchecked
+                && commit > mark.log_end
+                && commit < mark.checked_in.lsn(0)
+        };
+        self.of(server).is_none()
+            && (is_replaced || self.copies.iter().any(is_beyond_log))
+            && !mutant!("a copy of another history continued")
     }
 
     /// Gives a server's copy a state, and keeps what else its mark says.
@@ -154,12 +169,9 @@ impl Marks {
 }
 
 impl Slot {
-    /// Returns whether the slot has lost a member whose copy was not checked against the log of
-    /// its present primary.
-    pub(crate) fn has_copies_to_check(&self) -> bool {
-        self.marks.copies.iter().any(|mark| {
-            mark.checked_in != self.term
-                && !matches!(mark.state, CopyState::Differs | CopyState::Wrong)
-        })
+    /// Returns whether the slot has lost a member whose copy was not checked against its present
+    /// primary's log, which ends at `log_end`.
+    pub(crate) fn has_copies_to_check(&self, log_end: Lsn) -> bool {
+        self.marks.copies.iter().any(|mark| mark.needs_check(self.term, log_end))
     }
 }

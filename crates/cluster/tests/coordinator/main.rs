@@ -10,6 +10,7 @@ mod elastic;
 mod golden;
 mod journal;
 mod levels;
+mod marks;
 mod play;
 mod random;
 mod recovery;

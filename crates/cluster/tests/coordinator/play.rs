@@ -541,7 +541,8 @@ fn check_slot(before: &Map, after: &Map, id: SlotId, is_forced: bool) {
         );
     }
     if let Some(primary) = new.primary_id() {
-        let is_allowed = old.is_member(primary) || old.epoch == Epoch(0) || is_forced;
+        let was_ahead = old.marks.state_of(primary) == Some(cluster::CopyState::Ahead);
+        let is_allowed = old.is_member(primary) || was_ahead || old.epoch == Epoch(0) || is_forced;
         assert!(is_allowed, "R17: {old:?} -> {new:?}");
         assert_eq!(new.primary.unwrap().1, after.servers()[&primary].incarnation);
     } else {

@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use cluster::{
-    Action, Change, Epoch, Event, Link, ListRequest, Listing, Lsn, Message, Planted, Record,
-    RecordName, RepairMessage, ServerId, Slot, SlotMessage, State, Storage as _,
+    Action, Change, Epoch, Event, Link, ListRequest, Listing, Lsn, Message, Notice, Planted,
+    Record, RecordName, RepairMessage, ServerId, Slot, SlotMessage, State, Storage as _,
 };
 use sim::hosts::disk::{Crash, Disk as _};
 
 use crate::host::{B, C, Host, ME, held, record, slot};
 
-fn assert_holds_unless_planted(defect: &'static str, scenario: fn() -> bool) {
+pub fn assert_holds_unless_planted(defect: &'static str, scenario: fn() -> bool) {
     assert!(scenario(), "without a defect");
     let _planted = Planted::new(defect);
     assert!(!scenario(), "with {defect:?}");
@@ -22,7 +22,7 @@ fn commit(upto: Lsn) -> SlotMessage {
 }
 
 /// Returns a replica of `B` that has two committed records, and the link on which they came.
-fn replica(listed: Slot) -> (Host, Link) {
+pub fn replica(listed: Slot) -> (Host, Link) {
     let mut host = Host::new(vec![(slot(0), listed)]);
     host.raise_level();
     let link = host.greet(B);
@@ -207,22 +207,35 @@ fn a_value_that_a_whole_copy_lacks_at_the_same_commit_point_is_ended_r81() {
     });
 }
 
+/// Returns an unverified primary that has compared its copy with an unverified, empty one.
+fn compared_with_unverified() -> Host {
+    let mut host = unverified(held(1, B, &[ME], None));
+    host.change(vec![], vec![(slot(0), Slot { term: Epoch(2), ..held(2, ME, &[B], None) })]);
+    let (out, link) = (host.out(B), host.greet(B));
+    let state = State { commit: Epoch(1).lsn(2), is_last: true, ..State::default() };
+    host.tell(out, 2, SlotMessage::State(state));
+    for _ in 0..2 {
+        assert_eq!(host.machine.unverified_primary_count(), 1);
+        host.echo(link);
+        host.wait(Duration::from_millis(100));
+        host.tell(link, 2, empty_listing(Epoch(2).lsn(0), true));
+    }
+    assert_eq!(host.machine.unverified_primary_count(), 0);
+    host
+}
+
 #[test]
 fn a_value_that_only_an_unverified_copy_lacks_stays_r81() {
     assert_holds_unless_planted("a record ended on an unverified word", || {
-        let mut host = unverified(held(1, B, &[ME], None));
-        host.change(vec![], vec![(slot(0), Slot { term: Epoch(2), ..held(2, ME, &[B], None) })]);
-        let (out, link) = (host.out(B), host.greet(B));
-        let state = State { commit: Epoch(1).lsn(2), is_last: true, ..State::default() };
-        host.tell(out, 2, SlotMessage::State(state));
-        for _ in 0..2 {
-            assert_eq!(host.machine.unverified_primary_count(), 1);
-            host.echo(link);
-            host.wait(Duration::from_millis(100));
-            host.tell(link, 2, empty_listing(Epoch(2).lsn(0), true));
-        }
-        assert_eq!(host.machine.unverified_primary_count(), 0);
-        has_a(&host)
+        has_a(&compared_with_unverified())
+    });
+}
+
+#[test]
+fn the_log_names_a_value_that_an_unverified_copy_may_have_deleted_r81() {
+    assert_holds_unless_planted("a value that may be deleted not named", || {
+        let notice = Action::Notice(Notice::MayBeDeleted(slot(0), (*b"a").into()));
+        compared_with_unverified().actions.contains(&notice)
     });
 }
 

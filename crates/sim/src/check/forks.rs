@@ -20,7 +20,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::coordinator::Entry;
-use cluster::{Change, CopyReport, CopyState, Epoch, Lsn, Record, Slot, SlotId, Standing, ToEcs};
+use cluster::{
+    Change, CopyReport, CopyState, Epoch, Lsn, Mark, Record, Slot, SlotId, Standing, ToEcs,
+};
 
 use crate::hosts::node::State;
 use crate::queue::Nanos;
@@ -31,10 +33,13 @@ use crate::world::World;
 #[derive(Debug, Default)]
 pub struct Forks {
     by_slot: BTreeMap<SlotId, Fork>,
+    /// Whether any disk has been restored or cut.
+    pub has_lost_records: bool,
     /// For each restored server and slot: the newest record at the time of the restore. The server
     /// may have acknowledged these before it lost them.
     lost_upto: BTreeMap<(usize, SlotId), Lsn>,
-    /// The commit point with which a server has last reported its copy as behind.
+    /// The commit point with which a server has first reported its copy as behind, since the last
+    /// restore.
     reported_behind: BTreeMap<(usize, SlotId), Lsn>,
     /// The slots of which an operator has discarded a good copy.
     given_up: BTreeSet<SlotId>,
@@ -82,6 +87,8 @@ impl World {
     /// Notes that a server's disk has gone back in time.
     pub fn note_restore(&mut self, node: usize) {
         self.tally.restores += 1;
+        self.forks.reported_behind.clear();
+        self.forks.has_lost_records = true;
         for (slot, _) in self.ecs.map.slots() {
             let newest = self.truth[usize::from(slot.index())].newest_named();
             self.forks.lost_upto.insert((node, slot), newest);
@@ -104,7 +111,7 @@ impl World {
         for change in changes {
             if let Change::Report { slot, report: CopyReport::Behind, .. } = *change {
                 let commit = self.servers[node].disk.commit_point(slot);
-                self.forks.reported_behind.insert((node, slot), commit);
+                self.forks.reported_behind.entry((node, slot)).or_insert(commit);
             }
         }
     }
@@ -112,13 +119,19 @@ impl World {
     /// Returns whether a server has the newest committed record of each of a slot's keys.
     pub fn has_all_committed(&self, node: usize, slot: SlotId) -> bool {
         let mut newest = self.truth[usize::from(slot.index())].newest_records();
-        newest.all(|record| self.has(node, slot, record))
+        newest.all(|record| self.really_has(node, slot, record))
+    }
+
+    /// Returns whether a server has a record or a newer one, and no damage hides that.
+    fn really_has(&self, node: usize, slot: SlotId, record: &Record) -> bool {
+        let is_missed = self.servers[node].disk.model().is_some_and(|it| it.misses(slot, record));
+        self.has(node, slot, record) && !is_missed
     }
 
     /// Returns whether a server has all of the history that a slot had before it forked, if it has.
     fn is_good(&self, node: usize, slot: SlotId) -> bool {
         match self.forks.by_slot.get(&slot) {
-            Some(fork) => fork.good.iter().all(|record| self.has(node, slot, record)),
+            Some(fork) => fork.good.iter().all(|record| self.really_has(node, slot, record)),
             None => self.has_all_committed(node, slot),
         }
     }
@@ -135,7 +148,9 @@ impl World {
         let has_pending = !host.disk.pending(slot).is_empty();
         let Some(fork) = self.forks.by_slot.get(&slot) else {
             let has_just_begun = host.seen.commit(slot) < listed.term.lsn(0);
-            if has_just_begun && !self.has_all_committed(node, slot) {
+            // An unverified primary begins to serve when its comparison ends.
+            let may_begin = has_just_begun || host.disk.has_unnamed_damage();
+            if may_begin && !machine.is_unverified(slot) && !self.has_all_committed(node, slot) {
                 self.begin_fork(node, slot, &listed);
             }
             return;
@@ -164,7 +179,7 @@ impl World {
             let id = self.servers[*keeper].id;
             let is_leaving = self.ecs.map.servers()[&id].standing == Standing::Leaving;
             let mark = listed.marks.of(id);
-            let has_answered = mark.is_none_or(|it| !matches!(it.state, CopyState::Unchecked(_)));
+            let has_answered = mark.is_none_or(|it| it.state != CopyState::Unchecked);
             has_answered && mark.is_none_or(|it| it.checked_in == listed.term) || is_leaving
         };
         // Clocks differ by a hundredth.
@@ -173,7 +188,7 @@ impl World {
         let is_alone = listed.backups.is_empty();
         let has_good_member = keepers.iter().any(|it| listed.is_member(self.servers[*it].id));
         let is_early = is_alone && !has_waited && !keepers.iter().all(is_heard_out);
-        if self.tally.restores == 0 || has_good_member || is_early {
+        if !self.forks.has_lost_records || has_good_member || is_early {
             return;
         }
 
@@ -217,7 +232,7 @@ impl World {
         let fork = self.forks.by_slot.get(&slot);
         for mark in &new.marks.copies {
             let is_explained = match mark.state {
-                CopyState::Ahead(_) => self.tally.restores > 0 || self.ecs.has_recovered,
+                CopyState::Ahead => self.forks.has_lost_records || self.ecs.has_recovered,
                 CopyState::Differs => fork.is_some() || self.ecs.has_recovered,
                 _ => true,
             };
@@ -274,13 +289,23 @@ impl World {
     /// Looks at the disputes that the cluster has not ended by itself, long after the faults.
     pub fn check_lasting_disputes(&mut self) {
         let is_unexplained = |(slot, listed): &(SlotId, &Slot)| {
-            let fork = self.forks.by_slot.get(slot);
-            let is_whole_and_ahead = listed.marks.copies.iter().any(|mark| {
-                matches!(mark.state, CopyState::Ahead(_)) && mark.learned_in == Epoch(0)
-            });
+            let is_whole = |mark: &&Mark| mark.learned_in == Epoch(0);
+            let mut ahead = listed.marks.copies.iter().filter(|it| it.state == CopyState::Ahead);
+            let Some(mark) = ahead.find(is_whole) else { return false };
+            let has_written = match self.forks.by_slot.get(slot) {
+                Some(fork) => fork.has_appended,
+                // The copy that is ahead may have leftovers, which an old disk has made suspect.
+                None => {
+                    let truth = &self.truth[usize::from(slot.index())];
+                    let primary =
+                        self.servers.iter().position(|it| Some(it.id) == listed.primary_id());
+                    truth.first_committed_above(mark.log_end).is_some()
+                        && primary.is_some_and(|node| self.has_all_committed(node, *slot))
+                }
+            };
             // A mark that has just been made has had no time yet.
             let has_lasted = listed.changed <= self.ecs.version_at_last_look;
-            is_whole_and_ahead && has_lasted && fork.is_none_or(|fork| !fork.has_appended)
+            has_lasted && !has_written
         };
         let unexplained = self.ecs.map.slots().find(is_unexplained).map(|(slot, _)| slot.index());
         self.ecs.version_at_last_look = self.ecs.map.version();

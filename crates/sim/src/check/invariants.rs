@@ -204,6 +204,11 @@ impl World {
 
     /// Looks at what a server's step did to its disk.
     pub fn check_step(&mut self, node: usize) {
+        if self.plan.has_images && self.servers[node].disk.has_unnamed_damage() {
+            for slot in self.servers[node].disk.slots() {
+                self.watch_history(node, slot);
+            }
+        }
         let step = self.servers[node].disk.step();
         if step.touched == 0 {
             return;
@@ -351,7 +356,10 @@ impl World {
         let range = truth.committed.range((Lsn(above.0 + 1), Bytes::from([]))..);
         let names = range.take_while(|(lsn, _)| *lsn <= upto);
         let mut records = names.map(|name| &truth.named[name]);
-        let lacks = |r: &&Record| is_newest(r) && !self.has(node, slot, r);
+        // An old image that is also unverified serves nothing until a comparison has mended it (R81).
+        let is_mended_later =
+            |r: &Record| disk.has_unnamed_damage() && self.forks.may_have_lost(node, slot, r.lsn);
+        let lacks = |r: &&Record| is_newest(r) && !self.has(node, slot, r) && !is_mended_later(r);
         let lacks = records.find(lacks);
         if let Some(record) = lacks {
             let text = format!(

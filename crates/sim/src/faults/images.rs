@@ -165,6 +165,7 @@ impl World {
                 disk.hide(slot, &record);
             }
         }
+        self.forks.has_lost_records = true;
         self.note(format!("s{} has lost the end of its file", node + 1));
     }
 

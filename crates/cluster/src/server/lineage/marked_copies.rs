@@ -7,7 +7,6 @@
 //! | its copy differs | compares it again from time to time, and reports when it is equal |
 //! | its copy is wrong | gives up its role, and then has the copy discarded |
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::notice::Notice;
@@ -17,10 +16,21 @@ use crate::map::marks::{CopyState, Mark};
 use crate::message::{Change, CopyReport};
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
-use crate::types::{Lsn, ServerId, SlotId};
+use crate::types::SlotId;
 
 /// How often differing replicas are compared again. Clients may have overwritten what differed.
 const COMPARE_EVERY: Duration = Duration::from_secs(5);
+
+/// What the pending records of a copy are taken for, if they lie beyond the primary's log.
+///
+/// Commit points are stored late, so the last acknowledged writes are pending after a crash.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PendingRecords {
+    /// They were never committed, or the primary would have them (R20).
+    Leftovers,
+    /// Another slot shows that a primary has lost acknowledged writes, so these may be more of them.
+    MayBeCommitted,
+}
 
 /// How many slots were reported for the first time in one step, for the log.
 #[derive(Default)]
@@ -40,11 +50,16 @@ impl Server {
         self.report_wait(cx);
         self.compare_differing_copies(cx);
         let due: Vec<SlotId> = self.lineage.due.iter().collect();
-        let old_disks = self.old_disks(&due, cx.storage);
+        let has_met_old_disk = due.iter().any(|slot| self.is_ahead(*slot, cx.storage));
+        let pending = if has_met_old_disk {
+            PendingRecords::MayBeCommitted
+        } else {
+            PendingRecords::Leftovers
+        };
         let mut findings = Findings::default();
         let mut wrong = Vec::new();
         for slot in due {
-            if let Some(change) = self.wanted_change(slot, &old_disks, cx.storage) {
+            if let Some(change) = self.wanted_change(slot, pending, cx.storage) {
                 if self.ask_once(slot, change, cx.now) {
                     findings.count(change, self.is_wrong(slot));
                 }
@@ -78,7 +93,7 @@ impl Server {
     fn wanted_change(
         &self,
         slot: SlotId,
-        old_disks: &BTreeSet<ServerId>,
+        pending: PendingRecords,
         storage: &dyn Storage,
     ) -> Option<Change> {
         let listed = self.map.slot(slot);
@@ -94,7 +109,7 @@ impl Server {
         let verdict = verdict.filter(|verdict| is_replica && verdict.term == listed.term);
         let is_equal = verdict.map(|verdict| verdict.is_equal);
         let report = match (listed.marks.state_of(self.me()), is_equal) {
-            (Some(CopyState::Unchecked(end)), _) => self.check_copy(slot, end, old_disks, storage),
+            (Some(CopyState::Unchecked), _) => self.check_copy(slot, pending, storage)?,
             (None, Some(false)) if !mutant!("a difference not reported") => CopyReport::Differs,
             (Some(CopyState::Differs), Some(true)) => CopyReport::Equal,
             (Some(CopyState::Wrong), _) if self.is_discarded(slot, storage) => CopyReport::Dropped,
@@ -103,38 +118,31 @@ impl Server {
         Some(Change::Report { slot, epoch, report })
     }
 
-    /// Returns whether this server's copy has more than a primary's log that ended at `end`.
+    /// Returns whether this server's copy is unchecked, and has a committed record beyond the
+    /// primary's log.
+    fn is_ahead(&self, slot: SlotId, storage: &dyn Storage) -> bool {
+        let Some(mark) = self.map.slot(slot).marks.of(self.me()) else { return false };
+        mark.state == CopyState::Unchecked
+            && self.replica(slot).is_some_and(|it| it.last_committed(storage) > mark.log_end)
+    }
+
+    /// Returns the report on this server's unchecked copy.
     fn check_copy(
         &self,
         slot: SlotId,
-        end: Lsn,
-        old_disks: &BTreeSet<ServerId>,
+        pending: PendingRecords,
         storage: &dyn Storage,
-    ) -> CopyReport {
-        let listed = self.map.slot(slot);
-        let Some(replica) = self.replica(slot) else { return CopyReport::Behind };
-        let is_whole =
-            listed.marks.of(self.me()).is_some_and(Mark::is_whole) && !self.is_unverified(slot);
-        // Commit points are stored late, so the last acknowledged writes are pending after a crash.
-        // They look like leftovers (R20), unless other slots show that the primary's disk is old.
-        let is_old_disk = listed.primary_id().is_some_and(|id| old_disks.contains(&id));
-        let has_pending = is_whole && is_old_disk && replica.pending.last() > Some(end);
-        match replica.last_committed(storage) > end || has_pending {
-            true if is_whole || mutant!("a copy with holes takes over") => CopyReport::Ahead,
+    ) -> Option<CopyReport> {
+        let mark = self.map.slot(slot).marks.of(self.me())?;
+        let is_whole = mark.is_whole() && !self.is_unverified(slot);
+        let has_lost_writes = pending == PendingRecords::MayBeCommitted
+            && is_whole
+            && self.replica(slot)?.pending.last() > Some(mark.log_end);
+        Some(match self.is_ahead(slot, storage) || has_lost_writes {
+            true if is_whole => CopyReport::Ahead,
             true => CopyReport::AheadWithHoles,
             false => CopyReport::Behind,
-        }
-    }
-
-    /// Returns the primaries that lack records which this server knows as committed.
-    fn old_disks(&self, slots: &[SlotId], storage: &dyn Storage) -> BTreeSet<ServerId> {
-        let old_primary = |slot: &SlotId| {
-            let listed = self.map.slot(*slot);
-            let CopyState::Unchecked(end) = listed.marks.state_of(self.me())? else { return None };
-            let is_ahead = self.replica(*slot)?.last_committed(storage) > end;
-            if is_ahead { listed.primary_id() } else { None }
-        };
-        slots.iter().filter_map(old_primary).collect()
+        })
     }
 
     /// Returns whether this server is a slot's primary, and must leave it to another history: an
@@ -144,10 +152,13 @@ impl Server {
             return false;
         };
         let covers_this_copy = |mark: &Mark| {
-            let CopyState::Ahead(end) = mark.state else { return false };
-            let has_written =
-                replica.last_committed(storage) > end || replica.pending.last() > Some(end);
-            mark.is_whole() && (!has_written || mutant!("a copy with new writes gives way"))
+            let has_written = || {
+                replica.last_committed(storage) > mark.log_end
+                    || replica.pending.last() > Some(mark.log_end)
+            };
+            mark.state == CopyState::Ahead
+                && mark.is_whole()
+                && (!has_written() || mutant!("a copy with new writes gives way"))
         };
         self.is_wrong(slot) || self.map.slot(slot).marks.copies.iter().any(covers_this_copy)
     }

@@ -35,6 +35,12 @@ pub(crate) enum Confirmation {
     Given,
 }
 
+impl Confirmation {
+    pub(crate) fn is_given(self) -> bool {
+        matches!(self, Self::Given)
+    }
+}
+
 impl Server {
     /// Notes that a slot has a new epoch, whose role this server has taken.
     pub(crate) fn note_lineage(&mut self, slot: SlotId, now: Time) {
@@ -112,13 +118,27 @@ impl Server {
             && !mutant!("a restarted server removes the last other member")
     }
 
+    /// Returns the change by which this primary has a failed replica removed. The ECS forgets a copy
+    /// beyond the slot's usual number, unless it is told that the others may all be old.
+    pub(crate) fn removal_of(&self, slot: SlotId, member: ServerId) -> Change {
+        let listed = self.map.slot(slot);
+        let epoch = listed.epoch;
+        let has_surplus = listed.members().count() > self.map.replica_count();
+        let is_confirmed = self.replica(slot).is_some_and(|it| it.confirmation.is_given());
+        if self.has_copy_marks() && has_surplus && (!is_confirmed || self.is_unverified(slot)) {
+            Change::Exclude { slot, epoch, member }
+        } else {
+            Change::Remove { slot, epoch, member }
+        }
+    }
+
     /// Returns whether this primary must not serve yet, because a copy that the slot has lost may
     /// be better than its own.
     fn awaits_absent_copies(&self, slot: SlotId, now: Time, storage: &dyn Storage) -> bool {
         // A server that an operator has told to leave may never come back.
         let may_return = |mark: &Mark| {
             let server = self.map.servers().get(&mark.server);
-            matches!(mark.state, CopyState::Unchecked(_))
+            mark.state == CopyState::Unchecked
                 && server.is_some_and(|server| server.standing != Standing::Leaving)
         };
         let is_alone = self.other_members(slot).next().is_none();
@@ -132,23 +152,38 @@ impl Server {
     /// the map must first record where its log ends, because serving moves the commit point.
     pub(crate) fn may_begin_term(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
         let Some(replica) = self.replica(slot) else { return false };
-        if matches!(replica.confirmation, Confirmation::Given) {
+        if replica.confirmation.is_given() {
             return true;
         }
         if self.is_outdated(slot, cx.storage) {
             return false;
         }
-        let listed = self.map.slot(slot);
-        if listed.has_copies_to_check() && !mutant!("absent copies not checked") {
-            let log_end = replica.log_end(cx.storage);
-            self.ask_once(
-                slot,
-                Change::AskForChecks { slot, epoch: listed.epoch, log_end },
-                cx.now,
-            );
-            return false;
+        let mut log_end = replica.log_end(cx.storage);
+        if self.is_unverified(slot) && self.other_members(slot).next().is_some() {
+            // The comparison will bring what the other members have.
+            log_end = log_end.max(self.known_committed(slot, cx.storage));
         }
-        !self.awaits_absent_copies(slot, cx.now, cx.storage)
+        self.has_asked_for_checks(slot, log_end, cx.now)
+            && !self.awaits_absent_copies(slot, cx.now, cx.storage)
+    }
+
+    /// Returns whether a primary may trust its copy, which it has compared with unverified ones only.
+    /// All of these may have lost their last records, whatever their commit points say. So absent
+    /// copies are checked again, against the last record that is there.
+    pub(crate) fn may_trust_unverified(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
+        let Some(replica) = self.replica(slot) else { return false };
+        self.has_asked_for_checks(slot, replica.last_record(cx.storage), cx.now)
+    }
+
+    /// Returns whether the map has this primary's `log_end` for all absent copies. Otherwise requests
+    /// that.
+    fn has_asked_for_checks(&mut self, slot: SlotId, log_end: Lsn, now: Time) -> bool {
+        let listed = self.map.slot(slot);
+        if !listed.has_copies_to_check(log_end) || mutant!("absent copies not checked") {
+            return true;
+        }
+        self.ask_once(slot, Change::AskForChecks { slot, epoch: listed.epoch, log_end }, now);
+        false
     }
 
     /// Plans to log whether this server waits for others, once it would usually have taken over.

@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use crate::config::Config;
 use crate::event::{Action, Cause};
-use crate::message::Change;
 use crate::rules::{accusations, membership};
 use crate::server::peer::Peer;
 use crate::server::replication::{Follower, Replica};
@@ -192,7 +191,7 @@ impl Server {
             });
             if let Some((member, cause)) = failed {
                 accused.insert(member, cause);
-                self.request_change(slot, Change::Remove { slot, epoch: replica.epoch(), member });
+                self.request_change(slot, self.removal_of(slot, member));
             }
         }
         accused

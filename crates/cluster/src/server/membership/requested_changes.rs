@@ -49,7 +49,7 @@ impl Moves {
     /// Returns the member that the ECS may already have removed.
     pub(crate) fn requested_removal(&self) -> Option<ServerId> {
         match self.requested?.change {
-            Change::Remove { member, .. } => Some(member),
+            Change::Remove { member, .. } | Change::Exclude { member, .. } => Some(member),
             _ => None,
         }
     }
@@ -101,7 +101,12 @@ impl Server {
     /// Returns whether there is a change to request for which clients wait.
     pub(super) fn has_urgent_change(&self) -> bool {
         let change = |slot: &SlotId| self.primary(*slot)?.moves.requested.map(|asked| asked.change);
-        let is_urgent = |change| matches!(change, Change::Remove { .. } | Change::HandOver { .. });
+        let is_urgent = |change| {
+            matches!(
+                change,
+                Change::Remove { .. } | Change::Exclude { .. } | Change::HandOver { .. }
+            )
+        };
         !self.membership.urgent_changes.is_empty()
             || self.membership.unsent.iter().filter_map(change).any(is_urgent)
     }

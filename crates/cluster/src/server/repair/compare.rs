@@ -378,6 +378,9 @@ impl Server {
         if listing.is_unverified && has_rest {
             return Next::Ask;
         }
+        if listing.is_unverified && !self.may_trust_unverified(slot, cx) {
+            return Next::Postpone;
+        }
         // The copy may still lack tombstones below that floor, so it must continue no older copy
         // (R5). An earlier rise would keep the remaining members from naming their tombstones.
         if is_unverified

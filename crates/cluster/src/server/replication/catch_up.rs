@@ -344,8 +344,8 @@ impl Server {
             return self.set_stage(slot, id, Stage::Away);
         }
         let marks = &self.map.slot(slot).marks;
-        let is_replaced = marks.is_replaced(id, report.commit);
-        let base = if is_replaced { None } else { replica.base_for_learner(&report, cx.storage) };
+        let is_foreign = marks.is_of_other_history(id, report.commit);
+        let base = if is_foreign { None } else { replica.base_for_learner(&report, cx.storage) };
         let commit = replica.commit;
         if base.is_none() {
             // A new copy would spread the primary's side of a dispute (R102).

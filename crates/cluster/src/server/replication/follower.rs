@@ -9,7 +9,6 @@ use super::reports::ReportRequest;
 use crate::event::{Action, Link};
 use crate::message::{CommitPoint, Message, SlotMessage};
 use crate::rules::{complete_copies, old_messages, withdrawals};
-use crate::server::lineage::Confirmation;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Lsn, Record, ServerId, SlotId};
 
@@ -203,7 +202,7 @@ impl Server {
             let is_replica =
                 replica.as_follower().is_some_and(|role| role.primary == from && !role.is_learner);
             // An outdated replica has refused the records that came before (R100).
-            let is_confirmed = matches!(replica.confirmation, Confirmation::Given);
+            let is_confirmed = replica.confirmation.is_given();
             if is_replica && is_confirmed && replica.epoch == *epoch {
                 replica.publish_upto(*commit, cx.storage);
             }

@@ -188,6 +188,11 @@ impl Replica {
         if self.commit.counter() > 0 || self.commit == Lsn(0) {
             return self.commit;
         }
+        self.last_record(storage)
+    }
+
+    /// Returns the lsn of the newest record up to the commit point of which the storage has a trace.
+    pub(crate) fn last_record(&self, storage: &dyn Storage) -> Lsn {
         let published = storage.highest_published(self.slot);
         let requests = storage.requests(self.slot, published).into_iter().map(|entry| entry.lsn);
         // Tombstones may be gone. The floor lies at most one above the last record (see `floors`).

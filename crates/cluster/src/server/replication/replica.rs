@@ -18,7 +18,7 @@ use crate::rules::commits;
 use crate::server::lineage::Confirmation;
 use crate::server::membership::{Damage, Moves};
 use crate::storage_types::Position;
-use crate::types::{Epoch, Lsn, ServerId, SlotId, Time};
+use crate::types::{Epoch, Incarnation, Lsn, ServerId, SlotId, Time};
 
 /// A slot on this server.
 #[derive(Debug)]
@@ -45,8 +45,8 @@ pub(crate) struct Replica {
     /// from this time at the earliest (R15).
     pub(super) listed_at: Time,
     /// The primary that sends the copy. Another primary cannot continue it, because it may have
-    /// dropped tombstones that were never sent (R5).
-    pub(super) held_from: Option<ServerId>,
+    /// dropped tombstones that were never sent (R5). Nor can a new incarnation, whose disk may be older.
+    pub(super) held_from: Option<(ServerId, Incarnation)>,
     /// Whether the slot exists in the storage.
     pub(super) is_stored: bool,
     /// Whether records above the commit point are published. This is so only in a learner's copy

@@ -62,6 +62,7 @@ impl Server {
         // A primary uses only the names of a learner's records (R20).
         let unreadable =
             if self.keeps_damaged_copies() { Unreadable::Named } else { Unreadable::Fails };
+        let primary = self.map.slot(at.slot).primary;
         let is_disputed = self.map.slot(at.slot).marks.is_disputed();
         let Some(replica) = self.replica_mut(at.slot) else { return };
         let from = if above > Lsn(0) { above } else { commit.min(replica.commit) };
@@ -93,8 +94,8 @@ impl Server {
             }
         };
         // A primary cannot continue a copy that another one began (R5).
-        if is_learner && replica.held_from != Some(to) {
-            replica.held_from = Some(to);
+        if is_learner && replica.held_from != primary {
+            replica.held_from = primary;
             replica.held = replica.commit;
         }
         let state = State {

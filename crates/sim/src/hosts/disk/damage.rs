@@ -114,6 +114,17 @@ impl SimStorage {
         self.slots.iter().flatten().flat_map(|s| s.damage.hidden.values())
     }
 
+    /// Returns whether a key reads differently from its hidden record, which nothing has brought back.
+    pub fn misses(&self, slot: SlotId, record: &Record) -> bool {
+        let Some(s) = self.get(slot).filter(|s| s.damage.hides(record)) else { return false };
+        let mut held = s.held.iter().rev().filter(|((_, key), _)| *key == record.key);
+        match held.next() {
+            Some(((lsn, _), _)) if *lsn >= record.lsn => false,
+            Some((_, older)) if older.record.value.is_some() => true,
+            _ => record.value.is_some(),
+        }
+    }
+
     /// Returns whether a slot has a readable copy of a record.
     pub fn can_supply(&self, slot: SlotId, record: &Record) -> bool {
         let name = name(record);
@@ -144,7 +155,10 @@ impl SimStorage {
     /// Removes a committed value without a trace, and returns its key.
     pub fn forge(&mut self, slot: SlotId) -> Option<Bytes> {
         let commit = self.get(slot)?.kept;
-        let is_fit = |record: &&Record| record.lsn <= commit && record.value.is_some();
+        let is_fit = |record: &&Record| {
+            // A value that expires would soon be gone from all copies.
+            record.lsn <= commit && record.value.is_some() && record.expires_at_ms.is_none()
+        };
         let fit = self.readable(slot).into_iter().filter(is_fit).map(|record| record.key.clone());
         let fit: Vec<Bytes> = fit.collect();
         let key = self.rng.choice(fit)?;

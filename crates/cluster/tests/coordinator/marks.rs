@@ -1,0 +1,174 @@
+//! The marks of copies that are absent, ahead or different (R101 to R103). Each scenario that takes
+//! a defect says whether the rule held, and must say no with it.
+
+use cluster::coordinator::{Answer, Command};
+use cluster::{Change, CopyReport, CopyState, Lsn, Planted, ServerId, Slot};
+
+use crate::play::{Play, id, ms, slot, small};
+
+fn assert_holds_unless_planted(defect: &'static str, scenario: fn() -> bool) {
+    assert!(scenario(), "without a defect");
+    let _planted = Planted::new(defect);
+    assert!(!scenario(), "with {defect:?}");
+}
+
+/// Returns three servers at this version's level, and the members of slot 0, its primary first.
+fn cluster() -> (Play, [ServerId; 3]) {
+    let mut play = Play::new(small());
+    play.upgraded = (1..=4).map(id).collect();
+    (1..=3).for_each(|name| play.start(id(name)));
+    play.settle();
+    let members: Vec<ServerId> = first(&play).members().collect();
+    (play, members.try_into().unwrap())
+}
+
+fn first(play: &Play) -> &Slot {
+    play.map().slot(slot(0))
+}
+
+fn state_of(play: &Play, server: ServerId) -> Option<CopyState> {
+    first(play).marks.state_of(server)
+}
+
+fn report(play: &mut Play, server: ServerId, report: CopyReport) {
+    let epoch = first(play).epoch;
+    play.ask(server, vec![Change::Report { slot: slot(0), epoch, report }]);
+}
+
+fn give_way(play: &mut Play, primary: ServerId) {
+    let epoch = first(play).epoch;
+    play.ask(primary, vec![Change::GiveWay { slot: slot(0), epoch }]);
+}
+
+fn ask_for_checks(play: &mut Play, primary: ServerId) {
+    let epoch = first(play).epoch;
+    play.ask(primary, vec![Change::AskForChecks { slot: slot(0), epoch, log_end: Lsn::new(1, 5) }]);
+}
+
+/// Has the primary of slot 0 remove a replica that has gone.
+fn lose(play: &mut Play, member: ServerId) {
+    play.cut(member);
+    let Slot { epoch, primary, .. } = *first(play);
+    play.ask(primary.unwrap().0, vec![Change::Remove { slot: slot(0), epoch, member }]);
+}
+
+/// Returns a cluster in which the primary of slot 0 has restarted without its replicas.
+fn restarted_alone() -> (Play, [ServerId; 3]) {
+    let (mut play, [a, b, c]) = cluster();
+    lose(&mut play, b);
+    lose(&mut play, c);
+    play.start(a);
+    ask_for_checks(&mut play, a);
+    (play, [a, b, c])
+}
+
+#[test]
+fn a_removed_member_is_marked_until_the_slot_has_all_its_copies_again_r101() {
+    let (mut play, [_, b, _]) = cluster();
+    assert!(play.map().slots().all(|(_, slot)| slot.marks.copies.is_empty()));
+    lose(&mut play, b);
+    assert_eq!(state_of(&play, b), Some(CopyState::Absent));
+    play.start(b);
+    play.settle();
+    assert!(play.map().slots().all(|(_, slot)| slot.marks.copies.is_empty()));
+}
+
+#[test]
+fn below_level_7_no_slot_has_marks_r48() {
+    let mut play = Play::with_servers(&[1, 2, 3]);
+    let [a, b, _] = first(&play).members().collect::<Vec<_>>().try_into().unwrap();
+    report(&mut play, b, CopyReport::Differs);
+    lose(&mut play, b);
+    ask_for_checks(&mut play, a);
+    assert!(play.log.iter().all(|entry| !entry.to_line().contains("marks")));
+}
+
+#[test]
+fn an_unchecked_copy_learns_only_when_it_has_reported_r101() {
+    assert_holds_unless_planted("an unchecked copy learns", || {
+        let (mut play, [_, b, _]) = restarted_alone();
+        play.start(b);
+        play.wait(ms(200));
+        let has_waited = first(&play).learner.is_none();
+        report(&mut play, b, CopyReport::Behind);
+        has_waited && first(&play).learner_id() == Some(b)
+    });
+}
+
+#[test]
+fn a_copy_that_is_ahead_takes_over_and_has_the_third_checked_again_r101() {
+    let (mut play, [a, b, c]) = restarted_alone();
+    play.start(b);
+    report(&mut play, b, CopyReport::Ahead);
+    assert_eq!(play.machine.status(play.now, 0).differences.len(), 1);
+    give_way(&mut play, a);
+    assert_eq!(first(&play).members().collect::<Vec<_>>(), [b]);
+    assert_eq!((state_of(&play, a), state_of(&play, c)), (None, Some(CopyState::Absent)));
+    assert_eq!(play.machine.status(play.now, 0).differences, []);
+}
+
+#[test]
+fn a_copy_that_was_a_learners_does_not_take_over_by_itself_r101() {
+    assert_holds_unless_planted("a copy with holes takes over", || {
+        let (mut play, [a, b, _]) = cluster();
+        lose(&mut play, b);
+        play.start(b);
+        assert_eq!(first(&play).learner_id(), Some(b));
+        play.start(a);
+        ask_for_checks(&mut play, a);
+        report(&mut play, b, CopyReport::Ahead);
+        give_way(&mut play, a);
+        first(&play).primary_id() == Some(a)
+    });
+}
+
+#[test]
+fn a_difference_outlasts_a_failover_and_a_restart_of_the_ecs_r102() {
+    assert_holds_unless_planted("a failover ends a dispute", || {
+        let (mut play, [a, b, c]) = cluster();
+        report(&mut play, b, CopyReport::Differs);
+        play.cut(a);
+        let epoch = first(&play).epoch;
+        play.ask(b, vec![Change::Depose { slot: slot(0), epoch }]);
+        let status = play.restored(play.map().version()).status(play.now, 0);
+        let mut pairs: Vec<_> =
+            status.differences.iter().map(|it| (it.server, it.primary)).collect();
+        pairs.sort_by_key(|(server, _)| *server != a);
+        pairs == [(a, b), (c, b)]
+    });
+}
+
+#[test]
+fn a_disputed_slot_gets_no_new_copy_until_its_copies_are_equal_r102() {
+    assert_holds_unless_planted("a disputed slot gets new copies", || {
+        let (mut play, [_, b, c]) = cluster();
+        report(&mut play, b, CopyReport::Differs);
+        play.start(id(4));
+        play.command(Command::Leave(c));
+        play.wait(ms(300));
+        let has_waited = first(&play).learner.is_none();
+        report(&mut play, b, CopyReport::Equal);
+        play.settle();
+        has_waited && first(&play).is_member(id(4))
+    });
+}
+
+#[test]
+fn discard_names_one_side_of_a_dispute_and_needs_a_primary_that_runs_r103() {
+    let (mut play, [a, b, c]) = cluster();
+    assert_eq!(play.command(Command::Discard(a)), Answer::Already);
+    assert_eq!(play.command(Command::Discard(id(9))), Answer::NoServer);
+    report(&mut play, b, CopyReport::Differs);
+    assert_eq!(play.command(Command::Discard(c)), Answer::Already);
+    play.cut(a);
+    assert_eq!(play.command(Command::Discard(a)), Answer::NotNow);
+    play.register(a);
+    assert_eq!(play.command(Command::Discard(a)), Answer::Done);
+    give_way(&mut play, a);
+    assert_eq!(first(&play).members().collect::<Vec<_>>(), [b], "`c` agreed with `a`");
+    play.settle();
+    assert!(first(&play).is_member(c) && !first(&play).is_holder(a));
+    report(&mut play, a, CopyReport::Dropped);
+    play.settle();
+    assert!(play.map().is_ideal(slot(0)) && first(&play).marks.copies.is_empty());
+}

@@ -1,0 +1,84 @@
+//! Old images and marked copies, in orders that whole clusters rarely meet (R100 to R103).
+
+use std::time::Duration;
+
+use cluster::{
+    Action, Change, CopyState, Epoch, Event, FromEcs, Lsn, Mark, Marks, Slot, SlotMessage,
+    Storage as _,
+};
+use hashring::Ring;
+
+use crate::host::{B, C, Host, ME, held, slot};
+use crate::repairs::{assert_holds_unless_planted, replica};
+
+/// Returns a slot of `B` and `C`, in which this server's copy has a mark.
+fn marked(state: CopyState) -> Slot {
+    let mark = Mark { log_end: Epoch(1).lsn(1), ..Mark::new(ME, state) };
+    Slot { marks: Marks { copies: vec![mark], ..Marks::NONE }, ..held(2, B, &[C], None) }
+}
+
+fn wait_with_ecs(host: &mut Host, seconds: u64) {
+    for _ in 0..10 * seconds {
+        host.settle();
+        host.hear_ecs();
+        host.wait(Duration::from_millis(100));
+    }
+}
+
+fn has_deposed(host: &Host) -> bool {
+    host.asked().iter().any(|change| matches!(change, Change::Depose { .. }))
+}
+
+#[test]
+fn a_restarted_replica_replaces_its_last_other_member_only_after_the_rejoin_grace_r100() {
+    let (mut host, _) = replica(held(1, B, &[ME], None));
+    host.restart();
+    host.step(Event::FromEcs(FromEcs::RejoinGrace(Duration::from_secs(20))));
+    wait_with_ecs(&mut host, 19);
+    assert!(!has_deposed(&host));
+    wait_with_ecs(&mut host, 2);
+    assert!(has_deposed(&host));
+}
+
+#[test]
+fn a_restarted_replica_that_its_primary_has_accepted_takes_over_at_once_p8() {
+    let (mut host, _) = replica(held(1, B, &[ME], None));
+    host.restart();
+    let link = host.greet(B);
+    let commit = Epoch(1).lsn(2);
+    let floor = Lsn(0);
+    host.tell(
+        link,
+        1,
+        SlotMessage::Commit { commit, floor, request_floor: floor, has_reads: true },
+    );
+    wait_with_ecs(&mut host, 2);
+    assert!(has_deposed(&host));
+}
+
+#[test]
+fn a_copy_that_is_ahead_stays_although_the_ring_does_not_ask_for_it_r101() {
+    assert_holds_unless_planted("a marked copy dropped as surplus", || {
+        let (mut host, _) = replica(held(1, B, &[ME, C], None));
+        let ring = Ring::from_tokens(4, [(slot(1), B), (slot(3), C)]).unwrap();
+        host.change_ring(ring, vec![(slot(0), marked(CopyState::Ahead))]);
+        wait_with_ecs(&mut host, 3);
+        host.storage.newest(slot(0), b"a").is_some()
+    });
+}
+
+#[test]
+fn a_wrong_copy_stays_until_its_files_are_set_aside_r103() {
+    let (mut host, _) = replica(held(1, B, &[ME, C], None));
+    host.change(vec![], vec![(slot(0), marked(CopyState::Wrong))]);
+    let request_count =
+        |host: &Host| host.actions.iter().filter(|it| **it == Action::SetAside).count();
+    host.step(Event::SetAside(false));
+    wait_with_ecs(&mut host, 6);
+    assert_eq!(request_count(&host), 2, "it tries again after a failure");
+    assert!(!host.storage.is_empty(slot(0)) && host.asked().is_empty());
+    host.step(Event::SetAside(true));
+    host.wait(Duration::from_millis(20));
+    assert!(host.storage.is_empty(slot(0)));
+    assert!(matches!(host.asked()[..], [Change::Report { .. }]));
+}

@@ -1,0 +1,43 @@
+//! An old image, a cut file or a forged copy wins nowhere unnoticed, unless a defect is planted
+//! (R99 to R103).
+
+use cluster::{LINEAGE_MUTANTS, Planted};
+use sim::plan::Plan;
+use sim::report::Report;
+use sim::run;
+
+/// Defects that whole clusters find, each with its seed from `simulate --images mutants`.
+const FOUND_BY: &[(&str, u64)] = &[];
+
+/// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
+const SEED_COUNT: u64 = 100;
+
+#[test]
+fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
+    let mut sum = Report::default();
+    for seed in 1..=40 {
+        let report = run::run(&Plan::with_images(seed));
+        assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
+        sum.add(&report);
+    }
+    assert!(sum.restores >= 40 && sum.forks > 0, "{} restores, {} forks", sum.restores, sum.forks);
+}
+
+#[test]
+fn every_planted_defect_of_old_images_and_differing_copies_is_found() {
+    let by_hand = concat!(
+        include_str!("../../../cluster/tests/coordinator/marks.rs"),
+        include_str!("../../../cluster/tests/machine/lineage.rs"),
+    );
+    for (name, _) in LINEAGE_MUTANTS {
+        let Some(&(_, first)) = FOUND_BY.iter().find(|(found, _)| found == name) else {
+            assert!(by_hand.contains(name), "no test plants {name:?}");
+            continue;
+        };
+        let fails = |seed: &u64| run::run(&Plan::with_images(*seed)).violation.is_some();
+        let planted = Planted::new(name);
+        let seed = (first..first + SEED_COUNT).find(fails);
+        drop(planted);
+        assert!(seed.is_some_and(|seed| !fails(&seed)), "{name:?}: seed {seed:?}");
+    }
+}
