@@ -6,7 +6,7 @@
 #
 #   the one in the folder RINGCASK_BINARIES     the one that was built last     one that is built now
 #
-# When a cluster is to be started, kvclient calls `scripts/cluster.sh build`, which builds all programs and prints their
+# When a cluster is to be started, kvclient calls `scripts/cluster.sh build`, which builds the programs and prints their
 # folder, and leaves the rest to the kvclient that was built.
 set -euo pipefail
 
@@ -27,14 +27,34 @@ target() {
     echo "${found:-$top/target}"
 }
 
-# Builds all programs and prints their folder.
+# Copies cargo's lines. A large crate compiles for minutes, so after each half minute without a line it prints the time.
+show_progress() {
+    local line code
+    while true; do
+        code=0
+        IFS= read -r -t 30 line || code=$?
+        if [ "$code" -eq 0 ]; then
+            printf '%s\n' "$line"
+        elif [ "$code" -gt 128 ]; then
+            printf 'still building, after %d s\n%s' "$SECONDS" "$line"
+        else
+            printf %s "$line"
+            return
+        fi
+    done
+}
+
+# Builds the programs that `up` starts (ecs, kvserver) or suggests (kvclient, kvbench), and prints their folder.
 build() {
     command -v cargo >/dev/null || fail "cargo is not installed; see https://rustup.rs"
-    echo "building (release; the first time takes a few minutes) ..." >&2
-    # On a terminal cargo draws a bar; elsewhere its lines are only noise.
-    local quiet=--quiet
-    [ ! -t 2 ] || quiet=
-    cargo build --release --bins ${quiet:+"$quiet"} --manifest-path "$top/Cargo.toml" >&2 || fail "the build failed"
+    echo "building (release; the first time takes about ten minutes on two cores) ..." >&2
+    local command=(cargo build --release --bin={ecs,kvserver,kvclient,kvbench} --manifest-path "$top/Cargo.toml")
+    if [ -t 2 ]; then
+        # On a terminal cargo draws a bar.
+        "${command[@]}"
+    else
+        "${command[@]}" 2>&1 | show_progress
+    fi >&2 || fail "the build failed"
     echo "$(target)/release"
 }
 

@@ -9,6 +9,7 @@ use harness::tool::Group;
 use harness::{Ended, eventually_some, run};
 use std::fs;
 use std::net::TcpListener;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
@@ -484,6 +485,30 @@ fn a_server_that_ends_after_its_start_is_reported_with_the_end_of_its_log() {
     assert_eq!(ended.code(), 1, "{ended:?}");
     for said in ["it was given up", "server 3 has ended"] {
         assert!(ended.stderr.contains(said), "{ended:?}");
+    }
+}
+
+#[test]
+fn a_build_names_its_programs_and_its_time_and_shows_progress_without_a_terminal() {
+    // `sh` stands in for cargo, so `cargo build` runs the file `build` of the current folder.
+    let home = harness::folder();
+    symlink("/bin/sh", home.path().join("cargo")).unwrap();
+    let path = format!("{}:/usr/bin:/bin", home.path().display());
+    for code in [0, 1] {
+        let cargo = format!("echo \"Compiling with $*\" >&2; exit {code}");
+        fs::write(home.path().join("build"), cargo).unwrap();
+        let mut script = Command::new(top().join("scripts/cluster.sh"));
+        let ended = run(script.arg("build").env("PATH", &path).current_dir(&home));
+        assert_eq!(ended.code(), code, "{ended:?}");
+        for said in [
+            "about ten minutes on two cores",
+            "Compiling with --release --bin=ecs --bin=kvserver --bin=kvclient --bin=kvbench --manifest",
+        ] {
+            assert!(ended.stderr.contains(said), "{ended:?}");
+        }
+        assert!(!ended.stderr.contains("--quiet"), "{ended:?}");
+        let folder = format!("{}/target/release\n", top().display());
+        assert_eq!(ended.stdout, if code == 0 { &folder } else { "" });
     }
 }
 
