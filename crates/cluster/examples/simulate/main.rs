@@ -33,6 +33,8 @@ mod args;
 mod figures;
 mod mutants;
 mod seeds;
+#[cfg(test)]
+mod tests;
 
 use std::io::{self, BufReader, Write};
 use std::process::ExitCode;
@@ -94,26 +96,5 @@ fn check_file(path: &std::path::Path) -> Outcome {
             say(&complaint);
             Ok(false)
         }
-    }
-}
-
-#[test]
-#[ignore = "heavy: seeds that nobody has tried, and all that ever failed"]
-fn clusters_keep_their_promises_with_new_seeds() {
-    for flags in [
-        "--fresh 1000 --file ../sim/past.txt",
-        "--fresh 100 --file ../sim/past.txt --storage bitcask",
-        "--fresh 200 --elastic",
-        "--fresh 100 --pairs",
-        "--fresh 300 --crowds",
-        "--fresh 200 --events",
-        "--fresh 200 --caches",
-        "--fresh 30 --crowds --standalone",
-        "--fresh 500 --ecs",
-        "--fresh 50 --transactions --ecs",
-        "--fresh 50 --standalone",
-    ] {
-        let args = Args::parse_from(["simulate"].into_iter().chain(flags.split(' ')));
-        assert_eq!(seeds::run(&args), Ok(true), "{flags}");
     }
 }
