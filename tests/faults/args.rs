@@ -31,6 +31,9 @@ pub(crate) struct Args {
     /// Only these faults, by name, and no everyday events
     #[arg(long, value_delimiter = ',')]
     pub(crate) only: Vec<Kind>,
+    /// No everyday events, so that no released version is built
+    #[arg(long)]
+    no_everyday: bool,
     /// No joins, leaves and rebalances
     #[arg(long)]
     pub(crate) still: bool,
@@ -86,11 +89,16 @@ pub(crate) fn read() -> Args {
 impl Args {
     /// Returns whether it is meant: other packages' test programs are run by the same command as this one.
     pub(crate) fn is_asked(&self) -> bool {
-        let is_own = self.seed.is_some() || self.minutes.is_some() || !self.only.is_empty();
+        let is_own = self.seed.is_some() || self.minutes.is_some() || !self.has_everyday_events();
         let is_named =
             self.names.is_empty() || self.names.iter().any(|name| "faults".contains(name.as_str()));
         let is_heavy = (self.ignored || self.include_ignored) && is_named;
         !self.list && (is_heavy || is_own || self.is_inside())
+    }
+
+    /// Returns whether the run begins with a released version and the everyday events.
+    pub(crate) fn has_everyday_events(&self) -> bool {
+        self.only.is_empty() && !self.no_everyday
     }
 
     /// Returns whether the namespaces are there already.

@@ -8,6 +8,7 @@
 //! … -- --only kill-two,cut-servers --minutes 5                                 only these
 //! … -- --ecs 1 --minutes 5                                                     with a single ECS instead of three nodes
 //! … -- --minutes 0                                                             only the everyday events
+//! … -- --no-everyday                                                           only the faults
 //! … -- --help
 //! ```
 //!

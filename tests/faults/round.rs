@@ -135,7 +135,7 @@ impl Run {
 
     fn rounds(&mut self) -> Result<(), String> {
         self.cluster.wait_until_whole()?;
-        if self.args.only.is_empty() {
+        if self.args.has_everyday_events() {
             self.round(Events::Everyday)?;
         }
         let mut left = self.length();
@@ -408,8 +408,9 @@ impl Run {
             println!("FAILED: {complaint}");
         }
         let minutes = self.args.minutes.unwrap_or(MINUTES_DEFAULT);
+        let everyday = if self.args.has_everyday_events() { "" } else { " --no-everyday" };
         println!(
-            "again: cargo test --release -p integration --test faults -- --seed {} --minutes {minutes} --servers {} --ecs {}",
+            "again: cargo test --release -p integration --test faults -- --seed {} --minutes {minutes} --servers {} --ecs {}{everyday}",
             self.seed, self.args.servers, self.args.ecs
         );
         if complaints.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }

@@ -47,7 +47,7 @@ pub(crate) fn enter(args: &Args) -> ExitCode {
     let mut inside = unshared();
     inside.arg(env::current_exe().expect("a program knows itself"));
     inside.args(env::args().skip(1)).arg("--inside").arg(folder);
-    if args.only.is_empty() {
+    if args.has_everyday_events() {
         match released(crate::everyday::RELEASE) {
             Some(folder) => _ = inside.arg("--released").arg(folder),
             None => skip("faults: this clone has no history to build the released version from"),
