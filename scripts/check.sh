@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Everything a change must pass, in the order of how soon it tells: form, lints, tests, documentation, scripts, licences.
+# What a change must pass before it is sent, in the order of how soon it tells: form, lints, the quick tests, documentation, scripts, licences.
 # From anywhere: scripts/check.sh. Stops at the first failure and says which step it was. With CI=true no step may be skipped.
 # With --quick it checks only form and lints, and runs the tests that need no server processes and no long simulations.
 # With --no-tests it runs every step except the tests.

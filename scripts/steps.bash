@@ -1,5 +1,5 @@
 # Runs the steps of scripts/test.sh, scripts/check.sh and .ci/run, which read this file.
-# The installers in tests/clients read it too.
+# The scripts in tests that install something read it too.
 
 # Runs a command under a heading, prints how long it took, and returns its exit code.
 step() {

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Runs the same tests as `cargo test --workspace`, in less time: the simulations use the processors while other tests wait for servers.
-# From anywhere: scripts/test.sh. The output of the simulations comes last. To choose tests, use `cargo test`.
+# Runs the quick tier: the tests of `cargo test --workspace`, without those that tests/tiers.txt gives another tier.
+# The simulations use the processors while other tests wait for servers, and their output comes last.
+# From anywhere: scripts/test.sh. To choose tests, use `cargo test`.
 set -euo pipefail
 case ${1-} in
 '') ;;
 -h | --help)
-    sed -n '2,3s/^# //p' "${BASH_SOURCE[0]}"
+    sed -n '2,4s/^# //p' "${BASH_SOURCE[0]}"
     exit
     ;;
 *)
@@ -23,6 +24,12 @@ simulations=(coordinator gossip group lines machine messages scenarios sim)
 thread_count=$((3 * $(nproc)))
 thread_count=${RUST_TEST_THREADS:-$((thread_count < 16 ? thread_count : 16))}
 
+later_tests=$(scripts/tiers.sh tests ci slow all)
+filters=(--exact)
+for name in $later_tests; do
+    filters+=("--skip=$name")
+done
+
 # Cargo has no flag that leaves out a test program, so it starts each through a runner. The first two arguments say what the runner
 # does with a simulation and with any other program: `exec` runs it, and `true` skips it.
 run_tests() {
@@ -34,11 +41,11 @@ run_tests() {
 }
 
 run_simulations() {
-    run_tests exec true --tests
+    run_tests exec true --tests -- "${filters[@]}"
 }
 
 run_other_tests() {
-    run_tests true exec -- --test-threads "$thread_count"
+    run_tests true exec -- "${filters[@]}" --test-threads "$thread_count"
 }
 
 step build_tests
@@ -46,4 +53,4 @@ start_idle_job step run_simulations
 trap stop_idle_job EXIT
 step run_other_tests
 finish_idle_job
-printf '\nThe tests passed in %d s.\n' "$SECONDS"
+printf '\nThe quick tests passed in %d s. docs/internals/testing.md says how to run the others.\n' "$SECONDS"

@@ -2,7 +2,7 @@
 //!
 //! One executable holds them all, for linking each file by itself would cost more than running it. A module is
 //! about one behaviour; the package `harness` is what they stand on. Tests that take minutes are `#[ignore]`d with the word
-//! *heavy* and are run by `.ci/run`; docs/internals/testing.md says how to run each kind.
+//! *heavy*. `tests/tiers.txt` gives them, and other slow tests, a tier; docs/internals/testing.md says what runs each tier.
 
 #![cfg(test)]
 

@@ -134,16 +134,19 @@ fn run_test_script(package: &Path, failing: &str) -> (bool, Vec<String>) {
 }
 
 #[test]
-fn the_test_script_runs_each_program_once_and_fails_if_any_fails() {
+fn the_test_script_runs_each_program_and_quick_test_once_and_fails_if_any_fails() {
     const PROGRAM: &str = r#"fn main() {
         println!("ran {}", env!("CARGO_CRATE_NAME"));
         assert_ne!(std::env::var("FAILING").unwrap(), env!("CARGO_CRATE_NAME"));
     }"#;
+    // The harness captures `println!`, but not a write. One name begins with the other.
+    const TESTS: &str = r#"use std::io::Write;
+        #[test] fn slow() { panic!() }
+        #[test] fn slow_no_more() { std::io::stdout().write_all(b"\nran slow_no_more\n").unwrap() }"#;
     let script = read("scripts/test.sh");
     let listed = script.lines().find_map(|line| line.strip_prefix("simulations=(")).unwrap();
     let mut names: Vec<_> = listed.trim_end_matches(')').split(' ').collect();
     names.extend(["scenarios_of_servers", "unlisted"]);
-    names.sort_unstable();
 
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let package = folder.path();
@@ -154,6 +157,11 @@ fn the_test_script_runs_each_program_once_and_fails_if_any_fails() {
     }
     fs::write(package.join("Cargo.toml"), manifest).unwrap();
     symlink(top().join("scripts"), package.join("scripts")).unwrap();
+    fs::create_dir(package.join("tests")).unwrap();
+    fs::write(package.join("tests/harnessed.rs"), TESTS).unwrap();
+    fs::write(package.join("tests/tiers.txt"), "slow slow\n").unwrap();
+    names.push("slow_no_more");
+    names.sort_unstable();
 
     let (has_passed, ran) = run_test_script(package, "");
     assert!(has_passed);

@@ -11,6 +11,7 @@
 //! | links and paths in documents | `links.rs` |
 //! | whether what servers log is explained | `logs.rs` |
 //! | checks that would pass without running; stale lock files | `checks.rs` |
+//! | tests and scripts that no tier runs | `tiers.rs` |
 //!
 //! Each check is a function from text to complaints, and is itself tested on planted text: one that cannot fail is worth
 //! nothing. What rustfmt, clippy and the compiler can say is left to them.
@@ -27,6 +28,7 @@ mod mutants;
 mod remarks;
 mod shape;
 mod source;
+mod tiers;
 
 use std::fs;
 use std::path::Path;

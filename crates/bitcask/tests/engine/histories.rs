@@ -1,6 +1,6 @@
 //! Seeded histories, and every single operation failing in turn.
 //!
-//! `RINGCASK_SEEDS=N` sets how many histories are run (two hundred by default, thousands in CI);
+//! `RINGCASK_SEEDS=N` sets how many histories are run (two hundred by default, a thousand in the heavy test);
 //! `RINGCASK_SEED=N` runs that one alone, and prints its steps when it fails.
 
 use bitcask::{Fault, FaultKind};
@@ -120,7 +120,7 @@ fn a_request_floor_whose_sync_failed_may_hold_after_a_restart() {
 }
 
 #[test]
-#[ignore = "takes minutes; continuous integration runs it"]
+#[ignore = "heavy: takes minutes"]
 fn no_crash_and_no_failing_disk_breaks_a_promise_in_a_thousand_new_histories() {
     let first = new_seed();
     for seed in first..first + number_from("RINGCASK_SEEDS").unwrap_or(HEAVY_SEED_COUNT) {
@@ -183,7 +183,7 @@ fn copied_slots_survive_a_power_cut_at_any_operation() {
 }
 
 #[test]
-#[ignore = "takes minutes; continuous integration runs it"]
+#[ignore = "heavy: takes minutes"]
 fn any_failure_at_any_operation_of_a_new_history_is_survived() {
     let seed = new_seed();
     for trouble_at in SWEEPS {
