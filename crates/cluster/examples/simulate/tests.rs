@@ -6,7 +6,7 @@ use crate::args::{Args, Storage};
 use crate::seeds;
 
 /// The flags of each mode, and its number of new seeds in the long test.
-const MODES: [(&str, u64); 17] = [
+const MODES: [(&str, u64); 18] = [
     ("--storage model --file ../sim/past.txt", 1000),
     ("--storage bitcask --file ../sim/past.txt", 100),
     ("--elastic", 200),
@@ -24,6 +24,7 @@ const MODES: [(&str, u64); 17] = [
     ("--lists", 100),
     ("--deadlines", 100),
     ("--rot", 100),
+    ("--images", 300),
 ];
 
 /// The short test runs one in so many of those seeds, which fits the time of `.ci/run`.
