@@ -33,8 +33,9 @@ impl SlotCounts {
                 // Without the leases of all its replicas it cannot read, and their acknowledgements
                 // will not come.
                 Role::Primary => can_write && can_read,
-                Role::Backup => can_read,
-                Role::None | Role::Learner => {
+                // A replica that is marked as differing serves no reads, but takes writes (R102).
+                Role::Backup if slot.marks.of(me).is_none() => can_read,
+                Role::Backup | Role::None | Role::Learner => {
                     slot.primary.is_some() && !slot.members().any(&is_dead)
                 }
             };
