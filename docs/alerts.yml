@@ -59,7 +59,18 @@ groups:
             Copying takes longer than usual, or there are fewer servers than copies. `kvclient cluster status` says which server is
             missing. Start it again, or a new one.
 
-      # It is critical because, without a leader, the two alerts above cannot fire.
+      - alert: RingcaskCopiesDiffer
+        expr: max without (instance) (ringcask_cluster_differing_copies) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} copies of slots differ from their primary's"
+          description: >-
+            Clients may read wrong values. `kvclient cluster status` says who differs from whom. Find out which server is wrong,
+            and name it with `kvclient cluster discard`.
+
+      # It is critical because, without a leader, the three alerts above cannot fire.
       - alert: RingcaskEcsNoLeader
         expr: max without (instance) (ringcask_ecs_has_leader) == 0
         for: 1m

@@ -55,6 +55,8 @@ fn a_held_format_level_outlasts_the_flag_until_an_operator_raises_it_r48() {
     let status = kvclient_succeeds(server, &["cluster", "status"]).stdout;
     assert!(status.contains("the cluster is held at level 5"), "{status}");
     assert_eq!(cluster.status().level, Some(Level::EVENTS));
+    let refused = cluster.ecs.ask(&format!("discard {} lose_data", server.address()));
+    assert!(refused.ends_with("needs format level 7, and the cluster has level 5"), "{refused}");
 
     kvclient_succeeds(server, &["cluster", "raise-level"]);
     eventually("the level rises", || cluster.status().level == Some(Level::OWN));

@@ -56,6 +56,7 @@ const SCRIPT: &[(&str, &str)] = &[
     ("cluster raise-level", "the format level rises"),
     ("cluster recover", "slot"),
     ("cluster verify", "all copies are whole and equal"),
+    ("cluster discard THIRD", "nothing to discard"),
     ("cluster join THIRD", "joins"),
     ("cluster health --settled --wait 50", "have their 3 copies\n"),
     ("cluster leave THIRD", "leaves the ring"),

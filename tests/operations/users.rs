@@ -432,6 +432,7 @@ fn every_user_may_look_at_the_cluster_and_only_admins_may_change_it() {
         status => status_success
         LEAVE x => needs the right `admin`
         recover => needs the right `admin`
+        discard x lose_data => needs the right `admin`
         auth root root-word => auth_success
         rebalance => rebalance_";
     converse(|request| line.ask(request), script);

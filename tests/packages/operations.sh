@@ -42,6 +42,7 @@ run 'kvclient cluster health --settled --wait 600'
 run 'kvclient cluster raise-level'
 run 'kvclient cluster status'
 run 'kvclient cluster verify'
+run 'kvclient cluster discard 127.0.0.1:5153' 'nothing to discard'
 run 'kvclient cluster plan spread'
 run 'kvclient cluster spread' 'placed by zones'
 run 'kvclient info'
@@ -71,6 +72,8 @@ for host in 6 7; do start "kvserver -a 10.0.0.$host -d $host $member"; done
 run 'kvclient -s 10.0.0.5:5153 cluster health --wait 60' 'all 64 slots have their 3 copies'
 run 'kvclient -s 10.0.0.5:5153 cluster status' 'NO AUTHENTICATION'
 run 'kvclient -s 10.0.0.5:5153 cluster verify'
+# No copies differ here. tests/cluster/differing_copies.rs discards some that do.
+run 'kvclient -s 10.0.0.5:5153 cluster discard 10.0.0.6:5153' 'nothing to discard'
 stop ecs
 run 'ecs rebuild --from 10.0.0.5:5153,10.0.0.6:5153,10.0.0.7:5153 --dir /var/lib/ringcask-ecs-new'
 rebuilt='-a 10.0.0.4 -d /var/lib/ringcask-ecs-new --secret-file /etc/ringcask/secret'

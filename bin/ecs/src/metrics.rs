@@ -91,7 +91,7 @@ const ZONES: [OfZone; 3] = [
 /// A number of slots.
 type OfSlots = (&'static str, fn(&Status) -> usize, &'static str);
 
-const SLOTS: [OfSlots; 6] = [
+const SLOTS: [OfSlots; 7] = [
     (
         "ringcask_cluster_slots_to_spread",
         |status| status.slots_to_spread,
@@ -114,6 +114,11 @@ const SLOTS: [OfSlots; 6] = [
         "ringcask_cluster_slots_short_of_copies",
         |status| status.slots.short_of_copies,
         "Slots with fewer complete copies than ecs --replicas.",
+    ),
+    (
+        "ringcask_cluster_differing_copies",
+        |status| status.differences.iter().map(|difference| difference.slot_count).sum(),
+        "Copies of slots that differ from the copy of their primary.",
     ),
     (
         "ringcask_cluster_slots_with_one_copy",

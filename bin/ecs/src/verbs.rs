@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use access::{Login, LoginError, Need};
 use cluster::coordinator::elastic::By;
 use cluster::coordinator::{Answer, Command, Event, PlannedCommand, WholeMap};
-use cluster::{Map, ServerId, SlotId};
+use cluster::{Level, Map, ServerId, SlotId};
 use hashring::arcs_by;
 use net::{Next, Replies};
 use protocol::{AUTH_SUCCESS, Credentials, Range, write_ranges};
@@ -65,6 +65,7 @@ fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
         ("force_complete", [server, "lose_data"]) => {
             command(host, verb, server, Command::ForceComplete)?
         }
+        ("discard", [server, "lose_data"]) => discard(host, server)?,
         ("remove_node", [node]) => remove_node(host, node)?,
         ("spread", []) => spread::answer(host)?,
         ("raise_level", []) => outcome(verb, "", decide(host, Command::RaiseLevel)?),
@@ -141,11 +142,12 @@ fn usage_error(verb: &str) -> String {
         "rebalance" => "[bytes | ops]",
         "recover" => "[lose_data <number>] [<server> ...]",
         "force_complete" => "<server> lose_data (acknowledged writes may be lost)",
+        "discard" => "<server> lose_data (writes that only this server has are no longer served)",
         "status" | "ring" | "map" | "keyrange" | "keyrange_read" | "ecs" | "nodes" | "ping"
         | "spread" | "raise_level" | "quit" => "",
         _ => {
             return format!(
-                "error unknown verb {}: status, ring, plan, map, join, leave, rebalance, recover, force_complete, keyrange, \
+                "error unknown verb {}: status, ring, plan, map, join, leave, rebalance, recover, force_complete, discard, keyrange, \
                  keyrange_read, nodes, remove_node, spread, raise_level, ecs, ping, quit",
                 printable(verb)
             );
@@ -173,6 +175,20 @@ fn command(host: &Host, verb: &str, server: &str, what: fn(ServerId) -> Command)
         ),
         (_, answer) => outcome(verb, &id.to_string(), answer),
     })
+}
+
+/// Has `server` replace its copies of the slots in which it differs from others.
+fn discard(host: &Host, server: &str) -> Reply {
+    let level = host.look(WAIT_MAX, |_, it, _| it.map().level())?;
+    if level < Level::COPY_MARKS {
+        return Ok(format!(
+            "discard_error {} this needs format level {}, and the cluster has level {}",
+            printable(server),
+            Level::COPY_MARKS.0,
+            level.0
+        ));
+    }
+    command(host, "discard", server, Command::Discard)
 }
 
 fn remove_node(host: &Host, name: &str) -> Reply {
@@ -221,6 +237,9 @@ fn outcome(verb: &str, server: &str, answer: Answer) -> String {
         }
         (Answer::NoServer, _) => "no such server",
         (Answer::NotNow, "leave") => "nobody who is there would be left on the ring",
+        (Answer::NotNow, "discard") => {
+            "it is a primary, and it or every server that differs from it is not seen: start them first"
+        }
         (Answer::NotNow, _) => "it is not seen: start it first",
     };
     format!("{verb}_error{about} {why}")

@@ -66,6 +66,12 @@ function verdict({ slots, servers, slot_count: all, replica_count: copies, ...st
   if (servers.some((server) => server.is_full && server.primary + server.backup > 0)) {
     return ['bad', 'Some data cannot be written', 'The disk or the memory of a server is full, so puts to its slots are refused.'];
   }
+  if (status.differences?.length > 0) {
+    const [{ address, primary_address: primary, slot_count: slotCount }, ...rest] = status.differences;
+    const more = rest.length > 0 ? ` (and ${count(rest.length, 'more pair')} of servers)` : '';
+    const first = `${address} differs from the primary ${primary} in ${count(slotCount, 'slot')}${more}.`;
+    return ['bad', 'Copies differ', `${first} Name the wrong server with kvclient cluster discard.`];
+  }
   if (slots.short_of_copies > 0) {
     const advice = servers.filter((server) => server.owned > 0).length < copies ? ' Start more servers.' : '';
     return ['warn', 'All data is served, copies are missing', `${slotsAre(slots.short_of_copies)} have fewer than ${copies} copies.${advice}`];

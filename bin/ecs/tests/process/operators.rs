@@ -131,6 +131,7 @@ fn nonsense_gets_an_error_and_the_connection_goes_on() {
         (b"get k\n", "error this is the ECS: ask a server"),
         (b"put k v\n", "error this is the ECS"),
         (b"join\n", "error usage: join <server>"),
+        (b"discard 00\n", "error usage: discard <server> lose_data"),
         (b"status now\n", "error usage: status"),
         (b"plan dinner\n", "error usage: plan [join <server>"),
         (b"\xff\xfe\x00\x01\n", "error unknown verb "),

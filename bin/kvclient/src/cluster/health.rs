@@ -3,7 +3,7 @@
 //! | exit code | means |
 //! |---|---|
 //! | 0 | every slot is served and has all its copies, and every voter of the ECS is there. The next server or zone may go, if the layout allows that at all |
-//! | 1 | every slot is served, but copies or voters of the ECS are missing, or copies are not in their zones yet: another failure may do more harm. With `--settled` also: slots are moving |
+//! | 1 | every slot is served, but copies or voters of the ECS are missing, or copies differ or are not in their zones yet: another failure may do more harm. With `--settled` also: slots are moving |
 //! | 2 | some slots cannot be read or written, or the state is unknown because the ECS cannot be reached |
 //!
 //! A standalone server has all its copies while it takes writes.
@@ -178,6 +178,7 @@ fn of(found: &coordinator::Status) -> Status {
     } else if slots.short_of_copies > 0
         || found.ring_server_count() < found.replica_count
         || servers.clone().any(|server| server.is_stopping && server.primary + server.backup > 0)
+        || !found.differences.is_empty()
         || servers.clone().any(|server| server.lacks_records)
         || servers.any(|server| is_down(server) && server.backup > 0)
         || voters(found).any(|node| !node.is_seen)

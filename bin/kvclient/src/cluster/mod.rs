@@ -8,6 +8,8 @@
 //! **May call** the ECS and the servers, through the crate `client`, and `data/` for Redis's protocol.
 
 pub(crate) mod cache;
+mod confirmation;
+mod discard;
 mod health;
 mod members;
 mod nodes;
@@ -54,7 +56,7 @@ pub(crate) enum Verb {
         #[arg(long)]
         json: bool,
     },
-    /// Report in one line whether all is well. Exit code: 0 yes, and the next server or zone may go; 1 copies or voters of the ECS are missing, or a zone may not go yet; 2 some slots are not served.
+    /// Report in one line whether all is well. Exit code: 0 yes, and the next server or zone may go; 1 copies differ, copies or voters of the ECS are missing, or a zone may not go yet; 2 some slots are not served.
     Health {
         /// Wait for up to this many seconds until all is well.
         #[arg(long, value_name = "SECONDS", default_value = "0")]
@@ -132,6 +134,14 @@ pub(crate) enum Verb {
     },
     /// Have all servers read all their files now, repair damage, and compare the copies of each slot. Exit code: 0 all are whole and equal, 1 otherwise.
     Verify,
+    /// Name the wrong server where copies differ: it keeps its files aside, and copies those slots anew. Shows who differs from whom, and asks before it acts.
+    Discard {
+        /// Do not ask.
+        #[arg(long)]
+        yes: bool,
+        /// Its id, the beginning of it, or its ip:port.
+        server: String,
+    },
     /// Show the status until Ctrl-C or q.
     Watch,
 }
@@ -210,6 +220,7 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
             order(&mut find(args, session)?, "raise_level", done)
         }
         Verb::Verify => verify::run(args, session),
+        Verb::Discard { yes, server } => discard::run(&mut find(args, session)?, server, *yes),
         Verb::Recover { yes, lost } => recover::run(&mut find(args, session)?, lost, *yes),
         Verb::Rebalance { by } => {
             let done = "shares are being levelled; `cluster watch` shows the progress";
@@ -297,8 +308,9 @@ fn read_reply(
     reply: Result<String, Error>,
 ) -> Result<String, Answer> {
     let verb = line.split(' ').next().unwrap_or_default();
-    let is_order = matches!(verb, "join" | "leave" | "rebalance" | "spread" | "remove_node")
-        || line.starts_with("recover lose_data");
+    let is_order =
+        matches!(verb, "join" | "leave" | "rebalance" | "spread" | "remove_node" | "discard")
+            || line.starts_with("recover lose_data");
     let unknown = |error: &Error| Answer::unknown(error, "`cluster status` shows whether it did");
     let reply = reply.map_err(|error| match error {
         Error::Interrupted { .. } if is_order => unknown(&error),
@@ -317,7 +329,7 @@ fn read_reply(
     let why = match (rest.strip_prefix("_error "), reply.strip_prefix("error ")) {
         (Some(why), _) => match why.split_once(' ') {
             // The first word is the server or node that the command was about.
-            Some((server, why)) if matches!(verb, "join" | "leave" | "remove_node") => {
+            Some((server, why)) if matches!(verb, "join" | "leave" | "remove_node" | "discard") => {
                 format!("refused: {server}: {why}")
             }
             _ => format!("refused: {why}"),

@@ -8,19 +8,15 @@
 //!
 //! The ECS numbers the outcome that it shows, and carries out exactly that one or nothing.
 
-use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
-
 use client::Coordinator;
 use cluster::coordinator::{Holder, Recovery};
 
+use super::confirmation::confirm;
 use super::table::{bytes, table};
 use super::{ask, printable, request_json};
 use crate::answer::Answer;
 use crate::exit_status::Status;
 use crate::show::count;
-
-/// The answer that accepts the loss of data.
-const YES: &str = "yes";
 
 /// Shows what a recovery without the `lost` servers would do, and carries it out if the operator agrees.
 pub(super) fn run(
@@ -38,9 +34,8 @@ pub(super) fn run(
         lines.push(printable(why));
         return Err(Answer::failed(Status::Refused, lines.join("\n")));
     }
-    if !is_agreed && !ask_confirmation(&lines) {
-        lines.push("nothing was done; --yes does it without asking".to_owned());
-        return Err(Answer::failed(Status::Refused, lines.join("\n")));
+    if !is_agreed {
+        confirm(&lines, "Lost data cannot be restored.")?;
     }
     ask(coordinator, &format!("recover lose_data {}{names}", recovery.number))?;
     lines.push(
@@ -48,19 +43,6 @@ pub(super) fn run(
             .to_owned(),
     );
     Ok(Answer::table(lines, None))
-}
-
-/// Asks the operator. Returns whether the answer is yes.
-fn ask_confirmation(lines: &[String]) -> bool {
-    let (stdin, mut stderr) = (io::stdin(), io::stderr());
-    if !stdin.is_terminal() {
-        return false;
-    }
-    let question =
-        format!("{}\nLost data cannot be restored. Continue? [{YES}/no] ", lines.join("\n"));
-    let mut said = String::new();
-    let is_asked = stderr.write_all(question.as_bytes()).and_then(|()| stderr.flush()).is_ok();
-    is_asked && stdin.lock().read_line(&mut said).is_ok() && said.trim() == YES
 }
 
 fn shown(recovery: &Recovery) -> Vec<String> {

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use cluster::coordinator::{Move, ServerStatus, Status};
+use cluster::coordinator::{Difference, Move, ServerStatus, Status};
 use cluster::{Level, Standing};
 
 use super::plan::{copies, decided_line, next_lines, spawned_lines};
 use super::table::{Names, add_part, bar, bytes, percent, seen, table};
 use super::{nodes, printable};
 use crate::show::{count, number};
+
+/// The most pairs of differing servers that the summary line names. The hints have all.
+const SHOWN_DIFFERENCE_COUNT_MAX: usize = 3;
 
 /// Returns the lines of a status, with `hints` behind those of the ECS.
 pub(super) fn lines(status: &Status, hints: Vec<String>) -> Vec<String> {
@@ -99,6 +102,7 @@ fn level_obstacles(status: &Status) -> Vec<String> {
         Some(Level::ZONES) => "large transactions and drains of full disks",
         Some(Level::BACKLOGS) => "keyspace notifications and expiring fields",
         Some(Level::EVENTS) => "repairs of single records, eviction and newer commands",
+        Some(Level::REPAIRS) => "checks for old images of a disk and marks of copies that differ",
         // The ECS is newer than this program.
         Some(_) => "new features",
     };
@@ -177,7 +181,7 @@ pub(super) fn verdict(status: &Status) -> String {
         let all = count(all, "slot");
         return format!("{} of {all} wait for servers that are not seen", number(waiting));
     }
-    let mut line = copies_line(status);
+    let mut line = copies_line(status) + &differences_clause(&status.differences);
     let holders = status.servers.iter().filter(|server| server.primary + server.backup > 0);
     for server in holders {
         let address = printable(&server.address);
@@ -204,6 +208,29 @@ pub(super) fn verdict(status: &Status) -> String {
         line += &format!("; losing zone {} would stop writes to {slots}", printable(&zone.name));
     }
     line
+}
+
+/// Returns a sentence about two servers whose copies differ.
+pub(super) fn difference_line(difference: &Difference) -> String {
+    format!(
+        "{} differs from the primary {} in {}",
+        printable(&difference.address),
+        printable(&difference.primary_address),
+        count(difference.slot_count, "slot")
+    )
+}
+
+/// Returns what the summary says about copies that differ, if any do.
+fn differences_clause(differences: &[Difference]) -> String {
+    if differences.is_empty() {
+        return String::new();
+    }
+    let (shown, rest) = differences.split_at(differences.len().min(SHOWN_DIFFERENCE_COUNT_MAX));
+    let mut parts: Vec<String> = shown.iter().map(difference_line).collect();
+    if !rest.is_empty() {
+        parts.push(format!("and {}", count(rest.len(), "more pair")));
+    }
+    format!("; but {}: name the wrong server with `cluster discard`", parts.join(", "))
 }
 
 /// Returns how many slots have as many copies as `--replicas` asks for.

@@ -2,17 +2,19 @@
 //! shows the progress, and reports what they have found (R81, R82).
 //!
 //! The exit code is 0 if all copies are whole and equal in the end, also after repairs. It is 1 if
-//! damage remains, slots differ, or a part of the cluster could not be checked.
+//! damage remains, slots differ, or a part of the cluster could not be checked. Slots also differ
+//! while the map marks a copy so: no comparison covers the copy of a server that is not a member.
 
 use std::collections::BTreeSet;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use client::{Config, Coordinator, Interrupt};
-use cluster::coordinator;
+use cluster::coordinator::{self, Difference};
 use indicatif::HumanBytes;
 use node::VerifyReport;
 
+use super::status::difference_line;
 use super::{ClusterArgs, find, printable, request_json};
 use crate::answer::{Answer, explain};
 use crate::exit_status::Status;
@@ -26,6 +28,13 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// How long repairs and comparisons may stand still after a server's scrub has ended.
 const STANDSTILL_MAX: Duration = Duration::from_secs(15);
+
+/// How long the mark of a copy may outlast a comparison that has found it equal.
+const UNMARK_MAX: Duration = Duration::from_secs(3);
+
+/// What to do about copies that differ.
+const ADVICE: &str =
+    "where copies differ, name the wrong server with `kvclient cluster discard SERVER`";
 
 /// The most slots that a line names.
 const SHOWN_COUNT_MAX: usize = 100;
@@ -43,7 +52,12 @@ struct Check {
 /// Checks all servers that hold slots.
 pub(super) fn run(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer> {
     let config = session.config().clone();
-    let mut servers = servers(args, session)?;
+    let standalone = standalone(args, session)?;
+    let is_standalone = standalone.is_some();
+    let mut servers = match standalone {
+        Some(address) => vec![address],
+        None => holders(args, session)?,
+    };
     let mut checks = at_once(&mut servers, |server| Check::begin(server, &config));
     let bar = progress::bar(progress::BYTES, "scrubbing", Some(0));
     loop {
@@ -62,20 +76,44 @@ pub(super) fn run(args: &ClusterArgs, session: &mut Session) -> Result<Answer, A
         bar.set_position(reports().map(|report| report.read_bytes).sum());
         sleep(LOOK_EVERY);
     }
-    Ok(conclude(&checks))
+    let marked = if is_standalone { Ok(Vec::new()) } else { marked(args, session, &checks) };
+    Ok(conclude(&checks, marked))
 }
 
-/// Returns the addresses of the servers that hold slots, or that of a standalone server.
-fn servers(args: &ClusterArgs, session: &mut Session) -> Result<Vec<String>, Answer> {
+/// Returns the address of the session's server, if it belongs to no cluster.
+fn standalone(args: &ClusterArgs, session: &mut Session) -> Result<Option<String>, Answer> {
     if args.ecs.is_none() {
         let client = session.client()?;
         if figure::<String>(&client.info()?, "cluster").is_none() {
-            return Ok(vec![client.connect()?.to_owned()]);
+            return Ok(Some(client.connect()?.to_owned()));
         }
     }
+    Ok(None)
+}
+
+/// Returns the addresses of the servers that hold slots.
+fn holders(args: &ClusterArgs, session: &mut Session) -> Result<Vec<String>, Answer> {
     let status: coordinator::Status = request_json(&mut find(args, session)?, "status")?;
     let holders = status.servers.into_iter().filter(|server| server.primary + server.backup > 0);
     Ok(holders.map(|server| server.address).collect())
+}
+
+/// Returns the differences that the map marks, and that the `checks` have not found.
+fn marked(
+    args: &ClusterArgs,
+    session: &mut Session,
+    checks: &[Check],
+) -> Result<Vec<Difference>, Answer> {
+    let mut ecs = find(args, session)?;
+    let began_at = Instant::now();
+    loop {
+        let mut marked = request_json::<coordinator::Status>(&mut ecs, "status")?.differences;
+        marked.retain(|difference| !checks.iter().any(|check| check.has_found(difference)));
+        if marked.is_empty() || began_at.elapsed() >= UNMARK_MAX {
+            return Ok(marked);
+        }
+        sleep(LOOK_EVERY);
+    }
 }
 
 /// Takes a step at a server.
@@ -119,6 +157,17 @@ impl Check {
         let is_at_work = report.damaged_files + report.damaged_records > 0
             || report.comparison.as_ref().is_some_and(|comparison| !comparison.left.is_empty());
         !report.is_reading && (!is_at_work || self.changed_at.elapsed() >= STANDSTILL_MAX)
+    }
+
+    /// Returns the addresses of the primaries from which the server differs, one for each slot.
+    fn differing_primaries(&self) -> impl Iterator<Item = &String> {
+        let comparisons = self.report.iter().flat_map(|report| &report.comparison);
+        comparisons.flat_map(|comparison| comparison.differing.values())
+    }
+
+    fn has_found(&self, difference: &Difference) -> bool {
+        self.link.address() == difference.address
+            && self.differing_primaries().any(|primary| *primary == difference.primary_address)
     }
 
     /// Returns what the server has done.
@@ -187,7 +236,8 @@ fn slot_list(slots: impl Iterator<Item = u16>) -> String {
     format!("{noun} {}{more}", shown.join(", "))
 }
 
-fn conclude(checks: &[Check]) -> Answer {
+/// Returns what the checks have found, and the further differences that are `marked` in the map.
+fn conclude(checks: &[Check], marked: Result<Vec<Difference>, Answer>) -> Answer {
     let mut lines = Vec::new();
     let mut problem_count = 0;
     for check in checks {
@@ -201,6 +251,17 @@ fn conclude(checks: &[Check]) -> Answer {
         };
         problem_count += found.len();
         lines.extend(found.into_iter().map(|problem| format!("{server}: {problem}")));
+    }
+    let has_differences = marked.as_ref().is_ok_and(|marked| !marked.is_empty())
+        || checks.iter().any(|check| check.differing_primaries().next().is_some());
+    let of_ecs = match marked {
+        Ok(marked) => marked.iter().map(|it| format!("the ECS: {}", difference_line(it))).collect(),
+        Err(answer) => vec![format!("the ECS: not checked: {}", answer.lines.join(" "))],
+    };
+    problem_count += of_ecs.len();
+    lines.extend(of_ecs);
+    if has_differences {
+        lines.push(ADVICE.to_owned());
     }
     if problem_count == 0 {
         lines.push("all copies are whole and equal".to_owned());

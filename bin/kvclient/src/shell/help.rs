@@ -164,6 +164,7 @@ From a shell, `kvclient backup --to <file>` pulls all data into one file.",
     leave <server>    take a server off the ring, after moving its data
     rebalance         level the shares; with --by ops, of operations
     spread            spread each slot's copies over the servers' zones
+    discard <server>  where copies differ, replace those of this server
     nodes             the nodes of the ECS: who leads, lags or is away
     remove-node NODE  take a node out of the ECS for good
     watch             the status, until Ctrl-C or q

@@ -152,8 +152,16 @@ fn health_is_not_0_while_slots_depend_on_a_zone_that_may_go_or_an_older_ecs_copi
 #[test]
 fn the_status_names_what_the_next_format_level_brings() {
     let ecs = FakeEcs::start(&[]);
-    let features =
-        ["transactions over", "collections", "zones", "large trans", "keyspace", "repairs", "new"];
+    let features = [
+        "transactions over",
+        "collections",
+        "zones",
+        "large trans",
+        "keyspace",
+        "repairs",
+        "checks",
+        "new",
+    ];
     for (level, waiting) in features.into_iter().enumerate() {
         let held_back = format!(r#""level":{level},"level_obstacles":["upgrade it"]"#);
         ecs.set("status", &two_servers(&[(r#""later":1"#, &held_back)]));
@@ -206,6 +214,78 @@ fn what_would_be_lost_is_shown_before_it_is() {
         "--yes does it",
     ] {
         assert!(ran.stderr.contains(part), "{part}: {ran:?}");
+    }
+}
+
+/// Returns the status of two servers at level 7, with `count` times the second differing from the first.
+fn differing(count: usize) -> String {
+    let difference = format!(
+        r#"{{"server":"22{}","address":"10.0.0.2:5153","primary":"{ID}","primary_address":"10.0.0.1:5153","slot_count":5}}"#,
+        &ID[2..]
+    );
+    let fields = format!(r#""level":7,"differences":[{}]"#, vec![difference; count].join(","));
+    two_servers(&[(r#""later":1"#, &fields)])
+}
+
+const DIFFERENCE: &str = "10.0.0.2:5153 differs from the primary 10.0.0.1:5153 in 5 slots";
+
+#[test]
+fn health_is_1_while_copies_differ_and_names_up_to_three_pairs() {
+    let ecs = FakeEcs::start(&[]);
+    for (count, code, shown_count, end) in [
+        (0, 0, 0, "have their 2 copies\n"),
+        (1, 1, 1, "5 slots: name the wrong server with `cluster discard`\n"),
+        (3, 1, 3, "5 slots: name the wrong server with `cluster discard`\n"),
+        (4, 1, 3, ", and 1 more pair: name the wrong server with `cluster discard`\n"),
+    ] {
+        ecs.set("status", &differing(count));
+        let ran = run(&["cluster", "--ecs", &ecs.address, "health"]);
+        assert_eq!(ran.code, code, "{ran:?}");
+        let said = ran.stdout + &ran.stderr;
+        assert!(said.ends_with(end) && said.matches(DIFFERENCE).count() == shown_count, "{said}");
+        assert!(run(&["cluster", "--ecs", &ecs.address, "status"]).stdout.ends_with(end));
+    }
+}
+
+#[test]
+fn a_discard_shows_who_differs_and_needs_consent_a_known_server_and_level_7() {
+    let ecs = FakeEcs::start(&[
+        (&format!("discard {ID} lose_data"), &format!("discard_success {ID}")),
+        (&format!("discard 22{} lose_data", &ID[2..]), "discard_error 22 it is not seen"),
+    ]);
+    let held = two_servers(&[(r#""later":1"#, r#""level":6"#)]);
+    for (status, words, code, parts) in [
+        (differing(1), "111d", 1, &[DIFFERENCE, "takes over", "nothing was done; --yes"][..]),
+        (differing(1), "--yes 10.0.0.1:5153", 0, &[DIFFERENCE, "10.0.0.1:5153 drops", "done: "]),
+        (differing(1), "--yes 22", 1, &["refused: 22: it is not seen"]),
+        (differing(1), "--yes 33", 1, &["33: no such server"]),
+        (differing(0), "--yes 22", 0, &["nothing to discard: no copy of 10.0.0.2:5153"]),
+        (held, "--yes 111d", 1, &["needs format level 7"]),
+        (two_servers(&[]), "--yes 111d", 1, &["needs format level 7"]),
+    ] {
+        ecs.set("status", &status);
+        let words: Vec<_> = words.split(' ').collect();
+        let ran = run(&[&["cluster", "--ecs", &ecs.address, "discard"], &words[..]].concat());
+        assert_eq!(ran.code, code, "{words:?}: {ran:?}");
+        let said = ran.stdout + &ran.stderr;
+        assert!(parts.iter().all(|part| said.contains(part)), "{words:?}: {said}");
+    }
+}
+
+#[test]
+fn a_discard_on_a_terminal_goes_on_only_after_yes() {
+    let ecs = FakeEcs::start(&[
+        ("status", &differing(1)),
+        (&format!("discard {ID} lose_data"), &format!("discard_success {ID}")),
+    ]);
+    let home = tempfile::tempdir().unwrap();
+    for (typed, said, code) in [("y", "nothing was done", 1), ("yes", "done: `cluster watch`", 0)] {
+        let words = ["cluster", "--ecs", &ecs.address, "discard", "111d"];
+        let mut terminal = Terminal::start(&words, home.path(), &[]);
+        terminal.expect("only 10.0.0.1:5153 has will no longer be served. Continue? [yes/no]");
+        terminal.type_line(typed);
+        terminal.expect(said);
+        assert_eq!(terminal.exit_code(), code);
     }
 }
 

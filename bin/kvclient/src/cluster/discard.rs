@@ -1,0 +1,78 @@
+//! `cluster discard`: the operator names the server whose copies are wrong, where copies differ.
+//!
+//! ```text
+//! discard SERVER   who differs from whom, and what the server will do ──▶ yes? ──▶ done
+//! ```
+//!
+//! The ECS gets the id of the server that was shown, so an address cannot come to mean another.
+
+use client::Coordinator;
+use cluster::Level;
+use cluster::coordinator::{self, Difference, ServerStatus};
+
+use super::confirmation::confirm;
+use super::status::difference_line;
+use super::{ask, printable, request_json};
+use crate::answer::Answer;
+use crate::exit_status::Status;
+
+/// Shows where the server called `name` differs, and discards those copies if the operator agrees.
+pub(super) fn run(
+    coordinator: &mut Coordinator,
+    name: &str,
+    is_agreed: bool,
+) -> Result<Answer, Answer> {
+    let status: coordinator::Status = request_json(coordinator, "status")?;
+    // An older ECS has a lower level too.
+    if status.level < Some(Level::COPY_MARKS) {
+        let message = format!(
+            "this needs format level {}: upgrade all servers and the ECS, and run `cluster raise-level` if the level is held",
+            Level::COPY_MARKS.0
+        );
+        return Err(Answer::failed(Status::Refused, message));
+    }
+    let server = find_server(&status.servers, name)?;
+    let address = printable(&server.address);
+    let is_involved = |it: &&Difference| it.server == server.id || it.primary == server.id;
+    let (own, others): (Vec<_>, Vec<_>) = status.differences.iter().partition(is_involved);
+    if own.is_empty() {
+        let mut lines: Vec<String> = others.into_iter().map(difference_line).collect();
+        lines.push(format!("nothing to discard: no copy of {address} is known to differ"));
+        return Ok(Answer::table(lines, None));
+    }
+
+    let mut lines: Vec<String> = own.iter().copied().map(difference_line).collect();
+    lines.push(String::new());
+    lines.push(format!(
+        "{address} drops its copies of these slots, and copies them anew. Its files stay in a new folder aside-<time> in its data folder"
+    ));
+    if own.iter().any(|it| it.primary == server.id) {
+        lines.push("where it is the primary, a server that differs from it takes over".to_owned());
+    }
+    lines.push(String::new());
+    if !is_agreed {
+        confirm(&lines, &format!("Writes that only {address} has will no longer be served."))?;
+    }
+    ask(coordinator, &format!("discard {} lose_data", server.id))?;
+    lines.push("done: `cluster watch` shows how the copies are made".to_owned());
+    Ok(Answer::table(lines, None))
+}
+
+/// Returns the server called `name`: by its id, a beginning of it, its address or its host name.
+fn find_server<'s>(servers: &'s [ServerStatus], name: &str) -> Result<&'s ServerStatus, Answer> {
+    let is_named = |server: &&ServerStatus| {
+        server.address == name
+            || server.name.as_deref() == Some(name)
+            || (!name.is_empty() && server.id.to_string().starts_with(name))
+    };
+    let found: Vec<_> = servers.iter().filter(is_named).collect();
+    let why = match *found {
+        [server] => return Ok(server),
+        [] => "no such server".to_owned(),
+        [..] => {
+            let ids: Vec<String> = found.iter().map(|server| server.id.to_string()).collect();
+            format!("more than one server is called so: {}", ids.join(" "))
+        }
+    };
+    Err(Answer::failed(Status::Refused, format!("{}: {why}", printable(name))))
+}
