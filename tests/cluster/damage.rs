@@ -18,7 +18,7 @@ use hashring::{Ring, Token};
 /// Small files, and no cache that could hide their damage.
 const FLAGS: [&str; 2] = ["--file-bytes=1048576", "--cache-bytes=0"];
 
-fn slot_of(key: &str) -> u16 {
+pub(super) fn slot_of(key: &str) -> u16 {
     Ring::new(SLOT_COUNT).slot_of(Token::of_key(key.as_bytes())).index()
 }
 

@@ -8,6 +8,8 @@ use harness::shim::Shim;
 use harness::{Cluster, Launch, Server, Setup, eventually, figure};
 use std::fs;
 
+use crate::cluster::differing_copies::{SCRUBS, lose_key};
+
 const METRICS: [&str; 2] = ["--metrics-port", "0"];
 
 fn setup(count: usize) -> Setup {
@@ -144,6 +146,20 @@ fn a_damaged_file_is_critical() {
     eventually("the file is counted", || server.ask("info").contains(" damage_found 1 "));
     let Some(prometheus) = Prometheus::watch([&server], None) else { return };
     prometheus.expect(&["DamageRemains!"]);
+}
+
+#[test]
+fn copies_that_differ_are_critical_until_they_are_equal() {
+    let mut cluster = setup(3).with_servers(&SCRUBS).start();
+    let mut client = cluster.client(harness::wait::DEADLINE);
+    assert!(client.put(b"victim", b"first").is_done());
+    let replica = cluster.members("victim")[1];
+    lose_key(&mut cluster.servers[replica], "victim");
+    let targets = cluster.servers.iter().chain(cluster.nodes());
+    let Some(prometheus) = Prometheus::watch(targets, None) else { return };
+    prometheus.expect(&["CopiesDiffer!"]);
+    assert!(client.put(b"victim", b"again").is_done());
+    prometheus.expect(&[]);
 }
 
 #[test]

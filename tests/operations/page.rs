@@ -7,6 +7,8 @@ use harness::wait::DEADLINE;
 use harness::{Cluster, Launch, Setup, eventually, kvclient};
 use serde_json::json;
 
+use crate::cluster::differing_copies::{SCRUBS, lose_key};
+
 const PAGE: [&str; 2] = ["--page-port", "0"];
 
 /// Servers on the ring, as it is drawn.
@@ -159,6 +161,23 @@ fn the_page_shows_the_keys_of_each_database_and_the_last_backup() {
         .wait_until(&format!("{data} === 'Database 0: 3 keysDatabase 15: 1 keyLast backup: none'"));
     kvclient(&cluster.servers[0], &["backup", "--to", "/dev/null"]).succeeded();
     browser.wait_until(&format!(r"/Last backup: \w+ \d+, \d+(?!.*without)/.test({data})"));
+}
+
+#[test]
+fn the_page_says_whose_copies_differ() {
+    let mut cluster = Setup::of(3).with_ecs(&PAGE).with_servers(&SCRUBS).start();
+    let Some(mut browser) = open(&cluster) else { return };
+    assert!(cluster.client(DEADLINE).put(b"victim", b"value").is_done());
+    let replica = cluster.members("victim")[1];
+    lose_key(&mut cluster.servers[replica], "victim");
+    browser
+        .wait_until("document.querySelector('#verdict.bad h2')?.textContent === 'Copies differ'");
+    let address = cluster.servers[replica].address();
+    browser.wait_until(&format!(
+        "document.querySelector('#verdict p').textContent.includes('{address}')"
+    ));
+    browser
+        .wait_until("document.querySelector('#warnings').textContent.includes('cluster discard')");
 }
 
 #[test]

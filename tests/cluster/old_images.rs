@@ -1,0 +1,181 @@
+//! A server starts from an old image of its folder, as after the restore of a virtual machine.
+//! Its copies do not win. `differing_copies` has the case in which they take writes.
+
+use std::fs;
+use std::process::Command;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use harness::cluster::SLOT_COUNT;
+use harness::{Cluster, Server, Setup, eventually, figure, folder, run};
+use rustix::process::Signal;
+use tempfile::TempDir;
+
+use super::known_data::{Data, Round};
+
+/// The index of the server that is restored.
+pub(super) const RESTORED: usize = 0;
+
+/// A rejoin grace that a test outlasts.
+pub(super) const SHORT_GRACE: [&str; 1] = ["--rejoin-grace-ms=1000"];
+
+/// A rejoin grace that no test outlasts.
+pub(super) const LONG_GRACE: [&str; 1] = ["--rejoin-grace-ms=600000"];
+
+/// Longer than a server of the default timers takes to remove two silent members.
+const FAILOVER: Duration = Duration::from_secs(3);
+
+/// A cluster, and an image of one server's folder that lacks the last round of writes.
+pub(super) struct Imaged {
+    pub(super) cluster: Cluster,
+    image: TempDir,
+    /// What the image has.
+    pub(super) old: Data,
+    /// What was acknowledged.
+    pub(super) new: Data,
+}
+
+impl Imaged {
+    pub(super) fn start(setup: Setup) -> Self {
+        let cluster = setup.start();
+        let server = &cluster.servers[RESTORED];
+        let old = Data::default().write(Round::Old, server);
+        cluster.wait_until_level();
+        let image = folder();
+        server.pause();
+        run(Command::new("cp").arg("-a").arg(server.dir()).arg(image.path().join("data")))
+            .succeeded();
+        server.signal(Signal::CONT);
+        let new = old.write(Round::New, server);
+        cluster.wait_until_level();
+        Self { cluster, image, old, new }
+    }
+
+    /// Kills all servers at one moment, so that none has another removed.
+    pub(super) fn kill_all(&mut self) {
+        self.cluster.servers.iter().for_each(|server| server.signal(Signal::STOP));
+        self.cluster.servers.iter_mut().for_each(Server::kill);
+    }
+
+    /// Starts the server that has ended on the image of its folder.
+    fn restore(&mut self) {
+        let server = &mut self.cluster.servers[RESTORED];
+        fs::remove_dir_all(server.dir()).unwrap();
+        fs::rename(self.image.path().join("data"), server.dir()).unwrap();
+        server.start_again();
+    }
+
+    /// Kills all servers, starts the image, and waits until it serves its old data alone.
+    pub(super) fn serve_image_alone(&mut self) {
+        // Only stored commit points show that a server is ahead. A backup stores them.
+        for server in &self.cluster.servers {
+            let home = folder();
+            let reply = server.ask(&format!("backup {}", home.path().join("backup").display()));
+            assert!(reply.starts_with("backup_success"), "{reply}");
+        }
+        self.kill_all();
+        self.restore();
+        let server = &self.cluster.servers[RESTORED];
+        eventually("the image serves alone", || {
+            self.cluster.status().slots.without_backup == usize::from(SLOT_COUNT)
+        });
+        self.old.assert_served(server);
+    }
+
+    /// Starts all servers that have ended, at once.
+    pub(super) fn start_others(&mut self) {
+        thread::scope(|scope| {
+            for server in self.cluster.servers.iter_mut().filter(|server| !server.is_running()) {
+                scope.spawn(|| server.start_again());
+            }
+        });
+    }
+
+    /// Starts the image, and the other servers `delay` later. Asserts that no old value is served meanwhile.
+    fn restore_before_others(&mut self, delay: Duration) {
+        let began_at = Instant::now();
+        self.restore();
+        let (restored, others) = self.cluster.servers.split_at_mut(RESTORED + 1);
+        thread::scope(|scope| {
+            let start_later = |server: &mut Server| {
+                eventually("the others are due", || began_at.elapsed() >= delay);
+                server.start_again();
+            };
+            let starts: Vec<_> =
+                others.iter_mut().map(|server| scope.spawn(move || start_later(server))).collect();
+            eventually("the others have started", || {
+                self.new.assert_nothing_else_is_served(&restored[RESTORED]);
+                starts.iter().all(|start| start.is_finished())
+            });
+        });
+    }
+
+    /// Asserts that no old value is served until the cluster is healthy, and that no copy has one then.
+    fn assert_image_loses(mut self) {
+        eventually("all slots have their copies", || {
+            self.cluster.running().for_each(|it| self.new.assert_nothing_else_is_served(it));
+            let status = self.cluster.status();
+            let is_back = |server: &Server| {
+                let address = server.address().to_string();
+                status.servers.iter().any(|it| it.address == address && it.is_seen)
+                    && figure(&server.ask("info"), "slots_readable") == u64::from(SLOT_COUNT)
+            };
+            status.slots.complete == usize::from(SLOT_COUNT) && self.cluster.running().all(is_back)
+        });
+        self.new.assert_in_all_copies(&mut self.cluster);
+    }
+}
+
+#[test]
+fn an_old_image_that_starts_8_s_before_the_others_serves_nothing_old_r100() {
+    let mut imaged = Imaged::start(Setup::of(3));
+    imaged.kill_all();
+    imaged.restore_before_others(Duration::from_secs(8));
+    imaged.assert_image_loses();
+}
+
+#[test]
+fn an_old_image_of_the_only_member_serves_nothing_old_r101() {
+    let mut imaged = Imaged::start(Setup::of(3).with_ecs(&LONG_GRACE));
+    for server in imaged.cluster.servers.iter_mut().rev() {
+        assert_eq!(server.terminate().code(), Some(0));
+    }
+    assert_eq!(imaged.cluster.status().slots.without_backup, usize::from(SLOT_COUNT));
+    // The ECS must remember whom the slots have lost.
+    imaged.cluster.ecs.kill();
+    imaged.cluster.ecs.start_again();
+    imaged.restore_before_others(FAILOVER);
+    imaged.assert_image_loses();
+}
+
+#[test]
+fn an_old_image_that_returns_after_its_removal_catches_up_r100() {
+    let mut imaged = Imaged::start(Setup::of(3).with_ecs(&LONG_GRACE));
+    imaged.cluster.servers[RESTORED].kill();
+    eventually("the server is removed", || {
+        imaged.cluster.status().slots.short_of_copies == usize::from(SLOT_COUNT)
+    });
+    imaged.restore();
+    imaged.assert_image_loses();
+}
+
+#[test]
+fn an_old_image_that_returns_as_a_member_catches_up_r100() {
+    let mut imaged = Imaged::start(Setup::steady(3).with_ecs(&LONG_GRACE));
+    imaged.cluster.servers[RESTORED].kill();
+    imaged.restore();
+    let server = &imaged.cluster.servers[RESTORED];
+    eventually("the member resigns", || {
+        imaged.new.assert_nothing_else_is_served(server);
+        server.log().contains("this server lacks acknowledged writes")
+    });
+    imaged.assert_image_loses();
+}
+
+#[test]
+fn an_old_image_that_has_served_alone_without_a_write_is_replaced_r101() {
+    let mut imaged = Imaged::start(Setup::of(3).with_ecs(&SHORT_GRACE));
+    imaged.serve_image_alone();
+    imaged.start_others();
+    imaged.new.assert_in_all_copies(&mut imaged.cluster);
+}
