@@ -6,6 +6,7 @@ use std::thread;
 
 use cluster::Level;
 use harness::binaries::released;
+use harness::crowd::Progress;
 use harness::oracle::End;
 use harness::resp::Resp;
 use harness::wait::{DEADLINE, skip};
@@ -51,7 +52,7 @@ impl Process {
 }
 
 /// Returns a released cluster with an expiring field and notifications.
-fn released_group(old: &Path) -> Cluster {
+pub(super) fn released_group(old: &Path) -> Cluster {
     let mut cluster = Setup::of(0).of_version(old).with_nodes(3).start_only();
     (1..3).for_each(|index| Process::Node(index).restart(&mut cluster, Some(old)));
     for _ in 0..3 {
@@ -67,9 +68,34 @@ fn released_group(old: &Path) -> Cluster {
     cluster
 }
 
-fn wait_until_healthy(cluster: &Cluster) {
+pub(super) fn wait_until_healthy(cluster: &Cluster) {
     cluster.wait_until_level();
     kvclient(&cluster.servers[0], &["cluster", "health", "--wait", "150"]).succeeded();
+}
+
+/// Returns all processes, in the order in which the manual upgrades them.
+fn servers_then_nodes() -> Vec<Process> {
+    [[0, 1, 2].map(Process::Server), [0, 1, 2].map(Process::Node)].concat()
+}
+
+/// Upgrades one process after the other, and holds the cluster at `level`.
+pub(super) fn upgrade_held(cluster: &mut Cluster, level: Level, progress: &Progress) {
+    let flag = format!("--max-format-level={}", level.0);
+    for process in servers_then_nodes() {
+        let hold = matches!(process, Process::Node(_)).then_some(flag.as_str());
+        process.restart_with(cluster, None, hold);
+        wait_until_healthy(cluster);
+        progress.wait_for(20);
+    }
+}
+
+/// Starts one process after the other with the programs in `old`, the nodes first.
+pub(super) fn take_back(cluster: &mut Cluster, old: &Path, progress: &Progress) {
+    for process in servers_then_nodes().into_iter().rev() {
+        process.restart(cluster, Some(old));
+        wait_until_healthy(cluster);
+        progress.wait_for(20);
+    }
 }
 
 #[test]
@@ -144,14 +170,8 @@ fn a_held_cluster_is_upgraded_used_and_taken_back_server_by_server_r48() {
         return skip("this clone has no history to build the released version from");
     };
     let mut cluster = released_group(&old);
-    let all = [[0, 1, 2].map(Process::Server), [0, 1, 2].map(Process::Node)].concat();
     assert_serves_while(&mut cluster, DEADLINE, |cluster, progress| {
-        for process in &all {
-            let hold = matches!(process, Process::Node(_)).then_some("--max-format-level=5");
-            process.restart_with(cluster, None, hold);
-            wait_until_healthy(cluster);
-            progress.wait_for(20);
-        }
+        upgrade_held(cluster, Level::EVENTS, progress);
         let client = &mut Resp::connect(cluster.servers[0].address());
         ask(client, &format!("SETRANGE large 0 {}", "x".repeat(100_000)));
         for number in 0..50 {
@@ -163,11 +183,7 @@ fn a_held_cluster_is_upgraded_used_and_taken_back_server_by_server_r48() {
         assert!(client.last_of("CONFIG SET maxmemory 1gb").contains("needs Ringcask 0.1.13"));
         assert_eq!(cluster.status().level, Some(Level::EVENTS));
 
-        for process in all.iter().rev() {
-            process.restart(cluster, Some(&old));
-            wait_until_healthy(cluster);
-            progress.wait_for(20);
-        }
+        take_back(cluster, &old, progress);
         let client = &mut Resp::connect(cluster.servers[1].address());
         assert_eq!(client.last_of("STRLEN large"), ":100000");
         assert_eq!(client.last_of("LLEN backlog"), ":50");

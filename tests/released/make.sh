@@ -3,7 +3,7 @@
 #
 #   tests/released/make.sh BINARIES FOLDER
 #
-# BINARIES is the folder of `kvserver`, `ecs` and `kvclient` of that version, 0.1.12 or later. FOLDER is new, and is named after the commit. It gets:
+# BINARIES is the folder of `kvserver`, `ecs` and `kvclient` of that version, 0.1.13 or later. FOLDER is new, and is named after the commit. It gets:
 #
 #   {stopped,killed}/alone     a standalone server
 #   {stopped,killed}/cluster   three servers and their ECS
@@ -51,14 +51,23 @@ reads() {
     for key in $keys $(seq -f 'key%.0f' 0 49); do printf 'read %s\n' "$key"; done
 }
 
-# Sends each line of words as a Redis request, and prints the replies. Fails if one is an error.
-ask_redis() {
-    local LC_ALL=C words word
-    while read -ra words; do
-        printf '*%d\r\n' "${#words[@]}"
-        for word in "${words[@]}"; do printf '$%d\r\n%s\r\n' "${#word}" "$word"; done
-    done | nc -N "${at%:*}" "${at#*:}" | tee "$work/replies"
+# encode WORD...: prints a Redis request.
+encode() {
+    local LC_ALL=C word
+    printf '*%d\r\n' $#
+    for word; do printf '$%d\r\n%s\r\n' "${#word}" "$word"; done
+}
+
+# Sends encoded requests, and prints the replies. Fails if one is an error.
+send_redis() {
+    nc -N "${at%:*}" "${at#*:}" | tee "$work/replies"
     ! grep -a '^-[A-Z]' "$work/replies" >&2
+}
+
+# Does the same with a request for each line of words.
+ask_redis() {
+    local LC_ALL=C words
+    while read -ra words; do encode "${words[@]}"; done | send_redis
 }
 
 # Each type twice: within its head, and with several pages of 1 KiB. Expiries are in the year 2128.
@@ -132,6 +141,32 @@ HEXPIRE fields:due 60 FIELDS 1 only
 END
 }
 
+# Strings in pages, a list with elements in both buffers of its head, and a key of the greatest length.
+long_writes() {
+    local members=(element-of-a-long-list-{1..100})
+    cat <<END
+SET long:string $(printf '%016500d' 1)
+SETRANGE long:string 990 across-two-chunks
+APPEND long:string appended
+PEXPIREAT long:string 5000000000007
+SETBIT long:bits 7 1
+SETBIT long:bits 200000 1
+RPUSH long:list ${members[*]}
+LPUSH long:list left1 left2 left3
+RPUSH long:list right1 right2 right3
+LPOP long:list
+RPOP long:list
+SET $(printf '%04096d' 4) long-key
+END
+}
+
+# A library of functions and the empty key, which lines of words cannot express.
+encoded_writes() {
+    encode FUNCTION LOAD "#!lua name=sums
+redis.register_function('add', function(keys, args) return redis.call('incrby', keys[1], args[1]) end)"
+    encode SET '' empty-key
+}
+
 redis_reads() {
     local size
     for size in small paged; do
@@ -154,6 +189,13 @@ XINFO GROUPS empty:stream
 MGET pair1 pair2 counter bits expiring city bytes empty
 PEXPIRETIME expiring
 EXISTS expired renamed
+GET long:string
+PEXPIRETIME long:string
+STRLEN long:bits
+BITCOUNT long:bits
+BITPOS long:bits 1 1
+LRANGE long:list 0 -1
+GET $(printf '%04096d' 4)
 SELECT 1
 GET counter
 PEXPIRETIME counter
@@ -166,11 +208,18 @@ HGETALL small:hash
 END
 }
 
-# record FOLDER SERVER...: writes Redis's types, and keeps what the servers then answer.
+# record FOLDER SERVER...: writes Redis's types and the settings of caches, and keeps what the servers then answer.
 record() {
     local at=$2
     redis_writes | ask_redis >/dev/null
     field_writes | ask_redis >/dev/null
+    long_writes | ask_redis >/dev/null
+    encoded_writes | send_redis >/dev/null
+    # Neither limit is reached.
+    echo CONFIG SET maxmemory 1gb maxmemory-policy volatile-lfu | ask_redis >/dev/null
+    "$binaries/kvclient" -s "$at" cache --database 1 --maxmemory 64MiB --policy allkeys-lru >/dev/null
+    # This leaves the file `scrub`.
+    "$binaries/kvclient" -s "$at" cluster verify >/dev/null
     ask_redis <redis-reads >"$1/redis-replies"
     for at in "${@:2}"; do reads | ask; done >"$work/lines"
     grep -av ^server_ "$work/lines" | sort -u >"$1/replies"

@@ -6,9 +6,10 @@ use super::cluster::{Cluster, SLOT_COUNT};
 use super::{Server, eventually, figure, records};
 use bitcask::reserved::PREFIX;
 use bitcask::{Config, SlotId, Store};
-use names::PagesId;
+use names::{FieldExpiry, PagesId};
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::SystemTime;
 
 /// Opens the folder of a server that has ended.
 fn open(folder: &Path) -> Store {
@@ -26,7 +27,7 @@ pub fn held(folder: &Path, key: &str) -> Option<String> {
 }
 
 /// Returns whether a running server has records that it will delete by itself: those of a
-/// transaction that is not settled, or pages without a head.
+/// transaction that is not settled, pages without a head, or expired fields of a hash.
 fn has_garbage(server: &Server) -> bool {
     let folder = tempfile::tempdir_in(server.dir().parent().unwrap()).unwrap();
     let backup = folder.path().join("backup");
@@ -36,6 +37,11 @@ fn has_garbage(server: &Server) -> bool {
     let slots = (0..SLOT_COUNT).filter_map(SlotId::new).filter(|slot| store.has_slot(*slot));
     let all: records::Copy = slots.flat_map(|slot| records::read(&store, slot).unwrap()).collect();
     let owned: Vec<_> = all.values().filter_map(|(_, value)| PagesId::in_head(value)).collect();
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap();
+    let mut expiries = all.values().filter_map(|(_, value)| FieldExpiry::in_head(value));
+    if expiries.any(|expiry| u128::from(expiry.first_ms) <= now.as_millis()) {
+        return true;
+    }
     all.keys().any(|name| {
         let is_vote_or_commit = matches!(name.strip_prefix(&PREFIX), Some([b'v' | b'c', ..]));
         is_vote_or_commit || PagesId::in_name(name).is_some_and(|id| !owned.contains(&id))
