@@ -13,7 +13,7 @@ use std::ops::Bound;
 
 use cluster::{Bytes, Lsn, Record, RecordName, Refused, SlotId};
 
-use super::{Held, Name, SimStorage, Slot, name};
+use super::{Ends, Held, Name, SimStorage, Slot, name};
 
 /// The damage of one slot.
 #[derive(Clone, Debug, Default)]
@@ -120,8 +120,8 @@ impl SimStorage {
         let mut held = s.held.iter().rev().filter(|((_, key), _)| *key == record.key);
         match held.next() {
             Some(((lsn, _), _)) if *lsn >= record.lsn => false,
-            Some((_, older)) if older.record.value.is_some() => true,
-            _ => record.value.is_some(),
+            Some((_, older)) if !older.record.is_over(self.now_ms) => true,
+            _ => !record.is_over(self.now_ms),
         }
     }
 
