@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::{
-    Action, Change, CopyState, Epoch, Event, FromEcs, Lsn, Mark, Marks, Slot, SlotMessage,
+    Action, Change, CopyState, Epoch, Event, FromEcs, Lsn, Mark, Marks, Slot, SlotMessage, State,
     Storage as _,
 };
 use hashring::Ring;
@@ -31,13 +31,15 @@ fn has_deposed(host: &Host) -> bool {
 
 #[test]
 fn a_restarted_replica_replaces_its_last_other_member_only_after_the_rejoin_grace_r100() {
-    let (mut host, _) = replica(held(1, B, &[ME], None));
-    host.restart();
-    host.step(Event::FromEcs(FromEcs::RejoinGrace(Duration::from_secs(20))));
-    wait_with_ecs(&mut host, 19);
-    assert!(!has_deposed(&host));
-    wait_with_ecs(&mut host, 2);
-    assert!(has_deposed(&host));
+    assert_holds_unless_planted("a restarted server removes the last other member", || {
+        let (mut host, _) = replica(held(1, B, &[ME], None));
+        host.restart();
+        host.step(Event::FromEcs(FromEcs::RejoinGrace(Duration::from_secs(20))));
+        wait_with_ecs(&mut host, 19);
+        let has_waited = !has_deposed(&host);
+        wait_with_ecs(&mut host, 2);
+        has_waited && has_deposed(&host)
+    });
 }
 
 #[test]
@@ -64,6 +66,22 @@ fn a_copy_that_is_ahead_stays_although_the_ring_does_not_ask_for_it_r101() {
         host.change_ring(ring, vec![(slot(0), marked(CopyState::Ahead))]);
         wait_with_ecs(&mut host, 3);
         host.storage.newest(slot(0), b"a").is_some()
+    });
+}
+
+#[test]
+fn a_learner_whose_history_was_replaced_begins_anew_r101() {
+    assert_holds_unless_planted("a copy of another history continued", || {
+        let (mut host, _) = replica(held(1, B, &[ME], None));
+        let marks = Marks { replaced_in: Epoch(3), ..Marks::NONE };
+        let listed = Slot { term: Epoch(3), marks, ..held(4, ME, &[], Some(B)) };
+        host.change(vec![], vec![(slot(0), listed)]);
+        host.wait(Duration::from_millis(50));
+        // `B` has served an empty image in epoch 2.
+        let commit = Epoch(2).lsn(0);
+        let state = State { commit, is_empty: true, is_last: true, ..State::default() };
+        host.tell(host.out(B), 4, SlotMessage::State(state));
+        host.sent().contains(&SlotMessage::Fresh)
     });
 }
 

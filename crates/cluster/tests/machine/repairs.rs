@@ -165,7 +165,8 @@ fn unverified(listed: Slot) -> Host {
 fn an_unverified_replica_does_not_replace_the_only_other_member_r81() {
     assert_holds_unless_planted("an unverified copy removes the last other member", || {
         let mut host = unverified(held(1, B, &[ME], None));
-        for _ in 0..30 {
+        // Longer than the rejoin grace, for which any restarted server waits (R100).
+        for _ in 0..130 {
             host.hear_ecs();
             host.wait(Duration::from_millis(100));
         }

@@ -7,7 +7,14 @@ use sim::report::Report;
 use sim::run;
 
 /// Defects that whole clusters find, each with its seed from `simulate --images mutants`.
-const FOUND_BY: &[(&str, u64)] = &[];
+const FOUND_BY: &[(&str, u64)] = &[
+    ("an outdated member stays", 1),
+    ("a restarted only member serves at once", 88),
+    ("absent copies not checked", 22),
+    ("a copy with new writes gives way", 22),
+    ("a difference not reported", 1),
+    ("a wrong copy dropped before it is set aside", 1),
+];
 
 /// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
 const SEED_COUNT: u64 = 100;
