@@ -17,6 +17,15 @@ fn marked(state: CopyState) -> Slot {
     Slot { marks: Marks { copies: vec![mark], ..Marks::NONE }, ..held(2, B, &[C], None) }
 }
 
+/// Returns the only replica of `B` after a restart, before it has heard `B`.
+fn restarted_replica() -> Host {
+    let (mut host, _) = replica(held(1, B, &[ME], None));
+    host.restart();
+    host.wait(Duration::from_millis(20));
+    host.connect_all();
+    host
+}
+
 fn wait_with_ecs(host: &mut Host, seconds: u64) {
     for _ in 0..10 * seconds {
         host.settle();
@@ -32,8 +41,7 @@ fn has_deposed(host: &Host) -> bool {
 #[test]
 fn a_restarted_replica_replaces_its_last_other_member_only_after_the_rejoin_grace_r100() {
     assert_holds_unless_planted("a restarted server removes the last other member", || {
-        let (mut host, _) = replica(held(1, B, &[ME], None));
-        host.restart();
+        let mut host = restarted_replica();
         host.step(Event::FromEcs(FromEcs::RejoinGrace(Duration::from_secs(20))));
         wait_with_ecs(&mut host, 19);
         let has_waited = !has_deposed(&host);
@@ -44,8 +52,7 @@ fn a_restarted_replica_replaces_its_last_other_member_only_after_the_rejoin_grac
 
 #[test]
 fn a_restarted_replica_that_its_primary_has_accepted_takes_over_at_once_p8() {
-    let (mut host, _) = replica(held(1, B, &[ME], None));
-    host.restart();
+    let mut host = restarted_replica();
     let link = host.greet(B);
     let commit = Epoch(1).lsn(2);
     let floor = Lsn(0);

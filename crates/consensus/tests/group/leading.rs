@@ -28,7 +28,8 @@ fn without_a_majority_nothing_is_told_and_decisions_resume_with_it_r32() {
         bench.wait(2 * SECOND);
         bench.register(bench.leader().unwrap(), 2);
         bench.wait(Duration::ZERO);
-        was_silent && told_count(&bench) == 1
+        // A registration is answered with the rejoin grace and the map.
+        was_silent && told_count(&bench) == 2
     });
 }
 
@@ -182,7 +183,7 @@ fn replies_behind_a_hung_disk_are_limited() {
         bench.register(0, 1);
         bench.node(0).is_backlogged()
     });
-    assert!(count.is_some_and(|count| count > 100), "{count:?}");
+    assert_eq!(count, Some(86), "256 actions may wait, and each registration adds three");
     bench.wait(3 * SECOND);
     assert!(!bench.node(0).is_backlogged());
 }
