@@ -9,7 +9,7 @@ use cluster::{
 use hashring::Ring;
 
 use crate::host::{B, C, Host, ME, held, slot};
-use crate::repairs::{assert_holds_unless_planted, replica};
+use crate::repairs::{assert_holds_unless_planted, replica, restarted};
 
 /// Returns a slot of `B` and `C`, in which this server's copy has a mark.
 fn marked(state: CopyState) -> Slot {
@@ -19,11 +19,7 @@ fn marked(state: CopyState) -> Slot {
 
 /// Returns the only replica of `B` after a restart, before it has heard `B`.
 fn restarted_replica() -> Host {
-    let (mut host, _) = replica(held(1, B, &[ME], None));
-    host.restart();
-    host.wait(Duration::from_millis(20));
-    host.connect_all();
-    host
+    restarted(held(1, B, &[ME], None), |_| {})
 }
 
 fn wait_with_ecs(host: &mut Host, seconds: u64) {

@@ -49,7 +49,7 @@ fn scrubbed(backups: &[ServerId]) -> Host {
 /// Lets time pass while the ECS answers all requests, and changes nothing.
 fn wait(host: &mut Host, time: Duration) {
     let step = Duration::from_millis(100);
-    for _ in 0..time.div_duration_f64(step) as usize {
+    for _ in 0..time.as_millis() / step.as_millis() {
         host.wait(step);
         host.settle();
     }

@@ -150,11 +150,18 @@ fn a_primary_reads_its_own_copy_before_a_learner_drops_an_old_one_r80() {
 
 /// Returns the replica of [`replica`] after a restart that has missed the record of `b`.
 fn unverified(listed: Slot) -> Host {
+    restarted(listed, |host| {
+        host.storage.inner.hide(slot(0), &record(1, 2, "b", 9));
+    })
+}
+
+/// Returns the replica of [`replica`] after it was killed, `while_down` has run, and it has started.
+pub fn restarted(listed: Slot, while_down: fn(&mut Host)) -> Host {
     let (mut host, _) = replica(listed);
     let position = host.storage.appended();
     host.storage.inner.synced(position);
     host.storage.inner.crash(Crash::Kill);
-    host.storage.inner.hide(slot(0), &record(1, 2, "b", 9));
+    while_down(&mut host);
     host.restart();
     host.wait(Duration::from_millis(20));
     host.connect_all();
