@@ -168,6 +168,14 @@ pub fn restarted(listed: Slot, while_down: fn(&mut Host)) -> Host {
     host
 }
 
+/// Damage can uncover an uncommitted record of the same key, which the copy does not serve.
+#[test]
+fn the_checker_counts_a_hidden_record_as_the_newest_of_an_unverified_copy_r81() {
+    let host = unverified(held(1, B, &[ME], None));
+    assert!(host.machine.is_unverified(slot(0)) && host.storage.newest(slot(0), b"b").is_none());
+    assert_eq!(host.storage.inner.newest_of(slot(0), b"b"), Some(Epoch(1).lsn(2)));
+}
+
 #[test]
 fn an_unverified_replica_does_not_replace_the_only_other_member_r81() {
     assert_holds_unless_planted("an unverified copy removes the last other member", || {

@@ -15,7 +15,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("sent before it is synced", 9),
     ("a snapshot without term and vote", 7),
     ("a snapshot of the coordinator's map", 2),
-    ("a server turns back to an older leader", 2),
+    ("a server turns back to an older leader", 12),
     ("a follower announces that it leads", 1),
     ("an empty folder takes a lost node's id", 17),
     ("an old group followed", 67),

@@ -47,13 +47,6 @@ fn a_primary_that_loses_a_tombstone_and_its_floor_in_one_crash_makes_whole_copie
 }
 
 #[test]
-fn an_uncommitted_record_that_damage_uncovers_is_never_served_r81() {
-    let report = run::run(&Plan::with_rot(3_032_430_555_886_762_013));
-    assert!(report.violation.is_none(), "{:?}", report.violation);
-    assert_eq!(report.excused, 0);
-}
-
-#[test]
 fn an_empty_slot_whose_only_member_was_unverified_waits_for_an_operator_r81() {
     let report = run::run(&Plan::with_rot(1_436_528_359_884_583_812));
     assert!(report.violation.is_none() && report.excused > 0, "{:?}", report.violation);

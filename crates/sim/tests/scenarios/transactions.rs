@@ -44,7 +44,7 @@ const FOUND_BY_LISTS: &[(&str, &str, u64)] = &[
     ("pages left in another slot", "R51", 1),
     ("a page changed without its head", "R52", 1),
     ("pending pages overlooked", "R52", 1),
-    ("a page newer than its head refused", "R52", 50),
+    ("a page newer than its head refused", "R52", 143),
     ("a group appended record by record", "R52", 25),
     ("a group sent record by record", "R52", 30),
     ("pages read without a second look", "R53", 3),
