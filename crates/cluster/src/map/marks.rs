@@ -21,7 +21,7 @@ pub struct Marks {
     /// At most one mark for each server, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<Mark>,
-    /// The epoch in which one history of the slot last replaced another. An unmarked copy from
+    /// The epoch in which one history of the slot last replaced another. Any copy from
     /// before it may belong to the replaced history, and is not continued.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub replaced_in: Epoch,
@@ -144,14 +144,15 @@ impl Marks {
     /// Returns whether a learner's old copy with this commit point may belong to another history than
     /// the primary's: one that was replaced, or one that a marked copy has more of.
     pub(crate) fn is_of_other_history(&self, server: ServerId, commit: Lsn) -> bool {
-        let is_replaced = commit > Lsn(0) && commit < self.replaced_in.lsn(0);
+        // A mark says nothing here: its server may have been a learner in the replaced history.
+        let is_replaced = commit < self.replaced_in.lsn(0);
         let is_beyond_log = |mark: &Mark| {
             mark.state == CopyState::Unchecked
                 && commit > mark.log_end
                 && commit < mark.checked_in.lsn(0)
         };
-        self.of(server).is_none()
-            && (is_replaced || self.copies.iter().any(is_beyond_log))
+        let is_unmarked = self.of(server).is_none();
+        (is_replaced || is_unmarked && self.copies.iter().any(is_beyond_log))
             && !mutant!("a copy of another history continued")
     }
 

@@ -72,20 +72,32 @@ fn a_copy_that_is_ahead_stays_although_the_ring_does_not_ask_for_it_r101() {
     });
 }
 
+/// Returns whether `B` must begin anew as a learner, after a history was replaced in epoch 3.
+fn begins_anew(copies: Vec<Mark>, state: State) -> bool {
+    let (mut host, _) = replica(held(1, B, &[ME], None));
+    let marks = Marks { copies, replaced_in: Epoch(3) };
+    let listed = Slot { term: Epoch(3), marks, ..held(4, ME, &[], Some(B)) };
+    host.change(vec![], vec![(slot(0), listed)]);
+    host.wait(Duration::from_millis(50));
+    host.tell(host.out(B), 4, SlotMessage::State(State { is_last: true, ..state }));
+    host.sent().contains(&SlotMessage::Fresh)
+}
+
 #[test]
 fn a_learner_whose_history_was_replaced_begins_anew_r101() {
     assert_holds_unless_planted("a copy of another history continued", || {
-        let (mut host, _) = replica(held(1, B, &[ME], None));
-        let marks = Marks { replaced_in: Epoch(3), ..Marks::NONE };
-        let listed = Slot { term: Epoch(3), marks, ..held(4, ME, &[], Some(B)) };
-        host.change(vec![], vec![(slot(0), listed)]);
-        host.wait(Duration::from_millis(50));
         // `B` has served an empty image in epoch 2.
-        let commit = Epoch(2).lsn(0);
-        let state = State { commit, is_empty: true, is_last: true, ..State::default() };
-        host.tell(host.out(B), 4, SlotMessage::State(state));
-        host.sent().contains(&SlotMessage::Fresh)
+        begins_anew(vec![], State { commit: Epoch(2).lsn(0), is_empty: true, ..State::default() })
     });
+}
+
+#[test]
+fn a_copy_that_was_made_from_the_replaced_history_begins_anew_r101() {
+    let unfinished = State { commit: Lsn(0), is_empty: false, ..State::default() };
+    assert!(begins_anew(vec![], unfinished));
+    let mark = Mark { checked_in: Epoch(3), ..Mark::new(B, CopyState::Absent) };
+    let finished = State { commit: Epoch(2).lsn(0), is_empty: false, ..State::default() };
+    assert!(begins_anew(vec![mark], finished));
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! What must hold when disks go back in time, or copies change unnoticed (R100 to R103).
 //!
 //! A slot *forks* when a primary that lacks committed records begins to serve it, or when a copy is
-//! forged. Clients may then see old values, so the slot's keys are left to these checks. Until
+//! forged. An image counts as forged if it has an uncommitted record that all members have lost
+//! since. Clients may then see old values, so the slot's keys are left to these checks. Until
 //! then every other check applies, also to restored servers.
 //!
 //! | checked | when |
@@ -116,9 +117,10 @@ impl World {
         }
     }
 
-    /// Returns whether a server has the newest committed record of each of a slot's keys.
+    /// Returns whether a server has the newest committed record of a slot, and of each of its keys.
     pub fn has_all_committed(&self, node: usize, slot: SlotId) -> bool {
-        let mut newest = self.truth[usize::from(slot.index())].newest_records();
+        let truth = &self.truth[usize::from(slot.index())];
+        let mut newest = truth.newest_records().chain(truth.last_committed());
         newest.all(|record| self.really_has(node, slot, record))
     }
 
@@ -150,7 +152,12 @@ impl World {
             let has_just_begun = host.seen.commit(slot) < listed.term.lsn(0);
             // An unverified primary begins to serve when its comparison ends.
             let may_begin = has_just_begun || host.disk.has_unnamed_damage();
-            if may_begin && !machine.is_unverified(slot) && !self.has_all_committed(node, slot) {
+            let is_old = if machine.is_unverified(slot) {
+                has_just_begun && self.has_old_replica(slot, &listed)
+            } else {
+                may_begin && !self.has_all_committed(node, slot)
+            };
+            if is_old {
                 self.begin_fork(node, slot, &listed);
             }
             return;
@@ -168,6 +175,16 @@ impl World {
             fork.has_committed |= commit.counter() > 0;
             fork.has_appended |= has_pending || fork.has_committed;
         }
+    }
+
+    /// Returns whether a replica lacks committed records, and takes its copy for whole. It takes the
+    /// commit point of a primary that is not verified yet.
+    fn has_old_replica(&self, slot: SlotId, listed: &Slot) -> bool {
+        self.servers.iter().enumerate().any(|(node, host)| {
+            listed.backups.contains(&host.id)
+                && !host.disk.has_unnamed_damage()
+                && !self.has_all_committed(node, slot)
+        })
     }
 
     /// Notes that a primary which lacks committed records serves, if the rules allow that. If they
@@ -193,8 +210,9 @@ impl World {
         }
 
         let truth = &self.truth[usize::from(slot.index())];
-        let held = self.servers[node].disk.records(slot, Lsn(0), Lsn(u64::MAX));
-        let log_end = held.last().map(|record| record.lsn).unwrap_or_default();
+        let members = self.servers.iter().filter(|host| listed.is_member(host.id));
+        let held = members.flat_map(|host| host.disk.records(slot, Lsn(0), Lsn(u64::MAX)));
+        let log_end = held.map(|record| record.lsn).max().unwrap_or_default();
         let fork = Fork {
             good: truth.newest_records().cloned().collect(),
             keepers,
@@ -305,7 +323,9 @@ impl World {
             };
             // A mark that has just been made has had no time yet.
             let has_lasted = listed.changed <= self.ecs.version_at_last_look;
-            has_lasted && !has_written
+            // An only member that restarts with an unverified copy waits for an operator (R81).
+            let is_waiting = listed.primary.is_none() && self.is_beyond_repair(*slot);
+            has_lasted && !has_written && !is_waiting
         };
         let unexplained = self.ecs.map.slots().find(is_unexplained).map(|(slot, _)| slot.index());
         self.ecs.version_at_last_look = self.ecs.map.version();

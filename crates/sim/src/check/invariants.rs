@@ -86,6 +86,11 @@ impl SlotTruth {
         self.by_key.iter().filter_map(|(key, lsns)| Some(self.record(*lsns.last()?, key)))
     }
 
+    /// Returns the last committed record, which may belong to no key.
+    pub fn last_committed(&self) -> Option<&Record> {
+        self.last.as_ref().map(|name| &self.named[name])
+    }
+
     /// Returns the highest lsn that any server has appended.
     pub fn newest_named(&self) -> Lsn {
         self.named.keys().next_back().map(|(lsn, _)| *lsn).unwrap_or_default()
@@ -630,8 +635,9 @@ impl World {
             {
                 wrong = Some(format!("R13: s{other} and s{} can both read as primary", node + 1));
             }
-            let last = truth.last.as_ref().map(|name| &truth.named[name]);
-            if let Some(record) = last.filter(|record| !self.has(node, slot, record)) {
+            if let Some(record) =
+                truth.last_committed().filter(|record| !self.has(node, slot, record))
+            {
                 let text = words::record(record);
                 wrong = Some(format!(
                     "R14: s{} can read as {:?} and lacks {text}",

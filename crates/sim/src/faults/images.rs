@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 
 use cluster::coordinator::Command;
-use cluster::{Lsn, Map, SlotId};
+use cluster::{Lsn, Map, Record, SlotId, Storage as _};
 
 use crate::check::invariants::Seen;
 use crate::hosts::disk::{Crash, Disk, SimStorage};
@@ -136,14 +136,33 @@ impl World {
 
     /// Gives a server that is down an old image of its disk, if there is one.
     fn restore(&mut self, node: usize) {
-        let host = &mut self.servers[node];
+        let host = &self.servers[node];
         let Some(image) = self.faults.rng.choice(&host.images).cloned() else { return };
+        for slot in image.disk.slots() {
+            if self.has_abandoned_record(&image.disk, slot) {
+                self.note_forgery(slot);
+            }
+        }
+        let host = &mut self.servers[node];
         host.seen = Seen::new(self.plan.slots);
         host.disk = Box::new(image.disk);
         host.map = image.map;
         self.note_restore(node);
         let age_ms = (self.now - image.taken_at) / MS;
         self.note(format!("s{} is restored from an image of {age_ms} ms ago", node + 1));
+    }
+
+    /// Returns whether an image has a pending record that the members have gone on without, because
+    /// earlier faults took it from them. Nothing has overwritten it, so only a comparison can show it.
+    fn has_abandoned_record(&self, image: &SimStorage, slot: SlotId) -> bool {
+        let truth = &self.truth[usize::from(slot.index())];
+        let members = self.servers.iter().filter(|it| self.ecs.map.slot(slot).is_member(it.id));
+        let commit = members.map(|host| host.disk.commit_point(slot)).max().unwrap_or_default();
+        let is_abandoned = |record: &&Record| {
+            !record.is_request_only()
+                && truth.records_of(&record.key).last().is_none_or(|last| last.lsn < record.lsn)
+        };
+        image.records(slot, image.commit_point(slot), commit).iter().any(is_abandoned)
     }
 
     /// Ends a server, and takes the newest records of some slots off its disk.
