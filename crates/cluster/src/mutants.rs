@@ -334,6 +334,7 @@ pub const REPAIR_MUTANTS: &[(&str, &str)] = &[
 /// Every defect of the defence against old images and differing copies that can be planted.
 pub const LINEAGE_MUTANTS: &[(&str, &str)] = &[
     ("an outdated member stays", "R100"),
+    ("an image of an unfinished copy taken for whole", "R100"),
     ("a restarted server removes the last other member", "R100"),
     ("a restarted only member serves at once", "R100"),
     ("absent copies not checked", "R101"),

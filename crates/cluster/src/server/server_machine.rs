@@ -127,6 +127,7 @@ impl Server {
     /// recovered.
     #[must_use]
     pub fn new(config: Config, identity: Identity, map: Map, storage: &dyn Storage) -> Self {
+        let lineage = Lineage::new(&map, identity.server);
         let mut server = Self {
             identity,
             config,
@@ -141,7 +142,7 @@ impl Server {
             serials: Serials::default(),
             disk: Disk::default(),
             events: EventLog::default(),
-            lineage: Lineage::default(),
+            lineage,
             liveness: Liveness::default(),
             membership: Membership::default(),
             repairs: Repairs::default(),

@@ -42,6 +42,8 @@ pub struct Forks {
     /// The commit point with which a server has first reported its copy as behind, since the last
     /// restore.
     reported_behind: BTreeMap<(usize, SlotId), Lsn>,
+    /// The primaries that have begun their term with an unverified copy, and do not serve yet.
+    pub(super) comparing: BTreeSet<(usize, SlotId)>,
     /// The slots of which an operator has discarded a good copy.
     given_up: BTreeSet<SlotId>,
     /// The copies that are marked wrong, and whose files were not set aside since.
@@ -53,7 +55,7 @@ pub struct Forks {
 struct Fork {
     /// Each key's newest committed record before the fork. Empty after a forgery.
     good: Vec<Record>,
-    /// The servers that had all of those.
+    /// The former members that had all of those.
     keepers: Vec<usize>,
     /// The first committed record that the old copy lacked.
     first_lost: Lsn,
@@ -140,6 +142,7 @@ impl World {
 
     /// Looks at a step that has changed a server's copy, before the usual checks do.
     pub(super) fn watch_history(&mut self, node: usize, slot: SlotId) {
+        let was_comparing = self.forks.comparing.remove(&(node, slot));
         let host = &self.servers[node];
         let Some(machine) = host.machine.as_ref() else { return };
         let listed = machine.map().slot(slot).clone();
@@ -151,8 +154,9 @@ impl World {
         let Some(fork) = self.forks.by_slot.get(&slot) else {
             let has_just_begun = host.seen.commit(slot) < listed.term.lsn(0);
             // An unverified primary begins to serve when its comparison ends.
-            let may_begin = has_just_begun || host.disk.has_unnamed_damage();
+            let may_begin = has_just_begun || was_comparing;
             let is_old = if machine.is_unverified(slot) {
+                self.forks.comparing.insert((node, slot));
                 has_just_begun && self.has_old_replica(slot, &listed)
             } else {
                 may_begin && !self.has_all_committed(node, slot)
@@ -164,8 +168,12 @@ impl World {
         };
         let is_new_history = listed.marks.replaced_in > fork.began_in;
         let is_old = is_new_history.then(|| !self.is_good(node, slot));
+        let first_lost = is_new_history.then(|| self.first_lost(slot, &listed));
         let Some(fork) = self.forks.by_slot.get_mut(&slot) else { return };
-        if let Some(is_old) = is_old {
+        if let Some((is_old, first_lost)) = is_old.zip(first_lost) {
+            // The copy that has taken over may be old too. It has the others checked anew.
+            self.forks.reported_behind.retain(|(_, of), _| *of != slot);
+            fork.first_lost = first_lost;
             fork.is_old = is_old;
             fork.began_in = listed.term;
             fork.has_appended = false;
@@ -210,13 +218,12 @@ impl World {
         }
 
         let truth = &self.truth[usize::from(slot.index())];
-        let members = self.servers.iter().filter(|host| listed.is_member(host.id));
-        let held = members.flat_map(|host| host.disk.records(slot, Lsn(0), Lsn(u64::MAX)));
-        let log_end = held.map(|record| record.lsn).max().unwrap_or_default();
+        // Only a former member is asked, and not a copy that was given up as surplus before.
+        let is_marked = |keeper: &usize| listed.marks.of(self.servers[*keeper].id).is_some();
         let fork = Fork {
             good: truth.newest_records().cloned().collect(),
-            keepers,
-            first_lost: truth.first_committed_above(log_end).unwrap_or_default(),
+            keepers: keepers.into_iter().filter(is_marked).collect(),
+            first_lost: self.first_lost(slot, listed),
             is_old: true,
             began_in: listed.term,
             ..Fork::default()
@@ -224,6 +231,14 @@ impl World {
         self.forks.by_slot.insert(slot, fork);
         self.tally.forks += 1;
         crate::tell!(self, "FORK of slot {} at s{}", slot.index(), node + 1);
+    }
+
+    /// Returns the first committed lsn beyond the logs of a slot's members.
+    fn first_lost(&self, slot: SlotId, listed: &Slot) -> Lsn {
+        let members = self.servers.iter().filter(|host| listed.is_member(host.id));
+        let held = members.flat_map(|host| host.disk.records(slot, Lsn(0), Lsn(u64::MAX)));
+        let log_end = held.map(|record| record.lsn).max().unwrap_or_default();
+        self.truth[usize::from(slot.index())].first_committed_above(log_end).unwrap_or_default()
     }
 
     /// Looks at the marks in a decision of the ECS.

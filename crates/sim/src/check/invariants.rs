@@ -209,10 +209,9 @@ impl World {
 
     /// Looks at what a server's step did to its disk.
     pub fn check_step(&mut self, node: usize) {
-        if self.plan.has_images && self.servers[node].disk.has_unnamed_damage() {
-            for slot in self.servers[node].disk.slots() {
-                self.watch_history(node, slot);
-            }
+        let comparing = self.forks.comparing.iter().filter(|(of, _)| *of == node);
+        for (_, slot) in comparing.copied().collect::<Vec<_>>() {
+            self.watch_history(node, slot);
         }
         let step = self.servers[node].disk.step();
         if step.touched == 0 {
@@ -714,7 +713,9 @@ impl World {
         let floor =
             of_members.map(|host| host.disk.tombstone_floor(slot)).max().unwrap_or_default();
         // Below the floor a tombstone may be gone here and still be there.
-        let must_be = |r: &&Record| !r.is_over(now_ms) || r.lsn >= floor;
+        // A comparison with a forged copy leaves a tombstone where the others have nothing.
+        let has_all_tombstones = !self.forks.is_forked(slot);
+        let must_be = |r: &&Record| !r.is_over(now_ms) || r.lsn >= floor && has_all_tombstones;
         for (node, host) in self.servers.iter().enumerate() {
             if !members.contains(&host.id) {
                 continue;

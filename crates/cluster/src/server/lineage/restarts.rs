@@ -49,6 +49,10 @@ impl Server {
         if !listed.marks.copies.is_empty() {
             self.lineage.due.insert(slot);
         }
+        // The ECS agrees with the folder, so the usual rules for new members apply.
+        if !is_member && self.membership.can_request_changes() {
+            self.lineage.maybe_unfinished.remove(slot);
+        }
         let Some(replica) = self.replica_mut(slot) else { return };
         match replica.confirmation {
             _ if !is_member => replica.confirmation = Confirmation::NoMember,
@@ -62,6 +66,7 @@ impl Server {
     /// Notes that a copy belongs to the slot's present history: its primary has accepted it, or it
     /// is the primary's and may serve.
     pub(crate) fn confirm_copy(&mut self, slot: SlotId) {
+        self.lineage.maybe_unfinished.remove(slot);
         if let Some(replica) = self.replica_mut(slot) {
             replica.confirmation = Confirmation::Given;
         }
@@ -97,10 +102,19 @@ impl Server {
     pub(crate) fn is_outdated(&self, slot: SlotId, storage: &dyn Storage) -> bool {
         let Some(replica) = self.replica(slot) else { return false };
         let Confirmation::Awaited { committed, .. } = replica.confirmation else { return false };
-        committed > replica.log_end(storage)
+        committed > self.whole_upto(slot, storage)
             && self.other_members(slot).next().is_some()
             && !self.is_unverified(slot)
             && !mutant!("an outdated member stays")
+    }
+
+    /// Returns the lsn up to which this member's copy has all records. A learner gets new records
+    /// before old ones, so the pending records of an unfinished copy prove nothing.
+    fn whole_upto(&self, slot: SlotId, storage: &dyn Storage) -> Lsn {
+        let Some(replica) = self.replica(slot) else { return Lsn(0) };
+        let may_have_holes = self.lineage.maybe_unfinished.contains(slot)
+            && !mutant!("an image of an unfinished copy taken for whole");
+        if may_have_holes { replica.last_committed(storage) } else { replica.log_end(storage) }
     }
 
     /// Returns whether this member's copy is unconfirmed, and the others may still return.
@@ -158,7 +172,7 @@ impl Server {
         if self.is_outdated(slot, cx.storage) {
             return false;
         }
-        let mut log_end = replica.log_end(cx.storage);
+        let mut log_end = self.whole_upto(slot, cx.storage);
         if self.is_unverified(slot) && self.other_members(slot).next().is_some() {
             // The comparison will bring what the other members have.
             log_end = log_end.max(self.known_committed(slot, cx.storage));

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::map::Map;
 use crate::map::feature::Feature;
 use crate::map::slot_set::SlotSet;
 use crate::message::Change;
 use crate::server::server_machine::Server;
-use crate::types::{Epoch, SlotId, Time};
+use crate::types::{Epoch, ServerId, SlotId, Time};
 
 /// How long to wait before a change that the ECS has not made is requested again.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
@@ -20,6 +21,9 @@ const DEFAULT_REJOIN_GRACE: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(crate) struct Lineage {
     rejoin_grace: Option<Duration>,
+    /// The slots whose copies may have holes, because the map in this server's folder did not list it
+    /// as a member. The folder may be an image from before the server had caught up.
+    pub(super) maybe_unfinished: SlotSet,
     /// The slots that may need a request to the ECS, or a step of a discard.
     pub(super) due: SlotSet,
     /// The last request about each slot: the epoch that it named, and its time.
@@ -46,6 +50,12 @@ pub(super) struct Verdict {
 }
 
 impl Lineage {
+    /// Returns the state of a server that has just started, with the map from its folder.
+    pub(crate) fn new(map: &Map, me: ServerId) -> Self {
+        let others = map.slots().filter(|(_, listed)| !listed.is_member(me));
+        Self { maybe_unfinished: others.map(|(slot, _)| slot).collect(), ..Self::default() }
+    }
+
     /// Returns how long absent servers may take to return.
     pub(super) fn rejoin_grace(&self) -> Duration {
         self.rejoin_grace.unwrap_or(DEFAULT_REJOIN_GRACE)
