@@ -165,9 +165,14 @@ pub(super) fn give_way(slot: &Slot, asker: Life, successor: Life) -> Option<Slot
     next.marks.replaced_in = next.epoch;
     next.marks.remove(successor.0);
     next.marks.copies.retain(|mark| mark.state != CopyState::Absent);
-    if slot.marks.state_of(successor.0) == Some(CopyState::Ahead) {
-        // Replicas that differ belong to the replaced history too.
-        next.marks.copies.retain(|mark| mark.state != CopyState::Differs);
+    if let Some(ahead) = slot.marks.of(successor.0).filter(|it| it.state == CopyState::Ahead) {
+        // Replicas that differ belong to the replaced history too. So do members that it has lost
+        // after its first write, which could otherwise bring it back.
+        next.marks.copies.retain(|mark| match mark.state {
+            CopyState::Differs => false,
+            CopyState::Unchecked => mark.log_end <= ahead.log_end,
+            _ => true,
+        });
         // These have the successor's history, and perhaps more of it. It has them checked anew.
         for mark in next.marks.copies.iter_mut().filter(|mark| mark.state != CopyState::Wrong) {
             mark.state = CopyState::Absent;

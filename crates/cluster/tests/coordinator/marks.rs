@@ -108,6 +108,25 @@ fn a_copy_that_is_ahead_takes_over_and_has_the_third_checked_again_r101() {
 }
 
 #[test]
+fn a_former_member_of_the_replaced_history_cannot_bring_it_back_r101() {
+    let (mut play, [a, b, c]) = cluster();
+    lose(&mut play, b);
+    play.start(a);
+    ask_for_checks(&mut play, a);
+    // `a` and `c` take a write, and `a` restarts without `c`.
+    lose(&mut play, c);
+    play.start(a);
+    let (epoch, log_end) = (first(&play).epoch, Lsn::new(9, 1));
+    play.ask(a, vec![Change::AskForChecks { slot: slot(0), epoch, log_end }]);
+    assert_eq!(state_of(&play, c), Some(CopyState::Unchecked));
+    play.start(b);
+    report(&mut play, b, CopyReport::Ahead);
+    play.command(Command::Discard(a));
+    give_way(&mut play, a);
+    assert_eq!((first(&play).primary_id(), state_of(&play, c)), (Some(b), None));
+}
+
+#[test]
 fn a_copy_that_was_a_learners_does_not_take_over_by_itself_r101() {
     assert_holds_unless_planted("a copy with holes takes over", || {
         let (mut play, [a, b, _]) = cluster();

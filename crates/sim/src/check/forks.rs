@@ -171,8 +171,6 @@ impl World {
         let first_lost = is_new_history.then(|| self.first_lost(slot, &listed));
         let Some(fork) = self.forks.by_slot.get_mut(&slot) else { return };
         if let Some((is_old, first_lost)) = is_old.zip(first_lost) {
-            // The copy that has taken over may be old too. It has the others checked anew.
-            self.forks.reported_behind.retain(|(_, of), _| *of != slot);
             fork.first_lost = first_lost;
             fork.is_old = is_old;
             fork.began_in = listed.term;
@@ -211,7 +209,12 @@ impl World {
         let grace = self.plan.settings.rejoin_grace.as_nanos() as Nanos * 98 / 100;
         let has_waited = self.now >= self.servers[node].started_at + grace;
         let is_alone = listed.backups.is_empty();
-        let has_good_member = keepers.iter().any(|it| listed.is_member(self.servers[*it].id));
+        // A tombstone that is hidden from a replica counts as held, but no comparison has brought it.
+        let machine = self.servers[node].machine.as_ref();
+        let has_compared = machine.is_some_and(|machine| !machine.is_unverified(slot));
+        let has_good_member = keepers.iter().map(|it| &self.servers[*it]).any(|host| {
+            listed.is_member(host.id) && !(has_compared && host.disk.has_unnamed_damage())
+        });
         let is_early = is_alone && !has_waited && !keepers.iter().all(is_heard_out);
         if !self.forks.has_lost_records || has_good_member || is_early {
             return;
@@ -233,12 +236,19 @@ impl World {
         crate::tell!(self, "FORK of slot {} at s{}", slot.index(), node + 1);
     }
 
-    /// Returns the first committed lsn beyond the logs of a slot's members.
+    /// Returns the lsn of the first committed record that a slot's members lack, beyond their logs.
     fn first_lost(&self, slot: SlotId, listed: &Slot) -> Lsn {
-        let members = self.servers.iter().filter(|host| listed.is_member(host.id));
-        let held = members.flat_map(|host| host.disk.records(slot, Lsn(0), Lsn(u64::MAX)));
-        let log_end = held.map(|record| record.lsn).max().unwrap_or_default();
-        self.truth[usize::from(slot.index())].first_committed_above(log_end).unwrap_or_default()
+        let nodes = 0..self.servers.len();
+        let members: Vec<usize> =
+            nodes.filter(|it| listed.is_member(self.servers[*it].id)).collect();
+        let records_of =
+            |node: &usize| self.servers[*node].disk.records(slot, Lsn(0), Lsn(u64::MAX));
+        let log_end =
+            members.iter().flat_map(records_of).map(|it| it.lsn).max().unwrap_or_default();
+        // Merges may have dropped the last records of a log.
+        let is_lost = |record: &&Record| !members.iter().any(|it| self.has(*it, slot, record));
+        let mut later = self.truth[usize::from(slot.index())].committed_above(log_end);
+        later.find(is_lost).map(|record| record.lsn).unwrap_or_default()
     }
 
     /// Looks at the marks in a decision of the ECS.
@@ -252,6 +262,10 @@ impl World {
                 self.fail(format!("slot {}: {wrong}", slot.index()));
             }
             self.follow_wrong_copies(*slot, &old, new);
+            // The copy that takes over may be old too. It has the others checked anew.
+            if new.marks.replaced_in > old.marks.replaced_in {
+                self.forks.reported_behind.retain(|(_, of), _| of != slot);
+            }
         }
     }
 
@@ -332,7 +346,7 @@ impl World {
                     let truth = &self.truth[usize::from(slot.index())];
                     let primary =
                         self.servers.iter().position(|it| Some(it.id) == listed.primary_id());
-                    truth.first_committed_above(mark.log_end).is_some()
+                    truth.committed_above(mark.log_end).next().is_some()
                         && primary.is_some_and(|node| self.has_all_committed(node, *slot))
                 }
             };

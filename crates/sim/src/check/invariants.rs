@@ -96,9 +96,9 @@ impl SlotTruth {
         self.named.keys().next_back().map(|(lsn, _)| *lsn).unwrap_or_default()
     }
 
-    /// Returns the first committed lsn above another.
-    pub fn first_committed_above(&self, lsn: Lsn) -> Option<Lsn> {
-        self.committed.iter().map(|(committed, _)| *committed).find(|committed| *committed > lsn)
+    /// Returns the committed records above an lsn, in order.
+    pub fn committed_above(&self, lsn: Lsn) -> impl Iterator<Item = &Record> {
+        self.committed.iter().filter(move |name| name.0 > lsn).map(|name| &self.named[name])
     }
 
     /// Adds a record that is known to be committed.
