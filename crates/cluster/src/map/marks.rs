@@ -142,15 +142,11 @@ impl Marks {
     }
 
     /// Returns whether a learner's old copy with this commit point may belong to another history than
-    /// the primary's: one that was replaced, or one that a marked copy has more of.
+    /// the primary's: one that was replaced, or one that a restarted primary's log had lost.
     pub(crate) fn is_of_other_history(&self, server: ServerId, commit: Lsn) -> bool {
         // A mark says nothing here: its server may have been a learner in the replaced history.
         let is_replaced = commit < self.replaced_in.lsn(0);
-        let is_beyond_log = |mark: &Mark| {
-            mark.state == CopyState::Unchecked
-                && commit > mark.log_end
-                && commit < mark.checked_in.lsn(0)
-        };
+        let is_beyond_log = |mark: &Mark| commit > mark.log_end && commit < mark.checked_in.lsn(0);
         let is_unmarked = self.of(server).is_none();
         (is_replaced || is_unmarked && self.copies.iter().any(is_beyond_log))
             && !mutant!("a copy of another history continued")
