@@ -80,7 +80,9 @@ fn begins_anew(copies: Vec<Mark>, state: State) -> bool {
     host.change(vec![], vec![(slot(0), listed)]);
     host.wait(Duration::from_millis(50));
     host.tell(host.out(B), 4, SlotMessage::State(State { is_last: true, ..state }));
-    host.sent().contains(&SlotMessage::Fresh)
+    // Before a copy with records is dropped, the primary reads its own through (R80).
+    let reads_own_copy = |it: &Action| matches!(it, Action::ReadPage(page) if page.peer == ME);
+    host.actions.iter().any(reads_own_copy) || host.sent().contains(&SlotMessage::Fresh)
 }
 
 #[test]

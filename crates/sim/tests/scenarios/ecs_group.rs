@@ -18,8 +18,8 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a server turns back to an older leader", 12),
     ("a follower announces that it leads", 1),
     ("an empty folder takes a lost node's id", 17),
-    ("an old group followed", 67),
-    ("the old leader kept after a promise", 67),
+    ("an old group followed", 39),
+    ("the old leader kept after a promise", 39),
 ];
 
 /// Those that the tests of `consensus` find.

@@ -10,7 +10,7 @@ use sim::run;
 const FOUND_BY: &[(&str, u64)] = &[
     ("an outdated member stays", 1),
     ("an image of an unfinished copy taken for whole", 3_871_395_003_044_158_880),
-    ("a restarted only member serves at once", 88),
+    ("a restarted only member serves at once", 266),
     ("absent copies not checked", 22),
     ("a copy with new writes gives way", 22),
     ("a difference not reported", 1),
