@@ -246,7 +246,8 @@ impl World {
         let log_end =
             members.iter().flat_map(records_of).map(|it| it.lsn).max().unwrap_or_default();
         // Merges may have dropped the last records of a log.
-        let is_lost = |record: &&Record| !members.iter().any(|it| self.has(*it, slot, record));
+        let is_lost =
+            |record: &&Record| !members.iter().any(|it| self.really_has(*it, slot, record));
         let mut later = self.truth[usize::from(slot.index())].committed_above(log_end);
         later.find(is_lost).map(|record| record.lsn).unwrap_or_default()
     }
@@ -264,7 +265,10 @@ impl World {
             self.follow_wrong_copies(*slot, &old, new);
             // The copy that takes over may be old too. It has the others checked anew.
             if new.marks.replaced_in > old.marks.replaced_in {
-                self.forks.reported_behind.retain(|(_, of), _| of != slot);
+                let is_asked_again = |node: usize| new.marks.of(self.servers[node].id).is_some();
+                self.forks
+                    .reported_behind
+                    .retain(|(node, of), _| of != slot || !is_asked_again(*node));
             }
         }
     }

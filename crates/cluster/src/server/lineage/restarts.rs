@@ -172,7 +172,9 @@ impl Server {
         if self.is_outdated(slot, cx.storage) {
             return false;
         }
-        let mut log_end = self.whole_upto(slot, cx.storage);
+        // Pending records count also if the copy may be unfinished: the server may just have been
+        // promoted without hearing of it, and then nobody is ahead.
+        let mut log_end = replica.log_end(cx.storage);
         if self.is_unverified(slot) && self.other_members(slot).next().is_some() {
             // The comparison will bring what the other members have.
             log_end = log_end.max(self.known_committed(slot, cx.storage));
