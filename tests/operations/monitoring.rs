@@ -104,6 +104,7 @@ fn each_alert_comes_when_it_should_and_not_before() {
         ("RingcaskWritesFail", "ringcask_slots_unavailable", "0x60 7x60"),
         ("RingcaskSlotsUnserved", "ringcask_cluster_slots_unserved", "0x60 7x60"),
         ("RingcaskCopiesMissing", "ringcask_cluster_slots_short_of_copies", "0x60 7x60"),
+        ("RingcaskCopiesDiffer", "ringcask_cluster_differing_copies", "0x60 7x60"),
         ("RingcaskEcsNoLeader", "ringcask_ecs_has_leader", "1x60 0x60"),
         ("RingcaskSlotsInOneZone", "ringcask_cluster_zone_slots_at_risk", "0x60 7x60"),
         ("RingcaskEcsInOneZone", "ringcask_cluster_zone_ecs_at_risk", "0x60 1x60"),
