@@ -396,7 +396,7 @@ pub enum Change {
         member: ServerId,
     },
     /// From a primary that has not served since its start: remove this backup, and remember its copy
-    /// although the slot has enough others (R101). It needs format level 7.
+    /// even if the slot has enough others (R101). It needs format level 7.
     Exclude {
         /// The slot.
         slot: SlotId,
@@ -452,6 +452,14 @@ pub enum Change {
     /// From the primary, which has stopped serving the slot: give it to a server with another
     /// history (R101, R103).
     GiveWay {
+        /// The slot.
+        slot: SlotId,
+        /// Its epoch, as the sender knows it.
+        epoch: Epoch,
+    },
+    /// From a serving primary: forget the absent copies that the slot no longer needs, so that their
+    /// servers may drop them (R101).
+    ForgetCopies {
         /// The slot.
         slot: SlotId,
         /// Its epoch, as the sender knows it.

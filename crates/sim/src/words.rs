@@ -160,6 +160,9 @@ fn change(change: &cluster::Change) -> String {
             format!("copy {report:?} slot {} e{epoch}", slot.index())
         }
         Change::GiveWay { slot, epoch } => format!("give way slot {} e{epoch}", slot.index()),
+        Change::ForgetCopies { slot, epoch } => {
+            format!("forget copies slot {} e{epoch}", slot.index())
+        }
         Change::Fail | Change::Leave | Change::Stop => format!("{change:?}"),
     }
 }

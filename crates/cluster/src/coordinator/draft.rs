@@ -92,7 +92,7 @@ impl<'a> Draft<'a> {
     ) -> bool {
         let is_changed = self.set_slot(id, kind, slot);
         if is_changed && let Some(slot) = self.slots.get_mut(&id) {
-            mark_changes::forget_absent(slot, self.map.replica_count());
+            mark_changes::forget_absent(self.map, id, slot);
         }
         is_changed
     }

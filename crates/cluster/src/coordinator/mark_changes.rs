@@ -4,7 +4,7 @@
 //! | function | requested by | what happens |
 //! |---|---|---|
 //! | `follow` | every change of a slot | a removed member is marked absent, and other marks follow the members |
-//! | `forget_absent` | a serving primary, by a change of members | a slot with all its copies no longer needs the absent ones |
+//! | `forget_absent` | a serving primary, also by a change of members | a slot with all its copies no longer needs the absent ones |
 //! | `ask_for_checks` | a restarted primary | absent copies are to be checked against the end of its log (R101) |
 //! | `report` | a server, about its own copy | the result of a check, of a comparison, or of dropping a wrong copy |
 //! | `give_way` | a primary whose history is old or wrong | a server with the other history becomes primary |
@@ -13,10 +13,11 @@
 use std::cmp::Reverse;
 
 use super::slot_changes::{Life, raised, with_primary};
+use crate::map::Map;
 use crate::map::listed::Slot;
 use crate::map::marks::{CopyState, Mark};
 use crate::message::CopyReport;
-use crate::types::{Epoch, Lsn, ServerId};
+use crate::types::{Epoch, Lsn, ServerId, SlotId};
 
 /// The most marks of a slot that are no disputes. Servers that never come back would let them grow
 /// without end. With this many, the largest map still fits into a message.
@@ -60,12 +61,11 @@ pub(super) fn follow(before: &Slot, next: &mut Slot) {
     }
 }
 
-/// Removes the marks of absent copies, if the slot has all its copies. Its primary must be serving:
+/// Removes the marks of the absent copies that a slot no longer needs. Its primary must be serving:
 /// until then, all members may be old images.
-pub(super) fn forget_absent(slot: &mut Slot, replica_count: usize) {
-    if slot.members().count() >= replica_count {
-        slot.marks.copies.retain(|mark| mark.state != CopyState::Absent);
-    }
+pub(super) fn forget_absent(map: &Map, id: SlotId, slot: &mut Slot) {
+    let is_needed = |mark: &&Mark| !map.is_needless(id, slot, mark);
+    slot.marks.copies = slot.marks.copies.iter().filter(is_needed).copied().collect();
 }
 
 /// A mark says who differs from the primary. So if a differing member becomes the primary, the

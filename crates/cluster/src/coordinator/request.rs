@@ -139,8 +139,18 @@ impl Coordinator {
             Change::Exclude { slot, epoch, member } => {
                 let Some(at) = at_epoch(draft, slot, epoch) else { return };
                 let next = slot_changes::remove(at, asker, member);
-                if self.believes(now, asker.0, member) && draft.set_slot(slot, "removed", next) {
+                if is_stopping(draft, member) {
+                    draft.set_slot(slot, "stopped", next);
+                } else if self.believes(now, asker.0, member)
+                    && draft.set_slot(slot, "removed", next)
+                {
                     draft.accuse(member);
+                }
+            }
+            Change::ForgetCopies { slot, epoch } => {
+                let Some(at) = at_epoch(draft, slot, epoch) else { return };
+                if at.primary == Some(asker) && self.map.has_needless_marks(slot) {
+                    draft.set_served_slot(slot, "copies forgotten", Some(slot_changes::raised(at)));
                 }
             }
             Change::Promote { slot, epoch, learner } => {

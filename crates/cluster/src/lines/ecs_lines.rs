@@ -74,6 +74,7 @@ fn write_change(out: &mut Vec<u8>, change: Change) {
         Change::AskForChecks { slot, epoch, .. } => (b"check:", slot, epoch),
         Change::Report { slot, epoch, .. } => (b"report:", slot, epoch),
         Change::GiveWay { slot, epoch } => (b"give_way:", slot, epoch),
+        Change::ForgetCopies { slot, epoch } => (b"forget:", slot, epoch),
         Change::Fail => return out.extend_from_slice(b"fail"),
         Change::Leave => return out.extend_from_slice(b"leave"),
         Change::Stop => return out.extend_from_slice(b"stop"),
@@ -218,6 +219,7 @@ fn read_change(words: &mut Words<'_>) -> Result<Change, LineError> {
             Ok(Change::Report { slot, epoch, report: read_report(words)? })
         }
         b"give_way" => place(words).map(|(slot, epoch)| Change::GiveWay { slot, epoch }),
+        b"forget" => place(words).map(|(slot, epoch)| Change::ForgetCopies { slot, epoch }),
         b"fail" => Ok(Change::Fail),
         b"leave" => Ok(Change::Leave),
         b"stop" => Ok(Change::Stop),

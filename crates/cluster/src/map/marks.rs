@@ -11,9 +11,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::map::json_ids;
-use crate::map::listed::Slot;
-use crate::types::{Epoch, Lsn, ServerId};
+use crate::map::listed::{Slot, Standing};
+use crate::map::{Map, json_ids};
+use crate::types::{Epoch, Lsn, ServerId, SlotId};
 
 /// The marked copies of one slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,8 +121,8 @@ impl Marks {
         self.copies.iter().any(Mark::is_dispute)
     }
 
-    /// Returns whether a server must keep its copy even if the ring does not ask for it.
-    pub(crate) fn must_keep(&self, server: ServerId) -> bool {
+    /// Returns whether a server's copy is known or suspected to differ from the primary's.
+    pub(crate) fn is_in_doubt(&self, server: ServerId) -> bool {
         self.state_of(server).is_some_and(|state| state != CopyState::Absent)
     }
 
@@ -170,5 +170,24 @@ impl Slot {
     /// primary's log, which ends at `log_end`.
     pub(crate) fn has_copies_to_check(&self, log_end: Lsn) -> bool {
         self.marks.copies.iter().any(|mark| mark.needs_check(self.term, log_end))
+    }
+}
+
+impl Map {
+    /// Returns whether a mark belongs to an absent copy that the slot, as `listed`, can do without.
+    ///
+    /// A slot with too few copies keeps the marks of servers that may return to the ring.
+    pub(crate) fn is_needless(&self, slot: SlotId, listed: &Slot, mark: &Mark) -> bool {
+        let standing = self.servers().get(&mark.server).map(|server| server.standing);
+        let is_taken_off = matches!(standing, Some(Standing::Leaving | Standing::Standby));
+        let is_replaced = is_taken_off && self.ideal(slot).iter().all(|id| listed.is_member(*id));
+        mark.state == CopyState::Absent
+            && (listed.members().count() >= self.replica_count() || is_replaced)
+    }
+
+    /// Returns whether a slot's primary should have absent copies forgotten, once it serves.
+    pub(crate) fn has_needless_marks(&self, slot: SlotId) -> bool {
+        let listed = self.slot(slot);
+        listed.marks.copies.iter().any(|mark| self.is_needless(slot, listed, mark))
     }
 }

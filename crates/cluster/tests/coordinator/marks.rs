@@ -74,6 +74,21 @@ fn a_removed_member_is_marked_until_the_slot_has_all_its_copies_again_r101() {
 }
 
 #[test]
+fn the_copy_of_a_leaving_server_is_marked_until_a_serving_primary_has_it_forgotten_r101() {
+    let (mut play, [a, b, c]) = cluster();
+    play.ask(c, vec![Change::Leave]);
+    play.cut(c);
+    let epoch = first(&play).epoch;
+    play.ask(a, vec![Change::Exclude { slot: slot(0), epoch, member: c }]);
+    assert_eq!(state_of(&play, c), Some(CopyState::Absent));
+    let forget = Change::ForgetCopies { slot: slot(0), epoch: first(&play).epoch };
+    play.ask(b, vec![forget]);
+    assert_eq!(state_of(&play, c), Some(CopyState::Absent), "a replica may not ask for that");
+    play.ask(a, vec![forget]);
+    assert_eq!(state_of(&play, c), None);
+}
+
+#[test]
 fn below_level_7_no_slot_has_marks_r48() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     let [a, b, _] = first(&play).members().collect::<Vec<_>>().try_into().unwrap();

@@ -209,6 +209,7 @@ impl Maker {
             5 => Change::Resign { slot, epoch },
             6 => Change::AskForChecks { slot, epoch, log_end: self.lsn() },
             7 if self.0.bool() => Change::Exclude { slot, epoch, member: self.server() },
+            7 if self.0.bool() => Change::ForgetCopies { slot, epoch },
             7 => Change::GiveWay { slot, epoch },
             8 => {
                 use cluster::CopyReport::{Ahead, AheadWithHoles, Behind, Differs, Dropped, Equal};

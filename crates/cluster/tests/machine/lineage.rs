@@ -61,15 +61,20 @@ fn a_restarted_replica_that_its_primary_has_accepted_takes_over_at_once_p8() {
     assert!(has_deposed(&host));
 }
 
+/// Returns whether this server keeps a copy with this mark, which the ring does not ask for.
+fn keeps_surplus_copy(state: CopyState) -> bool {
+    let (mut host, _) = replica(held(1, B, &[ME, C], None));
+    let ring = Ring::from_tokens(4, [(slot(1), B), (slot(3), C)]).unwrap();
+    host.change_ring(ring, vec![(slot(0), marked(state))]);
+    wait_with_ecs(&mut host, 3);
+    host.storage.newest(slot(0), b"a").is_some()
+}
+
 #[test]
-fn a_copy_that_is_ahead_stays_although_the_ring_does_not_ask_for_it_r101() {
-    assert_holds_unless_planted("a marked copy dropped as surplus", || {
-        let (mut host, _) = replica(held(1, B, &[ME, C], None));
-        let ring = Ring::from_tokens(4, [(slot(1), B), (slot(3), C)]).unwrap();
-        host.change_ring(ring, vec![(slot(0), marked(CopyState::Ahead))]);
-        wait_with_ecs(&mut host, 3);
-        host.storage.newest(slot(0), b"a").is_some()
-    });
+fn a_marked_copy_stays_although_the_ring_does_not_ask_for_it_r101() {
+    let defect = "a marked copy dropped as surplus";
+    assert_holds_unless_planted(defect, || keeps_surplus_copy(CopyState::Ahead));
+    assert_holds_unless_planted(defect, || keeps_surplus_copy(CopyState::Absent));
 }
 
 /// Returns whether `B` must begin anew as a learner, after a history was replaced in epoch 3.

@@ -128,8 +128,21 @@ impl World {
 
     /// Returns whether a server has a record or a newer one, and no damage hides that.
     fn really_has(&self, node: usize, slot: SlotId, record: &Record) -> bool {
-        let is_missed = self.servers[node].disk.model().is_some_and(|it| it.misses(slot, record));
-        self.has(node, slot, record) && !is_missed
+        let is_missed = self.servers[node].disk.model().is_some_and(|it| it.has_lost(slot, record));
+        self.has(node, slot, record) && !is_missed && !self.has_skipped(node, slot, record)
+    }
+
+    /// Returns whether a server has written over a committed value that it never had. The step in
+    /// which an old copy begins to serve may already do that.
+    fn has_skipped(&self, node: usize, slot: SlotId, record: &Record) -> bool {
+        let host = &self.servers[node];
+        let newest_committed = self.truth[usize::from(slot.index())].newest(&record.key);
+        !record.is_request_only()
+            && record.lsn > host.seen.commit(slot)
+            && record.lsn >= host.disk.tombstone_floor(slot)
+            && newest_committed == Some(record.lsn)
+            && host.disk.newest_of(slot, &record.key) > newest_committed
+            && host.disk.records(slot, Lsn(record.lsn.0 - 1), record.lsn).is_empty()
     }
 
     /// Returns whether a server has all of the history that a slot had before it forked, if it has.
@@ -233,7 +246,9 @@ impl World {
         };
         self.forks.by_slot.insert(slot, fork);
         self.tally.forks += 1;
-        crate::tell!(self, "FORK of slot {} at s{}", slot.index(), node + 1);
+        let fork = &self.forks.by_slot[&slot];
+        let lost = format!("lacks {}, which {:?} keep", fork.first_lost, fork.keepers);
+        crate::tell!(self, "FORK of slot {} at s{}, which {lost}", slot.index(), node + 1);
     }
 
     /// Returns the lsn of the first committed record that a slot's members lack, beyond their logs.
@@ -243,8 +258,9 @@ impl World {
             nodes.filter(|it| listed.is_member(self.servers[*it].id)).collect();
         let records_of =
             |node: &usize| self.servers[*node].disk.records(slot, Lsn(0), Lsn(u64::MAX));
-        let log_end =
-            members.iter().flat_map(records_of).map(|it| it.lsn).max().unwrap_or_default();
+        // The step that begins the term may already have appended new records.
+        let lsns = members.iter().flat_map(records_of).map(|it| it.lsn);
+        let log_end = lsns.filter(|lsn| *lsn < listed.term.lsn(0)).max().unwrap_or_default();
         // Merges may have dropped the last records of a log.
         let is_lost =
             |record: &&Record| !members.iter().any(|it| self.really_has(*it, slot, record));

@@ -349,7 +349,11 @@ impl World {
     fn check_commit(&mut self, node: usize, slot: SlotId) {
         let upto = self.servers[node].disk.commit_point(slot);
         let before = std::mem::replace(&mut self.servers[node].seen.commits[at(slot)], upto);
-        if upto > before && !self.forks.is_forked(slot) {
+        // The history that has replaced this copy's may have committed its own leftovers (R101).
+        let listed = self.ecs.map.slot(slot);
+        let is_replaced =
+            upto < listed.marks.replaced_in.lsn(0) && !listed.is_member(self.servers[node].id);
+        if upto > before && !self.forks.is_forked(slot) && !is_replaced {
             self.check_promises(node, slot, before, upto);
         }
     }

@@ -133,13 +133,11 @@ impl Server {
     }
 
     /// Returns the change by which this primary has a failed replica removed. The ECS forgets a copy
-    /// beyond the slot's usual number, unless it is told that the others may all be old.
+    /// that the slot can do without, unless it is told that the others may all be old.
     pub(crate) fn removal_of(&self, slot: SlotId, member: ServerId) -> Change {
-        let listed = self.map.slot(slot);
-        let epoch = listed.epoch;
-        let has_surplus = listed.members().count() > self.map.replica_count();
+        let epoch = self.map.slot(slot).epoch;
         let is_confirmed = self.replica(slot).is_some_and(|it| it.confirmation.is_given());
-        if self.has_copy_marks() && has_surplus && (!is_confirmed || self.is_unverified(slot)) {
+        if self.has_copy_marks() && (!is_confirmed || self.is_unverified(slot)) {
             Change::Exclude { slot, epoch, member }
         } else {
             Change::Remove { slot, epoch, member }
@@ -174,7 +172,10 @@ impl Server {
         }
         // Pending records count also if the copy may be unfinished: the server may just have been
         // promoted without hearing of it, and then nobody is ahead.
-        let mut log_end = replica.log_end(cx.storage);
+        // A promoted learner has stored a commit point, though (R20).
+        let is_unfinished =
+            self.lineage.maybe_unfinished.contains(slot) && replica.commit_point() == Lsn(0);
+        let mut log_end = if is_unfinished { Lsn(0) } else { replica.log_end(cx.storage) };
         if self.is_unverified(slot) && self.other_members(slot).next().is_some() {
             // The comparison will bring what the other members have.
             log_end = log_end.max(self.known_committed(slot, cx.storage));
@@ -183,9 +184,9 @@ impl Server {
             && !self.awaits_absent_copies(slot, cx.now, cx.storage)
     }
 
-    /// Returns whether a primary may trust its copy, which it has compared with unverified ones only.
-    /// All of these may have lost their last records, whatever their commit points say. So absent
-    /// copies are checked again, against the last record that is there.
+    /// Returns whether a primary may trust its unverified copy, which it has compared with the other
+    /// members'. All of these may have lost their last records, whatever their commit points say. So
+    /// absent copies are checked again, against the last record that is there.
     pub(crate) fn may_trust_unverified(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
         let Some(replica) = self.replica(slot) else { return false };
         self.has_asked_for_checks(slot, replica.last_record(cx.storage), cx.now)

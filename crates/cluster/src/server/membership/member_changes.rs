@@ -64,7 +64,10 @@ impl Server {
         };
         let Some(primary) = self.primary(slot) else { return true };
         let is_any_stopping = self.map.slot(slot).members().any(|id| self.map.is_stopping(id));
-        is_at_rest(primary) && self.map.is_ideal(slot) && !is_any_stopping
+        is_at_rest(primary)
+            && self.map.is_ideal(slot)
+            && !is_any_stopping
+            && !self.map.has_needless_marks(slot)
     }
 
     /// Returns whether a slot that needs changes is missing from the list of them.
@@ -94,6 +97,12 @@ impl Server {
         // A move would let one side of a dispute replace the other (R102).
         if self.map.slot(slot).marks.is_disputed() {
             return;
+        }
+        // Their servers keep the absent copies until this primary vouches for its own (R101).
+        if self.map.is_ideal(slot) && self.map.has_needless_marks(slot) && !self.is_unverified(slot)
+        {
+            let epoch = self.map.slot(slot).epoch;
+            return self.request_change(slot, Change::ForgetCopies { slot, epoch });
         }
         let me = self.me();
         let ideal = self.map.ideal(slot).to_vec();

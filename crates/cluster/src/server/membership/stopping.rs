@@ -101,7 +101,7 @@ impl Server {
         }
         let me = self.me();
         let holds_slots =
-            self.map.slots().any(|(_, slot)| slot.needs(me) || slot.marks.must_keep(me));
+            self.map.slots().any(|(_, slot)| slot.needs(me) || slot.marks.of(me).is_some());
         if !holds_slots {
             self.drop_surplus_now(cx);
             self.begin_drain(StopReason::Left, cx);

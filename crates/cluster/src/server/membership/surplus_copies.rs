@@ -26,7 +26,7 @@ impl Server {
         // marked copy (R101).
         let is_elsewhere = listed.primary.is_some()
             && !listed.former.contains(&me)
-            && (!listed.marks.must_keep(me) || mutant!("a marked copy dropped as surplus"))
+            && (listed.marks.of(me).is_none() || mutant!("a marked copy dropped as surplus"))
             && !ideal.is_empty()
             && ideal.iter().all(|id| listed.is_member(*id))
             && !listed.is_holder(me)

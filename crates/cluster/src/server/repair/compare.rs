@@ -378,7 +378,10 @@ impl Server {
         if listing.is_unverified && has_rest {
             return Next::Ask;
         }
-        if listing.is_unverified && !self.may_trust_unverified(slot, cx) {
+        let is_primary = self.primary(slot).is_some();
+        if (listing.is_unverified || is_unverified && is_primary)
+            && !self.may_trust_unverified(slot, cx)
+        {
             return Next::Postpone;
         }
         // The copy may still lack tombstones below that floor, so it must continue no older copy

@@ -54,8 +54,10 @@ impl Server {
         let ReportRequest { commit, above, is_learner } = request;
         if !is_learner && above == Lsn(0) {
             // The primary may be outdated. It must know that before it adopts anything (R100).
+            // A commit point at the start of an epoch does not name its last record, which damage
+            // may have taken.
             let committed = self.known_committed(at.slot, cx.storage);
-            if committed > commit {
+            if committed > commit || commit.counter() == 0 && committed > Lsn(0) {
                 self.answer_primary(to, at, RepairMessage::Committed(committed).into(), cx);
             }
         }

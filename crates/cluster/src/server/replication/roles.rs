@@ -44,7 +44,7 @@ impl Server {
         let is_learner = listed.learner == Some((self.me(), self.incarnation()));
         let is_holder = is_learner || listed.backups.contains(&self.me());
         // Clients get the primary's side of a dispute from every server (R102).
-        let is_marked = listed.marks.must_keep(self.me());
+        let is_marked = listed.marks.is_in_doubt(self.me());
         let Some(replica) = self.replica_mut(slot) else { return };
         // A replica that keeps its primary goes on counting that primary's silence.
         if replica.term != listed.term || replica.as_follower().is_none_or(|role| role.is_learner) {

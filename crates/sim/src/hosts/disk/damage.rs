@@ -11,7 +11,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use cluster::{Bytes, Lsn, Record, RecordName, Refused, SlotId};
+use cluster::{Bytes, Lsn, Record, RecordName, Refused, SlotId, Storage as _};
 
 use super::{Ends, Held, Name, SimStorage, Slot, name};
 
@@ -123,6 +123,14 @@ impl SimStorage {
             Some((_, older)) if !older.record.is_over(self.now_ms) => true,
             _ => !record.is_over(self.now_ms),
         }
+    }
+
+    /// Returns whether a key [misses](Self::misses) a record, or a tombstone above the floor is hidden.
+    pub fn has_lost(&self, slot: SlotId, record: &Record) -> bool {
+        let Some(s) = self.get(slot).filter(|s| s.damage.hides(record)) else { return false };
+        let is_held = s.held.keys().any(|(lsn, key)| *key == record.key && *lsn >= record.lsn);
+        let is_needed = !record.is_request_only() && record.lsn >= self.tombstone_floor(slot);
+        self.misses(slot, record) || is_needed && !is_held
     }
 
     /// Returns whether a slot has a readable copy of a record.
