@@ -136,13 +136,16 @@ impl World {
     /// which an old copy begins to serve may already do that.
     fn has_skipped(&self, node: usize, slot: SlotId, record: &Record) -> bool {
         let host = &self.servers[node];
-        let newest_committed = self.truth[usize::from(slot.index())].newest(&record.key);
+        let term_start = self.ecs.map.slot(slot).term.lsn(0);
+        let had_it = || {
+            let older = host.disk.records(slot, Lsn(record.lsn.0 - 1), term_start);
+            older.iter().any(|held| held.key == record.key)
+        };
         !record.is_request_only()
-            && record.lsn > host.seen.commit(slot)
+            && (host.seen.commit(slot).0 + 1..term_start.0).contains(&record.lsn.0)
             && record.lsn >= host.disk.tombstone_floor(slot)
-            && newest_committed == Some(record.lsn)
-            && host.disk.newest_of(slot, &record.key) > newest_committed
-            && host.disk.records(slot, Lsn(record.lsn.0 - 1), record.lsn).is_empty()
+            && host.disk.newest_of(slot, &record.key) > Some(term_start)
+            && !had_it()
     }
 
     /// Returns whether a server has all of the history that a slot had before it forked, if it has.
