@@ -28,8 +28,6 @@ pub(crate) enum Confirmation {
     Awaited {
         /// When the server took the role.
         since: Time,
-        /// The newest record that another member has named as committed.
-        committed: Lsn,
     },
     /// The copy has been part of a serving slot in this incarnation.
     Given,
@@ -55,10 +53,11 @@ impl Server {
         }
         let Some(replica) = self.replica_mut(slot) else { return };
         match replica.confirmation {
-            _ if !is_member => replica.confirmation = Confirmation::NoMember,
-            Confirmation::NoMember => {
-                replica.confirmation = Confirmation::Awaited { since: now, committed: Lsn(0) };
+            _ if !is_member => {
+                replica.confirmation = Confirmation::NoMember;
+                replica.named_committed = Lsn(0);
             }
+            Confirmation::NoMember => replica.confirmation = Confirmation::Awaited { since: now },
             Confirmation::Awaited { .. } | Confirmation::Given => {}
         }
     }
@@ -69,6 +68,10 @@ impl Server {
         self.lineage.maybe_unfinished.remove(slot);
         if let Some(replica) = self.replica_mut(slot) {
             replica.confirmation = Confirmation::Given;
+            // The start of a term replaces this commit point, and damage may have taken its record.
+            if replica.commit_point().counter() > 0 {
+                replica.named_committed = replica.named_committed.max(replica.commit_point());
+            }
         }
     }
 
@@ -78,20 +81,32 @@ impl Server {
         let Some(replica) = self.replica(slot).filter(|_| self.has_copy_marks()) else {
             return Lsn(0);
         };
-        let own = replica.last_committed(storage);
-        match replica.confirmation {
-            Confirmation::Awaited { committed, .. } => own.max(committed),
-            Confirmation::NoMember | Confirmation::Given => own,
-        }
+        replica.last_committed(storage).max(replica.named_committed)
+    }
+
+    /// Returns the same, given the commit point of this member's primary. A member's pending records
+    /// up to that point are committed too (R18).
+    pub(crate) fn known_committed_upto(
+        &self,
+        slot: SlotId,
+        commit: Lsn,
+        storage: &dyn Storage,
+    ) -> Lsn {
+        let known = self.known_committed(slot, storage);
+        let is_whole = self.has_copy_marks() && !self.lineage.maybe_unfinished.contains(slot);
+        let Some(replica) = self.replica(slot).filter(|_| is_whole) else { return known };
+        replica.pending.last_between(known, commit).unwrap_or(known)
     }
 
     /// Handles another member's word that a record with this lsn is committed.
     pub(crate) fn note_committed(&mut self, from: ServerId, slot: SlotId, lsn: Lsn) {
         let is_from_member = self.map.slot(slot).is_member(from);
-        if let Some(replica) = self.replica_mut(slot).filter(|_| is_from_member)
-            && let Confirmation::Awaited { committed, .. } = &mut replica.confirmation
-        {
-            *committed = lsn.max(*committed);
+        let Some(replica) = self.replica_mut(slot).filter(|_| is_from_member) else { return };
+        if let Confirmation::NoMember = replica.confirmation {
+            return;
+        }
+        replica.named_committed = replica.named_committed.max(lsn);
+        if !replica.confirmation.is_given() {
             self.lineage.due.insert(slot);
         }
     }
@@ -101,8 +116,8 @@ impl Server {
     #[inline]
     pub(crate) fn is_outdated(&self, slot: SlotId, storage: &dyn Storage) -> bool {
         let Some(replica) = self.replica(slot) else { return false };
-        let Confirmation::Awaited { committed, .. } = replica.confirmation else { return false };
-        committed > self.whole_upto(slot, storage)
+        matches!(replica.confirmation, Confirmation::Awaited { .. })
+            && replica.named_committed > self.whole_upto(slot, storage)
             && self.other_members(slot).next().is_some()
             && !self.is_unverified(slot)
             && !mutant!("an outdated member stays")
@@ -120,7 +135,7 @@ impl Server {
     /// Returns whether this member's copy is unconfirmed, and the others may still return.
     fn is_in_rejoin_grace(&self, slot: SlotId, now: Time) -> bool {
         let confirmation = self.replica(slot).map(|replica| replica.confirmation);
-        let Some(Confirmation::Awaited { since, .. }) = confirmation else { return false };
+        let Some(Confirmation::Awaited { since }) = confirmation else { return false };
         self.has_copy_marks() && now.since(since) < self.lineage.rejoin_grace()
     }
 

@@ -392,6 +392,11 @@ impl Server {
         {
             cx.storage.raise_tombstone_floors(&[(slot, comparison.floor)]);
         }
+        // What the comparison has brought is no log. So after a crash this copy must still know how
+        // far it is, or an old primary would take its pending records for all that it lacks (R100).
+        if is_unverified && self.has_copy_marks() {
+            cx.storage.keep_commit_point(slot);
+        }
         Next::End { is_equal: true }
     }
 

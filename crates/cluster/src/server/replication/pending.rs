@@ -181,6 +181,11 @@ impl Pending {
         self.items.iter().skip(place)
     }
 
+    /// Returns the highest lsn of a record that lies above `above`, and not above `upto`.
+    pub(crate) fn last_between(&self, above: Lsn, upto: Lsn) -> Option<Lsn> {
+        self.above(above).map(|item| item.info.lsn).take_while(|lsn| *lsn <= upto).last()
+    }
+
     /// Returns the position up to which the storage must be durable for all of them to be.
     pub(super) fn end(&self) -> Option<Position> {
         self.items.iter().map(|item| item.position).max()

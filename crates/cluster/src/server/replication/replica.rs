@@ -58,6 +58,9 @@ pub(crate) struct Replica {
     pub(crate) damage: Damage,
     /// Kept by `lineage/`.
     pub(crate) confirmation: Confirmation,
+    /// The newest record that a member or an earlier commit point has named as committed, since this
+    /// server became a member (R100).
+    pub(crate) named_committed: Lsn,
     /// Whether a published record is an open vote. Only the primary knows which keys that concerns
     /// (R42).
     pub(super) has_votes: bool,
@@ -188,6 +191,7 @@ impl Replica {
             request_floor: Lsn(0),
             damage: Damage::default(),
             confirmation: Confirmation::default(),
+            named_committed: Lsn(0),
             has_votes: false,
             op_count: 0,
             pending: Pending::default(),

@@ -56,7 +56,7 @@ impl Server {
             // The primary may be outdated. It must know that before it adopts anything (R100).
             // A commit point at the start of an epoch does not name its last record, which damage
             // may have taken.
-            let committed = self.known_committed(at.slot, cx.storage);
+            let committed = self.known_committed_upto(at.slot, commit, cx.storage);
             if committed > commit || commit.counter() == 0 && committed > Lsn(0) {
                 self.answer_primary(to, at, RepairMessage::Committed(committed).into(), cx);
             }
