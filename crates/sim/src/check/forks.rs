@@ -22,7 +22,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::coordinator::Entry;
 use cluster::{
-    Change, CopyReport, CopyState, Epoch, Lsn, Mark, Record, Slot, SlotId, Standing, ToEcs,
+    Change, CopyReport, CopyState, Epoch, Lsn, Mark, Record, ServerId, Slot, SlotId, Standing,
+    ToEcs,
 };
 
 use crate::hosts::node::State;
@@ -42,6 +43,8 @@ pub struct Forks {
     /// The commit point with which a server has first reported its copy as behind, since the last
     /// restore.
     reported_behind: BTreeMap<(usize, SlotId), Lsn>,
+    /// The last member of each slot whose removal a serving primary has requested, and in which epoch.
+    removals: BTreeMap<SlotId, (Epoch, ServerId)>,
     /// The primaries that have begun their term with an unverified copy, and do not serve yet.
     pub(super) comparing: BTreeSet<(usize, SlotId)>,
     /// The slots of which an operator has discarded a good copy.
@@ -80,6 +83,11 @@ impl Forks {
         !self.by_slot.is_empty()
     }
 
+    /// Returns whether a serving primary has given up a member, and the ECS may still follow that.
+    pub fn is_given_up(&self, slot: SlotId, epoch: Epoch, member: ServerId) -> bool {
+        self.removals.get(&slot) == Some(&(epoch, member))
+    }
+
     /// Returns whether a server may have acknowledged a record before a restore took it.
     pub fn may_have_lost(&self, node: usize, slot: SlotId, lsn: Lsn) -> bool {
         self.lost_upto.get(&(node, slot)).is_some_and(|upto| lsn <= *upto)
@@ -112,6 +120,9 @@ impl World {
     pub fn note_reports(&mut self, node: usize, message: &ToEcs) {
         let ToEcs::Request { changes, .. } = message else { return };
         for change in changes {
+            if let Change::Remove { slot, epoch, member } = *change {
+                self.forks.removals.insert(slot, (epoch, member));
+            }
             if let Change::Report { slot, report: CopyReport::Behind, .. } = *change {
                 let commit = self.servers[node].disk.commit_point(slot);
                 self.forks.reported_behind.entry((node, slot)).or_insert(commit);

@@ -97,7 +97,17 @@ impl World {
             slots.into_iter().filter(|(slot, epoch)| self.ecs.map.slot(*slot).epoch == *epoch);
         // Writes do not even reach a machine that is stuck.
         let is_blocked = |slot: &SlotId| kind == Kind::Stuck || self.waits(*slot, noticed_max);
-        if let Some(slot) = same.map(|(slot, _)| slot).find(is_blocked) {
+        // A member that has just restarted is not left alone before the rejoin grace (R100).
+        let grace = self.plan.settings.rejoin_grace.as_nanos() as Nanos;
+        let is_awaited = |slot: &SlotId| {
+            let listed = self.ecs.map.slot(*slot);
+            let is_other = |id| id != self.servers[node].id && listed.is_member(id);
+            let mut others = self.servers.iter().filter(|host| is_other(host.id));
+            listed.members().count() == 2
+                && others.any(|host| self.now < host.started_at + grace + noticed_max)
+        };
+        let mut same = same.map(|(slot, _)| slot).filter(|slot| !is_awaited(slot));
+        if let Some(slot) = same.find(is_blocked) {
             let (server, slot) = (node + 1, slot.index());
             self.fail(format!(
                 "R16: {kind:?} at s{server} blocks slot {slot}, whose members are the same"

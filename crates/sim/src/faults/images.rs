@@ -97,6 +97,7 @@ impl World {
                 let is_good = |other: usize| {
                     let host = &self.servers[other];
                     listed.is_member(host.id)
+                        && !self.forks.is_given_up(slot, listed.epoch, host.id)
                         && !host.owes
                         && !host.disk.has_unnamed_damage()
                         && self.has_all_committed(other, slot)
