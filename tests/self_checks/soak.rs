@@ -57,7 +57,7 @@ fn the_soak_test_sends_every_redis_command_that_a_server_has() {
 
 /// Returns the verbs that a session answers without the crate `protocol`. Each is a constant whose name ends in `REQUEST`.
 fn session_verbs() -> Vec<String> {
-    let text = fs::read_to_string(top().join("bin/kvserver/src/lines/session.rs")).unwrap();
+    let text = fs::read_to_string(top().join("crates/execution/src/lines/session.rs")).unwrap();
     let verbs =
         text.split("REQUEST: &[u8] = b\"").skip(1).filter_map(|rest| rest.split('"').next());
     verbs.map(|verb| verb.trim_end().to_owned()).collect()

@@ -6,7 +6,7 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 25] = [
+const FLOORS: [(&str, i8); 27] = [
     ("mutant", -1),
     ("budget", 0),
     ("tls", 0),
@@ -22,16 +22,18 @@ const FLOORS: [(&str, i8); 25] = [
     ("process", 2),
     ("client", 2),
     ("eviction", 2),
-    ("cluster", 2),
-    ("consensus", 3),
-    ("node", 3),
-    ("redis", 3),
-    ("sim", 4),
-    ("kvserver", 4),
-    ("kvclient", 4),
-    ("kvbench", 4),
-    ("ecs", 4),
-    ("harness", 5),
+    ("records", 2),
+    ("cluster", 3),
+    ("consensus", 4),
+    ("node", 4),
+    ("redis", 4),
+    ("execution", 5),
+    ("sim", 6),
+    ("kvserver", 6),
+    ("kvclient", 6),
+    ("kvbench", 6),
+    ("ecs", 6),
+    ("harness", 7),
 ];
 /// The packages that the tests of all others may use.
 const FOR_TESTS: [&str; 2] = ["sim", "harness"];

@@ -6,6 +6,7 @@
 //! | leftovers, banners and switched-off code in comments; rules that they cite | `remarks.rs` |
 //! | names, ports and sleeps in tests | `habits.rs` |
 //! | which package may use which | `floors.rs` |
+//! | traits, names, words and imports on the path of a request | `request_path.rs` |
 //! | what folders own and may call, and their length | `folders.rs` |
 //! | names of planted defects; builds that have them | `mutants.rs` |
 //! | links and paths in documents | `links.rs` |
@@ -26,6 +27,7 @@ mod links;
 mod logs;
 mod mutants;
 mod remarks;
+mod request_path;
 mod shape;
 mod source;
 mod tiers;
@@ -118,6 +120,25 @@ fn manifests() -> Vec<(String, String)> {
     manifests.retain(|(path, _)| is_member(path));
     assert!(manifests.len() > 8, "only {} manifests found", manifests.len());
     manifests
+}
+
+#[test]
+fn the_path_of_a_request_has_small_traits_distinct_names_and_plain_words() {
+    let path: Vec<_> = SOURCES.iter().filter(|it| request_path::is_on_path(it)).collect();
+    assert!(path.len() > 100, "only {} files are on the path", path.len());
+    let checks = [
+        request_path::large_traits,
+        request_path::strange_words,
+        request_path::uncommented_functions,
+    ];
+    let complaints = checks.iter().flat_map(|check| path.iter().flat_map(move |it| check(it)));
+    assert_none(complaints.chain(request_path::shared_names(&path)));
+}
+
+#[test]
+fn no_files_of_a_servers_front_ends_import_each_other_in_a_circle() {
+    let folders = ["crates/execution/src/", "bin/kvserver/src/"];
+    assert_none(folders.iter().flat_map(|folder| request_path::circles(folder, &SOURCES)));
 }
 
 #[test]

@@ -111,9 +111,8 @@ impl Collection {
         if !self.has_deadlines {
             return Ok(());
         }
-        let mut reply = Vec::new();
         let mut records = SlotRecords::new(store, self.slot, self.cx);
-        _ = Request::check_field_deadlines(key, self.cx).run(&mut records, &mut reply);
+        let reply = records.run(&Request::check_field_deadlines(key, self.cx));
         let Some(why) = reply.strip_prefix(b"-") else { return Ok(()) };
         let why = String::from_utf8_lossy(why.trim_ascii());
         Err(format!("key {} cannot be read whole: {why}", shown_key(self.cx.database, key)))

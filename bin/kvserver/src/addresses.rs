@@ -28,7 +28,7 @@ pub(crate) struct Addresses {
     pub(crate) advertised: Option<SocketAddr>,
     pub(crate) names: Names,
     /// What Sentinel tells its clients.
-    pub(crate) for_sentinel: redis::SentinelAddresses,
+    pub(crate) for_sentinel: redis::host::SentinelAddresses,
 }
 
 impl Addresses {
@@ -45,7 +45,7 @@ impl Addresses {
         let server = args.redis_advertise.clone().or(named).unwrap_or(ip_address.into());
         let own_port = at.sentinel.map(|it| Endpoint { port: it.port(), ..server.clone() });
         let sentinel = args.sentinel_advertise.clone().or(own_port).unwrap_or(server.clone());
-        let for_sentinel = redis::SentinelAddresses {
+        let for_sentinel = redis::host::SentinelAddresses {
             ip_address,
             server: for_redis(server),
             sentinel: for_redis(sentinel),
@@ -56,8 +56,8 @@ impl Addresses {
 }
 
 /// Returns an endpoint as the crate `redis` has it.
-pub(crate) fn for_redis(Endpoint { host, port }: Endpoint) -> redis::HostPort {
-    redis::HostPort { host, port }
+pub(crate) fn for_redis(Endpoint { host, port }: Endpoint) -> redis::host::HostPort {
+    redis::host::HostPort { host, port }
 }
 
 /// Returns the IP address for the server's own name. The one on which it listens goes first, because

@@ -12,12 +12,11 @@ use clap::Parser;
 use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use clap::error::ErrorKind;
 use cluster::Endpoint;
+use execution::BudgetName;
 use log::LevelFilter;
 use node::EcsAddress;
 use process::flags::{long_form, parse_count, parse_level, parse_size};
 use protocol::Dialect;
-
-use crate::resp::BudgetName;
 
 /// A Ringcask server: keeps keys and values on disk and answers requests, one line each.
 ///

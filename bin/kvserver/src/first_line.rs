@@ -9,25 +9,24 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use execution::{ForwardedSession, LineSession, Port, RespSession, ServerContext};
 use net::{Next, Peer, Refusal, Replies};
 use node::{Accepted, Node};
 use protocol::{Dialect, Reply};
 
-use crate::context::ServerContext;
-use crate::lines::LineSession;
-use crate::resp::{ForwardedSession, RespSession};
+use crate::scheduling;
 
 /// The service of that port.
 #[derive(Debug)]
 pub(crate) struct MainService {
-    common: Arc<ServerContext>,
+    context: Arc<ServerContext>,
     node: Arc<Node>,
     next_number: AtomicU64,
 }
 
 /// A connection.
 pub(crate) struct Session {
-    common: Arc<ServerContext>,
+    context: Arc<ServerContext>,
     node: Arc<Node>,
     number: u64,
     peer: Peer,
@@ -36,8 +35,8 @@ pub(crate) struct Session {
 }
 
 impl MainService {
-    pub(crate) fn new(common: Arc<ServerContext>, node: Arc<Node>) -> Self {
-        Self { common, node, next_number: AtomicU64::new(0) }
+    pub(crate) fn new(context: Arc<ServerContext>, node: Arc<Node>) -> Self {
+        Self { context, node, next_number: AtomicU64::new(0) }
     }
 }
 
@@ -45,22 +44,22 @@ impl net::Service for MainService {
     type Session = Session;
 
     fn open(&self, peer: &Peer, replies: &mut Replies) -> Session {
-        self.common.dialect.encode_greeting(peer.local, replies.buffer());
-        if self.common.dialect == Dialect::Native {
+        self.context.dialect.encode_greeting(peer.local, replies.buffer());
+        if self.context.dialect == Dialect::Native {
             // A pool of a Redis client may connect long before it sends a command.
-            replies.limit_idle(self.common.idle_timeouts.redis);
+            replies.limit_idle(self.context.idle_timeouts.redis);
         }
-        replies.limit_stranger(self.common.security.login(peer.remote).is_pending());
-        let common = Arc::clone(&self.common);
+        replies.limit_stranger(self.context.security.login(peer.remote).is_pending());
+        let context = Arc::clone(&self.context);
         let node = Arc::clone(&self.node);
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
-        Session { common, node, number, peer: *peer, chosen: None }
+        Session { context, node, number, peer: *peer, chosen: None }
     }
 
     fn refusal(&self, refusal: Refusal) -> Vec<u8> {
         let mut line = Vec::new();
         Reply::Error { what: refusal.to_string().into() }
-            .encode_into(self.common.dialect, &mut line);
+            .encode_into(self.context.dialect, &mut line);
         line
     }
 
@@ -75,22 +74,23 @@ impl net::Service for MainService {
 
 impl net::Session for Session {
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
-        let Self { common, node, number, peer, chosen } = self;
+        let Self { context, node, number, peer, chosen } = self;
         if let Some(session) = chosen {
             return session.handle(input, replies);
         }
         if input.starts_with(b"*") {
-            let session = RespSession::new(common, node, *number, peer, replies);
+            scheduling::stop_preempting();
+            let session = RespSession::new(Port::Data, context, node, *number, peer, replies);
             return chosen.insert(Box::new(session)).handle(input, replies);
         }
-        replies.limit_idle(common.idle_timeouts.lines);
+        replies.limit_idle(context.idle_timeouts.lines);
         let first = input.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default();
         let rest = input.get(first.len()..).unwrap_or_default();
         let (session, input): (Box<dyn net::Session>, _) = match node.accept(first, replies) {
             Accepted::Client => {
-                (Box::new(LineSession::new(common, node, *number, peer, replies)), input)
+                (Box::new(LineSession::new(context, node, *number, peer, replies)), input)
             }
-            Accepted::Forwarder => (Box::new(ForwardedSession::new(common, node, replies)), rest),
+            Accepted::Forwarder => (Box::new(ForwardedSession::new(context, node, replies)), rest),
             Accepted::Peer(connection) => (connection, rest),
             Accepted::Refused => return Next::Close,
         };

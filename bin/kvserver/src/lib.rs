@@ -1,9 +1,6 @@
 //! `kvserver`: a server in a cluster, or a standalone server.
 //!
-//! ```text
-//!   net (sockets, threads) ─▶ first_line ─┬─▶ lines ─────────────────┬─▶ the crate `node`
-//!                                         └─▶ resp ─▶ the crate `redis` ┘
-//! ```
+//! It has the flags, the sockets and the wiring. The crate `execution` answers requests.
 //!
 //! | module | |
 //! |---|---|
@@ -12,30 +9,25 @@
 //! | `running` | start and stop, without the process around them |
 //! | `shutdown` | what stops a server, and whether it leaves the ring first |
 //! | `first_line` | tells the connections of clients and servers apart |
-//! | `lines`, `resp` | the two front ends |
-//! | `context`, `server_facts` | the state that connections share |
-//! | `info`, `monitoring` | the reply to `info`; metrics and health checks |
-//! | `memory` | keeps the process within `--max-memory` |
-//! | `cache` | runs the rounds of eviction |
+//! | `redis_ports` | the ports `--redis-port` and `--sentinel-port` |
+//! | `scheduling` | the priority of clients' threads |
+//! | `watchers` | the threads that keep Sentinel's answers and `INFO keyspace` recent |
+//! | `monitoring` | metrics and health checks |
+//! | `memory/` | keeps the process within `--max-memory` |
 //! | `timed_service` | measures how long requests take |
 
 mod addresses;
 mod args;
-mod cache;
-mod context;
 mod error;
 mod first_line;
-mod idle_timeouts;
-mod info;
-mod lines;
 mod memory;
 mod monitoring;
-mod process_usage;
-mod resp;
+mod redis_ports;
 mod running;
-mod server_facts;
+mod scheduling;
 mod shutdown;
 mod timed_service;
+mod watchers;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -71,10 +63,4 @@ fn serve(args: &Args, argv: &[OsString]) -> Result<(), Error> {
     let stopped = running.stop();
     drop(ends);
     outcome.and(stopped)
-}
-
-/// Returns an empty list with the memory of `list`. `T` and `U` differ only in their lifetimes.
-fn recycle<T, U>(mut list: Vec<T>) -> Vec<U> {
-    list.clear();
-    list.into_iter().map(|_| unreachable!("there is none")).collect()
 }

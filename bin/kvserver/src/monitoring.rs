@@ -13,12 +13,11 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
+use execution::{ServerContext, info};
 use net::{HttpReply, METRICS_TYPE, MetricsText, Site};
 use node::Node;
 use protocol::InfoPair;
 
-use crate::context::ServerContext;
-use crate::info;
 use node::request_counts::Kind;
 
 /// A metric: the field of `info`, the metric's name, its label if it has one, and its help.
@@ -246,9 +245,9 @@ pub(crate) struct Monitoring {
 
 impl Monitoring {
     /// Shows the metrics of a server that has started.
-    pub(crate) fn begin(&self, common: &Arc<ServerContext>, node: &Arc<Node>) {
+    pub(crate) fn begin(&self, context: &Arc<ServerContext>, node: &Arc<Node>) {
         // A server starts once.
-        self.server.set((Arc::clone(common), Arc::clone(node))).unwrap_or_default();
+        self.server.set((Arc::clone(context), Arc::clone(node))).unwrap_or_default();
     }
 }
 
@@ -256,10 +255,10 @@ impl Site for Monitoring {
     fn get_with_query(&self, path: &str, query: &str) -> Option<HttpReply> {
         let is_asked = query.split('&').any(|it| it.split('=').next() == Some("caught-up"));
         match self.server.get() {
-            Some((common, node))
+            Some((context, node))
                 if path == "/readyz"
                     && is_asked
-                    && !common.has_caught_up.load(Ordering::Relaxed) =>
+                    && !context.has_caught_up.load(Ordering::Relaxed) =>
             {
                 let count = node.awaited_copy_count();
                 Some(HttpReply::unavailable(&format!(
@@ -275,15 +274,18 @@ impl Site for Monitoring {
         let server = self.server.get();
         Some(match path {
             "/healthz" => HttpReply::text("ok"),
-            "/metrics" => server.map_or_else(is_starting, |(common, node)| {
-                HttpReply::new(METRICS_TYPE, metrics(common, &info::pairs(common, node.metrics())))
+            "/metrics" => server.map_or_else(is_starting, |(context, node)| {
+                HttpReply::new(
+                    METRICS_TYPE,
+                    metrics(context, &info::pairs(context, node.metrics())),
+                )
             }),
-            "/readyz" => server.map_or_else(is_starting, |(common, node)| {
+            "/readyz" => server.map_or_else(is_starting, |(context, node)| {
                 if node.is_stopping() {
                     // The configuration of HAProxy in docs/guide/deploy.md looks for these words.
                     return HttpReply::unavailable("the server is stopping");
                 }
-                match why_not_ready(common.store.poison_cause().is_some(), &node.metrics()) {
+                match why_not_ready(context.store.poison_cause().is_some(), &node.metrics()) {
                     None => HttpReply::text("ok"),
                     Some(why) => HttpReply::unavailable(&why),
                 }
@@ -312,7 +314,7 @@ fn value_of<'a>(name: &str, fields: &'a [InfoPair<'_>]) -> Option<&'a str> {
 }
 
 /// Returns the metrics of a server with these fields of `info`.
-fn metrics(common: &ServerContext, fields: &[InfoPair<'_>]) -> String {
+fn metrics(context: &ServerContext, fields: &[InfoPair<'_>]) -> String {
     let mut text = MetricsText::default();
     text.metric("ringcask_server_info", "What identifies the server.");
     let identity = IDENTITY.iter().filter_map(|name| Some((*name, value_of(name, fields)?)));
@@ -332,7 +334,7 @@ fn metrics(common: &ServerContext, fields: &[InfoPair<'_>]) -> String {
          so each counts with the time of all.",
     );
     for (index, (_, kind)) in Kind::ALL.iter().enumerate() {
-        let (buckets, sum) = common.latencies.histogram(index);
+        let (buckets, sum) = context.latencies.histogram(index);
         text.buckets(("verb", kind), buckets, sum);
     }
     text.into_text()

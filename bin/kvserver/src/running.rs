@@ -13,6 +13,10 @@ use access::Security;
 use bitcask::{Lsn, Recovery, SlotId, Store};
 use cluster::lines::Secret;
 use crossbeam_channel::Sender;
+use execution::{
+    EventSubscribers, Evictor, FieldRemover, IdleTimeouts, KeyCountCache, Port, ServerContext,
+    ServerFacts, SharedRounds, info::sync_name,
+};
 use net::{HttpServer, Listener, Server};
 use node::descriptors::{connection_count_max, refusal_count};
 use node::{DiskWatch, End, Metadata, Node, Start, Threads, highest_epoch, sync_times, wall_clock};
@@ -21,18 +25,13 @@ use protocol::Limits;
 
 use crate::addresses::{Addresses, Listening};
 use crate::args::{Args, RedisMode};
-use crate::cache::{Evictor, SharedRounds};
-use crate::context::ServerContext;
 use crate::error::Error;
 use crate::first_line::MainService;
-use crate::idle_timeouts::IdleTimeouts;
-use crate::info::sync_name;
-use crate::memory::{MemoryWatch, Sizes, THREAD_STACK_LEN};
+use crate::memory::{MACHINE_LEN, MemoryWatch, Sizes, THREAD_STACK_LEN};
 use crate::monitoring::Monitoring;
-use crate::resp::Port;
-use crate::resp::{EventSubscribers, FieldRemover, KeyCountCache, RedisService, Watchers};
-use crate::server_facts::ServerFacts;
+use crate::redis_ports::RedisService;
 use crate::timed_service::TimedService;
+use crate::watchers::Watchers;
 use node::latencies::Latencies;
 use node::request_counts::Counts;
 
@@ -73,7 +72,7 @@ pub struct Running {
     sentinel_server: Option<Server>,
     /// The port for monitors.
     metrics_server: Option<HttpServer>,
-    common: Arc<ServerContext>,
+    context: Arc<ServerContext>,
     disk_watch: DiskWatch,
     memory_watch: MemoryWatch,
     watchers: Watchers,
@@ -117,7 +116,7 @@ impl Running {
         let (store, recovery) = open_store(args, &sizes)?;
         let count_max = config.connection_count_max;
         let facts = facts(args, &addresses, count_max, &listener, redis_listener.as_ref());
-        let common = Arc::new(ServerContext {
+        let context = Arc::new(ServerContext {
             rounds: SharedRounds::new(&store),
             has_caught_up: AtomicBool::new(args.bootstrap.is_none()),
             store,
@@ -135,28 +134,28 @@ impl Running {
         });
         let no_thread = |cause| Error::System { what: "start a thread", cause };
         let disk_watch =
-            DiskWatch::start(&common.store, common.facts.dir.clone()).map_err(no_thread)?;
+            DiskWatch::start(&context.store, context.facts.dir.clone()).map_err(no_thread)?;
         let memory_watch =
-            MemoryWatch::start(&sizes, &common.store, common.facts.listeners(), &common.memory)
+            MemoryWatch::start(&sizes, &context.store, context.facts.listeners(), &context.memory)
                 .map_err(no_thread)?;
         let (server, node, threads) =
-            start_node(args, secret, listener, &common, &recovery, is_ending, ends)?;
+            start_node(args, secret, listener, &context, &recovery, is_ending, ends)?;
         let (dir, sync) = (args.dir.display(), sync_name(args.sync));
         log::info!("listening on {}, data in {dir}, sync {sync}", server.address());
-        let watchers = Watchers::start(&common, &node, addresses.for_sentinel, args.grace_ms)
+        let watchers = Watchers::start(&context, &node, addresses.for_sentinel, args.grace_ms)
             .map_err(no_thread)?;
-        let evictor = Evictor::start(&common, &node).map_err(no_thread)?;
+        let evictor = Evictor::start(&context, &node).map_err(no_thread)?;
         let redis_server =
-            redis_listener.map(|it| serve_redis_port(it, &common, &node)).transpose()?;
-        let serve_sentinel = |it| serve_sentinel_port(it, args, &common, &node);
+            redis_listener.map(|it| serve_redis_port(it, &context, &node)).transpose()?;
+        let serve_sentinel = |it| serve_sentinel_port(it, args, &context, &node);
         let sentinel_server = sentinel.map(serve_sentinel).transpose()?;
-        monitoring.begin(&common, &node);
+        monitoring.begin(&context, &node);
         Ok(Self {
             server,
             redis_server,
             sentinel_server,
             metrics_server,
-            common,
+            context,
             disk_watch,
             memory_watch,
             watchers,
@@ -191,7 +190,7 @@ impl Running {
 
     /// Turns unready, and has other servers take over. Clients are still served.
     pub(crate) fn begin_stop(&self) {
-        self.common.redis.sentinel().note_stop();
+        self.context.redis.sentinel().note_stop();
         self.node.begin_stop();
     }
 
@@ -211,7 +210,7 @@ impl Running {
             redis_server,
             sentinel_server,
             metrics_server,
-            common,
+            context,
             disk_watch,
             memory_watch,
             threads,
@@ -223,20 +222,20 @@ impl Running {
         }
         disk_watch.stop();
         memory_watch.stop();
-        let dir = common.facts.dir.clone();
+        let dir = context.facts.dir.clone();
         let ended = threads.stop();
-        let closed = common.store.close().map_err(|cause| Error::Store { dir, cause });
+        let closed = context.store.close().map_err(|cause| Error::Store { dir, cause });
         ended.record_end(closed.is_ok()).map_err(Error::Metadata)?;
         closed?;
-        log::info!("stopped after {} s", common.facts.started_at.elapsed().as_secs());
+        log::info!("stopped after {} s", context.facts.started_at.elapsed().as_secs());
         Ok(())
     }
 
     /// Hands out no more jobs, and lets workers record their last one (R58).
     fn end_blocking_commands(&self) {
-        self.common.redis.end_waits();
+        self.context.redis.end_waits();
         let deadline = Instant::now() + OPEN_POPS_WAIT_MAX;
-        while self.common.redis.has_open_pops(Instant::now()) && Instant::now() < deadline {
+        while self.context.redis.has_open_pops(Instant::now()) && Instant::now() < deadline {
             std::thread::sleep(OPEN_POPS_CHECK_EVERY);
         }
     }
@@ -303,6 +302,7 @@ fn facts(
         connection_count_max,
         connections: listener.counters(),
         redis_connections: redis_listener.map(Listener::counters),
+        machine_memory_len: *MACHINE_LEN,
     }
 }
 
@@ -330,12 +330,12 @@ fn start_node(
     args: &Args,
     secret: Option<Secret>,
     listener: Listener,
-    common: &Arc<ServerContext>,
+    context: &Arc<ServerContext>,
     recovery: &Recovery,
     is_ending: &AtomicBool,
     ends: Sender<End>,
 ) -> Result<(Server, Arc<Node>, Threads), Error> {
-    let store = &common.store;
+    let store = &context.store;
     if highest_epoch(store).0 >= Lsn::EPOCH_MAX {
         return Err(Error::NoEpoch);
     }
@@ -343,12 +343,12 @@ fn start_node(
         dir: args.dir.clone(),
         store: store.clone(),
         config: args.cluster_config(),
-        address: common.facts.advertise.unwrap_or(listener.address()).to_string(),
+        address: context.facts.advertise.unwrap_or(listener.address()).to_string(),
         ecs_address: args.bootstrap.clone(),
         secret,
-        tls: common.security.connector(),
+        tls: context.security.connector(),
         zone: args.zone.clone(),
-        names: common.facts.names.clone(),
+        names: context.facts.names.clone(),
         is_standby: args.standby,
         has_strict_pipelines: args.ordered_pipelines,
         long_run_max: Duration::from_millis(args.max_script_ms),
@@ -369,13 +369,13 @@ fn start_node(
         }
     };
     let (node, threads) = start.run(metadata, recovery, ends).map_err(Error::Metadata)?;
-    node.set_subscribers(EventSubscribers::new(&common.redis, &node));
-    node.set_field_remover(FieldRemover(common.call_context));
+    node.set_subscribers(EventSubscribers::new(&context.redis, &node));
+    node.set_field_remover(FieldRemover(context.call_context));
     if args.bootstrap.is_none() {
         node.begin_standalone();
     }
-    let service = MainService::new(Arc::clone(common), Arc::clone(&node));
-    let service = TimedService::new(service, common);
+    let service = MainService::new(Arc::clone(context), Arc::clone(&node));
+    let service = TimedService::new(service, context);
     let server = listener.start(Arc::new(service)).map_err(Error::Net)?;
     Ok((server, node, threads))
 }
@@ -393,12 +393,12 @@ fn check_whole(args: &Args, store: &Store, metadata: &Metadata) -> Result<(), Er
 
 fn serve_redis_port(
     listener: Listener,
-    common: &Arc<ServerContext>,
+    context: &Arc<ServerContext>,
     node: &Arc<Node>,
 ) -> Result<Server, Error> {
-    let service = RedisService::new(Arc::clone(common), Arc::clone(node), Port::Data);
+    let service = RedisService::new(Arc::clone(context), Arc::clone(node), Port::Data);
     let server =
-        listener.start(Arc::new(TimedService::new(service, common))).map_err(Error::Net)?;
+        listener.start(Arc::new(TimedService::new(service, context))).map_err(Error::Net)?;
     log::info!("listening for Redis clients on {}", server.address());
     Ok(server)
 }
@@ -406,11 +406,11 @@ fn serve_redis_port(
 fn serve_sentinel_port(
     listener: Listener,
     args: &Args,
-    common: &Arc<ServerContext>,
+    context: &Arc<ServerContext>,
     node: &Arc<Node>,
 ) -> Result<Server, Error> {
     let port = if args.sentinel_login { Port::Sentinel } else { Port::OpenSentinel };
-    let service = RedisService::new(Arc::clone(common), Arc::clone(node), port);
+    let service = RedisService::new(Arc::clone(context), Arc::clone(node), port);
     let server = listener.start(Arc::new(service)).map_err(Error::Net)?;
     log::info!("listening for Sentinel clients on {}", server.address());
     Ok(server)

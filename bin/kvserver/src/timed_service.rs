@@ -7,16 +7,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
+use execution::ServerContext;
 use net::{Next, Peer, Refusal, Replies, Service, Session};
 
-use crate::context::ServerContext;
 use node::request_counts::{KIND_COUNT, take_blocked, take_read};
 
 /// A service whose requests are timed.
 #[derive(Debug)]
 pub(crate) struct TimedService<S> {
     service: S,
-    common: Arc<ServerContext>,
+    context: Arc<ServerContext>,
     next_number: AtomicU64,
 }
 
@@ -24,14 +24,14 @@ pub(crate) struct TimedService<S> {
 #[derive(Debug)]
 pub(crate) struct TimedSession<S> {
     session: S,
-    common: Arc<ServerContext>,
+    context: Arc<ServerContext>,
     /// Selects the connection's share.
     number: u64,
 }
 
 impl<S> TimedService<S> {
-    pub(crate) fn new(service: S, common: &Arc<ServerContext>) -> Self {
-        Self { service, common: Arc::clone(common), next_number: AtomicU64::new(0) }
+    pub(crate) fn new(service: S, context: &Arc<ServerContext>) -> Self {
+        Self { service, context: Arc::clone(context), next_number: AtomicU64::new(0) }
     }
 }
 
@@ -41,7 +41,7 @@ impl<S: Service> Service for TimedService<S> {
     fn open(&self, peer: &Peer, replies: &mut Replies) -> Self::Session {
         TimedSession {
             session: self.service.open(peer, replies),
-            common: Arc::clone(&self.common),
+            context: Arc::clone(&self.context),
             number: self.next_number.fetch_add(1, Relaxed),
         }
     }
@@ -68,11 +68,11 @@ impl<S: Session> Session for TimedSession<S> {
             return next;
         }
         if replies.is_idle() {
-            self.common.latencies.add(self.number, counts, read_at.elapsed());
+            self.context.latencies.add(self.number, counts, read_at.elapsed());
         } else {
-            let (common, number) = (Arc::clone(&self.common), self.number);
+            let (context, number) = (Arc::clone(&self.context), self.number);
             replies.call_when_complete(Box::new(move || {
-                common.latencies.add(number, counts, read_at.elapsed());
+                context.latencies.add(number, counts, read_at.elapsed());
             }));
         }
         next

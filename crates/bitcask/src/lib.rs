@@ -111,29 +111,19 @@ mod write;
 
 pub use append::batch::{Appended, Prepared};
 pub use append::durability::Position;
-#[doc(hidden)]
-pub use append::free_space::Share;
 pub use backup::{BackupReport, OpenBackup, SealedFiles, renew_server_id};
 pub use clock::Clock;
 pub use config::{Config, MergeConfig, SyncPolicy};
-#[doc(hidden)]
-pub use damage::ledger::{DamageCounts, Finding, RecordName};
 pub use database::{Database, Entries};
-#[doc(hidden)]
-pub use disk::ReadOnlyDisk;
 #[cfg(any(test, feature = "sim"))]
 pub use disk::{CrashMode, Fault, FaultKind, Operation, SimDisk, SimWorld, Traced};
 pub use disk::{Disk, DiskFile, DiskLock, RealDisk};
-#[doc(hidden)]
-pub use disk::{SyncObserver, observe_syncs};
 pub use error::{Error, Result};
 #[cfg(any(test, feature = "sim"))]
 pub use format::probe;
 pub use found::Found;
 pub use keydir::Intent;
 pub use keydir::entry::EntryInfo;
-#[doc(hidden)]
-pub use keydir::{CACHED_LEN_MAX, Sampled, Usage, UsageSums};
 pub use lsn::Lsn;
 pub use merge::run::MergeReport;
 #[cfg(feature = "mutants")]
@@ -145,7 +135,16 @@ pub use slot_id::{SLOT_COUNT, SlotId};
 pub use slot_records::{Page, Record, Records};
 pub use snapshot::Snapshot;
 pub use stats::{KeyCounts, SlotStats, Stats};
-#[doc(hidden)]
-pub use store::{FileInfo, Listed, MemoryPressure, counting_uses};
 pub use store::{PendingInfo, Store};
 pub use write::{Op, Request, Write};
+
+// What only the other crates of the workspace use.
+#[doc(hidden)]
+pub use self::{
+    append::free_space::Share,
+    damage::ledger::{DamageCounts, Finding, RecordName},
+    disk::ReadOnlyDisk,
+    disk::{SyncObserver, observe_syncs},
+    keydir::{CACHED_LEN_MAX, Sampled, Usage, UsageSums},
+    store::{FileInfo, Listed, MemoryPressure, counting_uses},
+};

@@ -9,6 +9,9 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
+#[doc(inline)]
+pub use records::Refusal;
+
 use crate::clocks::AgreedTime;
 use crate::map::Delta;
 use crate::message::{Beacon, FromEcs, Message, Terms, ToEcs, Vitals};
@@ -167,51 +170,6 @@ pub enum Reply {
     Unknown,
 }
 
-/// Why an operation was refused. Nothing was done.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
-    /// Another server is responsible for the key: refresh the map.
-    NotResponsible,
-    /// The slot is being handed over: try again at once.
-    WriteLock,
-    /// The server is not on the ring, has no lease, or is not ready yet: try again.
-    Stopped,
-    /// Too many writes are waiting for their commit or for credit: try again later.
-    Busy,
-    /// The slot has fewer complete copies than `--min-copies` requires.
-    FewCopies,
-    /// The disk or the memory of a member is full.
-    Full,
-    /// This server's disk has failed, and another server takes over.
-    Failed,
-    /// This server's disk has failed or cannot be read, and no other server has the slot.
-    Broken,
-    /// The present values of the keys have too many bytes to be read together.
-    TooLarge,
-    /// The client has already made a request with a higher number.
-    OldRequest,
-    /// A transaction keeps a key locked: try again later.
-    Locked,
-    /// The update uses keys of other slots or takes long, so it must run as a transaction. No earlier
-    /// try of it has been executed, or will be.
-    NeedsLocks,
-    /// The update uses keys of several slots, and not all servers know transactions.
-    CrossSlot,
-    /// The update uses more than [`KEY_COUNT_MAX`](crate::txn::KEY_COUNT_MAX) keys.
-    TooManyKeys,
-    /// The update changes more than [`CHANGES_LEN_MAX`](crate::txn::CHANGES_LEN_MAX) bytes.
-    TooManyBytes,
-    /// Long work that makes progress has a key, or a drain waits for a merge: try again until then.
-    Occupied,
-    /// The update's keys and the values that it reads have over 1 GiB.
-    TooMuchUsed,
-    /// The update changes more than [`CHANGES_LEN_MAX`](crate::txn::CHANGES_LEN_MAX) bytes in one
-    /// slot.
-    SlotOverflow,
-    /// The update's keys and values do not fit into its coordinator's memory. It never travels.
-    NoMemory,
-}
-
 impl Reply {
     /// Returns whether the reply only reports what is stored.
     #[must_use]
@@ -284,23 +242,6 @@ wire!(enum Refusal {
     13 => TooManyKeys, 14 => TooManyBytes, 15 => Occupied, 16 => TooMuchUsed, 17 => SlotOverflow,
     18 => NoMemory,
 });
-
-impl Refusal {
-    /// Returns whether another try may succeed soon, here or at another server.
-    #[must_use]
-    pub fn is_transient(self) -> bool {
-        matches!(
-            self,
-            Self::NotResponsible
-                | Self::WriteLock
-                | Self::Stopped
-                | Self::Failed
-                | Self::Busy
-                | Self::Locked
-                | Self::Occupied
-        )
-    }
-}
 
 /// A read whose value is being fetched. When it arrives, the server checks whether the value may still be returned.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -509,7 +450,7 @@ pub enum StopReason {
 
 /// The outcome of a request, which is stored with its record as one byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum WriteOutcome {
     /// A new key was stored.
     Stored = 0,
     /// A value was replaced.
@@ -520,7 +461,7 @@ pub enum Outcome {
     Void = 3,
 }
 
-impl Outcome {
+impl WriteOutcome {
     /// Returns the byte that is stored with the record.
     #[must_use]
     pub fn code(self) -> u8 {

@@ -83,9 +83,10 @@ pub use backup_label::BackupLabel;
 pub use capabilities::{Capabilities, ForwardingCapabilities};
 pub use clocks::{AgreedTime, SKEW_MAX_MS};
 pub use config::{Config, ConfigError};
+pub use event::WriteOutcome as Outcome;
 pub use event::{
-    Action, Ask, Cause, Condition, Event, Link, OpId, Outcome, PageTicket, ReadTicket, Refusal,
-    Reply, StopReason,
+    Action, Ask, Cause, Condition, Event, Link, OpId, PageTicket, ReadTicket, Refusal, Reply,
+    StopReason, WriteOutcome,
 };
 pub use heartbeats::Heartbeats;
 pub use map::feature::Feature;
@@ -93,10 +94,6 @@ pub use map::level::{Guarded, Level};
 pub use map::listed::{Server as ServerInfo, Slot, Standing};
 pub use map::marks::{CopyState, Mark, Marks};
 pub use map::names::{Endpoint, EndpointError, Names};
-#[doc(hidden)]
-pub use map::replica_sets::ReplicaSet;
-#[doc(hidden)]
-pub use map::slot_set::SlotSet;
 pub use map::zone::{Zone, ZoneError};
 pub use map::{Delta, DeltaError, Map};
 pub use message::{
@@ -112,8 +109,6 @@ pub use mutants::{
     Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
-#[doc(hidden)]
-pub use rules::expiry::has_just_expired;
 pub use server::{DamageInquiry, Renewal};
 pub use server::{
     Identity, ListMark, ListState, Notice, Role, Server, SlotStatus, TransactionCounts,
@@ -127,7 +122,12 @@ pub use types::{
     Bytes, Epoch, Incarnation, Lsn, Number, Record, Request, ServerId, Session, SlotId, SlotLoad,
     Time, Version,
 };
-#[doc(hidden)]
-pub use update::Extent;
 pub use update::{Compute, Current, NewState, Purpose, Records, Update, Updated};
 pub use write::Write;
+
+// What only the other crates of the workspace use.
+#[doc(hidden)]
+pub use self::{
+    map::replica_sets::ReplicaSet, map::slot_set::SlotSet, rules::expiry::has_just_expired,
+    update::Extent,
+};

@@ -377,7 +377,7 @@ pub const GROUP_COMMIT_MUTANTS: &[(&str, &str)] = &[
     ("the reply of another member", "R67"),
     ("TRYAGAIN after a group has written", "R67"),
     ("a request with an id of its own in a group", "R67"),
-    ("a lost write offered to a group", "R68"),
+    ("a lost write in a group", "R68"),
 ];
 
 /// Defects of the ways of execution. Tests of single state machines and simulated queues find them.

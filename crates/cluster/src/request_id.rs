@@ -1,6 +1,6 @@
 //! The id by which a slot recognizes a repeated write (R24).
 
-use crate::event::Outcome;
+use crate::event::WriteOutcome;
 use crate::types::Request;
 
 /// Names a write. Public types have it as the pair `(client, number)`.
@@ -13,18 +13,18 @@ pub(crate) struct RequestId {
 
 impl RequestId {
     /// Returns the entry by which a slot remembers that this write had an outcome.
-    pub(crate) fn entry(self, outcome: Outcome) -> Request {
+    pub(crate) fn entry(self, outcome: WriteOutcome) -> Request {
         outcome.request(self.into())
     }
 
     /// Returns the entry that makes all tries of this write too old to be executed.
     pub(crate) fn fence(self) -> Request {
-        Self { number: self.number.saturating_add(1), ..self }.entry(Outcome::Void)
+        Self { number: self.number.saturating_add(1), ..self }.entry(WriteOutcome::Void)
     }
 
     /// Returns the entry that says that no write of a client is remembered.
     pub(crate) fn blank_entry(client: u64) -> Request {
-        Self { client, number: 0 }.entry(Outcome::Void)
+        Self { client, number: 0 }.entry(WriteOutcome::Void)
     }
 }
 

@@ -1,32 +1,14 @@
 //! The arguments and results of the storage engine, except records.
 
+#[doc(inline)]
+pub use records::Entry;
+
 use crate::rules::expiry;
 use crate::types::{Bytes, Lsn, Record, Request};
 
 /// A position in the stream of everything that was appended since the storage was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position(pub u64);
-
-/// The facts about a key's newest published record that are kept in memory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Entry {
-    /// Its lsn.
-    pub lsn: Lsn,
-    /// Whether it is a value that can be read, and not a tombstone or an expired value.
-    pub is_live: bool,
-}
-
-impl Entry {
-    /// Returns a key's version, given its newest record. Without a value it is at least the slot's
-    /// `horizon`: after a restart an old tombstone may stand for a newer one that has vanished (R45).
-    pub fn version(newest: Option<Self>, horizon: impl FnOnce() -> Lsn) -> Lsn {
-        match newest {
-            Some(it) if it.is_live || mutant!("an old tombstone taken for the last") => it.lsn,
-            Some(tombstone) => tombstone.lsn.max(horizon()),
-            None => horizon(),
-        }
-    }
-}
 
 /// Published records in lsn order, tombstones included.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

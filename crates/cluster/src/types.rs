@@ -2,13 +2,14 @@
 
 use std::fmt;
 use std::ops::Add;
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 pub use bitcask::{Lsn, Request};
 pub use hashring::{ServerId, SlotId};
+#[doc(inline)]
+pub use records::{Bytes, Record};
 
 /// A moment of one machine's clock, in nanoseconds from an arbitrary start. The clock never goes back and counts suspension
 /// (`CLOCK_BOOTTIME`). Moments of different machines cannot be compared.
@@ -112,47 +113,6 @@ pub struct Session {
     pub incarnation: Incarnation,
     /// Rises within that incarnation.
     pub number: u64,
-}
-
-/// Bytes that are shared between a record's uses in memory: for the disk and for each peer.
-pub type Bytes = Arc<[u8]>;
-
-/// A record: the entry of a write in its slot's log.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
-    /// Its position in its slot's order.
-    pub lsn: Lsn,
-    /// The key. Empty if the record only carries a request id.
-    pub key: Bytes,
-    /// The value. `None` means a tombstone.
-    pub value: Option<Bytes>,
-    /// When the value expires, in milliseconds since 1970-01-01 UTC. `None` means never.
-    pub expires_at_ms: Option<u64>,
-    /// The client's request id, if it must be remembered.
-    pub request: Option<Request>,
-}
-
-impl Record {
-    /// Approximate bytes of a record besides its key and value: lsn, lengths, request id.
-    pub(crate) const HEAD_LEN: usize = 48;
-
-    /// Returns a tombstone without a request id.
-    #[must_use]
-    pub fn tombstone(lsn: Lsn, key: Bytes) -> Self {
-        Self { lsn, key, value: None, expires_at_ms: None, request: None }
-    }
-
-    /// Returns its approximate number of bytes in memory and on the network.
-    #[must_use]
-    pub fn byte_len(&self) -> usize {
-        Self::HEAD_LEN + self.key.len() + self.value.as_ref().map_or(0, |value| value.len())
-    }
-
-    /// Returns whether it only carries a request id.
-    #[must_use]
-    pub fn is_request_only(&self) -> bool {
-        self.key.is_empty()
-    }
 }
 
 pub(crate) fn millis(duration: Duration) -> u64 {

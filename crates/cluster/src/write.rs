@@ -1,6 +1,6 @@
 //! A client's write, before it has an lsn.
 
-use crate::event::{Condition, Outcome, Reply};
+use crate::event::{Condition, Reply, WriteOutcome};
 use crate::request_id::RequestId;
 use crate::storage::Storage;
 use crate::types::Lsn;
@@ -23,7 +23,7 @@ pub struct Write<'a> {
 /// What a write does.
 pub(crate) enum Effect {
     /// It needs a record.
-    Writes(Outcome),
+    Writes(WriteOutcome),
     /// It changes nothing, and its reply tells what is stored.
     Reports(Reply),
 }
@@ -47,9 +47,9 @@ impl Write<'_> {
             Some(Condition::Version(lsn)) => live == Some(lsn),
         };
         match (is_met, self.value, live) {
-            (true, Some(_), None) => Effect::Writes(Outcome::Stored),
-            (true, Some(_), Some(_)) => Effect::Writes(Outcome::Replaced),
-            (true, None, _) => Effect::Writes(Outcome::Deleted),
+            (true, Some(_), None) => Effect::Writes(WriteOutcome::Stored),
+            (true, Some(_), Some(_)) => Effect::Writes(WriteOutcome::Replaced),
+            (true, None, _) => Effect::Writes(WriteOutcome::Deleted),
             (false, ..) if self.condition.is_some() => {
                 Effect::Reports(Reply::ConditionFailed(live))
             }

@@ -26,13 +26,15 @@ use hashring::{SlotId, Token};
 
 #[doc(hidden)]
 pub use bitcask::reserved::{SYSTEM_DATABASE, is_paged_string, outlined_len};
-#[doc(hidden)]
-pub use cut::{Cut, Subtree};
 pub use field_expiry::{Deadlines, FieldExpiry};
+
+// What only the other crates of the workspace use.
 #[doc(hidden)]
-pub use paged_string::{PagedString, ReadPage, StringLayout};
-#[doc(hidden)]
-pub use token_cache::cached_token_of;
+pub use self::{
+    cut::{Cut, Subtree},
+    paged_string::{PagedString, ReadPage, StringLayout},
+    token_cache::cached_token_of,
+};
 
 /// A name that is kept for a while. That of a page, or of a usual key, needs no allocation.
 #[doc(hidden)]

@@ -45,9 +45,9 @@ mod storage;
 pub mod wall_clock;
 
 pub use cache::hot_keys::HotKey;
+pub use compat::routable::Routable;
+pub use compat::{Batch, Outcome};
 pub use ecs::address::EcsAddress;
-#[doc(hidden)]
-pub use ecs::standalone;
 #[doc(inline)]
 pub use ecs::standalone::highest_epoch;
 pub use feed::Subscribers;
@@ -58,29 +58,19 @@ pub use host::threads::Threads;
 pub use metrics::{failed_requests, latencies, request_counts, sync_times};
 pub use node::Node;
 pub use peer::accept::{Accepted, PeerConnection};
-#[doc(hidden)]
-pub use peer::audience;
 pub use peer::broadcast::Broadcast;
-pub use request::batch::{Batch, Outcome};
+pub use request::front_end::{Attempt, Client};
 pub use request::key_pages::CURSOR_END;
-#[doc(hidden)]
-pub use request::listing::Listed;
 pub use request::multi_key::{COLLECTION_REASON, MultiKey};
 pub use request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
-#[doc(hidden)]
-pub use request::optimistic_reads;
+pub use request::outcomes::{OperationOutcome, Outcomes};
 pub use request::permitted_reads::KeyRead;
 pub use request::pipeline::Pipeline;
 pub use request::pool::Pool;
-#[doc(hidden)]
-pub use request::read_runs;
-pub use request::routable::{Attempt, Client, Routable, ScriptSettings};
 pub use scrub::ScrubSettings;
 pub use scrub::report::VerifyReport;
 pub use storage::adapter::{NodeStorage, engine_slot};
 pub use storage::backups::{Cut, CutProgress};
-#[doc(hidden)]
-pub use storage::copies;
 pub use storage::descriptors;
 pub use storage::disk_watch::DiskWatch;
 pub use storage::expiring_fields::RemoveFields;
@@ -88,3 +78,10 @@ pub use storage::held_copy::{HeldCopy, Pass};
 pub use storage::metadata::{Metadata, MetadataError};
 pub use storage::metadata_updates::StoppedNode;
 pub use storage::sweeper::sweep_pause;
+
+// What only the other crates of the workspace use.
+#[doc(hidden)]
+pub use self::{
+    ecs::standalone, peer::audience, request::front_end, request::listing::Listed,
+    request::optimistic_reads, request::read_runs, storage::copies,
+};

@@ -16,7 +16,7 @@ use crate::feed::Notifications;
 use crate::host::Host;
 use crate::metrics::ranges::RangeCache;
 use crate::peer::Peers;
-use crate::request::Requests;
+use crate::request::RequestState;
 use crate::scrub::Scrub;
 use crate::storage::Disk;
 
@@ -39,7 +39,7 @@ pub struct Node {
     pub(crate) permits: Arc<Permits>,
 
     pub(crate) host: Host,
-    pub(crate) requests: Requests,
+    pub(crate) requests: RequestState,
     pub(crate) peers: Peers,
     /// `None` for a standalone server.
     pub(crate) ecs: Option<Arc<EcsConnector>>,

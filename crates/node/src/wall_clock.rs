@@ -3,24 +3,19 @@
 //! It is this machine's own clock, unless the other servers show that this is wrong (R29: expiry goes
 //! by the median clock). The state machine decides, and [`set`] makes its decision known to all threads.
 
-use std::cell::Cell;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cluster::AgreedTime;
 
 use crate::{clock, simulation};
+use records::held_time;
 
 /// Stands for a clock that is not known.
 const UNKNOWN: i64 = i64::MIN;
 
 static MEDIAN_MS: AtomicI64 = AtomicI64::new(UNKNOWN);
 static TRUSTED_MS: AtomicI64 = AtomicI64::new(UNKNOWN);
-
-thread_local! {
-    /// The time at which [`now_ms`] stands still for this thread.
-    static HELD_MS: Cell<Option<u64>> = const { Cell::new(None) };
-}
 
 /// Sets the clocks to go by.
 pub fn set(agreed: AgreedTime) {
@@ -51,7 +46,7 @@ pub fn own_ms() -> u64 {
 
 /// Returns the present time in milliseconds since 1970-01-01 UTC.
 pub fn now_ms() -> u64 {
-    if let Some(held_ms) = HELD_MS.get() {
+    if let Some(held_ms) = held_time::get() {
         return held_ms;
     }
     match agreed() {
@@ -78,24 +73,7 @@ pub fn now_us() -> u64 {
 /// Calls `read`, while [`now_ms`] stands at `at_ms` for this thread. That is the store's clock, so
 /// values expire by `at_ms`. Merges remove them only a minute after their end.
 pub fn as_of<T>(at_ms: u64, read: impl FnOnce() -> T) -> T {
-    hold(Some(at_ms), read)
-}
-
-/// Calls `work` with the clock going, also within [`as_of`].
-pub(crate) fn in_the_present<T>(work: impl FnOnce() -> T) -> T {
-    hold(None, work)
-}
-
-fn hold<T>(at_ms: Option<u64>, work: impl FnOnce() -> T) -> T {
-    /// Lets the clock go on, also after a panic.
-    struct Release(Option<u64>);
-    impl Drop for Release {
-        fn drop(&mut self) {
-            HELD_MS.set(self.0);
-        }
-    }
-    let _release = Release(HELD_MS.replace(at_ms));
-    work()
+    held_time::as_of(at_ms, read)
 }
 
 /// Returns the time up to which merges may remove expired values.

@@ -10,7 +10,7 @@ use resp::{Arg, Protocol, Writer, parse_integer};
 use crate::command::{Command, PutArgs, Run, RunOne, Wait};
 use crate::connection::hits;
 use crate::digits::Digits;
-use crate::execution::change::{Change, Current};
+use crate::execution::change::{Change, PresentValue};
 use crate::execution::run_time::RunTime;
 use crate::flag::{Flag, Group};
 use crate::key_indexes::KeyIndexes;
@@ -173,6 +173,8 @@ impl CallContext {
             protocol,
             may_run_long: false,
             database: 0,
+
+            // A single server has all that any format level allows.
             has_collections: true,
             leaf_len_max: LEAF_LEN_MAX,
             has_large_requests: true,
@@ -186,6 +188,8 @@ impl CallContext {
             plain_len_max: PLAIN_LEN_MAX,
             cut_count_min: CUT_COUNT_MIN,
             slot_len_max: usize::MAX,
+
+            // The connection fills in its own facts.
             client_id: 0,
             is_noloop: false,
             is_no_touch: false,
@@ -219,7 +223,7 @@ impl CallContext {
 
     /// Returns a value unless it has expired: one that has just been written may have.
     #[inline]
-    pub(crate) fn alive<'c>(&self, current: Option<Current<'c>>) -> Option<Current<'c>> {
+    pub(crate) fn alive<'c>(&self, current: Option<PresentValue<'c>>) -> Option<PresentValue<'c>> {
         current.filter(|current| current.expires_at_ms.is_none_or(|at_ms| at_ms > self.now_ms))
     }
 
@@ -402,7 +406,7 @@ impl<'a> Call<'a> {
 
     /// Returns whether it runs a script.
     #[inline]
-    pub(crate) fn is_script(&self) -> bool {
+    pub(crate) fn runs_script(&self) -> bool {
         self.command.is(Flag::Script)
     }
 
@@ -445,7 +449,7 @@ impl<'a> Call<'a> {
     /// Returns the keys among the arguments. For a script, these are the keys that it declares.
     #[inline]
     pub(crate) fn named_keys(&self) -> impl Iterator<Item = &[u8]> {
-        let indexes = if self.is_script() { self.declared_indexes() } else { self.key_indexes() };
+        let indexes = if self.runs_script() { self.declared_indexes() } else { self.key_indexes() };
         indexes.map(|index| self.arg(index))
     }
 
@@ -459,7 +463,7 @@ impl<'a> Call<'a> {
     pub(crate) fn only_key_index(&self) -> Option<u8> {
         if self.command.has_fixed_key() {
             Some(1)
-        } else if self.is_script() && self.arg(2) == b"1" && self.args.len() > 3 {
+        } else if self.runs_script() && self.arg(2) == b"1" && self.args.len() > 3 {
             Some(3)
         } else {
             None
@@ -540,11 +544,16 @@ impl<'a> Call<'a> {
     }
 
     /// Runs a command for one key on the head of a collection or of a string, or on an outline.
-    fn run_on_head(&self, run: RunOne, head: Current<'_>, out: &mut Writer<'_>) -> Outcome<Change> {
+    fn run_on_head(
+        &self,
+        run: RunOne,
+        head: PresentValue<'_>,
+        out: &mut Writer<'_>,
+    ) -> Outcome<Change> {
         let outlined_len = names::outlined_len(head.value);
         if self.command.is(Flag::AnyType) {
             let value = if outlined_len.is_some() { &[] } else { head.value };
-            return run(self, Some(Current { value, ..head }), out);
+            return run(self, Some(PresentValue { value, ..head }), out);
         }
         match outlined_len.or_else(|| Some(PagedString::parse(head.value)?.layout.len)) {
             Some(len) if self.command.is(Flag::NoValue) => self.run_on_len(len, out),
@@ -555,7 +564,7 @@ impl<'a> Call<'a> {
     }
 
     /// Runs a command for one key: appends the reply to `out`, and returns the key's change.
-    pub(crate) fn change(&self, current: Option<Current<'_>>, out: &mut Vec<u8>) -> Change {
+    pub(crate) fn change(&self, current: Option<PresentValue<'_>>, out: &mut Vec<u8>) -> Change {
         let Run::One(run) = self.command.run else {
             unreachable!("{} is no command for one key", self.command.name)
         };

@@ -8,18 +8,19 @@ use resp::Writer;
 use crate::call::{Call, Outcome};
 use crate::connection::session::Context;
 use crate::events::log::{self, KeyEvents};
-use crate::execution::change::{Change, Current};
+use crate::execution::change::{Change, PresentValue};
 use crate::execution::keyspace::Keyspace;
 use crate::flag::{Flag, Group, Origin};
+use crate::host::Connection;
 use crate::key_indexes::KeyIndexes;
 use crate::pubsub::subscriptions::Kind;
-use crate::server::Server;
-use crate::survey::View;
+use crate::queries::RunView;
 use crate::types::collection::Database;
 use crate::types::string::{Parts, Patch};
 
 /// Executes a command for one key: writes the reply, and returns the key's change.
-pub(crate) type RunOne = fn(&Call<'_>, Option<Current<'_>>, &mut Writer<'_>) -> Outcome<Change>;
+pub(crate) type RunOne =
+    fn(&Call<'_>, Option<PresentValue<'_>>, &mut Writer<'_>) -> Outcome<Change>;
 
 /// Executes a command for parts of a string: writes the reply, and returns the bytes that change.
 /// The patches are in ascending order, and do not overlap.
@@ -32,9 +33,9 @@ pub(crate) enum Run {
     /// The value of the key in argument 1.
     One(RunOne),
     /// Any keys, at one moment.
-    Keys(fn(&Call<'_>, &mut dyn Keyspace, &mut Writer<'_>) -> Outcome<()>),
+    Keys(fn(&Call<'_>, &mut Keyspace<'_>, &mut Writer<'_>) -> Outcome<()>),
     /// Collections, at one moment.
-    Collections(fn(&Call<'_>, &Database<'_>, &mut Writer<'_>) -> Outcome<()>),
+    Collections(fn(&Call<'_>, &Database<'_, '_>, &mut Writer<'_>) -> Outcome<()>),
     /// Only its arguments.
     Plain(fn(&Call<'_>, &mut Writer<'_>) -> Outcome<()>),
     /// The connection or the server.
@@ -88,11 +89,11 @@ pub(crate) type Blocks = fn(&Call<'_>) -> Outcome<Option<Wait>>;
 
 /// Replaces the arguments of a blocking call that stand for the present state, before its first try.
 /// The number is the time of the call's arrival, in milliseconds since 1970-01-01 UTC.
-pub(crate) type Pins = fn(&mut Call<'_>, u64, &mut dyn Server) -> Outcome<()>;
+pub(crate) type Pins = fn(&mut Call<'_>, u64, &mut dyn Connection) -> Outcome<()>;
 
 /// Executes a command about all servers inside a request.
-pub(crate) type Surveyed =
-    fn(&mut View<'_>, &Call<'_>, &mut dyn Keyspace, &mut Writer<'_>) -> Outcome<()>;
+pub(crate) type Query =
+    fn(&mut RunView<'_>, &Call<'_>, &mut Keyspace<'_>, &mut Writer<'_>) -> Outcome<()>;
 
 /// A command.
 #[derive(Debug)]
@@ -128,7 +129,7 @@ pub struct Command {
     pub(crate) pins: Option<Pins>,
     /// Names the events of a key that it has changed.
     pub(crate) events: fn(&mut KeyEvents<'_>),
-    pub(crate) surveyed: Option<Surveyed>,
+    pub(crate) query: Option<Query>,
     /// The kind of channel in argument 1, if it publishes argument 2.
     pub(crate) publishes: Option<Kind>,
 }
@@ -172,9 +173,11 @@ pub(crate) const fn command(
         blocks: None,
         pins: None,
         events: log::by_name,
-        surveyed: None,
+        query: None,
         publishes: None,
     };
+
+    // Some flags follow from the name and the group.
     if has_bar(name.as_bytes()) {
         row = row.with(Flag::Sub);
     }
@@ -265,8 +268,8 @@ impl Command {
         Self { pins: Some(pins), ..self }
     }
 
-    pub(crate) const fn surveyed(self, surveyed: Surveyed) -> Self {
-        Self { surveyed: Some(surveyed), ..self }
+    pub(crate) const fn query(self, query: Query) -> Self {
+        Self { query: Some(query), ..self }
     }
 
     pub(crate) const fn publishes(self, kind: Kind) -> Self {

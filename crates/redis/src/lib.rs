@@ -1,9 +1,9 @@
 //! Redis's commands and scripts. Nothing here knows of sockets, threads or other servers.
 //!
 //! ```text
-//! arguments ─▶ Session::accept ─▶ the command's row ─┬─▶ about the connection or the server: answered
-//!                                                    └─▶ about keys: a Request
-//! Request::run(records) ─▶ changes and a reply, wherever and whenever the caller runs it
+//! arguments ─▶ Session::receive ─▶ the command's row ─┬─▶ about the connection or the server: answered
+//!                                                     └─▶ about keys: a Request
+//! Request::run_on(records) ─▶ changes and a reply, wherever and whenever the caller runs it
 //! ```
 //!
 //! **A command is one row and one function**, both in its family's file in `commands/`. The row has
@@ -16,14 +16,15 @@
 //! | `commands/` | the commands, by family |
 //! | `types/` | lists, hashes, sets, sorted sets and streams as records; the tree in their pages |
 //! | `script/` | Lua |
-//! | `survey/` | `SCAN`, `INFO` and their like inside a script or a transaction |
+//! | `queries/` | `SCAN`, `INFO` and their like inside a script or a transaction |
 //! | `cache/`, `tracking/` | limits of data and eviction; clients' own caches |
 //! | `functions/` | libraries of functions |
 //! | `events/` | keyspace notifications |
 //! | `pubsub/`, `blocking/` | messages; clients that wait |
 //! | `peers/` | the master for Sentinel clients; counts and clients of all servers |
 //! | `command`, `flag`, `table`, `call` | what a row is; its flags; all rows; a command with its arguments |
-//! | `server` | what commands need from the server |
+//! | `host/`, `shared` | what commands need from the server; the state that its connections share |
+//! | `compat/` | released interfaces that no request of a server passes |
 //! | `system_keys` | the keys in which servers keep what holds for the whole cluster |
 //! | `pieces` | the commands with which an import or a restore stores a key |
 //! | `memory_limits` | the memory of requests, and what connections hold |
@@ -43,6 +44,7 @@ pub mod cache;
 mod call;
 mod command;
 mod commands;
+mod compat;
 mod connection;
 #[doc(hidden)]
 pub mod copy_reads;
@@ -53,22 +55,22 @@ mod flag;
 #[doc(hidden)]
 pub mod functions;
 mod glob;
+#[doc(hidden)]
+pub mod host;
 mod key_indexes;
 #[doc(hidden)]
 pub mod memory_limits;
 mod peers;
 pub mod pieces;
 mod pubsub;
+mod queries;
 mod script;
-mod server;
-mod survey;
+mod shared;
 mod system_keys;
 mod table;
 mod tracking;
 mod types;
 
-#[doc(hidden)]
-pub use blocking::holds::AwaitedKey;
 pub use blocking::wait::Alarm;
 pub use call::{
     CROSS_SLOT, Call, CallContext, Failure, NOT_EXECUTED, Outcome, RESULT_GONE, WRONG_TYPE,
@@ -76,29 +78,36 @@ pub use call::{
 pub use command::{Command, Merge, Wait};
 pub use commands::all_keys::after_deletes;
 pub use commands::connection::TOO_MANY_CLIENTS;
+pub use compat::Current;
+pub use compat::records::Records;
+pub use compat::server::Server;
 pub use connection::clients::Endpoints;
 pub use connection::hits::Tally;
 pub use connection::permissions::NO_LOGIN;
 pub use connection::session::{Accepted, Session};
 pub use connection::stats::Meter;
-pub use events::KeyEvent;
-pub use execution::change::{Current, Written};
-pub use execution::keyspace::{REPLY_LEN_MAX, Records, Version};
+pub use execution::change::{PresentValue, Written};
+pub use execution::keyspace::REPLY_LEN_MAX;
 pub use execution::request::Request;
+pub use execution::run_records::Version;
 pub use execution::run_time::RunTime;
-#[doc(hidden)]
-pub use names::FieldExpiry;
-#[doc(hidden)]
-pub use peers::address::{HostPort, SentinelAddresses};
+pub use host::{CURSOR_END, Facts, KeyPage, Member, ProcessorTimes};
 pub use peers::sentinel::Sentinel;
 pub use pubsub::envelope::Notices;
 pub use pubsub::exchange::{Exchange, Peers};
 pub use pubsub::subscriptions::Outlet;
 pub use script::{SHORT_RUN_MAX, script_start_count, suspend_scripts};
-pub use server::{Appearance, CURSOR_END, Facts, KeyPage, Member, ProcessorTimes, Server, Shared};
+pub use shared::{Appearance, Shared};
+
 #[doc(hidden)]
-pub use system_keys::{EVICTION_KEY, peeked_value};
+pub use names::FieldExpiry;
+
+// What only the other crates of the workspace use.
 #[doc(hidden)]
-pub use tracking::registry::VersionOf;
-#[doc(hidden)]
-pub use types::stream::group::NAME_LEN_MAX as STREAM_NAME_LEN_MAX;
+pub use self::{
+    events::KeyEvent,
+    execution::run,
+    system_keys::{EVICTION_KEY, peeked_value},
+    tracking::registry::VersionOf,
+    types::stream::group::NAME_LEN_MAX as STREAM_NAME_LEN_MAX,
+};

@@ -15,12 +15,12 @@ use resp::{Protocol, Reply, Writer, read_reply};
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, command};
-use crate::execution::change::{Change, Current};
+use crate::execution::change::{Change, PresentValue};
 use crate::execution::keyspace::Keyspace;
 use crate::execution::request::Request;
 use crate::flag::Flag::{ReadOnly, Write};
 use crate::flag::{Flag, Origin};
-use crate::server::Server;
+use crate::host::{Connection, Retries};
 
 /// The key of the settings of eviction.
 pub const EVICTION_KEY: &[u8] = b"e";
@@ -40,7 +40,7 @@ pub(crate) static PEEK: Command =
 pub(crate) static EXCHANGE: Command =
     command("exchange", -4, &[Write], (2, -1, 2), Keys(exchange), Origin::INTERNAL, "");
 
-fn peek(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn peek(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
     match current {
         Some(current) => out.bulk(current.value),
         None => out.null(),
@@ -48,7 +48,7 @@ fn peek(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Out
     Ok(Change::Same)
 }
 
-fn exchange(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn exchange(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut is_unchanged = false;
     keyspace.look_at(&call.cx.name(call.arg(2)), &mut |current| {
         is_unchanged = current.map_or(&[][..], |current| current.value) == call.arg(1);
@@ -101,23 +101,24 @@ pub fn peeked_value(reply: &[u8]) -> Outcome<Option<Vec<u8>>> {
 
 /// Returns the present value of a system key. It does not wait for the connection's other requests.
 pub(crate) fn read(
-    server: &mut dyn Server,
+    connection: &mut dyn Connection,
     cx: CallContext,
     key: &[u8],
 ) -> Outcome<Option<Vec<u8>>> {
-    peeked_value(&server.read_apart(Request::peek(SYSTEM_DATABASE, key, cx)))
+    let peek = Request::peek(SYSTEM_DATABASE, key, cx);
+    peeked_value(&connection.servers().read(vec![peek]).concat())
 }
 
 /// Sets system keys, unless the first one no longer has the `old` value. Returns whether it has.
 pub(crate) fn write_if(
-    server: &mut dyn Server,
+    connection: &mut dyn Connection,
     cx: CallContext,
     old: Option<&[u8]>,
     pairs: &[[&[u8]; 2]],
 ) -> Outcome<bool> {
     let args = [old.unwrap_or_default()].into_iter().chain(pairs.iter().flatten().copied());
     let request = Request::of(Call::of(&EXCHANGE, args, own_context(SYSTEM_DATABASE, cx)));
-    let reply = server.execute(vec![request]).pop().unwrap_or_default();
+    let reply = connection.execute(vec![request], Retries::Usual).pop().unwrap_or_default();
     Ok(parse(&reply)? == Reply::Integer(1))
 }
 

@@ -7,7 +7,7 @@
 //! | `allocator` | sets up glibc for a small limit |
 //! | `watch` | the thread that takes readings, and applies what follows from them |
 //!
-//! **Owns** the limit, and the last reading.
+//! **Owns** the limit.
 //!
 //! **May call** no other folder.
 
@@ -20,4 +20,4 @@ mod watch;
 pub(crate) use allocator::tune_allocator;
 pub(crate) use sizes::Sizes;
 pub(crate) use system::{MACHINE_LEN, THREAD_STACK_LEN};
-pub(crate) use watch::{MemoryFigures, MemoryGauge, MemoryWatch};
+pub(crate) use watch::MemoryWatch;

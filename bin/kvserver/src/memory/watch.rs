@@ -6,13 +6,14 @@
 //! times a second. The smaller the margin, the more often it looks at the log.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use bitcask::{MemoryPressure, Store};
 use cluster::memory_limit::{Allowance, MemoryLimit, Reading};
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use execution::{MemoryFigures, MemoryGauge};
 use net::Counters;
 
 use super::sizes::{Sizes, to_usize};
@@ -38,36 +39,6 @@ const CONNECTIONS_PART: u64 = 2;
 /// fallen below the second number.
 const WARNING_PERCENT: u64 = 80;
 const CALM_PERCENT: u64 = 75;
-
-/// What `info` shows of the last reading, in bytes.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct MemoryFigures {
-    pub(crate) limit_len: u64,
-    pub(crate) keys_len: u64,
-    /// The keys at which the server is full.
-    pub(crate) keys_len_max: u64,
-    pub(crate) is_full: bool,
-}
-
-impl MemoryFigures {
-    fn percent(&self) -> u64 {
-        self.keys_len.saturating_mul(100).checked_div(self.keys_len_max).unwrap_or(100)
-    }
-}
-
-/// The last reading, for all threads.
-#[derive(Debug, Default)]
-pub(crate) struct MemoryGauge(Mutex<MemoryFigures>);
-
-impl MemoryGauge {
-    pub(crate) fn read(&self) -> MemoryFigures {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn set(&self, figures: MemoryFigures) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = figures;
-    }
-}
 
 /// The running thread. Dropping it ends the thread.
 #[derive(Debug)]

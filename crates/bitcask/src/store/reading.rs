@@ -77,38 +77,6 @@ impl Store {
         Some(if self.has_expired(found.expires_at_ms) { None } else { Some(found) })
     }
 
-    /// Does the same as [`get_up_to`](Self::get_up_to), but gives the
-    /// [outline](crate::reserved::outlined_len) of a string that is too long for the cache. It reads
-    /// only the head of that record, so it does not notice a damaged value.
-    ///
-    /// # Errors
-    /// As `get_up_to` does.
-    #[doc(hidden)]
-    pub fn get_outline<'b>(
-        &self,
-        slot: SlotId,
-        key: &[u8],
-        len_max: usize,
-        buf: &'b mut Vec<u8>,
-    ) -> Result<Option<Found<'b>>> {
-        let entry = self.engine.keydir.find(slot, key).flatten();
-        let Some((read, outline)) = entry.and_then(|entry| self.read_outline(key, &entry)) else {
-            return self.get_up_to(slot, key, len_max, buf);
-        };
-        self.note_read(&mut self.engine.keydir.lock(slot), self.engine.keydir.hash(key), key);
-        *buf = outline;
-        Ok(if self.has_expired(read.expires_at_ms) { None } else { Some(read.found(buf)) })
-    }
-
-    /// Returns a pending record with its outline in place of its value, if it has a long string.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn pending_outline(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
-        let entry = self.engine.keydir.lock(slot).pending.find(lsn, key)?.entry;
-        let (Read { expires_at_ms, request, .. }, outline) = self.read_outline(key, &entry)?;
-        Some(Record { key: key.to_vec(), lsn, value: Some(outline), expires_at_ms, request })
-    }
-
     /// Reads the head of a long string's record. Returns `None` for any other record, and for one
     /// that cannot be read: a read of all of it then tells more.
     fn read_outline(&self, key: &[u8], entry: &Entry) -> Option<(Read, Vec<u8>)> {
@@ -125,24 +93,6 @@ impl Store {
             }
             Some((Read::new(&head), outline_of(head.value_len)))
         })?
-    }
-
-    /// Brings the record of `key` into the cache, unless it is too long for that, and gives its value
-    /// to `measure`, which must be quick. Returns that result, 0 if there is no value, or else the
-    /// length of the record. It counts as no use of the key.
-    #[doc(hidden)]
-    pub fn fetch(&self, slot: SlotId, key: &[u8], measure: impl FnOnce(&[u8]) -> usize) -> usize {
-        let hash = self.engine.keydir.hash(key);
-        let locked = self.engine.keydir.lock(slot);
-        if let Some((_, value)) = locked.table.cached_value(hash, key) {
-            return measure(value);
-        }
-        match self.read_file(locked, hash, key, CACHED_LEN_MAX, &mut Vec::new()) {
-            Ok(found) => found.map_or(0, |found| measure(found.value)),
-            Err(Error::Limit { len, .. }) => to_usize(len),
-            // Damage shows when the value is needed.
-            Err(_) => self.entry(slot, key).map_or(0, |entry| entry.record_len as usize),
-        }
     }
 
     /// Makes reads or writes of these keys faster, if this thread does them next. It changes nothing, reads no file and never waits
@@ -235,15 +185,6 @@ impl Store {
         Ok(until_ms.is_some_and(|ms| ms == u64::MAX || ms > self.engine.config.clock.now_ms()))
     }
 
-    /// Returns when the value of `key` expires or has expired, if it does. It reads no file.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
-        let hash = self.engine.keydir.hash(key);
-        let until_ms = self.engine.keydir.lock(slot).table.lives_until_ms(hash, key);
-        until_ms.filter(|until_ms| *until_ms != u64::MAX)
-    }
-
     /// Returns the slot's unreserved keys whose values have not expired, in no order. It reads no file.
     #[must_use]
     pub fn keys(&self, slot: SlotId) -> Vec<Vec<u8>> {
@@ -252,107 +193,10 @@ impl Store {
         keys
     }
 
-    /// Does the same for any database. The keys have their [prefix](crate::reserved::DATABASE).
-    #[doc(hidden)]
-    #[must_use]
-    pub fn keys_in(&self, database: u8, slot: SlotId) -> Vec<Vec<u8>> {
-        let now_ms = self.engine.config.clock.now_ms();
-        let slot = self.engine.keydir.lock(slot);
-        let alive = slot.table.lives(database).filter(|(_, until_ms)| *until_ms > now_ms);
-        alive.map(|(key, _)| key.to_vec()).collect()
-    }
-
-    /// Returns up to `count_max` keys of the slot, of any database, whose values have expired by
-    /// `now_ms` and are still stored. It reads no file.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn expired_keys(&self, slot: SlotId, now_ms: u64, count_max: usize) -> Vec<Vec<u8>> {
-        self.engine.keydir.lock(slot).table.expired_keys(now_ms, count_max)
-    }
-
     /// Counts the unreserved keys of these slots whose values have not expired. It reads no file, but
     /// looks at all keys of a slot that has expired ones.
     pub fn key_counts(&self, slots: impl IntoIterator<Item = SlotId>) -> KeyCounts {
         self.key_counts_in(0, slots)
-    }
-
-    /// Does the same for any database.
-    #[doc(hidden)]
-    pub fn key_counts_in(
-        &self,
-        database: u8,
-        slots: impl IntoIterator<Item = SlotId>,
-    ) -> KeyCounts {
-        let (mut sum, now_ms) = (KeyCounts::default(), self.engine.config.clock.now_ms());
-        for slot in slots {
-            let counts = self.engine.keydir.lock(slot).table.count_live(database, now_ms);
-            sum.live += counts.live;
-            sum.expiring += counts.expiring;
-        }
-        sum
-    }
-
-    /// Counts the live keys of all slots by database, up to the highest that was used. It looks only
-    /// at the slots in which something has changed or expired since the last count.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn all_key_counts(&self) -> Vec<KeyCounts> {
-        self.engine.keydir.all_key_counts(self.engine.config.clock.now_ms())
-    }
-
-    /// Does the same for some slots.
-    #[doc(hidden)]
-    pub fn key_counts_by_database(&self, slots: impl Iterator<Item = SlotId>) -> Vec<KeyCounts> {
-        self.engine.keydir.key_counts_of(slots, self.engine.config.clock.now_ms())
-    }
-
-    /// Returns how many pages and anchors of collections the store has.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn page_count(&self) -> usize {
-        to_usize(self.engine.keydir.totals().page_count)
-    }
-
-    /// Returns the slots that may have keys of a database. It looks only at those that have changed.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn slots_with_keys(&self, database: u8) -> Vec<SlotId> {
-        self.engine.keydir.slots_with(Holding::Values(database))
-    }
-
-    /// Returns the slots that may have [expired keys](Self::expired_keys).
-    #[doc(hidden)]
-    #[must_use]
-    pub fn slots_expired_by(&self, now_ms: u64) -> Vec<SlotId> {
-        self.engine.keydir.slots_expired_by(now_ms)
-    }
-
-    /// Returns the slots that remember a request of any client.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn slots_with_requests(&self) -> Vec<SlotId> {
-        self.engine.keydir.slots_with(Holding::Requests)
-    }
-
-    /// Returns the slots that have [anchors](crate::reserved::ANCHOR).
-    #[doc(hidden)]
-    #[must_use]
-    pub fn anchored_slots(&self) -> Vec<SlotId> {
-        self.engine.keydir.slots_with(Holding::Anchors)
-    }
-
-    /// Returns whether the slot has any [anchor](crate::reserved::ANCHOR).
-    #[doc(hidden)]
-    #[must_use]
-    pub fn has_anchors(&self, slot: SlotId) -> bool {
-        self.engine.keydir.lock(slot).table.has_anchors()
-    }
-
-    /// Returns the ids of the slot's [anchors](crate::reserved::ANCHOR). It looks at no other entry.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn anchors(&self, slot: SlotId) -> Vec<u128> {
-        self.engine.keydir.lock(slot).table.anchors()
     }
 
     /// Reads the newest published record of `key` as it stands: a tombstone too, and a value whose time is over.
@@ -384,20 +228,162 @@ impl Store {
         slot_records::page(&self.engine, slot, above, count_max, len_max)
     }
 
-    /// Returns the lsn below which a key's record may have vanished without a trace. Above it, a key without
-    /// an [`entry`](Self::entry) was not written.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn horizon(&self, slot: SlotId) -> Lsn {
-        let slot = self.engine.keydir.lock(slot);
-        slot.tombstone_floor.max(slot.table.newest_clearing())
-    }
-
     /// Returns the highest lsn of all records published, pending or found at opening.
     #[must_use]
     pub fn highest_lsn(&self) -> Lsn {
         let highest = SlotId::all().map(|slot| self.engine.keydir.lock(slot).highest()).max();
         highest.unwrap_or_default()
+    }
+}
+
+#[doc(hidden)]
+impl Store {
+    /// Does the same as [`get_up_to`](Self::get_up_to), but gives the
+    /// [outline](crate::reserved::outlined_len) of a string that is too long for the cache. It reads
+    /// only the head of that record, so it does not notice a damaged value.
+    ///
+    /// # Errors
+    /// As `get_up_to` does.
+    pub fn get_outline<'b>(
+        &self,
+        slot: SlotId,
+        key: &[u8],
+        len_max: usize,
+        buf: &'b mut Vec<u8>,
+    ) -> Result<Option<Found<'b>>> {
+        let entry = self.engine.keydir.find(slot, key).flatten();
+        let Some((read, outline)) = entry.and_then(|entry| self.read_outline(key, &entry)) else {
+            return self.get_up_to(slot, key, len_max, buf);
+        };
+        self.note_read(&mut self.engine.keydir.lock(slot), self.engine.keydir.hash(key), key);
+        *buf = outline;
+        Ok(if self.has_expired(read.expires_at_ms) { None } else { Some(read.found(buf)) })
+    }
+
+    /// Returns a pending record with its outline in place of its value, if it has a long string.
+    #[must_use]
+    pub fn pending_outline(&self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
+        let entry = self.engine.keydir.lock(slot).pending.find(lsn, key)?.entry;
+        let (Read { expires_at_ms, request, .. }, outline) = self.read_outline(key, &entry)?;
+        Some(Record { key: key.to_vec(), lsn, value: Some(outline), expires_at_ms, request })
+    }
+
+    /// Brings the record of `key` into the cache, unless it is too long for that, and gives its value
+    /// to `measure`, which must be quick. Returns that result, 0 if there is no value, or else the
+    /// length of the record. It counts as no use of the key.
+    pub fn fetch(&self, slot: SlotId, key: &[u8], measure: impl FnOnce(&[u8]) -> usize) -> usize {
+        let hash = self.engine.keydir.hash(key);
+        let locked = self.engine.keydir.lock(slot);
+        if let Some((_, value)) = locked.table.cached_value(hash, key) {
+            return measure(value);
+        }
+        match self.read_file(locked, hash, key, CACHED_LEN_MAX, &mut Vec::new()) {
+            Ok(found) => found.map_or(0, |found| measure(found.value)),
+            Err(Error::Limit { len, .. }) => to_usize(len),
+            // Damage shows when the value is needed.
+            Err(_) => self.entry(slot, key).map_or(0, |entry| entry.record_len as usize),
+        }
+    }
+
+    /// Returns when the value of `key` expires or has expired, if it does. It reads no file.
+    #[must_use]
+    pub fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
+        let hash = self.engine.keydir.hash(key);
+        let until_ms = self.engine.keydir.lock(slot).table.lives_until_ms(hash, key);
+        until_ms.filter(|until_ms| *until_ms != u64::MAX)
+    }
+
+    /// Does the same for any database. The keys have their [prefix](crate::reserved::DATABASE).
+    #[must_use]
+    pub fn keys_in(&self, database: u8, slot: SlotId) -> Vec<Vec<u8>> {
+        let now_ms = self.engine.config.clock.now_ms();
+        let slot = self.engine.keydir.lock(slot);
+        let alive = slot.table.lives(database).filter(|(_, until_ms)| *until_ms > now_ms);
+        alive.map(|(key, _)| key.to_vec()).collect()
+    }
+
+    /// Returns up to `count_max` keys of the slot, of any database, whose values have expired by
+    /// `now_ms` and are still stored. It reads no file.
+    #[must_use]
+    pub fn expired_keys(&self, slot: SlotId, now_ms: u64, count_max: usize) -> Vec<Vec<u8>> {
+        self.engine.keydir.lock(slot).table.expired_keys(now_ms, count_max)
+    }
+
+    /// Does the same for any database.
+    pub fn key_counts_in(
+        &self,
+        database: u8,
+        slots: impl IntoIterator<Item = SlotId>,
+    ) -> KeyCounts {
+        let (mut sum, now_ms) = (KeyCounts::default(), self.engine.config.clock.now_ms());
+        for slot in slots {
+            let counts = self.engine.keydir.lock(slot).table.count_live(database, now_ms);
+            sum.live += counts.live;
+            sum.expiring += counts.expiring;
+        }
+        sum
+    }
+
+    /// Counts the live keys of all slots by database, up to the highest that was used. It looks only
+    /// at the slots in which something has changed or expired since the last count.
+    #[must_use]
+    pub fn all_key_counts(&self) -> Vec<KeyCounts> {
+        self.engine.keydir.all_key_counts(self.engine.config.clock.now_ms())
+    }
+
+    /// Does the same for some slots.
+    pub fn key_counts_by_database(&self, slots: impl Iterator<Item = SlotId>) -> Vec<KeyCounts> {
+        self.engine.keydir.key_counts_of(slots, self.engine.config.clock.now_ms())
+    }
+
+    /// Returns how many pages and anchors of collections the store has.
+    #[must_use]
+    pub fn page_count(&self) -> usize {
+        to_usize(self.engine.keydir.totals().page_count)
+    }
+
+    /// Returns the slots that may have keys of a database. It looks only at those that have changed.
+    #[must_use]
+    pub fn slots_with_keys(&self, database: u8) -> Vec<SlotId> {
+        self.engine.keydir.slots_with(Holding::Values(database))
+    }
+
+    /// Returns the slots that may have [expired keys](Self::expired_keys).
+    #[must_use]
+    pub fn slots_expired_by(&self, now_ms: u64) -> Vec<SlotId> {
+        self.engine.keydir.slots_expired_by(now_ms)
+    }
+
+    /// Returns the slots that remember a request of any client.
+    #[must_use]
+    pub fn slots_with_requests(&self) -> Vec<SlotId> {
+        self.engine.keydir.slots_with(Holding::Requests)
+    }
+
+    /// Returns the slots that have [anchors](crate::reserved::ANCHOR).
+    #[must_use]
+    pub fn anchored_slots(&self) -> Vec<SlotId> {
+        self.engine.keydir.slots_with(Holding::Anchors)
+    }
+
+    /// Returns whether the slot has any [anchor](crate::reserved::ANCHOR).
+    #[must_use]
+    pub fn has_anchors(&self, slot: SlotId) -> bool {
+        self.engine.keydir.lock(slot).table.has_anchors()
+    }
+
+    /// Returns the ids of the slot's [anchors](crate::reserved::ANCHOR). It looks at no other entry.
+    #[must_use]
+    pub fn anchors(&self, slot: SlotId) -> Vec<u128> {
+        self.engine.keydir.lock(slot).table.anchors()
+    }
+
+    /// Returns the lsn below which a key's record may have vanished without a trace. Above it, a key without
+    /// an [`entry`](Self::entry) was not written.
+    #[must_use]
+    pub fn horizon(&self, slot: SlotId) -> Lsn {
+        let slot = self.engine.keydir.lock(slot);
+        slot.tombstone_floor.max(slot.table.newest_clearing())
     }
 }
 

@@ -26,7 +26,7 @@ pub struct Profile {
     /// The slot of its first key.
     pub slot: SlotId,
     /// Whether its keys, or its user's permissions, rule out any single primary.
-    pub is_spanning: bool,
+    pub needs_batch: bool,
     /// Whether it runs a script.
     pub has_script: bool,
     /// Why it will probably not fit into a short write.
@@ -38,9 +38,9 @@ pub struct Profile {
 pub struct Choice {
     /// The way that is tried first.
     pub way: Way,
-    /// Whether no primary is asked to run the request. A read without permits is then a batch that
-    /// takes no locks (R45).
-    pub is_coordinated: bool,
+    /// The way that follows if no permit answers a read. A batch that only reads takes no locks
+    /// (R45).
+    pub fallback: Way,
     /// Whether the request may share a batch with others, where that saves syncs (R66, R68).
     pub may_share: bool,
 }
@@ -50,8 +50,9 @@ pub struct Choice {
 #[inline]
 pub fn choose(profile: Profile, map: &Map, settings: Settings, budget: &Budget) -> Choice {
     if profile.nature == Nature::Internal {
-        return Choice { way: Way::ShortWrite, is_coordinated: false, may_share: false };
+        return Choice { way: Way::ShortWrite, fallback: Way::ShortWrite, may_share: false };
     }
+    // The exit of the last call predicts that of this one.
     let is_foreign =
         || !settings.is_standalone && map.slot(profile.slot).primary_id() != Some(settings.own);
     let would_leave_primary = match profile.expected_exit {
@@ -65,22 +66,17 @@ pub fn choose(profile: Profile, map: &Map, settings: Settings, budget: &Budget) 
         && map.allows(Feature::Transactions)
         && !map.allows(Feature::ScriptsThatAsk)
         && !settings.is_standalone;
-    let is_coordinated = profile.is_spanning
+    let needs_batch = profile.needs_batch
         || would_leave_primary
         || may_meet_old_primary
         || budget.first_way == Way::Batch;
+    let fallback = if needs_batch { Way::Batch } else { Way::ShortWrite };
+    // A read tries the permits of this server first.
     let fits_read =
         profile.expected_exit < Some(Exit::Subscribers) && budget.first_way == Way::Read;
-    let way = if profile.nature == Nature::Read && fits_read {
-        Way::Read
-    } else if is_coordinated {
-        Way::Batch
-    } else {
-        Way::ShortWrite
-    };
     Choice {
-        way,
-        is_coordinated,
+        way: if profile.nature == Nature::Read && fits_read { Way::Read } else { fallback },
+        fallback,
         may_share: !profile.expected_exit.is_some_and(Exit::needs_own_batch),
     }
 }

@@ -39,7 +39,7 @@ pub struct CallHistory {
 }
 
 impl CallKind {
-    /// Returns the kind of a request with this [shape](crate::router::Command::shape).
+    /// Returns the kind of a request with this [shape](crate::router::Route::shape).
     #[must_use]
     pub fn of(shape: u64, declared: &[impl AsRef<[u8]>]) -> Self {
         let mut hasher = FixedState::default().build_hasher();

@@ -33,4 +33,4 @@ mod waits;
 pub use budget::{Allowance, Budget, Exit, Way};
 pub use choice::{Choice, Nature, Profile, choose};
 pub use history::{CallHistory, CallKind};
-pub use waits::{KnownWaits, Wait, WaitReporter};
+pub use waits::{ClientWait, KnownWaits, WaitReporter};

@@ -89,7 +89,7 @@ struct Seen {
     entry: Entry,
 }
 
-struct Run<'a> {
+struct ReadRun<'a> {
     reader: Reader<'a>,
     first_slot: SlotId,
     first_key: &'a [u8],
@@ -112,7 +112,7 @@ impl<'a> Reader<'a> {
         key: &'a [u8],
         request: &dyn Compute,
     ) -> Result<Vec<u8>, Unanswered> {
-        let mut run = Run {
+        let mut run = ReadRun {
             begun_at: self.copies.now(),
             reader: self,
             first_slot: slot,
@@ -130,7 +130,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-impl Run<'_> {
+impl ReadRun<'_> {
     /// Returns whether all that the run has read was the state of one moment.
     fn is_valid(&self) -> bool {
         let Reader { copies, permits, .. } = &self.reader;
@@ -253,7 +253,7 @@ impl Run<'_> {
     }
 }
 
-impl Records for Run<'_> {
+impl Records for ReadRun<'_> {
     fn slot_of(&self, key: &[u8]) -> SlotId {
         if key == self.first_key {
             self.first_slot

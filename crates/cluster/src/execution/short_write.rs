@@ -10,7 +10,7 @@ use budget::{Allowance, Exit, Spent};
 use names::{Deadlines, FieldExpiry, Name, cached_token_of, is_page};
 use smallvec::SmallVec;
 
-use crate::event::{Outcome, Refusal};
+use crate::event::{Refusal, WriteOutcome};
 use crate::feed::{Announcement, Events};
 use crate::map::feature::Feature;
 use crate::rules::expiry;
@@ -46,7 +46,7 @@ pub(crate) type Changes = SmallVec<[KeyChange; 1]>;
 
 /// What a run of an update has brought.
 #[derive(Debug, Default)]
-pub(crate) struct Ran {
+pub(crate) struct RunResult {
     pub(crate) changes: Changes,
     pub(crate) purpose: Purpose,
     pub(crate) reply: Vec<u8>,
@@ -61,13 +61,13 @@ pub(crate) struct Ran {
 }
 
 /// The newest records, while an update runs.
-struct Run<'a> {
+struct ShortWriteRun<'a> {
     server: &'a Server,
     storage: &'a mut dyn Storage,
     /// The slot and the key of the operation.
     own_slot: SlotId,
     own_key: &'a [u8],
-    ran: Ran,
+    ran: RunResult,
     announcements: BTreeMap<SlotId, Announcement>,
     refusal: Option<Refusal>,
     /// The keys whose values count against [`READ_LEN_MAX`], and the bytes of these.
@@ -88,12 +88,12 @@ impl KeyChange {
 }
 
 /// Returns what the request table remembers of an update.
-pub(crate) fn outcome_of(changes: &[KeyChange]) -> Outcome {
+pub(crate) fn outcome_of(changes: &[KeyChange]) -> WriteOutcome {
     let is_delete = matches!(changes, [KeyChange { state: NewState::Absent, .. }]);
-    if is_delete { Outcome::Deleted } else { Outcome::Replaced }
+    if is_delete { WriteOutcome::Deleted } else { WriteOutcome::Replaced }
 }
 
-impl Ran {
+impl RunResult {
     pub(crate) fn has_put(&self) -> bool {
         self.changes.iter().any(|change| change.state != NewState::Absent)
     }
@@ -117,7 +117,7 @@ impl Ran {
     }
 }
 
-impl Run<'_> {
+impl ShortWriteRun<'_> {
     /// Fails the run. Its first refusal counts, even if the update goes on.
     fn refuse<T>(&mut self, refusal: Refusal) -> Result<T, Refusal> {
         Err(*self.refusal.get_or_insert(refusal))
@@ -163,7 +163,13 @@ impl Run<'_> {
         if !newest.is_live {
             return Ok(None);
         }
-        match extent.read_pending(self.storage, self.own_slot, newest.lsn, key) {
+        match crate::update::read_pending_extent(
+            self.storage,
+            extent,
+            self.own_slot,
+            newest.lsn,
+            key,
+        ) {
             Some(record) => Ok(Some(record)),
             // It exists and cannot be read (R4).
             None => self.refuse(Refusal::Broken),
@@ -267,7 +273,8 @@ impl Run<'_> {
             let record = self.value_of(key, newest, extent)?;
             look(record.as_ref().and_then(Record::current));
         } else {
-            let is_readable = extent.look_at(self.storage, slot, key, &mut look);
+            let is_readable =
+                crate::update::look_at_extent(self.storage, extent, slot, key, &mut look);
             if !is_readable {
                 return self.refuse(Refusal::Broken);
             }
@@ -279,7 +286,7 @@ impl Run<'_> {
     }
 }
 
-impl Records for Run<'_> {
+impl Records for ShortWriteRun<'_> {
     fn slot_of(&self, key: &[u8]) -> SlotId {
         if key == self.own_key {
             self.own_slot
@@ -415,7 +422,7 @@ impl Server {
         key: &[u8],
         compute: &dyn Compute,
         storage: &mut dyn Storage,
-    ) -> Result<Ran, Refusal> {
+    ) -> Result<RunResult, Refusal> {
         // The batches of an older cluster take less than its primaries do, so scripts stay longer.
         let old = Allowance {
             script_time: Allowance::NOT_LONG.script_time,
@@ -426,12 +433,12 @@ impl Server {
         } else {
             &old
         };
-        let mut run = Run {
+        let mut run = ShortWriteRun {
             server: self,
             storage,
             own_slot: slot,
             own_key: key,
-            ran: Ran::default(),
+            ran: RunResult::default(),
             announcements: BTreeMap::new(),
             refusal: None,
             counted: BTreeSet::new(),
@@ -445,7 +452,7 @@ impl Server {
         if self.has_notifications() && run.refusal.is_none() {
             run.find_events();
         }
-        let Run { ran, refusal, exit, .. } = run;
+        let ShortWriteRun { ran, refusal, exit, .. } = run;
         if let Some(why) = exit {
             self.count_exit(why);
         }

@@ -28,7 +28,7 @@ const KEY_REPORT_COUNT_MAX: usize = 256;
 
 /// What one or more blocked clients wait for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Wait {
+pub struct ClientWait {
     /// The key's slot.
     pub slot: SlotId,
     /// The key.
@@ -43,7 +43,7 @@ pub struct WaitReporter {
     /// The random number of this process.
     run: u64,
     /// The waits that are reported.
-    clients: BTreeMap<Wait, Clients>,
+    clients: BTreeMap<ClientWait, Clients>,
     /// Whether some of them may have no client.
     has_ended_waits: bool,
     renewed_at: Time,
@@ -65,7 +65,7 @@ impl WaitReporter {
     }
 
     /// Notes that a client begins these waits. Those that it has no space for are taken out.
-    pub fn begin(&mut self, waits: &mut Vec<Wait>) -> Vec<(SlotId, Step)> {
+    pub fn begin(&mut self, waits: &mut Vec<ClientWait>) -> Vec<(SlotId, Step)> {
         let mut steps = Vec::new();
         waits.retain(|wait| {
             if let Some(clients) = self.clients.get_mut(wait) {
@@ -83,7 +83,7 @@ impl WaitReporter {
     }
 
     /// Notes that a client ends the waits that it has begun. A later tick reports that.
-    pub fn end(&mut self, now: Time, waits: &[Wait]) {
+    pub fn end(&mut self, now: Time, waits: &[ClientWait]) {
         for wait in waits {
             let Some(clients) = self.clients.get_mut(wait) else { unreachable!("it has begun") };
             clients.count -= 1;
@@ -107,14 +107,14 @@ impl WaitReporter {
         }
         if now.since(self.renewed_at) >= RENEW_EVERY {
             self.renewed_at = now;
-            let renewal = |wait: &Wait| (wait.slot, Step::Wait(wait.report(self.run)));
+            let renewal = |wait: &ClientWait| (wait.slot, Step::Wait(wait.report(self.run)));
             steps.extend(self.clients.keys().map(renewal));
         }
         steps
     }
 }
 
-impl Wait {
+impl ClientWait {
     fn report(&self, run: u64) -> WaitReport {
         WaitReport { run, key: self.key.clone(), condition: self.condition.clone() }
     }

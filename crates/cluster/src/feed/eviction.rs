@@ -1,7 +1,7 @@
 //! Deletes the keys that a primary has chosen for eviction, and announces that (R93).
 
-use super::announcement::Announcer;
-use super::event::{Classes, Event};
+use super::Announcer;
+use super::{Classes, Event};
 use crate::event::Reply;
 use crate::types::{Lsn, SlotId};
 use crate::update::{Compute, NewState, Records};

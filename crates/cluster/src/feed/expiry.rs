@@ -1,6 +1,6 @@
 //! Deletes expired values, so that their primary announces them (R71).
 
-use super::announcement::Announcement;
+use super::Announcement;
 use crate::types::SlotId;
 use crate::update::{Compute, NewState, Records};
 

@@ -1,6 +1,6 @@
 //! What a server sends to all servers, itself included, while notifications are on.
 
-use super::event::Events;
+use super::Events;
 use super::setting::Setting;
 use crate::txn::codec::{Wire, wire};
 use crate::types::{Incarnation, ServerId, Version};

@@ -7,7 +7,6 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `event` | events, their classes and their bytes |
 //! | `announcement` | takes an update's events to the primary |
 //! | `setting` | which classes the cluster announces |
 //! | `frame` | what a server sends to all |
@@ -21,7 +20,6 @@
 //! **May call** `map/`, and `txn/` for its encoding.
 
 mod announcement;
-mod event;
 mod eviction;
 mod expiry;
 mod frame;
@@ -29,12 +27,11 @@ mod machine;
 mod setting;
 mod sources;
 
-pub(crate) use announcement::is_announcement;
-pub use announcement::{Announcement, Announcer};
-pub use event::{Classes, Event, Events};
+pub(crate) use announcement::{edit_of, is_announcement, part_about};
 pub use eviction::Eviction;
 pub use expiry::Expiry;
 pub use frame::{Collected, Frame, Source};
 pub use machine::Feed;
+pub use records::{Announcement, Announcer, Classes, Events, KeyEvent as Event};
 pub use setting::Setting;
 pub use sources::Verdict;

@@ -3,7 +3,7 @@
 //! Each server stores the setting, and the newer of two wins wherever they meet. So a change needs
 //! no ECS, and a standalone server keeps it the same way.
 
-use super::event::Classes;
+use super::Classes;
 use crate::map::Map;
 use crate::txn::codec::wire;
 use crate::types::{ServerId, Version};

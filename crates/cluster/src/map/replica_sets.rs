@@ -33,9 +33,9 @@ impl PartialEq for ReplicaSets {
 
 impl Eq for ReplicaSets {}
 
+#[doc(hidden)]
 impl Map {
     /// Returns the replica sets. Each slot is in one of them.
-    #[doc(hidden)]
     pub fn replica_sets(&self) -> &[ReplicaSet] {
         self.replica_sets.0.get_or_init(|| {
             let mut all = BTreeMap::new();
@@ -53,14 +53,12 @@ impl Map {
     }
 
     /// Returns the slots whose primary a server is.
-    #[doc(hidden)]
     #[must_use]
     pub fn slots_led_by(&self, server: ServerId) -> SlotSet {
         self.slots_like(|newest| self.slot(newest).primary_id() == Some(server))
     }
 
     /// Returns the slots of the replica sets whose [newest](ReplicaSet::newest) slot is wanted.
-    #[doc(hidden)]
     pub fn slots_like(&self, is_wanted: impl Fn(SlotId) -> bool) -> SlotSet {
         let mut slots = SlotSet::default();
         for set in self.replica_sets().iter().filter(|it| is_wanted(it.newest)) {
@@ -70,7 +68,6 @@ impl Map {
     }
 
     /// Returns the primaries of these slots, each with the first slot that it leads among them.
-    #[doc(hidden)]
     #[must_use]
     pub fn primaries_of(&self, slots: &SlotSet) -> BTreeMap<ServerId, SlotId> {
         let mut primaries = BTreeMap::new();

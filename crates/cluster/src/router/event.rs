@@ -1,8 +1,10 @@
 //! What a [`Router`](super::Router) is told, and what it asks of its host.
 
+use budget::Way;
 use hashring::Token;
 
-use super::offers::{Grouped, Offer};
+use super::compat::Command;
+use super::grouping::{Candidates, Grouped};
 use crate::event::Reply;
 use crate::map::Map;
 use crate::types::{ServerId, SlotId, Time};
@@ -20,7 +22,7 @@ pub struct Settings {
 
 /// What the server knows now.
 #[derive(Clone, Copy, Debug)]
-pub struct View<'a> {
+pub struct RouterView<'a> {
     /// Its map.
     pub map: &'a Map,
     /// When it and all its peers last made progress.
@@ -40,31 +42,43 @@ pub enum Access {
 }
 
 /// What the router must know of a command, a transaction or a script.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Command {
-    /// The slot of its keys.
+pub struct Route {
+    /// The slot of its first key.
     pub slot: SlotId,
-    /// A [hash](Self::hash_of) of its key; `None` if it may be multi-key.
+    /// A [hash](Self::hash_of) of its key; `None` if it may have several keys.
     pub key: Option<u64>,
     /// Equal for writes that are the same command, the same script, or transactions of the same
     /// ones.
     pub shape: u64,
-    /// What it does.
+    /// What the request does.
     pub access: Access,
-    /// Whether it may hold up its server.
-    pub is_script: bool,
-    /// Whether no single primary can execute it, so that it must run as a
-    /// [transaction](crate::txn).
-    pub is_spanning: bool,
+    /// Whether the request may hold up its server: a script, or a command of a collection.
+    pub may_run_long: bool,
+    /// The way of the request unless a permit answers it: a short write, or a batch.
+    pub way: Way,
 }
 
-impl Command {
+impl Route {
     /// Returns the first half of a key's token. Keys that share it have one slot, so they keep
     /// their order.
     #[must_use]
     pub fn hash_of(token: Token) -> u64 {
         u64::try_from(token.0 >> u64::BITS).unwrap_or_default()
     }
+}
+
+/// Whether a request may share a batch with others (R68).
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Grouping {
+    /// The request runs by itself.
+    Never,
+    /// The request may run in a group.
+    Allowed,
+    /// The same, for a request that changes a part of a string, and so writes all of it again.
+    Edit,
 }
 
 /// Names a try.
@@ -112,9 +126,22 @@ pub struct Try {
     pub is_brief: bool,
 }
 
+impl Try {
+    /// Returns the way in which the try is executed. Reads among writes take the way of these.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn way(&self) -> Way {
+        match self.place {
+            Place::Coordinator => Way::Batch,
+            Place::Primary(_) if self.is_update => Way::ShortWrite,
+            Place::Primary(_) | Place::Replica => Way::Read,
+        }
+    }
+}
+
 /// The outcome of a try.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum TryOutcome {
     /// The reply. A try that was never sent is refused; one whose connection broke is unknown.
     Replied(Reply),
     /// Nothing was done, because the values have this many bytes.
@@ -123,23 +150,20 @@ pub enum Outcome {
 
 /// An event for a router.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Event {
+pub enum RouterEvent {
     /// The client has sent another command. It begins at the next [`Tick`](Self::Tick).
+    #[doc(hidden)]
+    Enqueue(Route, Grouping),
+    /// The same in its released form, for a command that never runs in a group.
     Submit(Command),
-    /// The same for a command that may run in a group.
-    #[doc(hidden)]
-    SubmitJoinable(Command),
-    /// The same for one that changes a part of a string, and so writes all of it again.
-    #[doc(hidden)]
-    SubmitEdit(Command),
-    /// The outcome of [`Action::Offer`].
+    /// The outcome of [`RouterAction::Group`].
     #[doc(hidden)]
     Grouped(Grouped),
-    /// Commands were submitted, or the time of [`Action::WakeAt`] has come.
+    /// Commands were submitted, or the time of [`RouterAction::WakeAt`] has come.
     Tick,
     /// A try has ended. It is ignored if the router has given up waiting for it.
-    Tried(TryId, Outcome),
-    /// The memory of [`Action::Claim`] is there.
+    Tried(TryId, TryOutcome),
+    /// The memory of [`RouterAction::Claim`] is there.
     Claimed,
     /// The client has had all replies, and has sent nothing more so far.
     PipelineEnded,
@@ -147,13 +171,13 @@ pub enum Event {
 
 /// An action for the host to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action {
-    /// Try a command, and report [`Event::Tried`].
+pub enum RouterAction {
+    /// Try a command, and report [`RouterEvent::Tried`].
     Try(Try),
-    /// Offer commands to a group, and report [`Event::Grouped`]. Groups have their own time limits.
+    /// Run commands in a group if that is quicker, and report [`RouterEvent::Grouped`]. Groups have their own time limits.
     #[doc(hidden)]
-    Offer(Offer),
-    /// Claim this many bytes of memory for the next reply, and report [`Event::Claimed`].
+    Group(Candidates),
+    /// Claim this many bytes of memory for the next reply, and report [`RouterEvent::Claimed`].
     Claim(usize),
     /// Answer the next command.
     Reply {
@@ -162,6 +186,6 @@ pub enum Action {
         /// Whether it is a refusal after which the client may send its whole pipeline again (R31).
         may_repeat: bool,
     },
-    /// Send [`Event::Tick`] at this time, unless the router is idle by then.
+    /// Send [`RouterEvent::Tick`] at this time, unless the router is idle by then.
     WakeAt(Time),
 }

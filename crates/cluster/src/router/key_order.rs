@@ -1,14 +1,14 @@
 //! Keeps the order of each key's commands after a round in which some have failed (R30).
 
-use super::event::{Command, Settings};
-use super::routed::{Routed, State};
+use super::event::{Route, Settings};
+use super::routed::{RouteState, Routed};
 use crate::rules::pipelines;
 
 /// Returns whether a later write of a failed command's key may have been executed. Another try
 /// would then take effect out of order.
 pub(super) fn is_overtaken(failed: &Routed, later: &[Routed], settings: Settings) -> bool {
     let mut ordered =
-        later.iter().filter(|other| must_keep_order(&other.command, &failed.command, settings));
+        later.iter().filter(|other| must_keep_order(&other.route, &failed.route, settings));
     // Two lost writes keep their order, because a slot takes no lower number after a higher one.
     ordered.any(|other| other.may_have_written() && (other.is_ended() || !failed.is_lost))
 }
@@ -17,24 +17,22 @@ pub(super) fn is_overtaken(failed: &Routed, later: &[Routed], settings: Settings
 /// has ended with a higher number. A slot remembers only a client's last request (R24).
 pub(super) fn is_forgotten(failed: &Routed, others: &[Routed]) -> bool {
     let replaces_it = |other: &Routed| {
-        other.is_ended()
-            && other.command.slot == failed.command.slot
-            && other.request > failed.request
+        other.is_ended() && other.route.slot == failed.route.slot && other.request > failed.request
     };
     failed.is_lost && others.iter().any(replaces_it)
 }
 
 /// Repeats the reads that were answered before a failed command of their key, although they come
 /// after it.
-pub(super) fn repeat_early_reads(failed: &Command, later: &mut [Routed], settings: Settings) {
+pub(super) fn repeat_early_reads(failed: &Route, later: &mut [Routed], settings: Settings) {
     let mut rest = later;
     while let [read, behind @ ..] = rest {
-        let has_read = matches!(&read.state, State::Ended(reply) if reply.is_reading());
-        if has_read && must_keep_order(&read.command, failed, settings) {
+        let has_read = matches!(&read.state, RouteState::Ended(reply) if reply.is_reading());
+        if has_read && must_keep_order(&read.route, failed, settings) {
             read.reopen();
             // Its second try would come too late if a write behind it has been executed.
             let overtakes = |other: &Routed| {
-                other.may_have_written() && may_share_key(&other.command, &read.command)
+                other.may_have_written() && may_share_key(&other.route, &read.route)
             };
             if pipelines::is_given_up(behind.iter().any(overtakes)) {
                 read.give_up();
@@ -47,20 +45,20 @@ pub(super) fn repeat_early_reads(failed: &Command, later: &mut [Routed], setting
 /// Sends all reads of a key to the primary if the replica has refused one of them. At two places
 /// they would have no order, and the later read could see the older value.
 pub(super) fn keep_reads_together(round: &mut [Routed]) {
-    let missed: Vec<Command> =
-        round.iter().filter(|routed| routed.has_missed).map(|routed| routed.command).collect();
+    let missed: Vec<Route> =
+        round.iter().filter(|routed| routed.has_missed).map(|routed| routed.route).collect();
     for routed in round.iter_mut().filter(|routed| routed.is_open()) {
-        routed.has_missed = missed.iter().any(|other| may_share_key(other, &routed.command));
+        routed.has_missed = missed.iter().any(|other| may_share_key(other, &routed.route));
     }
 }
 
 /// Returns whether two commands of a series must take effect in order. On a standalone server all
 /// must.
-fn must_keep_order(a: &Command, b: &Command, settings: Settings) -> bool {
+fn must_keep_order(a: &Route, b: &Route, settings: Settings) -> bool {
     settings.is_standalone || may_share_key(a, b)
 }
 
-fn may_share_key(a: &Command, b: &Command) -> bool {
+fn may_share_key(a: &Route, b: &Route) -> bool {
     let is_multi_key = a.key.is_none() || b.key.is_none();
     a.slot == b.slot && (is_multi_key || a.key == b.key)
 }

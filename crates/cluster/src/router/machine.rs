@@ -7,10 +7,15 @@
 
 use std::time::Duration;
 
-use super::event::{Access, Action, Command, Event, Outcome, Place, Settings, Try, TryId, View};
+use budget::Way;
+
+use super::event::{
+    Access, Grouping, Place, Route, RouterAction, RouterEvent, RouterView, Settings, Try, TryId,
+    TryOutcome,
+};
+use super::grouping::{self, Grouped, Rest};
 use super::key_order;
-use super::offers::{self, Grouped, Rest};
-use super::routed::{NextRound, Routed, State};
+use super::routed::{NextRound, RouteState, Routed};
 use super::series::Series;
 use crate::event::{Refusal, Reply};
 use crate::request_id::RequestId;
@@ -47,7 +52,7 @@ pub struct Router {
     commands: Vec<Routed>,
     /// How many of them are answered.
     answered_count: usize,
-    phase: Phase,
+    phase: RouterPhase,
     round: u64,
     /// Since when the first open series has waited, and since when its tries have failed.
     waiting_since: Time,
@@ -67,7 +72,7 @@ pub struct Router {
 pub struct Memory(Vec<Routed>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
+enum RouterPhase {
     Idle,
     /// A round is under way. It has progress if the next one may follow without a pause.
     Trying {
@@ -81,8 +86,8 @@ enum Phase {
     },
     /// The host claims memory for a large reply.
     Claiming,
-    /// The next commands, so many, are offered to a group.
-    Offering {
+    /// The next commands, so many, may be running in a group.
+    Grouping {
         count: usize,
     },
 }
@@ -107,7 +112,7 @@ impl Router {
             series: Series::default(),
             commands: Vec::new(),
             answered_count: 0,
-            phase: Phase::Idle,
+            phase: RouterPhase::Idle,
             round: 0,
             waiting_since: Time(0),
             failing_since: None,
@@ -155,7 +160,7 @@ impl Router {
     /// Returns how long the present commands are tried.
     fn time_limit(&self) -> Duration {
         let may_be_executed = |routed: &Routed| {
-            routed.is_lost || routed.is_write() && matches!(routed.state, State::Trying(_))
+            routed.is_lost || routed.is_write() && matches!(routed.state, RouteState::Trying(_))
         };
         if self.is_brief && !self.commands.iter().any(may_be_executed) {
             Self::BRIEF_RETRY_MAX
@@ -171,41 +176,44 @@ impl Router {
     }
 
     /// Handles one event and appends the actions that follow from it.
-    pub fn step(&mut self, now: Time, event: Event, view: View<'_>, actions: &mut Vec<Action>) {
+    pub fn step(
+        &mut self,
+        now: Time,
+        event: RouterEvent,
+        view: RouterView<'_>,
+        actions: &mut Vec<RouterAction>,
+    ) {
         match (event, self.phase) {
-            (Event::Submit(command), _) => {
-                let routed = self.route(command);
-                self.commands.push(routed);
+            // Requests arrive.
+            (RouterEvent::Enqueue(route, grouping), _) => self.enqueue(route, grouping),
+            (RouterEvent::Submit(command), _) => self.enqueue(command.into(), Grouping::Never),
+
+            // The driver reports on what it was asked to do.
+            (RouterEvent::Grouped(grouped), RouterPhase::Grouping { count }) => {
+                self.end_grouping(now, count, grouped, view, actions);
             }
-            (Event::SubmitJoinable(command), _) => {
-                let mut routed = self.route(command);
-                routed.may_join = true;
-                self.commands.push(routed);
-            }
-            (Event::SubmitEdit(command), _) => {
-                let routed = self.route(command);
-                self.commands.push(Routed { may_join: true, is_edit: true, ..routed });
-            }
-            (Event::Grouped(grouped), Phase::Offering { count }) => {
-                self.end_offer(now, count, grouped, view, actions);
-            }
-            (Event::PipelineEnded, Phase::Idle) => {
+            (RouterEvent::PipelineEnded, RouterPhase::Idle) => {
                 self.has_written = false;
                 self.is_late = false;
             }
-            (Event::Tried(id, outcome), Phase::Trying { .. }) if id.round == self.round => {
+            (RouterEvent::Tried(id, outcome), RouterPhase::Trying { .. })
+                if id.round == self.round =>
+            {
                 self.end_try(id.index, outcome);
                 self.end_round_if_complete(now, view, actions);
             }
-            (Event::Tick, Phase::Trying { .. }) => {
+
+            // Time passes: tries time out, a pause ends, or the first round begins.
+            (RouterEvent::Tick, RouterPhase::Trying { .. }) => {
                 self.abandon_tries(now, view);
                 self.await_round(now, view, actions);
             }
-            (Event::Tick, Phase::Paused { until }) if now < until => {
-                actions.push(Action::WakeAt(until))
+            (RouterEvent::Tick, RouterPhase::Paused { until }) if now < until => {
+                actions.push(RouterAction::WakeAt(until))
             }
-            (Event::Tick, Phase::Paused { .. }) => self.begin_round(now, view, actions),
-            (Event::Tick, Phase::Idle) | (Event::Claimed, Phase::Claiming) => {
+            (RouterEvent::Tick, RouterPhase::Paused { .. }) => self.begin_round(now, view, actions),
+            (RouterEvent::Tick, RouterPhase::Idle)
+            | (RouterEvent::Claimed, RouterPhase::Claiming) => {
                 self.restart_timeout(now);
                 self.begin_round(now, view, actions);
             }
@@ -213,13 +221,14 @@ impl Router {
         }
     }
 
-    /// Returns the next command in its series.
-    fn route(&mut self, command: Command) -> Routed {
+    /// Adds the next command to its series.
+    fn enqueue(&mut self, route: Route, grouping: Grouping) {
         // A round has no more writes than a slot keeps replies (R47).
         if (self.commands.len() as u64).is_multiple_of(REPLY_COUNT) {
             self.series.end();
         }
-        Routed::new(command, self.series.add(&command, self.settings))
+        let series = self.series.add(&route, self.settings);
+        self.commands.push(Routed::new(route, series, grouping));
     }
 
     fn restart_timeout(&mut self, now: Time) {
@@ -233,7 +242,7 @@ impl Router {
     fn begin_pause(&mut self, now: Time) -> Duration {
         let series = first_series(&mut self.commands, self.answered_count);
         let is_occupied =
-            series.iter().any(|routed| routed.state == State::Open(Refusal::Occupied));
+            series.iter().any(|routed| routed.state == RouteState::Open(Refusal::Occupied));
         if !is_occupied
             || self.time_limit() == Self::BRIEF_RETRY_MAX
             || mutant!("a client refused for a long transaction")
@@ -249,43 +258,45 @@ impl Router {
     }
 
     /// Takes the outcome of a command's try, if one is under way.
-    fn end_try(&mut self, index: usize, outcome: Outcome) {
-        let Phase::Trying { left_count, has_progress, .. } = &mut self.phase else { return };
+    fn end_try(&mut self, index: usize, outcome: TryOutcome) {
+        let RouterPhase::Trying { left_count, has_progress, .. } = &mut self.phase else { return };
         let Some(routed) = self.commands.get_mut(index) else { return };
-        if !matches!(routed.state, State::Trying(_)) {
+        if !matches!(routed.state, RouteState::Trying(_)) {
             return;
         }
         let next_round = routed.end_try(outcome, self.settings);
         *has_progress |= next_round == NextRound::AtOnce;
         *left_count -= 1;
         self.has_written |= routed.may_have_written();
-        let Command { is_spanning, is_script, shape, .. } = routed.command;
-        if is_spanning && is_script {
+        let Route { way, may_run_long, shape, .. } = routed.route;
+        if way == Way::Batch && may_run_long {
             // The same script will probably need a transaction again, and each would cost a round.
             for later in self.commands.iter_mut().skip(index) {
-                if later.command.shape == shape && later.is_open() && !later.is_lost {
-                    later.command.is_spanning = true;
+                if later.route.shape == shape && later.is_open() && !later.is_lost {
+                    later.route.way = Way::Batch;
                 }
             }
         }
     }
 
     /// Stops waiting for a server that has been replaced, and for all when the time is over.
-    fn abandon_tries(&mut self, now: Time, view: View<'_>) {
+    fn abandon_tries(&mut self, now: Time, view: RouterView<'_>) {
         // A transaction has time limits of its own.
-        let has_transaction =
-            self.commands.iter().any(|routed| routed.state == State::Trying(Place::Coordinator));
+        let has_transaction = self
+            .commands
+            .iter()
+            .any(|routed| routed.state == RouteState::Trying(Place::Coordinator));
         let is_over = !has_transaction
             && Self::has_timed_out(now, self.waiting_since, view.well_at, self.time_limit());
         let awaited_server = |routed: &Routed| match routed.state {
-            State::Trying(Place::Primary(id)) => Some(id),
+            RouteState::Trying(Place::Primary(id)) => Some(id),
             _ => None,
         };
         // A server that still leads the slot of one try will answer the others too.
         let mut leading = vec![self.settings.own];
         for routed in &self.commands {
             if let Some(id) = awaited_server(routed)
-                && view.map.slot(routed.command.slot).primary_id() == Some(id)
+                && view.map.slot(routed.route.slot).primary_id() == Some(id)
                 && !leading.contains(&id)
             {
                 leading.push(id);
@@ -295,25 +306,29 @@ impl Router {
             let server = self.commands.get(index).and_then(awaited_server);
             let is_replaced = server.is_some_and(|id| !leading.contains(&id));
             if is_over || is_replaced {
-                self.end_try(index, Outcome::Replied(Reply::Unknown));
+                self.end_try(index, TryOutcome::Replied(Reply::Unknown));
             }
         }
     }
 
     /// Ends the round if all tries have ended, and otherwise has it checked again later.
-    fn await_round(&mut self, now: Time, view: View<'_>, actions: &mut Vec<Action>) {
-        if let Phase::Trying { left_count: 0, .. } = self.phase {
+    fn await_round(&mut self, now: Time, view: RouterView<'_>, actions: &mut Vec<RouterAction>) {
+        if let RouterPhase::Trying { left_count: 0, .. } = self.phase {
             self.end_round_if_complete(now, view, actions);
         } else {
-            actions.push(Action::WakeAt(now + CHECK_EVERY));
+            actions.push(RouterAction::WakeAt(now + CHECK_EVERY));
         }
     }
 
     /// If all tries have ended, begins the next round or the pause before it.
-    fn end_round_if_complete(&mut self, now: Time, view: View<'_>, actions: &mut Vec<Action>) {
-        let Phase::Trying { since, left_count: 0, has_progress } = self.phase else { return };
-        let transaction =
-            self.commands.get(self.answered_count).filter(|first| first.command.is_spanning);
+    fn end_round_if_complete(
+        &mut self,
+        now: Time,
+        view: RouterView<'_>,
+        actions: &mut Vec<RouterAction>,
+    ) {
+        let RouterPhase::Trying { since, left_count: 0, has_progress } = self.phase else { return };
+        let transaction = self.commands.get(self.answered_count).filter(|first| first.is_batch());
         let has_transaction_ended = transaction.is_some_and(Routed::is_ended);
         // A transaction stalls no server, however long it takes.
         let stalled_for = if transaction.is_some() { Duration::ZERO } else { now.since(since) };
@@ -327,7 +342,13 @@ impl Router {
     }
 
     /// Goes on after tries have failed, and checks the pipeline's time limit.
-    fn retry(&mut self, now: Time, when: NextRound, view: View<'_>, actions: &mut Vec<Action>) {
+    fn retry(
+        &mut self,
+        now: Time,
+        when: NextRound,
+        view: RouterView<'_>,
+        actions: &mut Vec<RouterAction>,
+    ) {
         let pause = self.begin_pause(now);
         // A try may take long and then fail, such as one at a server whose disk hangs.
         let failing_since = *self.failing_since.get_or_insert(now);
@@ -337,29 +358,29 @@ impl Router {
             return self.begin_round(now, view, actions);
         }
         let until = now + pause;
-        self.phase = Phase::Paused { until };
-        actions.push(Action::WakeAt(until));
+        self.phase = RouterPhase::Paused { until };
+        actions.push(RouterAction::WakeAt(until));
     }
 
-    /// Takes what has become of the `count` commands that were offered to a group.
-    fn end_offer(
+    /// Takes what has become of the `count` commands that were candidates for a group.
+    fn end_grouping(
         &mut self,
         now: Time,
         count: usize,
         grouped: Grouped,
-        view: View<'_>,
-        actions: &mut Vec<Action>,
+        view: RouterView<'_>,
+        actions: &mut Vec<RouterAction>,
     ) {
-        if grouped.rest == Rest::Alone {
+        if grouped.rest == Rest::Ungrouped {
             return self.begin_tries(now, view, actions);
         }
         if !grouped.replies.is_empty() {
             self.restart_timeout(now);
         }
         let indexes = self.answered_count..self.answered_count + count;
-        let offered = self.commands.get_mut(indexes).unwrap_or_default();
-        let is_refused = offers::apply(offered, grouped);
-        self.has_written |= offered.iter().any(Routed::may_have_written)
+        let candidates = self.commands.get_mut(indexes).unwrap_or_default();
+        let is_refused = grouping::apply(candidates, grouped);
+        self.has_written |= candidates.iter().any(Routed::may_have_written)
             && !mutant!("TRYAGAIN after a group has written");
         if is_refused {
             self.retry(now, NextRound::AfterPause, view, actions);
@@ -383,26 +404,26 @@ impl Router {
             let is_forgotten =
                 key_order::is_forgotten(routed, earlier) || key_order::is_forgotten(routed, later);
             // This ends the pipeline like any other time limit (R31).
-            let is_late = routed.command.is_script && stalled_for >= SCRIPT_TRY_MAX;
+            let is_late = routed.route.may_run_long && stalled_for >= SCRIPT_TRY_MAX;
             self.is_late |= is_late;
             if pipelines::is_given_up(is_overtaken) || is_forgotten || is_late {
                 routed.give_up();
             } else {
-                key_order::repeat_early_reads(&routed.command, later, self.settings);
+                key_order::repeat_early_reads(&routed.route, later, self.settings);
             }
         }
         series.iter().all(Routed::is_ended)
     }
 
     /// Answers the first commands as far as they have ended.
-    fn answer(&mut self, actions: &mut Vec<Action>) {
+    fn answer(&mut self, actions: &mut Vec<RouterAction>) {
         let may_repeat = self.is_late && pipelines::may_repeat(self.has_written);
         for routed in self.commands.iter_mut().skip(self.answered_count) {
             if self.is_late && !routed.is_ended() {
                 routed.give_up();
             }
-            let State::Ended(reply) = &mut routed.state else { return };
-            actions.push(Action::Reply {
+            let RouteState::Ended(reply) = &mut routed.state else { return };
+            actions.push(RouterAction::Reply {
                 reply: std::mem::replace(reply, Reply::Unknown),
                 may_repeat,
             });
@@ -411,45 +432,51 @@ impl Router {
         self.commands.clear();
         self.series.end();
         self.answered_count = 0;
-        self.phase = Phase::Idle;
+        self.phase = RouterPhase::Idle;
         self.is_brief = false;
     }
 
     /// Answers the commands that have ended, and tries the next ones.
-    fn begin_round(&mut self, now: Time, view: View<'_>, actions: &mut Vec<Action>) {
+    fn begin_round(&mut self, now: Time, view: RouterView<'_>, actions: &mut Vec<RouterAction>) {
         self.answer(actions);
         let Some(first) = self.commands.get_mut(self.answered_count) else { return };
-        if let State::Large(len) = first.state {
+        if let RouteState::Large(len) = first.state {
             first.reopen();
             first.claimed_len = Some(len);
-            self.phase = Phase::Claiming;
-            actions.push(Action::Claim(len));
+            self.phase = RouterPhase::Claiming;
+            actions.push(RouterAction::Claim(len));
             return;
         }
-        let chosen = offers::choose(&self.commands, self.answered_count, view.map, self.settings);
-        let Some(mut offer) = chosen else { return self.begin_tries(now, view, actions) };
+        let chosen =
+            grouping::candidates(&self.commands, self.answered_count, view.map, self.settings);
+        let Some(mut candidates) = chosen else { return self.begin_tries(now, view, actions) };
         if !self.settings.is_standalone {
             // It is numbered like a round of one write.
             self.last_request.number = (self.last_request.number + 1) | (REPLY_COUNT - 1);
-            offer.request = Some(self.last_request.into());
+            candidates.request = Some(self.last_request.into());
         }
-        self.phase = Phase::Offering { count: offer.indexes.len() };
-        actions.push(Action::Offer(offer));
+        self.phase = RouterPhase::Grouping { count: candidates.indexes.len() };
+        actions.push(RouterAction::Group(candidates));
     }
 
-    fn begin_tries(&mut self, now: Time, view: View<'_>, actions: &mut Vec<Action>) {
+    fn begin_tries(&mut self, now: Time, view: RouterView<'_>, actions: &mut Vec<RouterAction>) {
         self.round += 1;
         let left_count = self.send_tries(now, view, actions);
-        self.phase = Phase::Trying { since: now, left_count, has_progress: false };
+        self.phase = RouterPhase::Trying { since: now, left_count, has_progress: false };
         self.await_round(now, view, actions);
     }
 
     /// Sends a try for each open command of the round whose slot has a primary. Returns how many.
-    fn send_tries(&mut self, now: Time, view: View<'_>, actions: &mut Vec<Action>) -> usize {
+    fn send_tries(
+        &mut self,
+        now: Time,
+        view: RouterView<'_>,
+        actions: &mut Vec<RouterAction>,
+    ) -> usize {
         let round = first_round(first_series(&mut self.commands, self.answered_count));
         // Reads go with the round's writes, so that they keep their order.
         let is_update =
-            round.iter().any(|routed| routed.is_open() && routed.command.access != Access::Read);
+            round.iter().any(|routed| routed.is_open() && routed.route.access != Access::Read);
         let has_write = round.iter().any(|routed| routed.is_open() && routed.is_write());
         if !has_write && !mutant!("reads of one key tried at two places") {
             key_order::keep_reads_together(round);
@@ -472,14 +499,14 @@ impl Router {
             let needs_number = routed.is_write() && !self.settings.is_standalone;
             if needs_number && !pipelines::keeps_its_number(routed.is_lost) {
                 let is_behind =
-                    |other: &&Routed| other.command.slot == routed.command.slot && other.is_write();
+                    |other: &&Routed| other.route.slot == routed.route.slot && other.is_write();
                 let number = last_number - later.iter().filter(is_behind).count() as u64;
                 routed.request = Some(RequestId { number, ..self.last_request });
                 self.last_request.number = last_number;
             }
-            routed.state = State::Trying(place);
+            routed.state = RouteState::Trying(place);
             sent_count += 1;
-            actions.push(Action::Try(Try {
+            actions.push(RouterAction::Try(Try {
                 id: TryId { index: self.answered_count + position, round: self.round },
                 place,
                 is_update: is_update && place != Place::Replica,
@@ -506,9 +533,9 @@ fn first_series(commands: &mut [Routed], answered_count: usize) -> &mut [Routed]
 /// its own. So has a large value, so that one at most is in memory.
 fn first_round(series: &mut [Routed]) -> &mut [Routed] {
     let is_apart =
-        |routed: &Routed| matches!(routed.state, State::Large(_)) || routed.command.is_spanning;
+        |routed: &Routed| matches!(routed.state, RouteState::Large(_)) || routed.is_batch();
     let count = match series.first() {
-        Some(first) if first.claimed_len.is_some() || first.command.is_spanning => 1,
+        Some(first) if first.claimed_len.is_some() || first.is_batch() => 1,
         _ => series.iter().position(is_apart).unwrap_or(series.len()),
     };
     series.get_mut(..count).unwrap_or_default()

@@ -1,7 +1,7 @@
 //! The router: brings one connection's commands to the servers of their keys, in order, and once.
 //!
 //! ```text
-//! Submit … Tick ─▶ a round: one try for each open command of the first series ─▶ Try
+//! Enqueue, Tick ─▶ a round: one try for each open command of the first series ─▶ Try
 //!                      ▲                                                          │ here, or forwarded
 //!   refused or lost: after a pause                                                ▼
 //!   too large: after Claim, alone ◀──────── all tries have ended ◀───────────── Tried
@@ -13,7 +13,7 @@
 //! | `event` | commands, events and actions |
 //! | `series` | decides which commands may overlap (R30) |
 //! | `machine` | rounds, retries, request ids and time limits (R24, R31) |
-//! | `offers` | which commands are offered to a group (R68) |
+//! | `grouping` | which commands may run in a group (R68) |
 //! | `routed` | one command: where its try goes, and what the outcome means |
 //! | `key_order` | which failed commands may be tried again (R30) |
 //!
@@ -21,14 +21,19 @@
 //!
 //! **May call** `map/` and `rules/`; `txn/` for the number of replies that a slot keeps.
 
+mod compat;
 mod event;
+mod grouping;
 mod key_order;
 mod machine;
-mod offers;
 mod routed;
 mod series;
 
-pub use event::{Access, Action, Command, Event, Outcome, Place, Settings, Try, TryId, View};
-pub use machine::{Memory, Router};
+pub use compat::{Action, Command, Event, Outcome, View};
+pub use event::{
+    Access, Grouping, Place, Route, RouterAction, RouterEvent, RouterView, Settings, Try, TryId,
+    TryOutcome,
+};
 #[doc(hidden)]
-pub use offers::{Grouped, Offer, Rest};
+pub use grouping::{Candidates, Grouped, Rest};
+pub use machine::{Memory, Router};

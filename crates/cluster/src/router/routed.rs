@@ -1,6 +1,8 @@
 //! One command on its way: where its next try goes, and what the outcome of a try means for it.
 
-use super::event::{Access, Command, Outcome, Place, Settings};
+use budget::Way;
+
+use super::event::{Access, Grouping, Place, Route, Settings, TryOutcome};
 use crate::event::{Refusal, Reply};
 use crate::map::Map;
 use crate::request_id::RequestId;
@@ -8,16 +10,16 @@ use crate::request_id::RequestId;
 /// A command on its way.
 #[derive(Debug)]
 pub(super) struct Routed {
-    pub(super) command: Command,
+    pub(super) route: Route,
     pub(super) series: u64,
-    pub(super) state: State,
+    pub(super) state: RouteState,
     pub(super) request: Option<RequestId>,
     /// Whether it is a write that an earlier try may have executed.
     pub(super) is_lost: bool,
     /// Whether this server's replica could not answer it.
     pub(super) has_missed: bool,
     pub(super) claimed_len: Option<usize>,
-    /// Whether it may be offered to a group.
+    /// Whether it may run in a group.
     pub(super) may_join: bool,
     /// Whether it changes a part of a string.
     pub(super) is_edit: bool,
@@ -26,7 +28,7 @@ pub(super) struct Routed {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum State {
+pub(super) enum RouteState {
     /// It needs a try. This is the reply if it gets none.
     Open(Refusal),
     Trying(Place),
@@ -44,43 +46,47 @@ pub(super) enum NextRound {
 }
 
 impl Routed {
-    pub(super) fn new(command: Command, series: u64) -> Self {
+    pub(super) fn new(route: Route, series: u64, grouping: Grouping) -> Self {
         Self {
-            command,
+            route,
             series,
-            state: State::Open(Refusal::Stopped),
+            state: RouteState::Open(Refusal::Stopped),
             request: None,
             is_lost: false,
             has_missed: false,
             claimed_len: None,
-            may_join: false,
-            is_edit: false,
+            may_join: grouping != Grouping::Never,
+            is_edit: grouping == Grouping::Edit,
             has_left: false,
         }
     }
 
     pub(super) fn is_open(&self) -> bool {
-        matches!(self.state, State::Open(_))
+        matches!(self.state, RouteState::Open(_))
     }
 
     pub(super) fn is_ended(&self) -> bool {
-        matches!(self.state, State::Ended(_))
+        matches!(self.state, RouteState::Ended(_))
     }
 
     pub(super) fn is_write(&self) -> bool {
-        self.command.access == Access::Write
+        self.route.access == Access::Write
+    }
+
+    pub(super) fn is_batch(&self) -> bool {
+        self.route.way == Way::Batch
     }
 
     pub(super) fn may_have_written(&self) -> bool {
         match &self.state {
-            State::Ended(reply) => !reply.is_reading() && !matches!(reply, Reply::Refused(_)),
-            State::Open(_) | State::Trying(_) | State::Large(_) => self.is_lost,
+            RouteState::Ended(reply) => !reply.is_reading() && !matches!(reply, Reply::Refused(_)),
+            RouteState::Open(_) | RouteState::Trying(_) | RouteState::Large(_) => self.is_lost,
         }
     }
 
     /// Makes it need another try.
     pub(super) fn reopen(&mut self) {
-        self.state = State::Open(Refusal::Stopped);
+        self.state = RouteState::Open(Refusal::Stopped);
     }
 
     /// Ends it without another try.
@@ -88,23 +94,23 @@ impl Routed {
         let reply = if self.is_lost {
             // A write that may have reached a log is never refused (R11).
             Reply::Unknown
-        } else if let State::Open(refusal) = self.state {
+        } else if let RouteState::Open(refusal) = self.state {
             Reply::Refused(refusal)
         } else {
             Reply::Refused(Refusal::Stopped)
         };
-        self.state = State::Ended(reply);
+        self.state = RouteState::Ended(reply);
     }
 
     /// Returns where it is executed in order with writes, or `None` if its slot has no primary.
     pub(super) fn place_for_update(&self, map: &Map, settings: Settings) -> Option<Place> {
-        if self.command.is_spanning {
+        if self.is_batch() {
             Some(Place::Coordinator)
         } else if settings.is_standalone {
             // This spares a look at the map, which is too large for the processor's cache.
             Some(Place::Primary(settings.own))
         } else {
-            map.slot(self.command.slot).primary_id().map(Place::Primary)
+            map.slot(self.route.slot).primary_id().map(Place::Primary)
         }
     }
 
@@ -114,43 +120,43 @@ impl Routed {
         let has_missed = std::mem::take(&mut self.has_missed);
         let place = self.place_for_update(map, settings)?;
         let is_remote = matches!(place, Place::Primary(id) if id != settings.own);
-        if is_remote && !has_missed && map.slot(self.command.slot).is_member(settings.own) {
+        if is_remote && !has_missed && map.slot(self.route.slot).is_member(settings.own) {
             return Some(Place::Replica);
         }
         Some(place)
     }
 
     /// Takes the outcome of its try.
-    pub(super) fn end_try(&mut self, outcome: Outcome, settings: Settings) -> NextRound {
-        let was_at_replica = self.state == State::Trying(Place::Replica);
-        let was_coordinated = self.state == State::Trying(Place::Coordinator);
+    pub(super) fn end_try(&mut self, outcome: TryOutcome, settings: Settings) -> NextRound {
+        let was_at_replica = self.state == RouteState::Trying(Place::Replica);
+        let was_coordinated = self.state == RouteState::Trying(Place::Coordinator);
         self.reopen();
         match outcome {
-            Outcome::Large(len) => {
+            TryOutcome::Large(len) => {
                 // A transaction finds the pages that it needs one by one, and may need more again.
                 let may_claim =
                     self.claimed_len.is_none_or(|claimed| was_coordinated && len > claimed);
                 if !may_claim {
                     return NextRound::AfterPause;
                 }
-                self.state = State::Large(len);
+                self.state = RouteState::Large(len);
                 self.may_join = false;
             }
-            Outcome::Replied(Reply::Refused(Refusal::NeedsLocks)) if !was_coordinated => {
-                self.command.is_spanning = true;
+            TryOutcome::Replied(Reply::Refused(Refusal::NeedsLocks)) if !was_coordinated => {
+                self.route.way = Way::Batch;
                 self.has_left = true;
                 // The primary has fenced off all earlier tries (R46).
                 self.is_lost = false;
             }
-            Outcome::Replied(Reply::Refused(_)) if was_at_replica => self.has_missed = true,
-            Outcome::Replied(Reply::Refused(refusal)) => {
-                self.state = State::Open(refusal);
+            TryOutcome::Replied(Reply::Refused(_)) if was_at_replica => self.has_missed = true,
+            TryOutcome::Replied(Reply::Refused(refusal)) => {
+                self.state = RouteState::Open(refusal);
                 if refusal.is_transient() {
                     return NextRound::AfterPause;
                 }
                 self.give_up();
             }
-            Outcome::Replied(Reply::Unknown) => {
+            TryOutcome::Replied(Reply::Unknown) => {
                 self.is_lost |= self.is_write();
                 if !settings.is_standalone && !was_coordinated {
                     return NextRound::AfterPause;
@@ -159,8 +165,8 @@ impl Routed {
                 // transaction has made its own tries.
                 self.give_up();
             }
-            Outcome::Replied(reply) => {
-                self.state = State::Ended(reply);
+            TryOutcome::Replied(reply) => {
+                self.state = RouteState::Ended(reply);
                 self.is_lost = false;
             }
         }

@@ -11,7 +11,9 @@
 //! | `MSET a b`, `MSET c d` | two: a transaction over several slots is a series of its own |
 //! | `GET n`, `SET n`, `GET lock`, `DEL lock` | two: the follow-ups differ |
 
-use super::event::{Access, Command, Settings};
+use budget::Way;
+
+use super::event::{Access, Route, Settings};
 use crate::rules::pipelines;
 
 /// The series that the last command belongs to.
@@ -42,7 +44,7 @@ impl Series {
     }
 
     /// Returns the number of the next command's series.
-    pub(super) fn add(&mut self, command: &Command, settings: Settings) -> u64 {
+    pub(super) fn add(&mut self, command: &Route, settings: Settings) -> u64 {
         if settings.is_standalone {
             return self.number;
         }
@@ -55,7 +57,7 @@ impl Series {
         let repeats = self.pattern.first() == Some(&shape) && (is_follow_up || !settings.is_strict);
         let fits = self.pattern.get(self.position + 1).is_none_or(|next| *next == shape);
         let follows = is_follow_up && !self.pattern.is_empty() && (fits || settings.is_strict);
-        let is_apart = command.is_spanning || self.has_reading_script && shape != Shape::Read;
+        let is_apart = command.way == Way::Batch || self.has_reading_script && shape != Shape::Read;
         if repeats && !is_apart {
             self.position = 0;
         } else if follows && !is_apart {
@@ -70,12 +72,12 @@ impl Series {
             self.position = 0;
             self.pattern.clear();
             // No command can join a series that has no pattern.
-            if !command.is_spanning {
+            if command.way != Way::Batch {
                 self.pattern.push(shape);
             }
             self.has_reading_script = false;
         }
-        self.has_reading_script |= command.is_script && shape == Shape::Read;
+        self.has_reading_script |= command.may_run_long && shape == Shape::Read;
         self.number
     }
 }

@@ -86,29 +86,6 @@ impl EventLog {
 }
 
 impl Server {
-    /// Announces the classes of a newer setting from now on.
-    #[doc(hidden)]
-    pub fn set_notifications(&mut self, setting: Setting) {
-        let log = &mut self.events;
-        let has_lacked = !log.classes.covers(setting.classes());
-        let begins_tracking =
-            setting.classes().has(Classes::CHANGED) && !log.classes.has(Classes::CHANGED);
-        log.classes = setting.classes();
-        // The change was acknowledged without this server, which may have written since.
-        if has_lacked && log.begun_version > setting.map_version {
-            log.committed.lose();
-        }
-        if log.classes.is_empty() {
-            let EventLog { map_version, begun_version, .. } = *log;
-            *log = EventLog { map_version, begun_version, ..EventLog::default() };
-        }
-        if begins_tracking {
-            let map = self.shared_map();
-            map.slots().for_each(|(slot, _)| self.announce_pending_records(slot));
-        }
-        self.note_primaries();
-    }
-
     /// Has a primary tell caches of a slot's pending records, once all are committed. Those from before
     /// its term or before the tracking have no events, and a client may just have read the value that they replace (R95).
     pub(super) fn announce_pending_records(&mut self, slot: SlotId) {
@@ -125,35 +102,6 @@ impl Server {
             }
         }
         self.events.hold(slot, last, events);
-    }
-
-    /// Returns what belongs into the next frame. The host must report when that is
-    /// [sent](Self::note_events_sent).
-    #[doc(hidden)]
-    pub fn take_events(&mut self) -> Collected {
-        let source = (self.me(), self.incarnation());
-        let log = &mut self.events;
-        let map_version = log.map_version;
-        let primaries = log.primaries.iter().map(|(source, version)| (*source, *version)).collect();
-        log.primaries.retain(|_, version| *version == map_version);
-        log.sending_slots = std::mem::take(&mut log.committed_slots);
-        Collected { source, map_version, primaries, events: std::mem::take(&mut log.committed) }
-    }
-
-    /// Notes that all servers have the last frame, or are no longer waited for.
-    #[doc(hidden)]
-    pub fn note_events_sent(&mut self) {
-        self.events.sending_slots = SlotSet::default();
-        self.touched.extend(std::mem::take(&mut self.events.waiting_slots).iter());
-    }
-
-    /// Replaces the events that are not sent yet with a gap, because some of them may be untrue or
-    /// missing.
-    #[doc(hidden)]
-    pub fn lose_events(&mut self) {
-        if !self.events.classes.is_empty() {
-            self.events.committed.lose();
-        }
     }
 
     /// Notes the primaries of the present map, whose roles this server has taken.
@@ -287,5 +235,56 @@ impl Server {
     ) -> bool {
         self.replica(slot).is_some_and(|replica| !replica.pending.is_dirty(key))
             && storage.expires_at_ms(slot, key).is_some_and(|at_ms| at_ms <= now_ms)
+    }
+}
+
+#[doc(hidden)]
+impl Server {
+    /// Announces the classes of a newer setting from now on.
+    pub fn set_notifications(&mut self, setting: Setting) {
+        let log = &mut self.events;
+        let has_lacked = !log.classes.covers(setting.classes());
+        let begins_tracking =
+            setting.classes().has(Classes::CHANGED) && !log.classes.has(Classes::CHANGED);
+        log.classes = setting.classes();
+        // The change was acknowledged without this server, which may have written since.
+        if has_lacked && log.begun_version > setting.map_version {
+            log.committed.lose();
+        }
+        if log.classes.is_empty() {
+            let EventLog { map_version, begun_version, .. } = *log;
+            *log = EventLog { map_version, begun_version, ..EventLog::default() };
+        }
+        if begins_tracking {
+            let map = self.shared_map();
+            map.slots().for_each(|(slot, _)| self.announce_pending_records(slot));
+        }
+        self.note_primaries();
+    }
+
+    /// Returns what belongs into the next frame. The host must report when that is
+    /// [sent](Self::note_events_sent).
+    pub fn take_events(&mut self) -> Collected {
+        let source = (self.me(), self.incarnation());
+        let log = &mut self.events;
+        let map_version = log.map_version;
+        let primaries = log.primaries.iter().map(|(source, version)| (*source, *version)).collect();
+        log.primaries.retain(|_, version| *version == map_version);
+        log.sending_slots = std::mem::take(&mut log.committed_slots);
+        Collected { source, map_version, primaries, events: std::mem::take(&mut log.committed) }
+    }
+
+    /// Notes that all servers have the last frame, or are no longer waited for.
+    pub fn note_events_sent(&mut self) {
+        self.events.sending_slots = SlotSet::default();
+        self.touched.extend(std::mem::take(&mut self.events.waiting_slots).iter());
+    }
+
+    /// Replaces the events that are not sent yet with a gap, because some of them may be untrue or
+    /// missing.
+    pub fn lose_events(&mut self) {
+        if !self.events.classes.is_empty() {
+            self.events.committed.lose();
+        }
     }
 }

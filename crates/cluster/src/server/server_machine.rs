@@ -14,7 +14,7 @@ use super::membership::Membership;
 use super::peer::Peer;
 use super::repair::Repairs;
 use super::replication::{Phase, Primary, Replica, Replication};
-use super::requests::{Operation, Requests};
+use super::requests::{ClientOperation, Requests};
 use super::txn::Transactions;
 use crate::config::Config;
 use crate::event::{Action, Event, OpId, Refusal, Reply};
@@ -236,7 +236,7 @@ impl Server {
             Event::StorageFailed => self.handle_storage_failure(cx),
             Event::Accepting(is_accepting) => self.liveness.note_accepting(is_accepting),
             Event::Client { op, slot, key, ask } => {
-                self.take_operation(slot, Operation { op, key, ask }, cx)
+                self.take_operation(slot, ClientOperation { op, key, ask }, cx)
             }
             Event::Turn => self.requests.note_turn_granted(),
             Event::ReadDone { ticket, value } => self.finish_read(ticket, value, cx),

@@ -64,9 +64,11 @@ impl Server {
             can_write: self.can_write(slot),
         }
     }
+}
 
+#[doc(hidden)]
+impl Server {
     /// Returns its role in a slot.
-    #[doc(hidden)]
     #[must_use]
     pub fn role_in(&self, slot: SlotId) -> Role {
         self.replica(slot).map_or(Role::None, |replica| match replica.role() {
@@ -78,14 +80,12 @@ impl Server {
     }
 
     /// Returns [`SlotStatus::can_read`].
-    #[doc(hidden)]
     #[must_use]
     pub fn can_read(&self, now: Time, slot: SlotId) -> bool {
         !self.has_stopped() && self.may_read(slot, now).is_ok()
     }
 
     /// Returns [`SlotStatus::can_write`].
-    #[doc(hidden)]
     #[must_use]
     pub fn can_write(&self, slot: SlotId) -> bool {
         !self.has_stopped() && self.may_write(slot).is_ok()

@@ -76,24 +76,11 @@ pub(crate) use wire;
 
 impl Wire for u64 {
     fn put(&self, out: &mut Vec<u8>) {
-        let mut rest = *self;
-        while rest >= 0x80 {
-            out.push(rest.to_le_bytes()[0] | 0x80);
-            rest >>= 7;
-        }
-        out.push(rest.to_le_bytes()[0]);
+        records::varint::put(*self, out);
     }
 
     fn take(input: &mut &[u8]) -> Option<Self> {
-        let mut number = 0;
-        for shift in (0..Self::BITS).step_by(7) {
-            let byte = input.split_off_first()?;
-            number |= Self::from(byte & 0x7f) << shift;
-            if byte & 0x80 == 0 {
-                return Some(number);
-            }
-        }
-        None
+        records::varint::take(input)
     }
 }
 

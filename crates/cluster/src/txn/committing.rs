@@ -6,20 +6,20 @@ use std::collections::BTreeMap;
 use names::token_of;
 use smallvec::SmallVec;
 
-use super::event::Action;
-use super::keys::Use;
+use super::event::TxnAction;
+use super::keys::KeyNeed;
 use super::limits::Setting;
-use super::machine::{Context, Phase, Transaction};
+use super::machine::{Phase, Transaction, TxnContext};
 use super::round::{Piece, Weight};
 use super::run::Results;
 use super::settlement::Settlement;
-use super::staging::{self, Batch};
+use super::staging::{self, StagedEdits};
 use super::steps::{CHANGES_LEN_MAX, Commit, Edit, Name, Step};
 use super::vote_parts;
 use crate::event::{Refusal, Reply};
-use crate::feed::Announcement;
+use crate::feed::{self, Announcement};
 use crate::map::feature::Feature;
-use crate::router::Outcome;
+use crate::router::TryOutcome;
 use crate::types::{Bytes, SlotId};
 
 /// Smaller differences between the changes of two slots do not decide which is the home.
@@ -46,7 +46,7 @@ fn len_of(edits: &[Edit]) -> usize {
 
 impl Transaction {
     /// Takes the run that counts: all its guesses were right.
-    pub(super) fn conclude(&mut self, results: Results, cx: &mut Context<'_>) {
+    pub(super) fn conclude(&mut self, results: Results, cx: &mut TxnContext<'_>) {
         let Results {
             reply,
             edits,
@@ -100,7 +100,7 @@ impl Transaction {
             if len_of(&share.edits) > self.budget.piece_len && self.setting != Setting::OldCluster {
                 let is_stored = |id| heads.contains_key(&id);
                 let batches = staging::take_batches(&mut share.edits, is_stored, &self.budget);
-                for Batch { owner, pages } in batches {
+                for StagedEdits { owner, pages } in batches {
                     let weight = Weight { count: pages.len(), len: len_of(&pages) };
                     self.round.push_step(
                         *slot,
@@ -136,7 +136,7 @@ impl Transaction {
         let is_forbidden = |edit: &Edit| {
             let Some(key) = keys.get(&edit.key) else { return false };
             // Among many keys some always expire, so a long clean-up would never end otherwise.
-            let is_unread_delete = edit.value.is_none() && key.used < Use::Outline;
+            let is_unread_delete = edit.value.is_none() && key.used < KeyNeed::Outline;
             key.has_expired && !(is_unread_delete && self.is_long)
         };
         keys.used().any(|key| key.has_expired) && edits.iter().any(|(_, edit)| is_forbidden(edit))
@@ -182,7 +182,7 @@ impl Transaction {
 
     /// Reads the versions of a run's keys again. One key is a moment by itself, because each of its
     /// pages was read together with its version.
-    fn check_snapshot(&mut self, cx: &mut Context<'_>) {
+    fn check_snapshot(&mut self, cx: &mut TxnContext<'_>) {
         let keys = &self.attempt.keys;
         if keys.used().nth(1).is_some() && !mutant!("a snapshot of one round") {
             let mut pieces = BTreeMap::<SlotId, Piece>::new();
@@ -202,7 +202,7 @@ impl Transaction {
     }
 
     /// Returns the slot that records the decision; `None` if there is nothing to record.
-    fn choose_home(&self, cx: &Context<'_>) -> Option<SlotId> {
+    fn choose_home(&self, cx: &TxnContext<'_>) -> Option<SlotId> {
         let map = cx.view.map;
         if self.plan.reply_until_ms.is_some()
             && !mutant!("a repetition with another home")
@@ -226,7 +226,7 @@ impl Transaction {
     }
 
     /// Has all slots but the home vote.
-    pub(super) fn ask_for_votes(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn ask_for_votes(&mut self, cx: &mut TxnContext<'_>) {
         let name = self.name();
         let Some(home) = self.choose_home(cx) else { return self.confirm_reads(cx) };
         let has_parts = self.has_votes_in_parts();
@@ -247,7 +247,7 @@ impl Transaction {
             let mut own = std::mem::take(&mut share.edits);
             let announcement = share.announcement.take();
             if slot == home || !has_parts {
-                own.extend(announcement.as_ref().map(Announcement::to_edit));
+                own.extend(announcement.as_ref().map(feed::edit_of));
             }
             if slot == home || !self.attempt.has_votes {
                 edits.extend(own.into_iter().map(|edit| (slot, edit)));
@@ -264,7 +264,11 @@ impl Transaction {
                 continue;
             }
             for mut part in vote_parts::split(own, &self.budget) {
-                part.extend(announcement.as_ref().map(|whole| whole.about(&part).to_edit()));
+                part.extend(
+                    announcement
+                        .as_ref()
+                        .map(|whole| feed::edit_of(&feed::part_about(whole, &part))),
+                );
                 let weight =
                     Weight { count: share.weight.count.max(part.len()), len: len_of(&part) };
                 cast(part, weight);
@@ -279,7 +283,7 @@ impl Transaction {
 
     /// Waits until what a run without changes has read is committed. Until then others read the
     /// value before it, so no lock may end sooner.
-    fn confirm_reads(&mut self, cx: &mut Context<'_>) {
+    fn confirm_reads(&mut self, cx: &mut TxnContext<'_>) {
         let may_be_pending = self.attempt.shares.len() > 1 && self.setting != Setting::Standalone;
         if may_be_pending && !mutant!("locks ended while a read is pending") {
             let step = Step::Renew(self.name());
@@ -291,7 +295,7 @@ impl Transaction {
     }
 
     /// Ends the locks of a run without changes. The answers say whether they have stood until now.
-    pub(super) fn check_locks(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn check_locks(&mut self, cx: &mut TxnContext<'_>) {
         let step = Step::Resolve(self.name(), false);
         for (slot, share) in &self.attempt.shares {
             self.round.push_step(*slot, step.clone(), share.weight);
@@ -299,7 +303,7 @@ impl Transaction {
         self.begin_round(Phase::Checking, cx);
     }
 
-    pub(super) fn send_commit(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn send_commit(&mut self, cx: &mut TxnContext<'_>) {
         let lost_at = if let Phase::Committing { lost_at } = self.phase { lost_at } else { None };
         if let Some((home, commit)) = &self.attempt.commit {
             let step =
@@ -311,7 +315,7 @@ impl Transaction {
 
     /// Goes on after the commit. A long attempt resolves its votes itself, wave by wave: all at
     /// once they would flood the replicas, because a resolution waits for no credit.
-    pub(super) fn resolve_votes(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn resolve_votes(&mut self, cx: &mut TxnContext<'_>) {
         let Some((_, Commit { name, .. })) = self.attempt.commit else {
             unreachable!("it was sent")
         };
@@ -328,7 +332,7 @@ impl Transaction {
 
     /// Answers the client of a committed attempt, and leaves the votes that may still be open to a
     /// settlement.
-    pub(super) fn end_committed(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn end_committed(&mut self, cx: &mut TxnContext<'_>) {
         let Some((home, Commit { name, others, .. })) = self.attempt.commit.take() else {
             unreachable!("it was sent")
         };
@@ -337,7 +341,7 @@ impl Transaction {
         let mut slots = others;
         slots.retain(|slot| self.attempt.slots.remove(slot));
         if has_votes {
-            cx.actions.push(Action::Settle(if slots.is_empty() {
+            cx.actions.push(TxnAction::Settle(if slots.is_empty() {
                 Settlement::Forget(name, home)
             } else {
                 Settlement::Resolve { name, slots, is_committed: true, home: Some(home) }
@@ -348,18 +352,18 @@ impl Transaction {
 
     /// Ends a request that the home slot has executed before, and of which it keeps no commit record.
     /// So either this attempt is resolved everywhere, or it was another, and this one never commits.
-    pub(super) fn end_repeated(&mut self, kept: Option<Bytes>, cx: &mut Context<'_>) {
+    pub(super) fn end_repeated(&mut self, kept: Option<Bytes>, cx: &mut TxnContext<'_>) {
         let reply = match kept {
             Some(reply) => Reply::Updated { reply: reply[..].into(), has_written: true },
             None if self.plan.reply_until_ms.is_some() => Reply::Unknown,
             None => return self.end_with_run(cx),
         };
-        self.end(Outcome::Replied(reply), cx);
+        self.end(TryOutcome::Replied(reply), cx);
     }
 
-    pub(super) fn end_with_run(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn end_with_run(&mut self, cx: &mut TxnContext<'_>) {
         let reply = std::mem::take(&mut self.attempt.reply).into();
         let has_written = self.phase != Phase::Checking;
-        self.end(Outcome::Replied(Reply::Updated { reply, has_written }), cx);
+        self.end(TryOutcome::Replied(Reply::Updated { reply, has_written }), cx);
     }
 }

@@ -6,7 +6,7 @@ use super::gathering::Gathered;
 use super::run::Ran;
 use crate::event::Reply;
 use crate::map::Map;
-use crate::router::Outcome;
+use crate::router::TryOutcome;
 use crate::txn::settlement::Settlement;
 use crate::txn::steps::{Found, Name, Step};
 use crate::types::{Bytes, ServerId, SlotId, Time};
@@ -67,7 +67,7 @@ impl Names {
 
 /// What the server knows now.
 #[derive(Clone, Copy, Debug)]
-pub struct View<'a> {
+pub struct TxnView<'a> {
     /// Its map.
     pub map: &'a Map,
     /// When it and all its peers last made progress.
@@ -108,34 +108,34 @@ pub struct Supply {
 
 /// An event for a transaction.
 #[derive(Debug)]
-pub enum Event {
-    /// It begins, or the time of [`Action::WakeAt`] has come.
+pub enum TxnEvent {
+    /// It begins, or the time of [`TxnAction::WakeAt`] has come.
     Tick,
     /// A step has ended. One that was never sent is refused; one whose connection broke is unknown.
     Replied(StepId, Reply),
-    /// The result of [`Action::Run`].
+    /// The result of [`TxnAction::Run`].
     Ran(Ran),
-    /// The run waits until [`Action::Resume`].
+    /// The run waits until [`TxnAction::Resume`].
     Needs(Need),
-    /// The memory of [`Action::Claim`] is there.
+    /// The memory of [`TxnAction::Claim`] is there.
     Claimed,
     /// That memory is not free.
     NotClaimed,
     /// The run has proved long by itself, and goes on (R61).
     ProvedLong,
-    /// The answer to [`Action::Gather`].
+    /// The answer to [`TxnAction::Gather`].
     #[doc(hidden)]
     Gathered(Gathered),
 }
 
 /// An action for the host to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action {
-    /// Send a step to its slot's primary, at most once, and report [`Event::Replied`].
+pub enum TxnAction {
+    /// Send a step to its slot's primary, at most once, and report [`TxnEvent::Replied`].
     Send(StepId, ServerId, Step),
     /// Send a step whose reply does not matter.
     Tell(SlotId, Step),
-    /// Run the update by `Transaction::begin_run`, and report [`Event::Ran`].
+    /// Run the update by `Transaction::begin_run`, and report [`TxnEvent::Ran`].
     Run {
         /// The time of day for the update. It stays the same once the attempt has read a key.
         now_ms: u64,
@@ -146,13 +146,13 @@ pub enum Action {
     Resume(Option<Supply>),
     /// Raise the request's claim to this many bytes without waiting, and report whether that worked.
     Claim(usize),
-    /// Close the group, and report [`Event::Gathered`].
+    /// Close the group, and report [`TxnEvent::Gathered`].
     #[doc(hidden)]
     Gather,
     /// Settle an attempt in the background.
     Settle(Settlement),
-    /// Send [`Event::Tick`] at this time, in place of any earlier wish.
+    /// Send [`TxnEvent::Tick`] at this time, in place of any earlier wish.
     WakeAt(Time),
     /// The transaction has ended. One whose outcome is unknown must not be tried again with another id.
-    End(Outcome),
+    End(TryOutcome),
 }

@@ -4,9 +4,9 @@
 use budget::Budget;
 use names::token_of;
 
-use super::event::{Action, Plan};
-use super::keys::Use;
-use super::machine::{Context, Phase, Transaction};
+use super::event::{Plan, TxnAction};
+use super::keys::KeyNeed;
+use super::machine::{Phase, Transaction, TxnContext};
 use super::steps::CHANGES_LEN_MAX;
 use crate::event::Refusal;
 use crate::types::{Bytes, SlotId};
@@ -64,21 +64,21 @@ impl Transaction {
         &self.failed_slots
     }
 
-    pub(super) fn ask_for_members(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn ask_for_members(&mut self, cx: &mut TxnContext<'_>) {
         if self.attempt_count > ATTEMPT_COUNT_MAX {
             return self.refuse(Refusal::NeedsLocks, cx);
         }
         self.phase = Phase::Gathering;
-        cx.actions.push(Action::Gather);
+        cx.actions.push(TxnAction::Gather);
     }
 
-    pub(super) fn take_members(&mut self, gathered: &Gathered, cx: &mut Context<'_>) {
+    pub(super) fn take_members(&mut self, gathered: &Gathered, cx: &mut TxnContext<'_>) {
         self.attempt.has_members = true;
         let keys = &mut self.attempt.keys;
         for (names, used) in [
-            (&gathered.keys, Use::Value),
-            (&gathered.outline_keys, Use::Outline),
-            (&gathered.blind_keys, Use::Write),
+            (&gathered.keys, KeyNeed::Value),
+            (&gathered.outline_keys, KeyNeed::Outline),
+            (&gathered.blind_keys, KeyNeed::Write),
         ] {
             for name in names {
                 // Most keys repeat, and a token takes longer than a look-up.

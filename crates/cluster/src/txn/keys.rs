@@ -26,7 +26,7 @@ pub(super) enum Origin {
 
 /// The most that a run has needed of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Use {
+pub(super) enum KeyNeed {
     None,
     Write,
     Version,
@@ -41,7 +41,7 @@ pub(super) struct Key {
     pub(super) slot: SlotId,
     pub(super) found: Found,
     pub(super) origin: Origin,
-    pub(super) used: Use,
+    pub(super) used: KeyNeed,
     /// Whether its value was live at the time of the runs, and had expired when it was fetched.
     pub(super) has_expired: bool,
     /// Whether it was first fetched after the time of the runs was taken.
@@ -50,7 +50,7 @@ pub(super) struct Key {
 
 /// Where a key is. With its hash the table grows without reading a million names.
 #[derive(Clone, Copy, Debug)]
-struct Place {
+struct KeyPlace {
     hash: u64,
     index: usize,
 }
@@ -59,7 +59,7 @@ struct Place {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Keys {
     all: Vec<Key>,
-    places: HashTable<Place>,
+    places: HashTable<KeyPlace>,
     hasher: RandomState,
     pub(super) keys_len: usize,
     pub(super) values_len: usize,
@@ -90,10 +90,10 @@ impl Found {
     }
 
     /// Returns whether it has less of a live value than a run needs.
-    pub(super) fn lacks_value_for(&self, used: Use) -> bool {
+    pub(super) fn lacks_value_for(&self, used: KeyNeed) -> bool {
         let has_enough = match (used, &self.value) {
-            (Use::Value, Some(value)) => names::outlined_len(value).is_none(),
-            (Use::Value | Use::Outline, None) => false,
+            (KeyNeed::Value, Some(value)) => names::outlined_len(value).is_none(),
+            (KeyNeed::Value | KeyNeed::Outline, None) => false,
             _ => true,
         };
         self.is_live && !has_enough
@@ -119,7 +119,7 @@ impl Keys {
     }
 
     pub(super) fn used(&self) -> impl Iterator<Item = &Key> {
-        self.all.iter().filter(|key| key.used > Use::None)
+        self.all.iter().filter(|key| key.used > KeyNeed::None)
     }
 
     pub(super) fn get(&self, name: &[u8]) -> Option<&Key> {
@@ -127,7 +127,7 @@ impl Keys {
     }
 
     fn index_of(&self, hash: u64, name: &[u8]) -> Option<usize> {
-        let is_it = |place: &Place| {
+        let is_it = |place: &KeyPlace| {
             place.hash == hash && self.all.get(place.index).is_some_and(|key| *key.name == *name)
         };
         self.places.find(hash, is_it).map(|place| place.index)
@@ -147,13 +147,13 @@ impl Keys {
         let name = Bytes::from(name);
         let index = self.all.len();
         self.keys_len += KEY_HEAD_LEN + name.len();
-        self.places.insert_unique(hash, Place { hash, index }, |place| place.hash);
+        self.places.insert_unique(hash, KeyPlace { hash, index }, |place| place.hash);
         self.all.push(Key {
             name,
             slot,
             found: Found::default(),
             origin: Origin::Unread,
-            used: Use::None,
+            used: KeyNeed::None,
             has_expired: false,
             is_late: false,
         });
@@ -169,7 +169,7 @@ impl Keys {
     pub(super) fn begin_run(&mut self) {
         self.has_wrong_guess = false;
         for key in &mut self.all {
-            key.used = Use::None;
+            key.used = KeyNeed::None;
         }
     }
 
@@ -196,7 +196,7 @@ impl Keys {
     /// Marks the hashes that the run has read before they were locked, and that have an expired
     /// field by now. Readers may have seen that field go.
     pub(super) fn note_expired_fields(&mut self, now_ms: u64) {
-        for key in self.all.iter_mut().filter(|key| key.is_late && key.used >= Use::Outline) {
+        for key in self.all.iter_mut().filter(|key| key.is_late && key.used >= KeyNeed::Outline) {
             key.has_expired |= key.found.has_expired_field(now_ms);
         }
     }

@@ -11,15 +11,15 @@ use budget::{Budget, Exit};
 use names::token_of;
 
 use super::committing::Share;
-use super::event::{Action, Event, Plan, StepId, View};
-use super::keys::{Keys, Use};
+use super::event::{Plan, StepId, TxnAction, TxnEvent, TxnView};
+use super::keys::{KeyNeed, Keys};
 use super::limits::Setting;
-use super::round::{Piece, Round, Sent, Task};
+use super::round::{Piece, Round, RoundTask, Sent};
 use super::run::{Ran, Results};
 use super::settlement::Settlement;
 use super::steps::{Answer, Commit, Found, Grant, LONG_AGE, Lock, Name, Step};
 use crate::event::{Refusal, Reply};
-use crate::router::{Outcome, Router};
+use crate::router::{Router, TryOutcome};
 use crate::types::{Bytes, SlotId, Time};
 use crate::update::Purpose;
 
@@ -65,12 +65,12 @@ pub struct Transaction {
     /// Whether a run has begun and not ended. It may be waiting.
     pub(super) is_running: bool,
     pub(super) interruption: Option<Interruption>,
-    pub(super) attempt: Attempt,
+    pub(super) attempt: TxnAttempt,
     pub(super) round: Round,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Attempt {
+pub(super) struct TxnAttempt {
     /// Its name, if it takes locks.
     pub(super) name: Option<Name>,
     pub(super) age: u64,
@@ -136,73 +136,24 @@ pub(super) enum Phase {
 #[derive(Debug)]
 pub(super) enum Interruption {
     NextAttempt,
-    End(Outcome),
+    End(TryOutcome),
 }
 
 /// The environment of a step.
-pub(super) struct Context<'a> {
+pub(super) struct TxnContext<'a> {
     now: Time,
-    pub(super) view: View<'a>,
-    pub(super) actions: &'a mut Vec<Action>,
+    pub(super) view: TxnView<'a>,
+    pub(super) actions: &'a mut Vec<TxnAction>,
 }
 
 impl Transaction {
     /// How often locks are renewed.
     pub const RENEW_EVERY: Duration = Duration::from_millis(300);
 
-    /// Returns a transaction that begins at the first [`Event::Tick`].
+    /// Returns a transaction that begins at the first [`TxnEvent::Tick`].
     #[must_use]
     pub fn new(plan: Plan) -> Self {
         Self::with_budget(plan, Budget::USUAL)
-    }
-
-    /// Returns one with other thresholds.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_budget(plan: Plan, budget: Budget) -> Self {
-        let mut keys: Vec<_> = plan.keys.iter().collect();
-        keys.sort_unstable();
-        let claimed_len = match plan.small_len_max {
-            Some(len) => len.saturating_mul(VALUE_COST),
-            // Its host does not count memory.
-            None if plan.claimed_len == 0 => usize::MAX,
-            None => plan.claimed_len,
-        };
-        Self {
-            use_count_max: keys.chunk_by(|a, b| a == b).map(<[_]>::len).max().unwrap_or(1),
-            needs_locks: plan.is_write,
-            plan,
-            budget,
-            setting: Setting::Standalone,
-            phase: Phase::New,
-            begun_at: Time(0),
-            attempt_count: 0,
-            is_group: false,
-            ignores_waits: false,
-            is_brief: false,
-            failed_slots: Vec::new(),
-            first_age: 0,
-            is_long: false,
-            claimed_len,
-            early_keys: BTreeSet::new(),
-            is_running: false,
-            interruption: None,
-            attempt: Attempt::default(),
-            round: Round::default(),
-        }
-    }
-
-    /// Has these keys read at the start of each attempt, as if the request named them.
-    #[doc(hidden)]
-    pub fn lock_early(&mut self, keys: impl IntoIterator<Item = Bytes>) {
-        self.early_keys.extend(keys);
-    }
-
-    /// Returns the keys whose values the last run has read although the request does not name them.
-    #[doc(hidden)]
-    pub fn undeclared_keys(&self) -> impl Iterator<Item = &Bytes> {
-        let undeclared = self.attempt.keys.all().iter().skip(self.attempt.declared_count);
-        undeclared.filter(|key| key.used == Use::Value).map(|key| &key.name)
     }
 
     /// Returns why the last run's keys would not have fitted into a forwarded short write.
@@ -210,7 +161,7 @@ impl Transaction {
         let all = self.attempt.keys.all();
         let first_slot = all.first()?.slot;
         let undeclared =
-            all.iter().skip(self.attempt.declared_count).filter(|key| key.used > Use::None);
+            all.iter().skip(self.attempt.declared_count).filter(|key| key.used > KeyNeed::None);
         undeclared
             .map(|key| if key.slot == first_slot { Exit::UndeclaredKey } else { Exit::OtherSlot })
             .max()
@@ -221,29 +172,12 @@ impl Transaction {
         self.ignores_waits = true;
     }
 
-    /// Gives its reads and locks the short time limit of a blocked client's try.
-    #[doc(hidden)]
-    pub fn shorten_time_limit(&mut self) {
-        self.is_brief = true;
-    }
-
     /// Returns the latest time that earlier writers of its keys have shown (R89).
     pub(crate) fn granted_us(&self) -> u64 {
         self.attempt.granted_us
     }
 
-    /// Returns the step that renews its locks once it is long.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn long_renewal(&self) -> Option<Step> {
-        self.attempt.name.map(if self.setting == Setting::OldCluster {
-            Step::Renew
-        } else {
-            Step::Prolong
-        })
-    }
-
-    /// Returns whether the last [`Action::Run`] has the present time, and not an earlier run's.
+    /// Returns whether the last [`TxnAction::Run`] has the present time, and not an earlier run's.
     #[must_use]
     pub fn has_new_time(&self) -> bool {
         self.attempt.has_new_time
@@ -258,24 +192,30 @@ impl Transaction {
     }
 
     /// Handles one event and appends the actions that follow from it.
-    pub fn step(&mut self, now: Time, event: Event, view: View<'_>, actions: &mut Vec<Action>) {
-        let cx = &mut Context { now, view, actions };
+    pub fn step(
+        &mut self,
+        now: Time,
+        event: TxnEvent,
+        view: TxnView<'_>,
+        actions: &mut Vec<TxnAction>,
+    ) {
+        let cx = &mut TxnContext { now, view, actions };
         match (event, self.phase) {
-            (Event::Tick, Phase::New) => {
+            (TxnEvent::Tick, Phase::New) => {
                 self.begun_at = now;
                 self.begin_attempt(cx);
             }
-            (Event::Tick, _) if !self.round.open.is_empty() => self.check_wave(cx),
-            (Event::Tick, Phase::Committing { .. }) => self.send_commit(cx),
-            (Event::Replied(id, reply), _) if id.round == self.round.wave => {
+            (TxnEvent::Tick, _) if !self.round.open.is_empty() => self.check_wave(cx),
+            (TxnEvent::Tick, Phase::Committing { .. }) => self.send_commit(cx),
+            (TxnEvent::Replied(id, reply), _) if id.round == self.round.wave => {
                 self.take(id.slot, reply, cx);
             }
-            (Event::Claimed, Phase::Claiming) => self.begin_round(Phase::Reading, cx),
-            (Event::NotClaimed, Phase::Claiming) => self.end_without_memory(cx),
-            (Event::Gathered(members), Phase::Gathering) => self.take_members(&members, cx),
-            (Event::Needs(need), Phase::Running) => self.take_need(need, cx),
-            (Event::Ran(Ran(results)), Phase::Running) => self.take_run(results, cx),
-            (Event::ProvedLong, Phase::Running) => self.become_long(cx),
+            (TxnEvent::Claimed, Phase::Claiming) => self.begin_round(Phase::Reading, cx),
+            (TxnEvent::NotClaimed, Phase::Claiming) => self.end_without_memory(cx),
+            (TxnEvent::Gathered(members), Phase::Gathering) => self.take_members(&members, cx),
+            (TxnEvent::Needs(need), Phase::Running) => self.take_need(need, cx),
+            (TxnEvent::Ran(Ran(results)), Phase::Running) => self.take_run(results, cx),
+            (TxnEvent::ProvedLong, Phase::Running) => self.become_long(cx),
             _ => {}
         }
         self.check_invariants();
@@ -283,7 +223,7 @@ impl Transaction {
 
     fn check_invariants(&self) {
         let has_steps = !self.round.open.is_empty();
-        let Attempt { name, slots, commit, .. } = &self.attempt;
+        let TxnAttempt { name, slots, commit, .. } = &self.attempt;
         assert!(name.is_some() || slots.is_empty(), "only an attempt with a name has locks");
         assert!(self.is_running || self.interruption.is_none(), "only a run is interrupted");
         match self.phase {
@@ -316,7 +256,8 @@ impl Transaction {
         }
     }
 
-    pub(super) fn begin_attempt(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn begin_attempt(&mut self, cx: &mut TxnContext<'_>) {
+        // End the last attempt.
         self.release(cx);
         if self.is_running {
             return self.abandon_run(Interruption::NextAttempt, cx);
@@ -324,6 +265,8 @@ impl Transaction {
         if cx.now.since(self.begun_at) >= ATTEMPTS_FOR {
             return self.refuse(Refusal::Locked, cx);
         }
+
+        // After a few attempts the transaction keeps its first age and takes locks, so it cannot starve.
         if !self.plan.is_standalone {
             self.setting = Setting::of_cluster(cx.view.map);
         }
@@ -339,8 +282,10 @@ impl Transaction {
         };
         let is_starved = !is_optimist && !mutant!("a snapshot that never takes locks");
         self.needs_locks |= self.is_long || is_starved;
+
+        // Begin with the keys that the last attempt has found to be needed.
         let name = if self.needs_locks { Some(name) } else { None };
-        let new = Attempt { name, age, renewed_at: cx.now, ..Attempt::default() };
+        let new = TxnAttempt { name, age, renewed_at: cx.now, ..TxnAttempt::default() };
         let last = std::mem::replace(&mut self.attempt, new);
         self.attempt_count += 1;
         self.add_first_keys(&last.keys, cx);
@@ -351,28 +296,28 @@ impl Transaction {
     }
 
     /// Gives a new attempt the keys that it reads before its first run.
-    fn add_first_keys(&mut self, last: &Keys, cx: &Context<'_>) {
+    fn add_first_keys(&mut self, last: &Keys, cx: &TxnContext<'_>) {
         let keys = &mut self.attempt.keys;
         keys.has_locks = self.needs_locks;
         keys.has_exact_versions = self.plan.is_standalone;
-        let add = |keys: &mut Keys, name: &[u8], used: Use| {
+        let add = |keys: &mut Keys, name: &[u8], used: KeyNeed| {
             let index = keys.add(cx.view.map.ring().slot_of(token_of(name)), name);
             let key = keys.at(index);
             key.used = key.used.max(used);
         };
         for name in &self.plan.keys {
             let used = if self.plan.is_blind {
-                Use::Write
+                KeyNeed::Write
             } else if self.plan.outline_keys.binary_search(name).is_ok() {
-                Use::Outline
+                KeyNeed::Outline
             } else {
-                Use::Value
+                KeyNeed::Value
             };
             add(keys, name, used);
         }
         self.attempt.declared_count = keys.all().len();
         for name in &self.early_keys {
-            add(keys, name, Use::Value);
+            add(keys, name, KeyNeed::Value);
         }
         if self.is_long {
             // A wrong guess would cost a long run, and the keys that are met first are the busy ones.
@@ -383,7 +328,7 @@ impl Transaction {
     }
 
     /// Makes it the oldest attempt, and tells the primaries that its keys will stay locked (R61).
-    pub(super) fn become_long(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn become_long(&mut self, cx: &mut TxnContext<'_>) {
         if std::mem::replace(&mut self.is_long, true) || self.setting == Setting::OldCluster {
             return;
         }
@@ -392,13 +337,13 @@ impl Transaction {
     }
 
     /// Sends the steps that have been queued.
-    pub(super) fn begin_round(&mut self, phase: Phase, cx: &mut Context<'_>) {
+    pub(super) fn begin_round(&mut self, phase: Phase, cx: &mut TxnContext<'_>) {
         self.phase = phase;
         self.send_wave(cx);
     }
 
     /// Sends the round's next steps, or ends it if it has no more.
-    fn send_wave(&mut self, cx: &mut Context<'_>) {
+    fn send_wave(&mut self, cx: &mut TxnContext<'_>) {
         let map = cx.view.map;
         if self.phase == Phase::Reading && !self.may_read_on(cx) {
             return;
@@ -426,32 +371,32 @@ impl Transaction {
         let step_count = wave.len();
         for ((slot, task), to) in wave.into_iter().zip(primaries) {
             let (step, piece) = match task {
-                Task::Read(piece) => (self.read_step(slot, &piece, step_count, cx), piece),
-                Task::Step(step, _) => (step, Piece::default()),
+                RoundTask::Read(piece) => (self.read_step(slot, &piece, step_count, cx), piece),
+                RoundTask::Step(step, _) => (step, Piece::default()),
             };
             let is_first_lock = matches!(step, Step::Lock(Lock { is_first: true, .. }));
             self.round.open.insert(slot, Sent { to, piece, is_first_lock });
-            cx.actions.push(Action::Send(StepId { slot, round: self.round.wave }, to, step));
+            cx.actions.push(TxnAction::Send(StepId { slot, round: self.round.wave }, to, step));
         }
         self.wait(cx);
     }
 
-    fn renew(&mut self, cx: &mut Context<'_>) {
+    fn renew(&mut self, cx: &mut TxnContext<'_>) {
         self.attempt.renewed_at = cx.now;
-        cx.actions.extend(self.renewals().map(|(slot, step)| Action::Tell(slot, step)));
+        cx.actions.extend(self.renewals().map(|(slot, step)| TxnAction::Tell(slot, step)));
     }
 
     /// Waits for the wave, and keeps the locks meanwhile.
-    fn wait(&mut self, cx: &mut Context<'_>) {
+    fn wait(&mut self, cx: &mut TxnContext<'_>) {
         if cx.now.since(self.attempt.renewed_at) >= Self::RENEW_EVERY {
             self.renew(cx);
         }
-        cx.actions.push(Action::WakeAt(cx.now + CHECK_EVERY));
+        cx.actions.push(TxnAction::WakeAt(cx.now + CHECK_EVERY));
     }
 
     /// Stops waiting for a server that has been replaced, and for all when the time is over.
-    fn check_wave(&mut self, cx: &mut Context<'_>) {
-        let View { map, well_at, .. } = cx.view;
+    fn check_wave(&mut self, cx: &mut TxnContext<'_>) {
+        let TxnView { map, well_at, .. } = cx.view;
         let is_replaced = self
             .round
             .open
@@ -467,7 +412,7 @@ impl Transaction {
     }
 
     /// Takes the reply to a step of the present wave.
-    fn take(&mut self, slot: SlotId, reply: Reply, cx: &mut Context<'_>) {
+    fn take(&mut self, slot: SlotId, reply: Reply, cx: &mut TxnContext<'_>) {
         let Some(sent) = self.round.open.remove(&slot) else { return };
         let Reply::Answered { answer, .. } = reply else {
             self.failed_slots = vec![slot];
@@ -517,7 +462,7 @@ impl Transaction {
     }
 
     /// Handles a step that was refused or lost.
-    fn fail(&mut self, reply: Reply, cx: &mut Context<'_>) {
+    fn fail(&mut self, reply: Reply, cx: &mut TxnContext<'_>) {
         let lost_at = match (self.phase, reply) {
             (Phase::Resolving, _) if !mutant!("a commit aborted for a lost resolution") => {
                 return self.end_committed(cx);
@@ -534,14 +479,14 @@ impl Transaction {
         if is_late || self.plan.request.is_none() {
             // The slots that have voted will ask the home slot.
             self.attempt.slots.clear();
-            return self.end(Outcome::Replied(Reply::Unknown), cx);
+            return self.end(TryOutcome::Replied(Reply::Unknown), cx);
         }
         self.phase = Phase::Committing { lost_at: Some(lost_at) };
-        cx.actions.push(Action::WakeAt(cx.now + Router::RETRY_PAUSE));
+        cx.actions.push(TxnAction::WakeAt(cx.now + Router::RETRY_PAUSE));
     }
 
     /// Goes on, since all steps of the round have succeeded.
-    fn end_round(&mut self, cx: &mut Context<'_>) {
+    fn end_round(&mut self, cx: &mut TxnContext<'_>) {
         match self.phase {
             Phase::Reading => self.end_reading(cx),
             Phase::Staging => self.ask_for_votes(cx),
@@ -555,34 +500,98 @@ impl Transaction {
     }
 
     /// Makes the run that waits fail. It must have ended before anything else can begin.
-    fn abandon_run(&mut self, then: Interruption, cx: &mut Context<'_>) {
+    fn abandon_run(&mut self, then: Interruption, cx: &mut TxnContext<'_>) {
         self.interruption = Some(then);
         self.phase = Phase::Running;
-        cx.actions.push(Action::Resume(None));
+        cx.actions.push(TxnAction::Resume(None));
     }
 
-    pub(super) fn refuse(&mut self, refusal: Refusal, cx: &mut Context<'_>) {
-        self.end(Outcome::Replied(Reply::Refused(refusal)), cx);
+    pub(super) fn refuse(&mut self, refusal: Refusal, cx: &mut TxnContext<'_>) {
+        self.end(TryOutcome::Replied(Reply::Refused(refusal)), cx);
     }
 
-    pub(super) fn end(&mut self, outcome: Outcome, cx: &mut Context<'_>) {
+    pub(super) fn end(&mut self, outcome: TryOutcome, cx: &mut TxnContext<'_>) {
         self.release(cx);
         if self.is_running {
             return self.abandon_run(Interruption::End(outcome), cx);
         }
         self.phase = Phase::Ended;
-        cx.actions.push(Action::End(outcome));
+        cx.actions.push(TxnAction::End(outcome));
     }
 
     /// Ends the locks and votes that the attempt may still have. It must not be committed in their slots.
-    fn release(&mut self, cx: &mut Context<'_>) {
+    fn release(&mut self, cx: &mut TxnContext<'_>) {
         self.round.clear();
         let slots: Vec<_> = std::mem::take(&mut self.attempt.slots).into_iter().collect();
         if let Some(name) = self.attempt.name
             && !slots.is_empty()
         {
             let settlement = Settlement::Resolve { name, slots, is_committed: false, home: None };
-            cx.actions.push(Action::Settle(settlement));
+            cx.actions.push(TxnAction::Settle(settlement));
         }
+    }
+}
+
+#[doc(hidden)]
+impl Transaction {
+    /// Returns one with other thresholds.
+    #[must_use]
+    pub fn with_budget(plan: Plan, budget: Budget) -> Self {
+        let mut keys: Vec<_> = plan.keys.iter().collect();
+        keys.sort_unstable();
+        let claimed_len = match plan.small_len_max {
+            Some(len) => len.saturating_mul(VALUE_COST),
+            // Its host does not count memory.
+            None if plan.claimed_len == 0 => usize::MAX,
+            None => plan.claimed_len,
+        };
+        Self {
+            use_count_max: keys.chunk_by(|a, b| a == b).map(<[_]>::len).max().unwrap_or(1),
+            needs_locks: plan.is_write,
+            plan,
+            budget,
+            setting: Setting::Standalone,
+            phase: Phase::New,
+            begun_at: Time(0),
+            attempt_count: 0,
+            is_group: false,
+            ignores_waits: false,
+            is_brief: false,
+            failed_slots: Vec::new(),
+            first_age: 0,
+            is_long: false,
+            claimed_len,
+            early_keys: BTreeSet::new(),
+            is_running: false,
+            interruption: None,
+            attempt: TxnAttempt::default(),
+            round: Round::default(),
+        }
+    }
+
+    /// Has these keys read at the start of each attempt, as if the request named them.
+    pub fn lock_early(&mut self, keys: impl IntoIterator<Item = Bytes>) {
+        self.early_keys.extend(keys);
+    }
+
+    /// Returns the keys whose values the last run has read although the request does not name them.
+    pub fn undeclared_keys(&self) -> impl Iterator<Item = &Bytes> {
+        let undeclared = self.attempt.keys.all().iter().skip(self.attempt.declared_count);
+        undeclared.filter(|key| key.used == KeyNeed::Value).map(|key| &key.name)
+    }
+
+    /// Gives its reads and locks the short time limit of a blocked client's try.
+    pub fn shorten_time_limit(&mut self) {
+        self.is_brief = true;
+    }
+
+    /// Returns the step that renews its locks once it is long.
+    #[must_use]
+    pub fn long_renewal(&self) -> Option<Step> {
+        self.attempt.name.map(if self.setting == Setting::OldCluster {
+            Step::Renew
+        } else {
+            Step::Prolong
+        })
     }
 }

@@ -60,7 +60,8 @@ mod sync_pace;
 pub(crate) mod vote_parts;
 
 pub use codec::Wire;
-pub use event::{Action, Event, Names, Need, Plan, StepId, Supply, View};
+pub use compat::{Action, Event, View};
+pub use event::{Names, Need, Plan, StepId, Supply, TxnAction, TxnEvent, TxnView};
 pub use gathering::Gathered;
 pub use ledger::FIRST_VOTE;
 pub use machine::Transaction;

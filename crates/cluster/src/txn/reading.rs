@@ -3,17 +3,17 @@
 
 use std::collections::BTreeMap;
 
-use super::event::{Action, Need, Supply};
+use super::event::{Need, Supply, TxnAction};
 use super::gathering;
-use super::keys::{Key, Keys, Origin, Use};
+use super::keys::{Key, KeyNeed, Keys, Origin};
 use super::limits::Setting;
-use super::machine::{Context, Interruption, Phase, Transaction};
+use super::machine::{Interruption, Phase, Transaction, TxnContext};
 use super::round::{Piece, Sent};
 use super::run::{FETCHED_COUNT_MAX, Results, Runner};
 use super::steps::{Found, LOCK_LIFETIME, Lock, Read, Step};
 use crate::event::Refusal;
 use crate::map::feature::Feature;
-use crate::router::Outcome;
+use crate::router::TryOutcome;
 use crate::types::{SlotId, millis};
 use crate::update::Extent;
 
@@ -30,7 +30,7 @@ const KEY_VALUE_LEN: usize = 1024;
 const CLAIM_FACTOR: usize = 2;
 
 impl Transaction {
-    /// Returns the run that [`Action::Run`] asks for.
+    /// Returns the run that [`TxnAction::Run`] asks for.
     #[doc(hidden)]
     pub fn begin_run(&mut self) -> Runner {
         let keys = std::mem::take(&mut self.attempt.keys);
@@ -56,15 +56,16 @@ impl Transaction {
     }
 
     /// Reads the attempt's keys that no step has read yet, and locks them if it takes locks.
-    pub(super) fn fetch_keys(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn fetch_keys(&mut self, cx: &mut TxnContext<'_>) {
         // An older primary tells only with the value that it was still live at the time of the run.
-        let least = if self.setting == Setting::OldCluster { Use::Version } else { Use::Outline };
+        let least =
+            if self.setting == Setting::OldCluster { KeyNeed::Version } else { KeyNeed::Outline };
         let mut pieces = BTreeMap::<SlotId, Piece>::new();
         for key in self.attempt.keys.all().iter().filter(|key| key.origin != Origin::Fetched) {
             let piece = pieces.entry(key.slot).or_default();
             piece.keys.push(key.name.clone());
             piece.wants_values |= key.used >= least;
-            piece.has_outline |= key.used == Use::Outline;
+            piece.has_outline |= key.used == KeyNeed::Outline;
         }
         for (slot, piece) in pieces {
             self.round.push_read(slot, piece, self.budget.piece_count);
@@ -78,7 +79,7 @@ impl Transaction {
         slot: SlotId,
         piece: &Piece,
         step_count: usize,
-        cx: &Context<'_>,
+        cx: &TxnContext<'_>,
     ) -> Step {
         let len_max = (WAVE_VALUES_LEN / self.use_count_max / step_count)
             .max(STEP_VALUES_LEN)
@@ -135,7 +136,7 @@ impl Transaction {
 
     /// Returns whether the next wave of reads may leave. Otherwise the transaction is refused, or
     /// waits for memory.
-    pub(super) fn may_read_on(&mut self, cx: &mut Context<'_>) -> bool {
+    pub(super) fn may_read_on(&mut self, cx: &mut TxnContext<'_>) -> bool {
         let Keys { keys_len, values_len, .. } = self.attempt.keys;
         let coming_len = self.round.known_len();
         let held_len = if self.is_running { self.attempt.held_len } else { keys_len + values_len };
@@ -159,19 +160,19 @@ impl Transaction {
         }
         self.claimed_len = len.saturating_mul(CLAIM_FACTOR);
         self.phase = Phase::Claiming;
-        cx.actions.push(Action::Claim(self.claimed_len));
+        cx.actions.push(TxnAction::Claim(self.claimed_len));
         false
     }
 
     /// Ends the transaction, because the memory is not free. To wait for it with locks could
     /// deadlock, so its router waits. Nobody knows how much a run will need, so that asks for more.
-    pub(super) fn end_without_memory(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn end_without_memory(&mut self, cx: &mut TxnContext<'_>) {
         let factor = if self.is_running { CLAIM_FACTOR } else { 1 };
-        self.end(Outcome::Large(self.claimed_len.saturating_mul(factor)), cx);
+        self.end(TryOutcome::Large(self.claimed_len.saturating_mul(factor)), cx);
     }
 
     /// Gets what the run waits for.
-    pub(super) fn take_need(&mut self, need: Need, cx: &mut Context<'_>) {
+    pub(super) fn take_need(&mut self, need: Need, cx: &mut TxnContext<'_>) {
         self.attempt.held_len = 0;
         match need {
             Need::Records { slot, key, extent, pages: mut keys, held_len } => {
@@ -188,11 +189,12 @@ impl Transaction {
     }
 
     /// Goes on, since all keys of the round have been read.
-    pub(super) fn end_reading(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn end_reading(&mut self, cx: &mut TxnContext<'_>) {
         if self.is_running {
             self.phase = Phase::Running;
             let found = std::mem::take(&mut self.attempt.supplied);
-            cx.actions.push(Action::Resume(Some(Supply { found, claimed_len: self.claimed_len })));
+            cx.actions
+                .push(TxnAction::Resume(Some(Supply { found, claimed_len: self.claimed_len })));
             return;
         }
         if self.is_group && !self.attempt.has_members {
@@ -210,7 +212,7 @@ impl Transaction {
 
     /// The time of the runs is fixed after the first locks, so that requests for one key get their
     /// times in the order of their commits.
-    fn ask_for_run(&mut self, cx: &mut Context<'_>) {
+    fn ask_for_run(&mut self, cx: &mut TxnContext<'_>) {
         let attempt = &mut self.attempt;
         attempt.has_new_time = attempt.keys.now_ms.is_none();
         attempt.run_ms = attempt.keys.now_ms.unwrap_or(cx.view.now_ms);
@@ -221,10 +223,10 @@ impl Transaction {
         attempt.has_unseen_waits = false;
         self.phase = Phase::Running;
         self.is_running = true;
-        cx.actions.push(Action::Run { now_ms: attempt.run_ms, is_long: self.is_long });
+        cx.actions.push(TxnAction::Run { now_ms: attempt.run_ms, is_long: self.is_long });
     }
 
-    pub(super) fn take_run(&mut self, mut results: Box<Results>, cx: &mut Context<'_>) {
+    pub(super) fn take_run(&mut self, mut results: Box<Results>, cx: &mut TxnContext<'_>) {
         self.is_running = false;
         self.attempt.keys = std::mem::take(&mut results.keys);
         match self.interruption.take() {

@@ -32,7 +32,7 @@ pub(super) struct Weight {
 
 /// A step that has not been sent.
 #[derive(Debug)]
-pub(super) enum Task {
+pub(super) enum RoundTask {
     Read(Piece),
     Step(Step, Weight),
 }
@@ -49,14 +49,14 @@ pub(super) struct Sent {
 
 #[derive(Debug, Default)]
 pub(super) struct Round {
-    pub(super) queue: VecDeque<(SlotId, Task)>,
+    pub(super) queue: VecDeque<(SlotId, RoundTask)>,
     pub(super) open: BTreeMap<SlotId, Sent>,
     /// The number of the last wave, and when it left.
     pub(super) wave: u64,
     pub(super) sent_at: Time,
 }
 
-impl Task {
+impl RoundTask {
     fn weight(&self) -> Weight {
         match self {
             Self::Read(piece) => Weight { count: piece.keys.len(), len: piece.known_len },
@@ -73,18 +73,18 @@ impl Round {
     }
 
     pub(super) fn push_step(&mut self, slot: SlotId, step: Step, weight: Weight) {
-        self.queue.push_back((slot, Task::Step(step, weight)));
+        self.queue.push_back((slot, RoundTask::Step(step, weight)));
     }
 
     /// Queues a read, in pieces of up to `count_max` keys.
     pub(super) fn push_read(&mut self, slot: SlotId, whole: Piece, count_max: usize) {
         if whole.keys.len() <= count_max {
-            return self.queue.push_back((slot, Task::Read(whole)));
+            return self.queue.push_back((slot, RoundTask::Read(whole)));
         }
         for keys in whole.keys.chunks(count_max) {
             let known_len = whole.known_len / whole.keys.len() * keys.len();
             let piece = Piece { keys: keys.to_vec(), known_len, ..whole };
-            self.queue.push_back((slot, Task::Read(piece)));
+            self.queue.push_back((slot, RoundTask::Read(piece)));
         }
     }
 
@@ -94,7 +94,7 @@ impl Round {
     }
 
     /// Takes the steps of the next wave. Each has another slot, which keeps a slot's steps in order.
-    pub(super) fn take_wave(&mut self, budget: &Budget) -> Vec<(SlotId, Task)> {
+    pub(super) fn take_wave(&mut self, budget: &Budget) -> Vec<(SlotId, RoundTask)> {
         let mut slots = BTreeSet::new();
         let mut sum = Weight::default();
         for (slot, task) in &self.queue {

@@ -17,7 +17,7 @@ use hashring::Ring;
 use names::{PagesId, cached_token_of};
 
 use super::event::{Need, Supply};
-use super::keys::{Keys, Origin, Use};
+use super::keys::{KeyNeed, Keys, Origin};
 use super::limits::Setting;
 use super::page_cache::PageCache;
 use super::steps::{Answer, Edit, Found, Read};
@@ -62,8 +62,8 @@ pub trait RunHost {
         None
     }
 
-    /// Reports [`Event::Needs`](super::Event::Needs), and steps the transaction until its
-    /// [`Action::Resume`](super::Action::Resume).
+    /// Reports [`Event::Needs`](super::TxnEvent::Needs), and steps the transaction until its
+    /// [`Action::Resume`](super::TxnAction::Resume).
     fn wait(&mut self, need: Need) -> Option<Supply>;
 
     /// Calls `ask`, which waits for other servers, and keeps the locks meanwhile (R88).
@@ -118,7 +118,7 @@ pub(super) struct Results {
     pub(super) fits_votes: bool,
 }
 
-struct Run<'a> {
+struct TxnRun<'a> {
     runner: Runner,
     ring: &'a Ring,
     host: &'a mut dyn RunHost,
@@ -160,7 +160,7 @@ impl Runner {
         work: &mut dyn FnMut(&mut dyn Records) -> Vec<u8>,
     ) -> Ran {
         self.keys.begin_run();
-        let mut run = Run {
+        let mut run = TxnRun {
             runner: self,
             ring,
             host,
@@ -180,7 +180,7 @@ impl Runner {
     }
 }
 
-impl Run<'_> {
+impl TxnRun<'_> {
     fn fits_votes(&self) -> bool {
         let lens = self.results.edits.iter().map(|(_, edit)| edit.byte_len());
         self.runner.setting == Setting::Standalone
@@ -237,10 +237,10 @@ impl Run<'_> {
     }
 
     /// Notes how a key is used, and returns its index.
-    fn use_key(&mut self, slot: SlotId, name: &[u8], used: Use) -> Result<usize, Refusal> {
+    fn use_key(&mut self, slot: SlotId, name: &[u8], used: KeyNeed) -> Result<usize, Refusal> {
         let index = self.runner.keys.add(slot, name);
         let key = self.runner.keys.at(index);
-        let is_new = key.used == Use::None;
+        let is_new = key.used == KeyNeed::None;
         self.used_count += usize::from(is_new);
         key.used = key.used.max(used);
         if self.used_count > self.runner.setting.key_count_max() {
@@ -268,15 +268,15 @@ impl Run<'_> {
         &mut self,
         slot: SlotId,
         keys: Vec<Bytes>,
-        used: Use,
+        used: KeyNeed,
         check: Check,
     ) -> Result<Vec<Found>, Refusal> {
         let mut read = Read { keys, len_max: None, now_ms: self.runner.now_ms };
         loop {
-            if used == Use::Value {
+            if used == KeyNeed::Value {
                 let free_len = self.runner.claimed_len.saturating_sub(self.memory_len());
                 read.len_max = Some(free_len.max(1) as u64);
-            } else if used == Use::Outline {
+            } else if used == KeyNeed::Outline {
                 read.len_max = Read::OUTLINES;
             }
             let answer = match check {
@@ -298,7 +298,7 @@ impl Run<'_> {
         let held_len = self.memory_len();
         let key = self.runner.keys.at(index);
         let slot = key.slot;
-        let is_outlined = key.used == Use::Outline && pages.is_empty();
+        let is_outlined = key.used == KeyNeed::Outline && pages.is_empty();
         let extent = if is_outlined { Extent::Outline } else { Extent::Whole };
         let need = Need::Records { slot, key: key.name.clone(), extent, pages, held_len };
         let mut found = self.wait(need)?.into_iter();
@@ -319,7 +319,7 @@ impl Run<'_> {
         self.runner.may_guess
     }
 
-    fn find_key(&mut self, slot: SlotId, name: &[u8], used: Use) -> Result<Found, Refusal> {
+    fn find_key(&mut self, slot: SlotId, name: &[u8], used: KeyNeed) -> Result<Found, Refusal> {
         let index = self.use_key(slot, name, used)?;
         let key = self.runner.keys.at(index).clone();
         let lacks_value = key.found.lacks_value_for(used);
@@ -359,7 +359,7 @@ impl Run<'_> {
         let head = self.runner.keys.at(index).clone();
         for check in self.page_checks {
             let keys = vec![head.name.clone(), name.clone()];
-            let own = self.read_own(slot, keys, Use::Value, check)?;
+            let own = self.read_own(slot, keys, KeyNeed::Value, check)?;
             if let Ok([own_head, page]) = <[Found; 2]>::try_from(own)
                 && (own_head.is_same(&head.found)
                     || mutant!("a page from a copy with another head"))
@@ -384,7 +384,7 @@ impl Run<'_> {
         pages
     }
 
-    fn find(&mut self, slot: SlotId, name: &[u8], used: Use) -> Result<Found, Refusal> {
+    fn find(&mut self, slot: SlotId, name: &[u8], used: KeyNeed) -> Result<Found, Refusal> {
         self.unless_failed(|run| {
             let found = if stands_for_itself(name) {
                 run.find_key(slot, name, used)?
@@ -405,14 +405,14 @@ impl Run<'_> {
         name: &[u8],
         look: Look<'_>,
     ) -> Result<(), Refusal> {
-        let used = if extent == Extent::Whole { Use::Value } else { Use::Outline };
+        let used = if extent == Extent::Whole { KeyNeed::Value } else { KeyNeed::Outline };
         let Found { version, value, expires_at_ms, .. } = self.find(slot, name, used)?;
         look(value.as_deref().map(|value| Current { value, expires_at_ms, version }));
         Ok(())
     }
 }
 
-impl Records for Run<'_> {
+impl Records for TxnRun<'_> {
     fn slot_of(&self, name: &[u8]) -> SlotId {
         let known = if stands_for_itself(name) { self.runner.keys.get(name) } else { None };
         known.map_or_else(|| self.ring.slot_of(cached_token_of(name)), |key| key.slot)
@@ -427,7 +427,7 @@ impl Records for Run<'_> {
     }
 
     fn newest(&mut self, slot: SlotId, name: &[u8], now_ms: u64) -> Result<Option<Entry>, Refusal> {
-        let found = self.find(slot, name, Use::Version)?;
+        let found = self.find(slot, name, KeyNeed::Version)?;
         Ok(Some(Entry { lsn: found.version, is_live: found.is_live_at(now_ms) }))
     }
 
@@ -438,7 +438,7 @@ impl Records for Run<'_> {
         let (value, expires_at_ms) = state.parts();
         _ = self.unless_failed(|run| {
             let key = if stands_for_itself(name) {
-                let index = run.use_key(slot, name, Use::Write)?;
+                let index = run.use_key(slot, name, KeyNeed::Write)?;
                 run.runner.keys.at(index).name.clone()
             } else {
                 name.into()

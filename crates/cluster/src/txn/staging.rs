@@ -11,7 +11,7 @@ use super::steps::{CHANGES_LEN_MAX, Edit};
 use crate::types::Bytes;
 
 /// Pages that one step writes.
-pub(super) struct Batch {
+pub(super) struct StagedEdits {
     /// The key whose head will lead to them.
     pub(super) owner: Bytes,
     pub(super) pages: Vec<Edit>,
@@ -22,8 +22,8 @@ pub(super) fn take_batches(
     edits: &mut Vec<Edit>,
     is_stored: impl Fn(PagesId) -> bool,
     budget: &Budget,
-) -> Vec<Batch> {
-    let mut collections = BTreeMap::<PagesId, Batch>::new();
+) -> Vec<StagedEdits> {
+    let mut collections = BTreeMap::<PagesId, StagedEdits>::new();
     for edit in &*edits {
         if let Some(id) = PagesId::in_name(&edit.key)
             && (!is_stored(id) || mutant!("a stored collection staged"))
@@ -32,7 +32,7 @@ pub(super) fn take_batches(
             // The sweep would take the pages of a staged cut, even if the attempt aborts (R64).
             && Cut::parse(&owner).is_none()
         {
-            collections.insert(id, Batch { owner, pages: Vec::new() });
+            collections.insert(id, StagedEdits { owner, pages: Vec::new() });
         }
     }
     let mut lens = BTreeMap::<PagesId, usize>::new();
@@ -54,15 +54,15 @@ pub(super) fn take_batches(
     collections.into_iter().flat_map(|(id, whole)| split(id, whole, budget)).collect()
 }
 
-fn split(id: PagesId, whole: Batch, budget: &Budget) -> Vec<Batch> {
-    let Batch { owner, mut pages } = whole;
+fn split(id: PagesId, whole: StagedEdits, budget: &Budget) -> Vec<StagedEdits> {
+    let StagedEdits { owner, mut pages } = whole;
     // The anchor goes first, because the sweep finds the pages of an aborted attempt by it.
     let anchor = id.anchor();
     pages.sort_by_key(|edit| *edit.key != *anchor);
     if mutant!("pages staged before their anchor") {
         pages.reverse();
     }
-    let mut batches = Vec::<Batch>::new();
+    let mut batches = Vec::<StagedEdits>::new();
     let mut len = 0;
     for page in pages {
         len += page.byte_len();
@@ -70,7 +70,7 @@ fn split(id: PagesId, whole: Batch, budget: &Budget) -> Vec<Batch> {
             Some(last) if len <= budget.piece_len => last.pages.push(page),
             _ => {
                 len = page.byte_len();
-                batches.push(Batch { owner: owner.clone(), pages: vec![page] });
+                batches.push(StagedEdits { owner: owner.clone(), pages: vec![page] });
             }
         }
     }

@@ -21,17 +21,17 @@ const SPACE_FACTOR: u64 = 3;
 
 /// The order in which changes are resolved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
+enum PartKind {
     Page,
     Anchor,
     Key,
 }
 
-fn kind_of(edit: &Edit) -> Kind {
+fn kind_of(edit: &Edit) -> PartKind {
     match PagesId::in_name(&edit.key) {
-        Some(id) if *edit.key == *id.anchor() => Kind::Anchor,
-        Some(_) => Kind::Page,
-        None => Kind::Key,
+        Some(id) if *edit.key == *id.anchor() => PartKind::Anchor,
+        Some(_) => PartKind::Page,
+        None => PartKind::Key,
     }
 }
 

@@ -1,7 +1,7 @@
 //! The choice of a way, the validation of a read, and what a grant tells (R87 to R90).
 
 use cluster::execution::read::{Copies, Reader, Unanswered};
-use cluster::execution::{Budget, Exit, Nature, Profile, Wait, WaitReporter, Way, choose};
+use cluster::execution::{Budget, ClientWait, Exit, Nature, Profile, WaitReporter, Way, choose};
 use cluster::router::Settings;
 use cluster::txn::{Answer, Grant, Step, Wire as _};
 use cluster::{Bytes, Current, Entry, Event, Level, Lsn, Purpose, SlotId, Time};
@@ -18,7 +18,7 @@ fn the_way_follows_from_the_request_its_last_call_and_the_map_r87() {
     let own = Profile {
         nature: Nature::Write,
         slot: slot(0),
-        is_spanning: false,
+        needs_batch: false,
         has_script: true,
         expected_exit: None,
     };
@@ -29,8 +29,8 @@ fn the_way_follows_from_the_request_its_last_call_and_the_map_r87() {
         (foreign, Level::OWN, Way::ShortWrite),
         (foreign, Level::EVENTS, Way::Batch),
         (own, Level::EVENTS, Way::Batch),
-        (Profile { is_spanning: true, ..own }, Level::OWN, Way::Batch),
-        (Profile { is_spanning: true, ..read }, Level::OWN, Way::Read),
+        (Profile { needs_batch: true, ..own }, Level::OWN, Way::Batch),
+        (Profile { needs_batch: true, ..read }, Level::OWN, Way::Read),
         (after(Exit::UndeclaredKey, own), Level::OWN, Way::ShortWrite),
         (after(Exit::UndeclaredKey, foreign), Level::OWN, Way::Batch),
         (after(Exit::Time, own), Level::OWN, Way::Batch),
@@ -127,8 +127,12 @@ fn a_grant_has_the_time_of_an_open_vote_unless_that_is_over_two_seconds_ahead_r8
     });
 }
 
-fn wait_for(key: &str, condition: &str) -> Vec<Wait> {
-    vec![Wait { slot: slot(0), key: key.as_bytes().into(), condition: condition.as_bytes().into() }]
+fn wait_for(key: &str, condition: &str) -> Vec<ClientWait> {
+    vec![ClientWait {
+        slot: slot(0),
+        key: key.as_bytes().into(),
+        condition: condition.as_bytes().into(),
+    }]
 }
 
 /// Gives reports to a primary, and returns the conditions that it then knows for the key `k`.

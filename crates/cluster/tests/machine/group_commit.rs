@@ -1,11 +1,12 @@
 //! Who joins a group, who leaves it, and what a router offers (R66 to R68).
 
 use cluster::execution::batch::{
-    BatchTime, Footprint, Group, MEMBER_COUNT_MAX, Member, Party, Progress, Registry,
+    BatchMember, BatchTime, ConnectionMembers, Footprint, Group, MEMBER_COUNT_MAX, Progress,
+    Registry,
 };
 use cluster::execution::{Allowance, Budget, CallHistory, CallKind, Exit};
 use cluster::router::{
-    Access, Action, Command, Event, Grouped, Offer, Outcome, Rest, Router, Settings, View,
+    Access, Action, Candidates, Command, Event, Grouped, Outcome, Rest, Router, Settings, View,
 };
 use cluster::txn::Plan;
 use cluster::{Current, Entry, Level, NewState, Records, Refusal, Reply, SlotId, Time};
@@ -26,10 +27,10 @@ struct Writer {
 
 const SMALL: Writer = Writer { count: 1, len: 1, reply_len: 1, asks: None };
 
-const TRANSACTION: Offer =
-    Offer { indexes: 0..1, is_group: false, is_for_primary: false, request: None };
+const TRANSACTION: Candidates =
+    Candidates { indexes: 0..1, is_group: false, is_for_primary: false, request: None };
 
-impl Member for Writer {
+impl BatchMember for Writer {
     fn byte_len(&self) -> usize {
         self.len
     }
@@ -89,8 +90,8 @@ fn footprint(keys: &str) -> Footprint {
     Footprint::new(CallKind::of(0, &plan.keys), plan, &CallHistory::default())
 }
 
-fn party(keys: &'static str, member: Writer) -> Party<&'static str> {
-    let mut party = Party::new(keys);
+fn party(keys: &'static str, member: Writer) -> ConnectionMembers<&'static str> {
+    let mut party = ConnectionMembers::new(keys);
     party.push(Box::new(member), footprint(keys));
     party
 }
@@ -98,9 +99,9 @@ fn party(keys: &'static str, member: Writer) -> Party<&'static str> {
 #[test]
 fn requests_wait_only_for_those_that_share_a_key_and_then_form_one_group_r66() {
     let mut registry = Registry::default();
-    let first = registry.try_alone(Time(0), &TRANSACTION, &[b"a", b"q"]).unwrap();
-    assert!(registry.try_alone(Time(0), &TRANSACTION, &[b"x", b"y"]).is_some());
-    assert_eq!(registry.try_alone(Time(0), &TRANSACTION, &[b"q"]), None);
+    let first = registry.try_ungrouped(Time(0), &TRANSACTION, &[b"a", b"q"]).unwrap();
+    assert!(registry.try_ungrouped(Time(0), &TRANSACTION, &[b"x", b"y"]).is_some());
+    assert_eq!(registry.try_ungrouped(Time(0), &TRANSACTION, &[b"q"]), None);
     let lead = registry.join(party("aq", SMALL)).unwrap();
     assert!(lead.must_wait);
     assert_eq!(registry.join(party("qr", SMALL)), None);
@@ -112,25 +113,25 @@ fn requests_wait_only_for_those_that_share_a_key_and_then_form_one_group_r66() {
     registry.end(lead.id, |_| unreachable!());
 
     // The key that all have shared is hot, until a group has it to itself.
-    assert_eq!(registry.try_alone(Time(0), &TRANSACTION, &[b"a", b"q"]), None);
+    assert_eq!(registry.try_ungrouped(Time(0), &TRANSACTION, &[b"a", b"q"]), None);
     let lead = registry.join(party("aq", SMALL)).unwrap();
     assert_eq!((lead.hot_key.as_deref(), lead.must_wait), (Some(&b"q"[..]), false));
     registry.close(Time(0), lead.id);
     registry.end(lead.id, |_| unreachable!());
-    assert!(registry.try_alone(Time(0), &TRANSACTION, &[b"a", b"q"]).is_some());
+    assert!(registry.try_ungrouped(Time(0), &TRANSACTION, &[b"a", b"q"]).is_some());
 }
 
 #[test]
 fn a_write_of_one_key_passes_the_groups_that_need_other_keys_too_r66() {
-    let pop = Offer { is_for_primary: true, ..TRANSACTION };
+    let pop = Candidates { is_for_primary: true, ..TRANSACTION };
     let second = 1_000_000_000;
     for (keys, at, passes) in [("aq", second - 1, true), ("aq", second, false), ("q", 0, false)] {
         let mut registry = Registry::default();
         let lead = registry.join(party(keys, SMALL)).unwrap();
         registry.join(party(keys, SMALL));
         registry.close(Time(0), lead.id);
-        assert_eq!(registry.try_alone(Time(at), &pop, &[b"q"]).is_some(), passes);
-        assert_eq!(registry.try_alone(Time(at), &TRANSACTION, &[b"q"]), None);
+        assert_eq!(registry.try_ungrouped(Time(at), &pop, &[b"q"]).is_some(), passes);
+        assert_eq!(registry.try_ungrouped(Time(at), &TRANSACTION, &[b"q"]), None);
     }
 }
 
@@ -145,7 +146,7 @@ fn a_group_takes_512_members_or_a_mebibyte_and_not_one_more_r66() {
 }
 
 /// Returns a group that has run. It has written its key once, however many members have.
-fn ran(parties: Vec<Party<&'static str>>) -> Group<&'static str> {
+fn ran(parties: Vec<ConnectionMembers<&'static str>>) -> Group<&'static str> {
     let mut group = Group::new(None, Budget::USUAL, Time(0));
     group.admit(parties);
     let mut records = Counted(0);
@@ -165,13 +166,13 @@ fn a_member_stays_up_to_each_limit_and_leaves_alone_one_past_it_r67() {
     let Allowance { record_count: access_count, records_len: member_len, .. } = shared;
     for (member, expected) in [
         (Writer { count: access_count, ..SMALL }, [None, None]),
-        (Writer { count: access_count + 1, ..SMALL }, [Some(Rest::Apart), None]),
+        (Writer { count: access_count + 1, ..SMALL }, [Some(Rest::NeverGrouped), None]),
         (Writer { reply_len, ..SMALL }, [None, None]),
-        (Writer { reply_len: reply_len + 1, ..SMALL }, [Some(Rest::Apart), None]),
+        (Writer { reply_len: reply_len + 1, ..SMALL }, [Some(Rest::NeverGrouped), None]),
         // Its key and its reply have a byte each.
         (Writer { len: group_len - 2, ..SMALL }, [None, None]),
-        (Writer { len: member_len - 1, ..SMALL }, [None, Some(Rest::Again)]),
-        (Writer { len: member_len, ..SMALL }, [Some(Rest::Apart), None]),
+        (Writer { len: member_len - 1, ..SMALL }, [None, Some(Rest::NextGroup)]),
+        (Writer { len: member_len, ..SMALL }, [Some(Rest::NeverGrouped), None]),
     ] {
         assert_eq!(exits(ran(vec![party("q", member), party("q", SMALL)])), expected, "{member:?}");
     }
@@ -217,7 +218,7 @@ fn only_the_members_that_need_an_unavailable_or_full_slot_leave_r67() {
         "a reading member answered without the commit",
     ];
     for (refusal, rest) in
-        [(Refusal::Stopped, Rest::Refused(Refusal::Stopped)), (Refusal::Full, Rest::Apart)]
+        [(Refusal::Stopped, Rest::Refused(Refusal::Stopped)), (Refusal::Full, Rest::NeverGrouped)]
     {
         assert_caught(&defects, || {
             let (progress, group) = ended_by(Reply::Refused(refusal));
@@ -252,14 +253,18 @@ impl Offering {
         let settings = Settings { own: ME, is_standalone: false, is_strict: false };
         let mut it = Self { host, router: Router::new(settings, (7, 0)), now: Time(0) };
         for (name, key) in pipeline.split(", ").filter_map(|command| command.split_once(' ')) {
-            it.step(Event::SubmitJoinable(Command {
-                slot: slot(u16::from(key.as_bytes()[0] % 2)),
-                key: Some(key.as_bytes()[0].into()),
-                shape: name.as_bytes()[0].into(),
-                access: if name == "GET" { Access::Read } else { Access::Write },
-                is_script: matches!(name, "PUSH" | "MULTI"),
-                is_spanning: name == "MULTI",
-            }));
+            it.step(Event::Enqueue(
+                Command {
+                    slot: slot(u16::from(key.as_bytes()[0] % 2)),
+                    key: Some(key.as_bytes()[0].into()),
+                    shape: name.as_bytes()[0].into(),
+                    access: if name == "GET" { Access::Read } else { Access::Write },
+                    is_script: matches!(name, "PUSH" | "MULTI"),
+                    is_spanning: name == "MULTI",
+                }
+                .into(),
+                cluster::router::Grouping::Allowed,
+            ));
         }
         it
     }
@@ -291,7 +296,7 @@ fn commands_are_offered_where_a_group_saves_syncs_or_pages_r68() {
     ] {
         for (level, expected) in [(Level::BACKLOGS, expected), (Level::ZONES, None)] {
             let offer = match Offering::new(pipeline, level).step(Event::Tick) {
-                Some(Action::Offer(offer)) => Some((offer.indexes.len(), offer.is_group)),
+                Some(Action::Group(offer)) => Some((offer.indexes.len(), offer.is_group)),
                 _ => None,
             };
             assert_eq!(offer, expected, "{pipeline} at {level:?}");
@@ -301,10 +306,10 @@ fn commands_are_offered_where_a_group_saves_syncs_or_pages_r68() {
 
 #[test]
 fn a_lost_write_goes_back_to_its_primary_r68() {
-    assert_caught(&["a lost write offered to a group"], || {
+    assert_caught(&["a lost write in a group"], || {
         let mut it = Offering::new("PUSH b", Level::OWN);
         it.step(Event::Tick);
-        let alone = Event::Grouped(Grouped { replies: Vec::new(), rest: Rest::Alone });
+        let alone = Event::Grouped(Grouped { replies: Vec::new(), rest: Rest::Ungrouped });
         let Some(Action::Try(first)) = it.step(alone) else { panic!("it is not tried") };
         it.step(Event::Tried(first.id, Outcome::Replied(Reply::Unknown)));
         matches!(it.step(Event::Tick), Some(Action::Try(again)) if again.request == first.request)
@@ -336,7 +341,7 @@ fn a_pipeline_must_not_be_repeated_once_a_group_has_executed_a_write_of_it_r31()
         let mut it = Offering::new("MULTI a, MULTI b", Level::OWN);
         it.step(Event::Tick);
         let replies = vec![Reply::Updated { reply: Vec::new().into(), has_written: true }];
-        it.step(Event::Grouped(Grouped { replies, rest: Rest::Again }));
+        it.step(Event::Grouped(Grouped { replies, rest: Rest::NextGroup }));
         loop {
             let refused = Grouped { replies: Vec::new(), rest: Rest::Refused(Refusal::Stopped) };
             if let Some(Action::Reply { may_repeat, .. }) = it.step(Event::Grouped(refused)) {

@@ -52,7 +52,7 @@ impl Played {
                 Action::Try(new) => self.tries.push(new),
                 Action::Reply { reply, may_repeat } => self.replies.push((reply, may_repeat)),
                 Action::Claim(_) | Action::WakeAt(_) => {}
-                Action::Offer(_) => unreachable!("no command may join a group"),
+                Action::Group(_) => unreachable!("no command may join a group"),
             }
         }
     }

@@ -9,8 +9,8 @@ use cluster::{SlotId, Update};
 use eviction::Candidate;
 
 use crate::node::Node;
-use crate::request::batch::Batch;
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
+use crate::request::outcomes::Outcomes;
 use crate::wall_clock;
 
 /// Most keys of one update, so that it holds the lock for a fraction of a millisecond.
@@ -58,8 +58,8 @@ impl Node {
         has_written
     }
 
-    fn submit_all(self: &Arc<Self>, updates: &[(SlotId, Eviction)]) -> Arc<Batch> {
-        let batch = Batch::unordered(updates.len());
+    fn submit_all(self: &Arc<Self>, updates: &[(SlotId, Eviction)]) -> Arc<Outcomes> {
+        let batch = Outcomes::unordered(updates.len());
         let operations = updates.iter().enumerate().map(|(index, (slot, program))| {
             let key = program.victims.first().map_or(&[][..], |(name, _)| name);
             let task = Task::Run { key, program, request: None, is_retry: false };

@@ -1,14 +1,17 @@
-//! Released functions that the servers no longer call.
+//! Released functions, traits and names that the servers no longer use.
 //!
 //! **Owns** nothing.
 //!
 //! **May call** `host/` and `request/`.
 
+pub(crate) mod routable;
+
 use std::time::Duration;
 
 use crate::clock;
 use crate::node::Node;
-use crate::request::batch::Batch;
+use crate::request::outcomes::Outcomes;
+pub use crate::request::outcomes::{OperationOutcome as Outcome, Outcomes as Batch};
 
 /// Pause between two checks whether votes are resolved: a fraction of a sync.
 const VOTE_CHECK_EVERY: Duration = Duration::from_micros(200);
@@ -23,9 +26,15 @@ impl Node {
         }
     }
 
+    /// Returns whether no single primary can execute a request that names these keys.
+    #[deprecated(note = "the servers choose a request's way with `execution::choose`")]
+    pub fn is_spanning<'k>(&self, keys: impl Iterator<Item = &'k [u8]>, may_leave: bool) -> bool {
+        self.needs_batch(keys, may_leave)
+    }
+
     /// Waits for a batch until the cluster has made no progress for `limit`.
     #[deprecated(note = "wait for the batch, and ask `has_timed_out`")]
-    pub fn wait_patiently(&self, batch: &Batch, limit: Duration) {
+    pub fn wait_patiently(&self, batch: &Outcomes, limit: Duration) {
         let since = clock::now();
         while !batch.wait(limit / 8) && !self.has_timed_out(since, limit) {}
     }

@@ -13,8 +13,8 @@ use crossbeam_channel::{Receiver, RecvTimeoutError};
 use eviction::Databases;
 
 use crate::node::Node;
-use crate::request::batch::Batch;
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
+use crate::request::outcomes::Outcomes;
 use crate::storage::adapter::{engine_slot, ring_slots};
 use crate::storage::expiring_fields::field_expiry;
 use crate::storage::sweeper::sweep_pause;
@@ -90,7 +90,7 @@ impl Expirer<'_> {
         if updates.is_empty() {
             return Some(());
         }
-        let batch = Batch::unordered(updates.len());
+        let batch = Outcomes::unordered(updates.len());
         let operations = updates.iter().enumerate().map(|(index, (slot, program))| {
             let key = program.names.first().map_or(&[][..], Vec::as_slice);
             let task = Task::Run { key, program, request: None, is_retry: false };

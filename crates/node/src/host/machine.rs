@@ -30,8 +30,8 @@ use crate::host::turns::Turns;
 use crate::peer::gossip::Latest;
 use crate::peer::heartbeats::HeartbeatState;
 use crate::peer::replication::ReplicationLinks;
-use crate::request::batch::{Batch, Outcome};
 use crate::request::operations::{Operation, Task};
+use crate::request::outcomes::{OperationOutcome, Outcomes};
 use crate::storage::adapter::NodeStorage;
 use crate::storage::unsynced_replies::UnsyncedReplies;
 use crate::{clock, wall_clock};
@@ -252,7 +252,7 @@ impl Core {
     pub(super) fn commit_first<'a>(
         &mut self,
         operations: impl Iterator<Item = Operation<'a>> + Clone,
-        batch: &Arc<Batch>,
+        batch: &Arc<Outcomes>,
     ) -> usize {
         self.machine.prefetch(operations.clone().map(|operation| operation.slot));
         self.effects.answers.reserve(operations.size_hint().0);
@@ -279,7 +279,7 @@ impl Core {
             let Some(reply) = reply else { break };
             self.ops.count_submitted();
             self.effects.has_unsynced_outcome = true;
-            self.effects.answers.push(batch, index, Outcome::Replied(reply));
+            self.effects.answers.push(batch, index, OperationOutcome::Replied(reply));
             done_count += 1;
             if batch.is_cut() {
                 break;
@@ -293,7 +293,11 @@ impl Core {
         // They must not overtake a script that runs again. In a cluster their request ids say that.
         if batch.is_cut() && self.standalone_ecs.is_some() {
             for index in indexes {
-                self.effects.answers.push(&batch, index, Outcome::refused(Refusal::Stopped));
+                self.effects.answers.push(
+                    &batch,
+                    index,
+                    OperationOutcome::refused(Refusal::Stopped),
+                );
             }
             return;
         }
@@ -380,7 +384,7 @@ impl Core {
     fn reply(&mut self, op: OpId, reply: Reply) {
         // Reads of values were noted when they happened.
         self.effects.has_unsynced_outcome |= !matches!(reply, Reply::Value(_));
-        self.ops.end(op, Outcome::Replied(reply), &mut self.effects.answers);
+        self.ops.end(op, OperationOutcome::Replied(reply), &mut self.effects.answers);
     }
 
     /// Reads a value from memory at once, or reads the file after the lock is released.
@@ -403,6 +407,6 @@ impl Core {
 
     /// Ends an operation whose read failed.
     pub(super) fn fail(&mut self, op: OpId, reason: String) {
-        self.ops.end(op, Outcome::Failed(reason), &mut self.effects.answers);
+        self.ops.end(op, OperationOutcome::Failed(reason), &mut self.effects.answers);
     }
 }

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use cluster::{Ask, Bytes, OpId, Refusal, Reply, SlotId, Write};
 use smallvec::SmallVec;
 
-use crate::request::batch::{Batch, Outcome};
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Task};
+use crate::request::outcomes::{OperationOutcome, Outcomes};
 
 /// Bits of an operation's number for its index in its place.
 const INDEX_BITS: u32 = BATCH_COUNT_MAX.trailing_zeros();
@@ -23,7 +23,7 @@ const PLACE_BITS: u32 = 32 - INDEX_BITS;
 /// Operations of one batch, for one step: only the last may be a script.
 #[derive(Debug)]
 pub(super) struct Queued {
-    pub(super) batch: Arc<Batch>,
+    pub(super) batch: Arc<Outcomes>,
     pub(super) indexes: Vec<usize>,
     pub(super) operations: Vec<(SlotId, Bytes, Ask)>,
     /// The bytes of their keys and values.
@@ -33,7 +33,7 @@ pub(super) struct Queued {
 impl Queued {
     /// Copies operations, and cuts them into steps.
     pub(super) fn copy<'a>(
-        batch: &Arc<Batch>,
+        batch: &Arc<Outcomes>,
         operations: impl Iterator<Item = Operation<'a>>,
     ) -> Vec<Self> {
         let mut all = Vec::<Self>::new();
@@ -102,7 +102,7 @@ pub(super) struct OpenOperations {
 struct Place {
     /// How often the place was used, so that no number is reused.
     turn: u32,
-    batch: Option<Arc<Batch>>,
+    batch: Option<Arc<Outcomes>>,
     /// The operations' positions in the batch.
     indexes: Vec<usize>,
     /// A bit for each operation without an outcome.
@@ -113,14 +113,14 @@ struct Place {
 #[derive(Debug, Default)]
 pub(super) struct Answers {
     /// Each outcome with its position in its batch.
-    outcomes: SmallVec<[(usize, Outcome); 1]>,
+    outcomes: SmallVec<[(usize, OperationOutcome); 1]>,
     /// Their batches in the same order, with the number of outcomes.
-    batches: SmallVec<[(Arc<Batch>, usize); 1]>,
+    batches: SmallVec<[(Arc<Outcomes>, usize); 1]>,
 }
 
 impl OpenOperations {
     /// Registers the operations for these positions of a batch, and returns the number of the first. The others follow.
-    pub(super) fn add(&mut self, batch: Arc<Batch>, indexes: Vec<usize>) -> OpId {
+    pub(super) fn add(&mut self, batch: Arc<Outcomes>, indexes: Vec<usize>) -> OpId {
         let count = indexes.len();
         assert!((1..=BATCH_COUNT_MAX).contains(&count), "a place has a bit for each operation");
         self.submitted_count += count as u64;
@@ -141,7 +141,7 @@ impl OpenOperations {
     }
 
     /// Sets the outcome of an operation, unless it has one already.
-    pub(super) fn end(&mut self, op: OpId, outcome: Outcome, answers: &mut Answers) {
+    pub(super) fn end(&mut self, op: OpId, outcome: OperationOutcome, answers: &mut Answers) {
         let number = op.0 & u64::from(u32::MAX);
         let bit = usize::try_from(number).unwrap_or(usize::MAX) % BATCH_COUNT_MAX;
         let at = u32::try_from(number >> INDEX_BITS).unwrap_or(u32::MAX);
@@ -183,10 +183,10 @@ impl Answers {
         self.outcomes.reserve(count);
     }
 
-    pub(super) fn push(&mut self, batch: &Arc<Batch>, index: usize, outcome: Outcome) {
+    pub(super) fn push(&mut self, batch: &Arc<Outcomes>, index: usize, outcome: OperationOutcome) {
         if matches!(
             outcome,
-            Outcome::Replied(Reply::Refused(Refusal::NeedsLocks | Refusal::Occupied))
+            OperationOutcome::Replied(Reply::Refused(Refusal::NeedsLocks | Refusal::Occupied))
         ) {
             batch.cut();
         }

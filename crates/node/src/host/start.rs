@@ -33,7 +33,7 @@ use crate::metrics::ranges::RangeCache;
 use crate::node::Node;
 use crate::peer::Peers;
 use crate::peer::heartbeats::HeartbeatState;
-use crate::request::Requests;
+use crate::request::RequestState;
 use crate::scrub::{Scrub, ScrubSettings};
 use crate::storage::Disk;
 use crate::storage::adapter::NodeStorage;
@@ -167,7 +167,7 @@ impl Start {
             store: self.store,
             permits: core.machine.permits(),
             host: Host::new(core, inbox, pages, ends),
-            requests: Requests::new(routing, self.run_id, self.long_run_max),
+            requests: RequestState::new(routing, self.run_id, self.long_run_max),
             peers: Peers::new(heartbeats),
             ecs: self.ecs_address.map(EcsConnector::new),
             disk: Disk::new(self.dir.clone(), metadata, unsynced_replies),

@@ -26,8 +26,8 @@ use crate::clock;
 use crate::host::inbox::TURN_MAX;
 use crate::host::open_operations::Queued;
 use crate::node::Node;
-use crate::request::batch::Batch;
 use crate::request::operations::Operation;
+use crate::request::outcomes::Outcomes;
 use crate::simulation::{self, Delay, Signal};
 use crate::storage::adapter::engine_slot;
 use crate::storage::sync::SyncBy;
@@ -49,7 +49,7 @@ impl Node {
     pub fn submit<'a>(
         self: &Arc<Self>,
         operations: impl ExactSizeIterator<Item = Operation<'a>> + Clone,
-        batch: &Arc<Batch>,
+        batch: &Arc<Outcomes>,
     ) {
         let is_write = operations.clone().any(|operation| operation.needs_sync());
         // These operations must wait anyway, so copy them before taking the lock.
@@ -134,7 +134,7 @@ impl Node {
     pub(crate) fn enqueue<'a>(
         &self,
         operations: impl Iterator<Item = Operation<'a>>,
-        batch: &Arc<Batch>,
+        batch: &Arc<Outcomes>,
     ) {
         self.host.inbox.push(Queued::copy(batch, operations));
     }

@@ -106,29 +106,29 @@ impl Node {
         Time(self.host.well_at.load(Ordering::Relaxed))
     }
 
+    /// Returns whether writes wait for other servers. A client should then send no more until its own are answered.
+    pub fn is_throttled(&self) -> bool {
+        self.host.is_throttled.load(Ordering::Relaxed)
+    }
+}
+
+#[doc(hidden)]
+impl Node {
     /// Returns the time by which waits are measured.
-    #[doc(hidden)]
     pub fn now(&self) -> Time {
         clock::now()
     }
 
     /// Returns whether the cluster has made no progress for `limit`, in a wait that began at `since`.
-    #[doc(hidden)]
     pub fn has_timed_out(&self, since: Time, limit: Duration) -> bool {
         router::Router::has_timed_out(clock::now(), since, self.well_at(), limit)
     }
 
     /// Returns whether this server is full, or one which shares slots with it.
-    #[doc(hidden)]
     #[inline]
     pub fn knows_of_full_disk(&self) -> bool {
         self.store.is_full()
             || self.store.is_memory_full()
             || self.host.has_full_peer.load(Ordering::Relaxed)
-    }
-
-    /// Returns whether writes wait for other servers. A client should then send no more until its own are answered.
-    pub fn is_throttled(&self) -> bool {
-        self.host.is_throttled.load(Ordering::Relaxed)
     }
 }

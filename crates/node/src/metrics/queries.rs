@@ -64,35 +64,6 @@ impl Node {
         self.ecs.as_ref().map(|_| self.welcome.cluster)
     }
 
-    /// Returns the servers that are the primary of some slot, each with the first of these.
-    #[doc(hidden)]
-    pub fn all_primaries(&self) -> BTreeMap<ServerId, SlotId> {
-        let map = self.map();
-        map.primaries_of(&map.slots_like(|_| true))
-    }
-
-    /// Like [`all_primaries`](Self::all_primaries), without those that gossip has found dead.
-    #[doc(hidden)]
-    pub fn live_primaries(&self) -> BTreeMap<ServerId, SlotId> {
-        let mut primaries = self.all_primaries();
-        let dead = self.dead_servers();
-        primaries.retain(|id, _| *id == self.id || !dead.contains(id));
-        primaries
-    }
-
-    /// Returns how many copies the ring asks of this server that it lacks, and that a running primary
-    /// can supply.
-    #[doc(hidden)]
-    pub fn awaited_copy_count(&self) -> usize {
-        let map = self.map();
-        let dead = self.dead_servers();
-        let awaited = map.slots().filter(|(id, slot)| {
-            let can_be_supplied = slot.primary_id().is_some_and(|it| !dead.contains(&it));
-            map.ideal(*id).contains(&self.id) && !slot.is_member(self.id) && can_be_supplied
-        });
-        awaited.count()
-    }
-
     /// Returns the servers that are the primary of some slot, each with the first of these. One that
     /// gossip has found dead is left out if `is_alive`.
     pub fn primaries(&self, is_alive: bool) -> BTreeMap<ServerId, SlotId> {
@@ -109,23 +80,6 @@ impl Node {
         })
     }
 
-    /// Returns how many keys each database has in these slots.
-    #[doc(hidden)]
-    pub fn key_counts_of(&self, slots: &BTreeSet<bitcask::SlotId>) -> Vec<usize> {
-        let count = |database| self.store.key_counts_in(database, slots.iter().copied()).live;
-        (0..names::DATABASE_COUNT).map(count).collect()
-    }
-
-    /// Appends, as one line, how many keys each database has in the slots that this server leads.
-    #[doc(hidden)]
-    pub fn write_key_counts(&self, out: &mut Vec<u8>) {
-        let map = self.map();
-        let led = map.slots().filter(|(_, slot)| slot.primary_id() == Some(self.id));
-        let led = led.map(|(id, _)| crate::engine_slot(id)).collect();
-        let counts = serde_json::Value::from(self.key_counts_of(&led));
-        out.extend_from_slice(format!("keycounts_success {counts}\r\n").as_bytes());
-    }
-
     /// Appends the list of this server's copies as one line, for an operator who recovers slots.
     pub fn write_copies(&self, out: &mut Vec<u8>) {
         let copies = self.inspect_stored(|machine, storage| machine.copies(storage));
@@ -133,5 +87,49 @@ impl Node {
         // Our own types can always be written as JSON.
         out.extend_from_slice(&serde_json::to_vec(&copies).unwrap_or_default());
         out.extend_from_slice(b"\r\n");
+    }
+}
+
+#[doc(hidden)]
+impl Node {
+    /// Returns the servers that are the primary of some slot, each with the first of these.
+    pub fn all_primaries(&self) -> BTreeMap<ServerId, SlotId> {
+        let map = self.map();
+        map.primaries_of(&map.slots_like(|_| true))
+    }
+
+    /// Like [`all_primaries`](Self::all_primaries), without those that gossip has found dead.
+    pub fn live_primaries(&self) -> BTreeMap<ServerId, SlotId> {
+        let mut primaries = self.all_primaries();
+        let dead = self.dead_servers();
+        primaries.retain(|id, _| *id == self.id || !dead.contains(id));
+        primaries
+    }
+
+    /// Returns how many copies the ring asks of this server that it lacks, and that a running primary
+    /// can supply.
+    pub fn awaited_copy_count(&self) -> usize {
+        let map = self.map();
+        let dead = self.dead_servers();
+        let awaited = map.slots().filter(|(id, slot)| {
+            let can_be_supplied = slot.primary_id().is_some_and(|it| !dead.contains(&it));
+            map.ideal(*id).contains(&self.id) && !slot.is_member(self.id) && can_be_supplied
+        });
+        awaited.count()
+    }
+
+    /// Returns how many keys each database has in these slots.
+    pub fn key_counts_of(&self, slots: &BTreeSet<bitcask::SlotId>) -> Vec<usize> {
+        let count = |database| self.store.key_counts_in(database, slots.iter().copied()).live;
+        (0..names::DATABASE_COUNT).map(count).collect()
+    }
+
+    /// Appends, as one line, how many keys each database has in the slots that this server leads.
+    pub fn write_key_counts(&self, out: &mut Vec<u8>) {
+        let map = self.map();
+        let led = map.slots().filter(|(_, slot)| slot.primary_id() == Some(self.id));
+        let led = led.map(|(id, _)| crate::engine_slot(id)).collect();
+        let counts = serde_json::Value::from(self.key_counts_of(&led));
+        out.extend_from_slice(format!("keycounts_success {counts}\r\n").as_bytes());
     }
 }

@@ -21,7 +21,7 @@ use resp::{Arg, write_request};
 use crate::node::Node;
 use crate::peer::audience::{Audience, Cargo};
 use crate::peer::forwarding::{Lane, Route};
-use crate::request::batch::{Batch, Outcome, ReplyTo};
+use crate::request::outcomes::{OperationOutcome, Outcomes, ReplyTo};
 
 const WORDS: &[u8] = b"broadcast";
 const HINTS: &[u8] = b"hints";
@@ -212,10 +212,10 @@ impl Node {
         let cargo = Cargo { len: request.frame().len(), has_messages: request.has_messages };
         let Some(sending) = lock(&audience).begin(to, cargo) else { return false };
         let answers = answers.cloned();
-        let batch = Batch::unordered(1);
+        let batch = Outcomes::unordered(1);
         batch.then(Box::new(move |mut outcomes, _| {
             let reply = match outcomes.pop() {
-                Some(Outcome::Forwarded(reply)) if !reply.starts_with(b"-") => Some(reply),
+                Some(OperationOutcome::Forwarded(reply)) if !reply.starts_with(b"-") => Some(reply),
                 _ => None,
             };
             lock(&audience).end(sending, reply.is_some());

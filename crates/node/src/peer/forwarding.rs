@@ -19,7 +19,7 @@ use resp::{Reply, read_reply};
 use crate::node::Node;
 use crate::peer::dialer::{Purpose, TUM_GREETING, Target};
 use crate::peer::step_link::{StepTag, read_frame};
-use crate::request::batch::{Outcome, ReplyTo};
+use crate::request::outcomes::{OperationOutcome, ReplyTo};
 
 /// Links to each server for each [`Lane`].
 const LINKS_PER_LANE: u64 = 2;
@@ -195,7 +195,8 @@ impl Link {
                 state.waiting.push_front(ReplyTo::new(&batch, end..indexes.end));
             }
             drop(state);
-            let outcomes = replies.by_ref().map(|reply| Outcome::Forwarded(reply.to_vec()));
+            let outcomes =
+                replies.by_ref().map(|reply| OperationOutcome::Forwarded(reply.to_vec()));
             batch.add((indexes.start..end).zip(outcomes), None);
         }
         true
@@ -212,7 +213,7 @@ impl Link {
             };
             // The batch must end even if the frame has too few replies.
             let replies = replies.into_iter().chain(std::iter::repeat(cluster::Reply::Unknown));
-            batch.add(indexes.zip(replies.map(Outcome::Replied)), None);
+            batch.add(indexes.zip(replies.map(OperationOutcome::Replied)), None);
         }
         true
     }

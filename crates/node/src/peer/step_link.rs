@@ -18,7 +18,7 @@ use resp::{Protocol, Writer, read_reply};
 
 use crate::node::Node;
 use crate::peer::forwarding::{Lane, Matching, Route};
-use crate::request::batch::{Batch, Outcome, ReplyTo};
+use crate::request::outcomes::{OperationOutcome, Outcomes, ReplyTo};
 use crate::request::steps::Steps;
 
 /// The longest request: far more than the changes and keys of a transaction.
@@ -77,10 +77,11 @@ impl StepSession {
 
     /// Leaves a request in the inbox. The thread that ends its last step sends the reply.
     fn begin(&self, tag: StepTag, steps: &Steps) {
-        let batch = Batch::unordered(steps.len());
+        let batch = Outcomes::unordered(steps.len());
         let sender = self.sender.clone();
         batch.then(Box::new(move |outcomes, _| {
-            let replies: Vec<Reply> = outcomes.into_iter().map(Outcome::into_reply).collect();
+            let replies: Vec<Reply> =
+                outcomes.into_iter().map(OperationOutcome::into_reply).collect();
             let mut frame = frame_of(tag, replies);
             sender.queue(|out| out.append(&mut frame));
             sender.flush();

@@ -9,19 +9,21 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cluster::execution::batch::{Batch, GroupId, Party, Shared};
+use cluster::execution::batch::{Batch, ConnectionMembers, GroupId, Shared};
 use cluster::execution::{self, Budget, CallHistory, Choice, Exit, Profile};
-use cluster::txn::{Action, Answer, Event, KEY_COUNT_MAX, Need, Plan, Read, RunHost, Supply, View};
+use cluster::txn::{
+    Answer, KEY_COUNT_MAX, Need, Plan, Read, RunHost, Supply, TxnAction, TxnEvent, TxnView,
+};
 use cluster::{SlotId, Time, TransactionCounts, router};
 use names::token_of;
 use net::LARGE_REPLY_LEN;
 
 use crate::node::Node;
+use crate::request::front_end::BatchRequest;
 use crate::request::lock_keeper::KeptLocks;
 use crate::request::mailbox::Address;
 use crate::request::optimistic_reads::{answer_by_permit, answer_unchecked};
-use crate::request::routable::Routable;
-use crate::request::steps::{AwaitedStep, Round};
+use crate::request::steps::{AwaitedStep, SentRound};
 use crate::{clock, simulation, wall_clock};
 
 /// A run that waits so long for other servers' answers is long, like a script of that time (R88).
@@ -34,9 +36,9 @@ pub(super) struct Coordinator<'a, R> {
     kept_locks: KeptLocks,
     raise_claim: &'a mut dyn FnMut(usize) -> bool,
     /// What the transaction has not been told yet.
-    events: Vec<Event>,
-    actions: Vec<Action>,
-    round: Round,
+    events: Vec<TxnEvent>,
+    actions: Vec<TxnAction>,
+    round: SentRound,
     wake_at: Time,
     /// The position that must be synced before the client learns of the outcome.
     pub(super) unsynced: Option<u64>,
@@ -47,10 +49,10 @@ pub(super) struct Coordinator<'a, R> {
 enum Turn {
     Run { now_us: u64 },
     Resume(Option<Supply>),
-    End(router::Outcome),
+    End(router::TryOutcome),
 }
 
-impl<'a, R: Routable> Coordinator<'a, R> {
+impl<'a, R: BatchRequest> Coordinator<'a, R> {
     pub(super) fn new(
         node: &'a Arc<Node>,
         batch: Batch<'a, Address>,
@@ -64,7 +66,7 @@ impl<'a, R: Routable> Coordinator<'a, R> {
             raise_claim,
             events: Vec::new(),
             actions: Vec::new(),
-            round: Round::default(),
+            round: SentRound::default(),
             wake_at: Time(0),
             unsynced: None,
             request: PhantomData,
@@ -72,8 +74,8 @@ impl<'a, R: Routable> Coordinator<'a, R> {
     }
 
     /// Steps the batch and runs its requests, until there is an outcome.
-    pub(super) fn execute(&mut self) -> router::Outcome {
-        let mut event = Event::Tick;
+    pub(super) fn execute(&mut self) -> router::TryOutcome {
+        let mut event = TxnEvent::Tick;
         let mut has_run = false;
         loop {
             let run = match self.drive(event) {
@@ -94,15 +96,15 @@ impl<'a, R: Routable> Coordinator<'a, R> {
     }
 
     /// Gives the transaction an event, and steps it until it is the request's turn.
-    fn drive(&mut self, event: Event) -> Turn {
+    fn drive(&mut self, event: TxnEvent) -> Turn {
         if self.kept_locks.take_long() {
-            self.events.push(Event::ProvedLong);
+            self.events.push(TxnEvent::ProvedLong);
         }
         self.events.push(event);
         loop {
             if let Some(turn) = self.step() {
                 // What may still come belongs to an attempt that has ended.
-                self.round = Round::default();
+                self.round = SentRound::default();
                 return turn;
             }
             if self.events.is_empty() || self.round.is_open() {
@@ -119,7 +121,7 @@ impl<'a, R: Routable> Coordinator<'a, R> {
         let now = clock::now();
         let now_us = wall_clock::now_us();
         let names = &node.requests.names;
-        let view = View { map: &map, well_at: node.well_at(), now_ms: now_us / 1000, names };
+        let view = TxnView { map: &map, well_at: node.well_at(), now_ms: now_us / 1000, names };
         self.kept_locks.set_busy(Some(now));
         for event in self.events.drain(..) {
             self.batch.step(now, event, view, &mut &**node, &mut self.actions);
@@ -130,21 +132,25 @@ impl<'a, R: Routable> Coordinator<'a, R> {
         let mut turn = None;
         for action in self.actions.drain(..) {
             match action {
-                Action::Send(id, to, step) => awaited.push(AwaitedStep { id, to, step }),
-                Action::Tell(slot, step) => unawaited.push((slot, step)),
-                Action::Settle(settlement) => node.settle(settlement),
-                Action::WakeAt(at) => self.wake_at = at,
-                Action::Claim(len) => {
+                TxnAction::Send(id, to, step) => awaited.push(AwaitedStep { id, to, step }),
+                TxnAction::Tell(slot, step) => unawaited.push((slot, step)),
+                TxnAction::Settle(settlement) => node.settle(settlement),
+                TxnAction::WakeAt(at) => self.wake_at = at,
+                TxnAction::Claim(len) => {
                     // On a standalone server a claim first queues the leader's held replies, which may wait
                     // for its client. Nobody else must wait for that.
                     let may_claim = !node.requests.routing.is_standalone || !self.batch.is_shared();
                     let is_claimed = may_claim && (self.raise_claim)(len);
-                    self.events.push(if is_claimed { Event::Claimed } else { Event::NotClaimed });
+                    self.events.push(if is_claimed {
+                        TxnEvent::Claimed
+                    } else {
+                        TxnEvent::NotClaimed
+                    });
                 }
-                Action::Run { .. } => turn = Some(Turn::Run { now_us }),
-                Action::Gather => unreachable!("the batch answers it"),
-                Action::Resume(supply) => turn = Some(Turn::Resume(supply)),
-                Action::End(outcome) => return Some(Turn::End(outcome)),
+                TxnAction::Run { .. } => turn = Some(Turn::Run { now_us }),
+                TxnAction::Gather => unreachable!("the batch answers it"),
+                TxnAction::Resume(supply) => turn = Some(Turn::Resume(supply)),
+                TxnAction::End(outcome) => return Some(Turn::End(outcome)),
             }
         }
         if !unawaited.is_empty() {
@@ -161,11 +167,11 @@ impl<'a, R: Routable> Coordinator<'a, R> {
 
 /// Calls `work` in the middle of a run. It may step the state machine, which executes other
 /// requests, so nothing of the run may stay with the thread.
-fn outside_the_run<R: Routable, T>(work: impl FnOnce() -> T) -> T {
-    R::suspend_run(|| wall_clock::in_the_present(work))
+fn outside_the_run<R: BatchRequest, T>(work: impl FnOnce() -> T) -> T {
+    R::suspend_run(|| records::held_time::in_the_present(work))
 }
 
-impl<R: Routable> RunHost for Coordinator<'_, R> {
+impl<R: BatchRequest> RunHost for Coordinator<'_, R> {
     fn has_copy(&mut self, slot: SlotId) -> bool {
         self.node.borrow_map().slot(slot).is_member(self.node.id)
     }
@@ -211,7 +217,7 @@ impl<R: Routable> RunHost for Coordinator<'_, R> {
     }
 
     fn wait(&mut self, need: Need) -> Option<Supply> {
-        match outside_the_run::<R, _>(|| self.drive(Event::Needs(need))) {
+        match outside_the_run::<R, _>(|| self.drive(TxnEvent::Needs(need))) {
             Turn::Resume(supply) => supply,
             Turn::Run { .. } | Turn::End(_) => unreachable!("a run ends first"),
         }
@@ -219,7 +225,7 @@ impl<R: Routable> RunHost for Coordinator<'_, R> {
 }
 
 impl Shared<Address> for &Node {
-    fn close(&mut self, now: Time, id: GroupId) -> Vec<Party<Address>> {
+    fn close(&mut self, now: Time, id: GroupId) -> Vec<ConnectionMembers<Address>> {
         self.requests.groups.registry().close(now, id)
     }
 
@@ -229,35 +235,6 @@ impl Shared<Address> for &Node {
 }
 
 impl Node {
-    /// Chooses the way of a request at this server.
-    #[doc(hidden)]
-    #[inline]
-    pub fn choose_way(&self, profile: Profile, budget: &Budget) -> Choice {
-        execution::choose(profile, &self.borrow_map(), self.requests.routing, budget)
-    }
-
-    /// Returns why the last call of a script would not have fitted into a short write.
-    #[doc(hidden)]
-    pub fn last_exit_of(&self, shape: u64) -> Option<Exit> {
-        self.history().exit_of(shape)
-    }
-
-    /// Returns whether no single primary can execute a request that names these keys. One that may
-    /// not leave this server can be executed here only as a transaction.
-    pub fn is_spanning<'k>(&self, keys: impl Iterator<Item = &'k [u8]>, may_leave: bool) -> bool {
-        if self.requests.routing.is_standalone {
-            return false;
-        }
-        if !may_leave {
-            return true;
-        }
-        let mut slots = keys.map(|key| self.slot_of(token_of(key)));
-        let Some(first) = slots.next() else { return true };
-        let has_other_slot = slots.by_ref().take(KEY_COUNT_MAX - 1).any(|slot| slot != first);
-        // A request with more keys goes to the coordinator too, which works in pieces.
-        has_other_slot || slots.next().is_some()
-    }
-
     /// Returns a batch's plan with what this server adds.
     pub(super) fn complete_plan(&self, plan: Plan) -> Plan {
         Plan {
@@ -275,5 +252,35 @@ impl Node {
     /// Returns what this server has counted of transactions.
     pub fn transaction_counts(&self) -> TransactionCounts {
         self.inspect(|core| core.machine().transaction_counts(clock::now()))
+    }
+}
+
+#[doc(hidden)]
+impl Node {
+    /// Chooses the way of a request at this server.
+    #[inline]
+    pub fn choose_way(&self, profile: Profile, budget: &Budget) -> Choice {
+        execution::choose(profile, &self.borrow_map(), self.requests.routing, budget)
+    }
+
+    /// Returns why the last call of a script would not have fitted into a short write.
+    pub fn last_exit_of(&self, shape: u64) -> Option<Exit> {
+        self.history().exit_of(shape)
+    }
+
+    /// Returns whether no single primary can execute a request that names these keys. One that may
+    /// not leave this server can be executed here only as a transaction.
+    pub fn needs_batch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>, may_leave: bool) -> bool {
+        if self.requests.routing.is_standalone {
+            return false;
+        }
+        if !may_leave {
+            return true;
+        }
+        let mut slots = keys.map(|key| self.slot_of(token_of(key)));
+        let Some(first) = slots.next() else { return true };
+        let has_other_slot = slots.by_ref().take(KEY_COUNT_MAX - 1).any(|slot| slot != first);
+        // A request with more keys goes to the coordinator too, which works in pieces.
+        has_other_slot || slots.next().is_some()
     }
 }

@@ -10,8 +10,8 @@ use cluster::{Map, ServerId};
 
 use crate::node::Node;
 use crate::peer::forwarding::{Lane, Route};
-use crate::request::batch::ReplyTo;
-use crate::request::routable::{Attempt, Routable};
+use crate::request::front_end::{Attempt, RoutedRequest};
+use crate::request::outcomes::ReplyTo;
 
 /// Writes to one server count as large from this many bytes on, as they do for credit.
 const LARGE_WRITES_LEN: usize = 64 << 10;
@@ -21,7 +21,7 @@ const HUGE_WRITES_LEN: usize = 16 << 20;
 
 impl Node {
     /// Sends one connection's tries to their primary, in one write. It does not wait.
-    pub(super) fn forward_tries<'r, R: Routable + 'r>(
+    pub(super) fn forward_tries<'r, R: RoutedRequest + 'r>(
         self: &Arc<Self>,
         to: ServerId,
         map: &Map,

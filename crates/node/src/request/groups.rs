@@ -5,17 +5,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cluster::Reply;
-use cluster::execution::batch::{Batch, Footprint, Group, GroupId, Lead, Party, Registry};
+use cluster::execution::batch::{
+    Batch, ConnectionMembers, Footprint, Group, GroupId, Lead, Registry,
+};
 use cluster::execution::{Budget, CallKind};
-use cluster::router::{Grouped, Offer, Rest};
+use cluster::router::{Candidates, Grouped, Grouping, Rest};
 use cluster::txn::Plan;
 use smallvec::SmallVec;
 
 use crate::clock;
 use crate::node::Node;
 use crate::request::coordinator::Coordinator;
-use crate::request::mailbox::{Address, Letter, Mailbox};
-use crate::request::routable::{Client, Routable};
+use crate::request::front_end::{AnyWay, Client};
+use crate::request::mailbox::{Address, GroupResult, Mailbox};
 
 /// So many keys of requests need no allocation. The scripts of job queues have about a dozen.
 const USUAL_KEY_COUNT: usize = 16;
@@ -55,52 +57,58 @@ impl Drop for KeysInUse {
 impl Node {
     /// Returns whether requests may form groups now. On a full disk each must be judged by itself
     /// (R65), and on a standalone server without syncs nobody waits: only edits gain there.
-    pub(super) fn forms_groups(&self, requests: &[impl Routable]) -> bool {
+    pub(super) fn forms_groups(&self, requests: &[impl AnyWay]) -> bool {
         !self.knows_of_full_disk()
             && (!self.requests.routing.is_standalone
                 || self.disk.holds_replies()
-                || requests.iter().filter(|it| it.is_edit()).count() > 1)
+                || requests.iter().filter(|it| it.grouping() == Grouping::Edit).count() > 1)
     }
 
-    /// Executes offered requests in a group, unless they are quicker without one. In that case it
+    /// Executes candidates in a group, unless they are quicker without one. In that case it
     /// also returns their keys, which the caller keeps until it has executed them.
-    pub(super) fn offer<R: Routable>(
+    pub(super) fn execute_in_group<R: AnyWay>(
         self: &Arc<Self>,
-        offer: &Offer,
+        candidates: &Candidates,
         requests: &[R],
         client: &mut impl Client<R>,
-    ) -> (Letter, Option<KeysInUse>) {
+    ) -> (GroupResult, Option<KeysInUse>) {
         let groups = &self.requests.groups;
-        if let Some(id) = self.try_alone(offer, requests) {
-            let grouped = Grouped { replies: Vec::new(), rest: Rest::Alone };
+
+        // If nobody else uses these keys, the requests need no group.
+        if let Some(id) = self.try_ungrouped(candidates, requests) {
+            let grouped = Grouped { replies: Vec::new(), rest: Rest::Ungrouped };
             let keys = KeysInUse { groups: Arc::clone(groups), id };
-            return (Letter { grouped, unsynced: None }, Some(keys));
+            return (GroupResult { grouped, unsynced: None }, Some(keys));
         }
+
+        // Join the group that waits for the keys. Its first connection leads it.
         let mailbox = Arc::<Mailbox>::default();
-        let mut party = Party::new(Address(Arc::clone(&mailbox)));
+        let mut joined = ConnectionMembers::new(Address(Arc::clone(&mailbox)));
         for request in requests {
-            party.push(request.to_member(), self.footprint_of(request));
+            joined.push(request.to_member(), self.footprint_of(request));
         }
-        let lead = groups.registry().join(party);
+        let lead = groups.registry().join(joined);
         if let Some(lead) = lead {
             let keys = KeysInUse { groups: Arc::clone(groups), id: lead.id };
             if lead.must_wait {
                 mailbox.await_turn(Lead::WAIT_MAX);
             }
             let budget = requests.first().map_or(Budget::USUAL, R::group_budget);
-            let plan = self.complete_plan(Plan { request: offer.request, ..Plan::default() });
+            let plan = self.complete_plan(Plan { request: candidates.request, ..Plan::default() });
             self.lead_group(Batch::of_group(clock::now(), lead, plan, budget), keys, client);
         }
-        let letter = mailbox.await_letter().unwrap_or_else(|| {
+
+        // The leader sends each connection its replies. Without them, the outcome is unknown.
+        let result = mailbox.await_result().unwrap_or_else(|| {
             let replies = vec![Reply::Unknown; requests.len()];
-            Letter { grouped: Grouped { replies, rest: Rest::Again }, unsynced: None }
+            GroupResult { grouped: Grouped { replies, rest: Rest::NextGroup }, unsynced: None }
         });
-        (letter, None)
+        (result, None)
     }
 
     /// Marks the keys of the requests' footprints as in use, if they go without a group. It copies none.
-    fn try_alone(&self, offer: &Offer, requests: &[impl Routable]) -> Option<GroupId> {
-        if offer.is_group {
+    fn try_ungrouped(&self, candidates: &Candidates, requests: &[impl AnyWay]) -> Option<GroupId> {
+        if candidates.is_group {
             return None;
         }
         let mut predicted = Vec::new();
@@ -108,23 +116,23 @@ impl Node {
         for request in requests {
             let start = keys.len();
             request.visit_planned_keys(|key| keys.push(key));
-            let kind = CallKind::of(request.command().shape, keys.split_at(start).1);
+            let kind = CallKind::of(request.route().shape, keys.split_at(start).1);
             predicted.append(&mut self.history().get(kind));
         }
         for key in &predicted {
             keys.push(key);
         }
-        self.requests.groups.registry().try_alone(clock::now(), offer, &keys)
+        self.requests.groups.registry().try_ungrouped(clock::now(), candidates, &keys)
     }
 
-    fn footprint_of(&self, request: &impl Routable) -> Footprint {
+    fn footprint_of(&self, request: &impl AnyWay) -> Footprint {
         let plan = request.plan();
-        let kind = CallKind::of(request.command().shape, &plan.keys);
+        let kind = CallKind::of(request.route().shape, &plan.keys);
         Footprint::new(kind, plan, &self.history())
     }
 
     /// Coordinates a group's transactions, and tells all its connections the outcome.
-    fn lead_group<R: Routable>(
+    fn lead_group<R: AnyWay>(
         self: &Arc<Self>,
         batch: Batch<'_, Address>,
         keys: KeysInUse,
@@ -141,7 +149,7 @@ impl Node {
             groups.member_count.fetch_add(member_count as u64, Ordering::Relaxed);
         }
         for (address, grouped) in batch.finish() {
-            address.send(Letter { grouped, unsynced });
+            address.send(GroupResult { grouped, unsynced });
         }
         self.when_synced(unsynced, move |_| drop(keys));
     }

@@ -46,6 +46,7 @@ impl Node {
         while keys.len() < count
             && let Some(slot) = self.slot_at(cursor)
         {
+            // A slot that is not served here ends the page.
             let listed =
                 self.list_slots(&[slot], |_| self.store.keys_in(database, engine_slot(slot)));
             let Some((_, mut found)) = listed.into_iter().next() else {
@@ -54,6 +55,8 @@ impl Node {
                 }
                 break;
             };
+
+            // Take a small slot whole, and one page of a large one.
             let slot_end = (cursor / slot_len + 1) * slot_len;
             let is_whole_slot =
                 found.len() <= SLOT_KEY_COUNT_MAX && cursor.is_multiple_of(slot_len);
@@ -67,6 +70,8 @@ impl Node {
             }
             empty_count += usize::from(found.is_empty());
             keys.append(&mut found);
+
+            // In a sparse database, jump over the empty slots.
             if empty_count >= EMPTY_COUNT_MAX {
                 let empty = empty_slots.get_or_insert_with(|| self.empty_slots(database));
                 cursor = self.skip_slots(cursor, empty);
@@ -74,39 +79,6 @@ impl Node {
         }
         let next = if cursor >= CURSOR_END { 0 } else { cursor };
         Some((keys, next))
-    }
-
-    /// Returns slots of this primary that are known to have no keys of a database.
-    #[doc(hidden)]
-    pub fn empty_slots(&self, database: u8) -> SlotSet {
-        let Listed { mut slots, found } = self.list_quiet_slots(database, |_| ());
-        for (slot, ()) in found {
-            slots.remove(slot);
-        }
-        slots
-    }
-
-    /// Returns the first cursor from this one on that is in none of these slots.
-    #[doc(hidden)]
-    pub fn skip_slots(&self, cursor: u64, skipped: &SlotSet) -> u64 {
-        let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
-        let Some(slot) = self.slot_at(cursor) else { return cursor };
-        cursor.max(skipped.next_gap(slot) as u64 * slot_len)
-    }
-
-    /// Counts the keys of a database in the slots whose primary this server is, without the slots
-    /// whose keys are not complete here.
-    #[doc(hidden)]
-    pub fn slot_key_counts(&self, database: u8) -> Listed<usize> {
-        let count = |slot| self.store.key_counts_in(database, [engine_slot(slot)]).live;
-        let mut counts = self.list_quiet_slots(database, count);
-        let mut busy = self.map().slots_led_by(self.id);
-        busy.remove_all(&counts.slots);
-        for (slot, count) in self.list_slots(&Vec::from_iter(busy.iter()), count) {
-            counts.slots.insert(slot);
-            counts.found.push((slot, count));
-        }
-        counts
     }
 
     /// Returns the slot at a cursor, unless that is the end.
@@ -123,9 +95,41 @@ impl Node {
     pub fn own_key_counts(&self, database: u8) -> KeyCounts {
         self.own_key_counts_by_database().get(usize::from(database)).copied().unwrap_or_default()
     }
+}
+
+#[doc(hidden)]
+impl Node {
+    /// Returns slots of this primary that are known to have no keys of a database.
+    pub fn empty_slots(&self, database: u8) -> SlotSet {
+        let Listed { mut slots, found } = self.list_quiet_slots(database, |_| ());
+        for (slot, ()) in found {
+            slots.remove(slot);
+        }
+        slots
+    }
+
+    /// Returns the first cursor from this one on that is in none of these slots.
+    pub fn skip_slots(&self, cursor: u64, skipped: &SlotSet) -> u64 {
+        let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
+        let Some(slot) = self.slot_at(cursor) else { return cursor };
+        cursor.max(skipped.next_gap(slot) as u64 * slot_len)
+    }
+
+    /// Counts the keys of a database in the slots whose primary this server is, without the slots
+    /// whose keys are not complete here.
+    pub fn slot_key_counts(&self, database: u8) -> Listed<usize> {
+        let count = |slot| self.store.key_counts_in(database, [engine_slot(slot)]).live;
+        let mut counts = self.list_quiet_slots(database, count);
+        let mut busy = self.map().slots_led_by(self.id);
+        busy.remove_all(&counts.slots);
+        for (slot, count) in self.list_slots(&Vec::from_iter(busy.iter()), count) {
+            counts.slots.insert(slot);
+            counts.found.push((slot, count));
+        }
+        counts
+    }
 
     /// Does the same for each database, up to the highest that was used.
-    #[doc(hidden)]
     pub fn own_key_counts_by_database(&self) -> Vec<KeyCounts> {
         let own = self.map().slots_led_by(self.id);
         self.store.key_counts_by_database(own.iter().map(engine_slot))

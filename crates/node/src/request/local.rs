@@ -21,10 +21,10 @@ use net::LARGE_REPLY_LEN;
 use smallvec::SmallVec;
 
 use crate::node::Node;
-use crate::request::batch::{Batch, Outcome};
+use crate::request::front_end::{Attempt, LocalRequest};
 use crate::request::operations::{Operation, Task};
 use crate::request::ordered_reads::WaitingRead;
-use crate::request::routable::{Attempt, Routable};
+use crate::request::outcomes::{OperationOutcome, Outcomes};
 use crate::storage::adapter::engine_slot;
 
 /// Lists of up to so many requests stay on the stack. It is a usual depth of pipelines.
@@ -33,13 +33,13 @@ const USUAL_COUNT: usize = 16;
 impl Node {
     /// Executes tries. Each has the position of its outcome in `batch`. `is_cut` says whether an update
     /// was postponed, and is kept from call to call: those behind it must not overtake it.
-    pub fn try_here<'r, R: Routable + 'r>(
+    pub fn try_here<'r, R: LocalRequest + 'r>(
         self: &Arc<Self>,
         tries: impl Iterator<Item = (usize, &'r R, Attempt)> + Clone,
-        batch: &Arc<Batch>,
+        batch: &Arc<Outcomes>,
         is_cut: &mut bool,
     ) {
-        let slot = |request: &R| request.command().slot;
+        let slot = |request: &R| request.route().slot;
         let keys = tries.clone().map(|(_, request, _)| (slot(request), request.key()));
         self.prefetch(keys, Intent::Write);
         let mut updates = SmallVec::<[Operation<'_>; USUAL_COUNT]>::new();
@@ -56,10 +56,10 @@ impl Node {
             }
             if is_leading
                 && attempt.is_update
-                && request.command().access != Access::Write
+                && request.route().access != Access::Write
                 && let Some(outcome) = self.try_as_read(request, attempt, &mut buf)
             {
-                *is_cut = matches!(outcome, Outcome::Replied(Reply::Refused(_)));
+                *is_cut = matches!(outcome, OperationOutcome::Replied(Reply::Refused(_)));
                 is_leading = !*is_cut;
                 ended.push((index, outcome));
                 continue;
@@ -76,11 +76,11 @@ impl Node {
             if len >= LARGE_REPLY_LEN && !attempt.may_be_large {
                 *is_cut = true;
                 is_leading = false;
-                ended.push((index, Outcome::Large(len)));
+                ended.push((index, OperationOutcome::Large(len)));
             } else if *is_cut {
-                ended.push((index, Outcome::refused(Refusal::Stopped)));
+                ended.push((index, OperationOutcome::refused(Refusal::Stopped)));
             } else if let Some(task) = task {
-                if len > CACHED_LEN_MAX && request.command().is_script {
+                if len > CACHED_LEN_MAX && request.route().may_run_long {
                     self.fetch_long_values(request, &mut buf);
                 }
                 updates.push(Operation { index, slot: slot(request), task });
@@ -98,8 +98,12 @@ impl Node {
     }
 
     /// Gives the keys whose values a request reads to `visit`, each with its slot.
-    pub(super) fn visit_keys(&self, request: &impl Routable, mut visit: impl FnMut(SlotId, &[u8])) {
-        let command = request.command();
+    pub(super) fn visit_keys(
+        &self,
+        request: &impl LocalRequest,
+        mut visit: impl FnMut(SlotId, &[u8]),
+    ) {
+        let command = request.route();
         request.visit_read_keys(&mut |key| {
             // The slot of a single key is known, which saves hashing it again.
             let has_one_key = command.key.is_some();
@@ -110,7 +114,11 @@ impl Node {
 
     /// Adds up what `len_of` returns for the keys whose values a request reads. A long string counts
     /// for nothing if a command needs only its outline. A script may need more than it has so far.
-    fn sum_lens(&self, request: &impl Routable, len_of: impl Fn(SlotId, &[u8]) -> usize) -> usize {
+    fn sum_lens(
+        &self,
+        request: &impl LocalRequest,
+        len_of: impl Fn(SlotId, &[u8]) -> usize,
+    ) -> usize {
         let mut sum = 0;
         self.visit_keys(request, |slot, key| sum += len_of(slot, key));
         if sum > CACHED_LEN_MAX && request.needs_only_outline() {
@@ -120,13 +128,13 @@ impl Node {
     }
 
     /// Returns the bytes of the records that a request reads.
-    pub(super) fn stored_len(&self, request: &impl Routable) -> usize {
+    pub(super) fn stored_len(&self, request: &impl LocalRequest) -> usize {
         self.sum_lens(request, |slot, key| self.record_len(slot, key))
     }
 
     /// Reads an update's short values into the engine's cache, so that the lock is not held while a
     /// file is read. Returns the bytes of all its values.
-    pub(super) fn fetch_short_values(&self, request: &impl Routable) -> usize {
+    pub(super) fn fetch_short_values(&self, request: &impl LocalRequest) -> usize {
         self.sum_lens(request, |slot, key| {
             let measure = |value: &[u8]| key.len() + value.len() + request.paged_read_len(value);
             self.store.fetch(engine_slot(slot), key, measure)
@@ -134,7 +142,7 @@ impl Node {
     }
 
     /// Reads each long value once. The engine does not keep it, but the operating system does.
-    fn fetch_long_values(&self, request: &impl Routable, buf: &mut Vec<u8>) {
+    fn fetch_long_values(&self, request: &impl LocalRequest, buf: &mut Vec<u8>) {
         let mut skipped: BTreeSet<_> = request.outline_keys().into_iter().map(Vec::from).collect();
         self.visit_keys(request, |slot, key| {
             if self.record_len(slot, key) > CACHED_LEN_MAX && skipped.insert(key.to_vec()) {

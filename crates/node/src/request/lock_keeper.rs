@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use cluster::txn::{Action, Lock, Step, Transaction};
+use cluster::txn::{Lock, Step, Transaction, TxnAction};
 use cluster::{SlotId, Time};
 
 use crate::clock;
@@ -70,17 +70,17 @@ impl KeptLocks {
 
     /// Follows a transaction's locks by its actions. To copy them all would cost too much for a run
     /// that waits for each key.
-    pub(super) fn follow(&self, transaction: &Transaction, actions: &[Action], now: Time) {
+    pub(super) fn follow(&self, transaction: &Transaction, actions: &[TxnAction], now: Time) {
         let mut locks = lock(&self.0);
         locks.renewal = transaction.renewals().next().map(|(_, step)| step);
         locks.long_renewal = transaction.long_renewal();
         for action in actions {
             match action {
-                Action::Send(id, _, Step::Lock(Lock { is_first: true, .. })) => {
+                TxnAction::Send(id, _, Step::Lock(Lock { is_first: true, .. })) => {
                     locks.slots.push(id.slot);
                 }
-                Action::Tell(..) => locks.renewed_at = now,
-                Action::Settle(_) => locks.slots.clear(),
+                TxnAction::Tell(..) => locks.renewed_at = now,
+                TxnAction::Settle(_) => locks.slots.clear(),
                 _ => {}
             }
         }

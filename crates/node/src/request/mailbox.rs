@@ -9,23 +9,23 @@ use crate::simulation::{self, Signal};
 
 /// What a group tells a connection.
 #[derive(Debug)]
-pub(super) struct Letter {
+pub(super) struct GroupResult {
     pub(super) grouped: Grouped,
     /// The position that must be synced before the client learns of it.
     pub(super) unsynced: Option<u64>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct MailboxState {
     has_turn: bool,
-    letter: Option<Letter>,
+    result: Option<GroupResult>,
     is_closed: bool,
 }
 
 /// The waiting side.
 #[derive(Debug, Default)]
 pub(super) struct Mailbox {
-    state: Mutex<State>,
+    state: Mutex<MailboxState>,
     changed: Condvar,
 }
 
@@ -34,11 +34,11 @@ pub(super) struct Mailbox {
 pub(super) struct Address(pub(super) Arc<Mailbox>);
 
 impl Mailbox {
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, MailboxState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn change(&self, change: impl FnOnce(&mut State)) {
+    fn change(&self, change: impl FnOnce(&mut MailboxState)) {
         change(&mut self.lock());
         self.changed.notify_one();
         simulation::signal(Signal::GroupChanged);
@@ -50,11 +50,11 @@ impl Mailbox {
         drop(self.changed.wait_timeout_while(self.lock(), limit, |state| !state.has_turn));
     }
 
-    /// Waits for the letter. There is none if the leader has panicked.
-    pub(super) fn await_letter(&self) -> Option<Letter> {
+    /// Waits for the result. There is none if the leader has panicked.
+    pub(super) fn await_result(&self) -> Option<GroupResult> {
         simulation::wait(Signal::GroupChanged, Duration::MAX, || self.lock().is_closed);
         let waited = self.changed.wait_while(self.lock(), |state| !state.is_closed);
-        waited.unwrap_or_else(PoisonError::into_inner).letter.take()
+        waited.unwrap_or_else(PoisonError::into_inner).result.take()
     }
 }
 
@@ -63,8 +63,8 @@ impl Address {
         self.0.change(|state| state.has_turn = true);
     }
 
-    pub(super) fn send(self, letter: Letter) {
-        self.0.lock().letter = Some(letter);
+    pub(super) fn send(self, result: GroupResult) {
+        self.0.lock().result = Some(result);
     }
 }
 

@@ -3,16 +3,16 @@
 //! ```text
 //! a front end ─▶ pipeline ─┬─▶ local ──────────────────▶ this server's state machine
 //!                    ▲     ├─▶ forward ────────────────▶ another server
-//!                  batch   └─▶ coordinator ──▶ steps ──▶ both
+//!               outcomes   └─▶ coordinator ──▶ steps ──▶ both
 //! ```
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `routable` | what a front end implements |
+//! | `front_end` | what a front end implements |
 //! | `pipeline`, `client_ids`, `pool` | run a connection's router, and lend it an id and memory |
 //! | `forward` | sends tries to another server |
 //! | `local`, `ordered_reads` | execute tries here |
-//! | `operations`, `batch` | what the state machine is asked, and the outcomes |
+//! | `operations`, `outcomes` | what the state machine is asked, and the outcomes |
 //! | `coordinator`, `steps` | step a batch of requests, and send its steps |
 //! | `single` | makes a batch of one request |
 //! | `groups`, `mailbox` | make a batch of the requests of several connections |
@@ -27,10 +27,10 @@
 //! **May call** `host/` to submit operations, `peer/` to forward them, `storage/` to read and to
 //! wait for syncs, and `metrics/`.
 
-pub(crate) mod batch;
 mod client_ids;
 mod coordinator;
 mod forward;
+pub mod front_end;
 mod groups;
 pub(crate) mod key_pages;
 pub(crate) mod listing;
@@ -42,12 +42,12 @@ pub(crate) mod operations;
 #[doc(hidden)]
 pub mod optimistic_reads;
 mod ordered_reads;
+pub(crate) mod outcomes;
 pub(crate) mod permitted_reads;
 pub(crate) mod pipeline;
 pub(crate) mod pool;
 #[doc(hidden)]
 pub mod read_runs;
-pub(crate) mod routable;
 mod single;
 pub(crate) mod steps;
 pub(crate) mod waits;
@@ -66,7 +66,7 @@ use crate::request::lock_keeper::LockKeeper;
 
 /// What the requests of all connections share.
 #[derive(Debug)]
-pub(crate) struct Requests {
+pub(crate) struct RequestState {
     routing: router::Settings,
     free_ids: FreeIds,
     /// The names of transactions' attempts.
@@ -83,7 +83,7 @@ pub(crate) struct Requests {
     long_run_max: Duration,
 }
 
-impl Requests {
+impl RequestState {
     pub(crate) fn new(routing: router::Settings, run_id: u64, long_run_max: Duration) -> Self {
         Self {
             routing,

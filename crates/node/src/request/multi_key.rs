@@ -5,11 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use cluster::execution::Budget;
+use cluster::execution::batch::BatchTime;
+use cluster::execution::{Budget, Way};
 use cluster::feed::{Announcer, Classes, Event};
-use cluster::router::{self, Access};
+use cluster::router::{self, Access, Route};
 use cluster::txn::{Plan, READ_LEN_MAX};
-use cluster::{Compute, Current, Lsn, NewState, Records, Refusal, Reply, SlotId, Update};
+use cluster::{Current, Lsn, NewState, Records, Refusal, Reply, SlotId};
 use hashring::Token;
 use names::PagedString;
 use net::Replies;
@@ -17,10 +18,12 @@ use protocol::{Change, Dialect, MultiKeyReply, Snapshot, Transaction};
 
 use crate::metrics::failed_requests;
 use crate::node::Node;
-use crate::request::batch::Outcome;
-use crate::request::operations::{Program, Task};
+use crate::request::front_end::{
+    Attempt, BatchRequest, Client, LocalRequest, RoutedRequest, ScriptSettings,
+};
+use crate::request::operations::Task;
+use crate::request::outcomes::OperationOutcome;
 use crate::request::pipeline::Pipeline;
-use crate::request::routable::{Attempt, Client, Routable};
 use crate::wall_clock;
 
 /// How long the reply to a transaction with an id is kept for a repetition (R47).
@@ -49,7 +52,7 @@ pub enum MultiKey<'a> {
 
 /// A request on its way.
 #[derive(Debug)]
-struct Job<'a> {
+struct MultiKeyJob<'a> {
     request: MultiKey<'a>,
     slot: SlotId,
     now_ms: u64,
@@ -102,7 +105,7 @@ impl MultiKey<'_> {
             keys.retain(|key| seen.insert(key.clone()));
         }
         let has_puts = self.has_puts();
-        let mut job = Job::new(self, node);
+        let mut job = MultiKeyJob::new(self, node);
         let reply = if has_puts && node.refused_databases().has(0) {
             Some(Reply::Refused(Refusal::Full))
         } else {
@@ -136,7 +139,7 @@ impl Node {
         pipeline: &mut Pipeline,
         replies: &mut Replies,
     ) -> Option<Reply> {
-        let mut job = Job::new(MultiKey::Get(key), self);
+        let mut job = MultiKeyJob::new(MultiKey::Get(key), self);
         Some(match job.execute(self, pipeline, replies)? {
             Reply::Updated { reply, .. } if *reply == *DAMAGED_REPLY => {
                 Reply::Refused(Refusal::Broken)
@@ -328,7 +331,7 @@ fn read_item(
     Ok(None)
 }
 
-impl<'a> Job<'a> {
+impl<'a> MultiKeyJob<'a> {
     fn new(request: MultiKey<'a>, node: &Node) -> Self {
         let slot = node.slot_of(Token::of_key(request.keys().next().unwrap_or_default()));
         let event_classes = node.event_classes();
@@ -354,47 +357,14 @@ impl<'a> Job<'a> {
     }
 }
 
-impl Routable for Job<'_> {
-    fn command(&self) -> router::Command {
+impl LocalRequest for MultiKeyJob<'_> {
+    fn route(&self) -> Route {
         let access = if self.as_write().is_some() { Access::Write } else { Access::Inspect };
-        let slot = self.slot;
-        router::Command { slot, key: None, shape: 0, access, is_script: false, is_spanning: true }
+        Route { slot: self.slot, key: None, shape: 0, access, may_run_long: false, way: Way::Batch }
     }
 
     fn key(&self) -> &[u8] {
         self.request.keys().next().unwrap_or_default()
-    }
-
-    fn visit_read_keys(&self, _: &mut dyn FnMut(&[u8])) {
-        unreachable!("a transaction fetches its keys itself")
-    }
-
-    fn task(&self, Attempt { request, is_retry, .. }: Attempt) -> Task<'_> {
-        Task::Run { key: self.key(), program: self, request, is_retry }
-    }
-
-    fn read(&self, _: &Node) -> Option<Vec<u8>> {
-        unreachable!("it is no read of one key")
-    }
-
-    fn write_forwarded(&self, _: Attempt, _: &mut Vec<u8>) {
-        unreachable!("a transaction runs at its client's server")
-    }
-
-    fn understand(&self, outcome: Outcome) -> router::Outcome {
-        match outcome {
-            Outcome::Large(len) => router::Outcome::Large(len),
-            outcome => router::Outcome::Replied(outcome.into_reply()),
-        }
-    }
-
-    fn set_time(&mut self, now_ms: u64) {
-        self.now_ms = now_ms;
-    }
-
-    /// A snapshot's reply is in one piece.
-    fn batch_budget(&self) -> Budget {
-        Budget { has_read_limit: true, ..Budget::USUAL }
     }
 
     fn plan(&self) -> Plan {
@@ -412,22 +382,48 @@ impl Routable for Job<'_> {
             ..Plan::default()
         }
     }
-}
 
-impl Program for Job<'_> {
-    fn to_update(&self, _: bool) -> Update {
+    fn visit_read_keys(&self, _: &mut dyn FnMut(&[u8])) {
+        unreachable!("a transaction fetches its keys itself")
+    }
+
+    fn task(&self, _: Attempt) -> Task<'_> {
         unreachable!("a transaction does not wait in the state machine")
     }
+
+    fn read(&self, _: &Node) -> Option<Vec<u8>> {
+        unreachable!("it is no read of one key")
+    }
 }
 
-impl Compute for Job<'_> {
-    fn byte_len(&self) -> usize {
-        let changes = self.as_write().into_iter().flat_map(|transaction| &transaction.changes);
-        let values = changes.filter_map(|change| change.value.as_deref());
-        self.request.keys().chain(values).map(<[u8]>::len).sum()
+impl RoutedRequest for MultiKeyJob<'_> {
+    fn write_forwarded(&self, _: Attempt, _: &mut Vec<u8>) {
+        unreachable!("a transaction runs at its client's server")
     }
 
-    fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
+    fn understand(&self, outcome: OperationOutcome) -> router::TryOutcome {
+        match outcome {
+            OperationOutcome::Large(len) => router::TryOutcome::Large(len),
+            outcome => router::TryOutcome::Replied(outcome.into_reply()),
+        }
+    }
+
+    fn set_time(&mut self, now_ms: u64) {
+        self.now_ms = now_ms;
+    }
+}
+
+impl BatchRequest for MultiKeyJob<'_> {
+    /// A snapshot's reply is in one piece.
+    fn batch_budget(&self) -> Budget {
+        Budget { has_read_limit: true, ..Budget::USUAL }
+    }
+
+    fn fix_time(&mut self, time: BatchTime) {
+        self.now_ms = time.now_us / 1000;
+    }
+
+    fn run_in_batch(&self, _: &ScriptSettings, records: &mut dyn Records) -> Vec<u8> {
         let mut reply = Vec::new();
         let ran = match &self.request {
             MultiKey::Transaction(it) => {
@@ -441,8 +437,8 @@ impl Compute for Job<'_> {
     }
 }
 
-impl Client<Job<'_>> for Receiver<'_> {
-    fn reply(&mut self, _: &Job<'_>, reply: Reply, _: bool) {
+impl Client<MultiKeyJob<'_>> for Receiver<'_> {
+    fn reply(&mut self, _: &MultiKeyJob<'_>, reply: Reply, _: bool) {
         self.reply = Some(if self.is_synced { reply } else { reply.given_up() });
     }
 

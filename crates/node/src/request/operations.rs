@@ -68,6 +68,6 @@ impl Operation<'_> {
 
     /// Returns whether it may hold the lock for long: a script, or a command of a collection.
     pub(crate) fn may_run_long(&self) -> bool {
-        matches!(self.task, Task::Run { program, .. } if program.is_script())
+        matches!(self.task, Task::Run { program, .. } if program.may_run_long())
     }
 }

@@ -9,9 +9,9 @@ use net::LARGE_REPLY_LEN;
 
 use crate::clock;
 use crate::node::Node;
-use crate::request::batch::{Batch, Outcome};
+use crate::request::front_end::{Attempt, LocalRequest};
 use crate::request::operations::{Operation, Task};
-use crate::request::routable::{Attempt, Routable};
+use crate::request::outcomes::{OperationOutcome, Outcomes};
 
 /// How long reads wait for the state machine: far longer than it lets them wait for leases.
 const PERMIT_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -24,9 +24,9 @@ pub(super) struct WaitingRead<'r, R> {
     pub(super) attempt: Attempt,
 }
 
-impl<R: Routable> WaitingRead<'_, R> {
+impl<R: LocalRequest> WaitingRead<'_, R> {
     fn slot(&self) -> SlotId {
-        self.request.command().slot
+        self.request.route().slot
     }
 
     /// Returns `false` for a question about a whole server, for which there are no permits.
@@ -36,17 +36,17 @@ impl<R: Routable> WaitingRead<'_, R> {
 
     /// Returns whether it may read several records. It then asks for its permit by itself.
     fn needs_run(&self) -> bool {
-        self.request.command().access == Access::Inspect
+        self.request.route().access == Access::Inspect
     }
 
     /// Returns its outcome, unless this server may not answer it now.
-    fn answer(&self, node: &Arc<Node>) -> Option<Outcome> {
+    fn answer(&self, node: &Arc<Node>) -> Option<OperationOutcome> {
         if self.needs_run() {
             return node.try_as_read(self.request, self.attempt, &mut Vec::new());
         }
         if let Some(reply) = self.request.read(node) {
             let reply = reply.into();
-            return Some(Outcome::Replied(Reply::Updated { reply, has_written: false }));
+            return Some(OperationOutcome::Replied(Reply::Updated { reply, has_written: false }));
         }
         if self.attempt.may_be_large && node.has_paged_string(self.slot(), self.request.key()) {
             return node.try_as_read(self.request, self.attempt, &mut Vec::new());
@@ -56,12 +56,12 @@ impl<R: Routable> WaitingRead<'_, R> {
 
     /// Returns the outcome of a read that needs a claim of memory for a string in pages (R91). The
     /// length of its key's record has not shown that.
-    fn postponed(&self, node: &Node) -> Option<Outcome> {
+    fn postponed(&self, node: &Node) -> Option<OperationOutcome> {
         if self.attempt.may_be_large || !node.has_paged_string(self.slot(), self.request.key()) {
             return None;
         }
         let len = node.fetch_short_values(self.request);
-        if len >= LARGE_REPLY_LEN { Some(Outcome::Large(len)) } else { None }
+        if len >= LARGE_REPLY_LEN { Some(OperationOutcome::Large(len)) } else { None }
     }
 
     fn as_update(&self) -> Operation<'_> {
@@ -83,11 +83,11 @@ struct Get<'a> {
 impl Node {
     /// Answers reads. From the first one that has no permit on, all wait, so that none overtakes it.
     /// An outcome goes to `ended` if it is known at once, and otherwise to `batch`.
-    pub(super) fn read_in_order<R: Routable>(
+    pub(super) fn read_in_order<R: LocalRequest>(
         self: &Arc<Self>,
         mut reads: &[WaitingRead<'_, R>],
-        ended: &mut Vec<(usize, Outcome)>,
-        batch: &Arc<Batch>,
+        ended: &mut Vec<(usize, OperationOutcome)>,
+        batch: &Arc<Outcomes>,
     ) {
         while let [read, rest @ ..] = reads
             && let Some(outcome) = read.answer(self)
@@ -120,7 +120,7 @@ impl Node {
                 }
                 return;
             } else {
-                ended.push((read.index, Outcome::refused(Refusal::Stopped)));
+                ended.push((read.index, OperationOutcome::refused(Refusal::Stopped)));
             }
         }
     }
@@ -129,10 +129,10 @@ impl Node {
     ///
     /// The state machine reads the key itself at a primary, where it can wait for leases. It also does
     /// where a read has failed in spite of a permit, so that it replaces a damaged copy (R4).
-    fn ask_for_permits<R: Routable>(
+    fn ask_for_permits<R: LocalRequest>(
         self: &Arc<Self>,
         reads: &[WaitingRead<'_, R>],
-    ) -> Vec<Option<Outcome>> {
+    ) -> Vec<Option<OperationOutcome>> {
         let map = self.map();
         let now = clock::now();
         let mut gets = Vec::new();
@@ -171,14 +171,14 @@ impl Node {
         self: &Arc<Self>,
         gets: &[Get<'_>],
         begun_at: Time,
-        refusals: &mut [Option<Outcome>],
+        refusals: &mut [Option<OperationOutcome>],
     ) {
-        let batch = Batch::unordered(gets.len());
+        let batch = Outcomes::unordered(gets.len());
         self.submit(gets.iter().map(|get| get.operation), &batch);
         // A parked thread may wake early.
         while !batch.wait(PERMIT_WAIT_MAX) && clock::now().since(begun_at) < PERMIT_WAIT_MAX {}
         batch.take(|index, outcome| {
-            if !matches!(outcome, Outcome::Replied(Reply::Value(_)))
+            if !matches!(outcome, OperationOutcome::Replied(Reply::Value(_)))
                 && let Some(get) = gets.get(index)
                 && let Some(refusal) = refusals.get_mut(get.position)
             {

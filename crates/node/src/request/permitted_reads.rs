@@ -48,55 +48,12 @@ impl Node {
         self.read_extent_by_permit(read, Extent::Whole, buf, len_max, answer)
     }
 
-    /// Does the same for so much of a long string.
-    #[doc(hidden)]
-    #[inline]
-    pub fn read_extent_by_permit(
-        &self,
-        read: KeyRead<'_>,
-        extent: Extent,
-        buf: &mut Vec<u8>,
-        len_max: usize,
-        answer: impl FnOnce(Option<Found<'_>>),
-    ) -> bool {
-        // Read errors are left to the state machine.
-        let found = self.by_permit(read.slot, read.begun_at, move || {
-            let found = get(&self.store, extent, read.slot, read.key, len_max, buf).ok()?;
-            if found.is_some() || self.may_report_miss(read) { Some(found) } else { None }
-        });
-        let Some(found) = found else { return false };
-        answer(found);
-        true
-    }
-
     /// Returns whether a key has a value, if the slot may be read. It does not read the value.
     pub fn contains_by_permit(&self, read: KeyRead<'_>) -> Option<bool> {
         self.by_permit(read.slot, read.begun_at, || {
             let is_live = self.store.contains(engine_slot(read.slot), read.key).ok()?;
             if is_live || self.may_report_miss(read) { Some(is_live) } else { None }
         })
-    }
-
-    /// Returns the version of a key, if this server may read its slot now. It waits for no sync.
-    #[doc(hidden)]
-    pub fn version_by_permit(&self, name: &[u8]) -> Option<u64> {
-        let slot = self.slot_of(names::token_of(name));
-        let read = || {
-            let newest = self.store.entry(engine_slot(slot), name);
-            Some(newest.map_or_else(|| self.store.horizon(engine_slot(slot)), |it| it.lsn).0)
-        };
-        with_permit(&self.permits, slot, clock::now(), read, || true, clock::now)
-    }
-
-    /// Returns whether this server's copy of a key is a string in pages (R91). That is a hint,
-    /// because the copy may be old.
-    #[doc(hidden)]
-    pub fn has_paged_string(&self, slot: SlotId, key: &[u8]) -> bool {
-        // Such a head has at most a leaf.
-        let len_max = CACHED_LEN_MAX + key.len();
-        let mut buf = Vec::new();
-        let found = self.store.get_up_to(engine_slot(slot), key, len_max, &mut buf);
-        matches!(found, Ok(Some(head)) if names::is_paged_string(head.value))
     }
 
     /// Returns whether this server is a replica whose value of the key has just expired. Only the
@@ -123,5 +80,48 @@ impl Node {
         read: impl FnOnce() -> Option<T>,
     ) -> Option<T> {
         with_permit(&self.permits, slot, begun_at, read, || self.await_slot_sync(slot), clock::now)
+    }
+}
+
+#[doc(hidden)]
+impl Node {
+    /// Does the same for so much of a long string.
+    #[inline]
+    pub fn read_extent_by_permit(
+        &self,
+        read: KeyRead<'_>,
+        extent: Extent,
+        buf: &mut Vec<u8>,
+        len_max: usize,
+        answer: impl FnOnce(Option<Found<'_>>),
+    ) -> bool {
+        // Read errors are left to the state machine.
+        let found = self.by_permit(read.slot, read.begun_at, move || {
+            let found = get(&self.store, extent, read.slot, read.key, len_max, buf).ok()?;
+            if found.is_some() || self.may_report_miss(read) { Some(found) } else { None }
+        });
+        let Some(found) = found else { return false };
+        answer(found);
+        true
+    }
+
+    /// Returns the version of a key, if this server may read its slot now. It waits for no sync.
+    pub fn version_by_permit(&self, name: &[u8]) -> Option<u64> {
+        let slot = self.slot_of(names::token_of(name));
+        let read = || {
+            let newest = self.store.entry(engine_slot(slot), name);
+            Some(newest.map_or_else(|| self.store.horizon(engine_slot(slot)), |it| it.lsn).0)
+        };
+        with_permit(&self.permits, slot, clock::now(), read, || true, clock::now)
+    }
+
+    /// Returns whether this server's copy of a key is a string in pages (R91). That is a hint,
+    /// because the copy may be old.
+    pub fn has_paged_string(&self, slot: SlotId, key: &[u8]) -> bool {
+        // Such a head has at most a leaf.
+        let len_max = CACHED_LEN_MAX + key.len();
+        let mut buf = Vec::new();
+        let found = self.store.get_up_to(engine_slot(slot), key, len_max, &mut buf);
+        matches!(found, Ok(Some(head)) if names::is_paged_string(head.value))
     }
 }

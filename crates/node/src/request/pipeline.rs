@@ -3,20 +3,23 @@
 
 use std::sync::Arc;
 
+use cluster::execution::Way;
 use cluster::execution::batch::GroupId;
-use cluster::router::{Action, Event, Memory, Offer, Place, Router, Try, View};
+use cluster::router::{
+    Candidates, Grouping, Memory, Place, Router, RouterAction, RouterEvent, RouterView, Try,
+};
 use cluster::{Map, ServerId, Time};
 
 use crate::host::BorrowedMap;
 use crate::node::Node;
-use crate::request::batch::{Batch, ReplyTo};
+use crate::request::front_end::{AnyWay, Attempt, Client};
 use crate::request::groups::KeysInUse;
+use crate::request::outcomes::{Outcomes, ReplyTo};
 use crate::request::pool::Pool;
-use crate::request::routable::{Attempt, Client, Routable};
 use crate::{clock, wall_clock};
 
 /// The memory of pipelines that are not running.
-static SPARE: Pool<Box<Spare>> = Pool::empty();
+static SPARE: Pool<Box<PipelineMemory>> = Pool::empty();
 
 /// The requests of one connection on their way.
 #[derive(Debug)]
@@ -25,10 +28,10 @@ pub struct Pipeline {
     /// The connection's number, which selects the links to other servers.
     number: u64,
     router: Router,
-    actions: Vec<Action>,
+    actions: Vec<RouterAction>,
     /// The tries of the present round, in the order of their outcomes in `batch`.
     tries: Vec<Try>,
-    batch: Arc<Batch>,
+    batch: Arc<Outcomes>,
     /// Whether the client's pipeline has had an effect that the router does not know of.
     has_effect: bool,
     /// The keys of its last requests that went without a group.
@@ -41,11 +44,11 @@ pub struct Pipeline {
 
 /// What a pipeline borrows while it runs.
 #[derive(Debug, Default)]
-struct Spare {
+struct PipelineMemory {
     commands: Memory,
-    actions: Vec<Action>,
+    actions: Vec<RouterAction>,
     tries: Vec<Try>,
-    batch: Arc<Batch>,
+    batch: Arc<Outcomes>,
 }
 
 /// What the router needs before it can go on. If it needs nothing, all requests are answered.
@@ -53,8 +56,8 @@ struct Spare {
 struct Needs {
     /// Memory for a reply of this length.
     claim_len: Option<usize>,
-    /// The outcome of an offer to a group.
-    offer: Option<Offer>,
+    /// The outcome of these candidates for a group.
+    candidates: Option<Candidates>,
     /// The outcomes of its tries, or a tick at this time.
     wake_at: Option<Time>,
 }
@@ -95,8 +98,8 @@ impl Pipeline {
     /// Says that the client has had all replies and sent nothing more.
     pub fn end(&mut self) {
         self.has_effect = false;
-        let view = View { map: &self.node.borrow_map(), well_at: Time(0) };
-        self.router.step(Time(0), Event::PipelineEnded, view, &mut self.actions);
+        let view = RouterView { map: &self.node.borrow_map(), well_at: Time(0) };
+        self.router.step(Time(0), RouterEvent::PipelineEnded, view, &mut self.actions);
     }
 
     /// Says that something was done besides its requests, so the client must not repeat its
@@ -120,7 +123,7 @@ impl Pipeline {
     }
 
     /// Executes requests and answers them in order. The rest is dropped if the client is gone.
-    pub fn run<R: Routable>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
+    pub fn run<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         let mut spare = SPARE.take();
         self.swap_memory(&mut spare);
         self.is_grouped = false;
@@ -141,18 +144,13 @@ impl Pipeline {
     }
 
     /// Steps the router until all requests are answered, or the client is gone.
-    fn run_rounds<R: Routable>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
+    fn run_rounds<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         let forms_groups = self.node.forms_groups(requests);
         let submits = requests.iter().map(|request| {
-            if !forms_groups || !request.may_join() {
-                Event::Submit(request.command())
-            } else if request.is_edit() {
-                Event::SubmitEdit(request.command())
-            } else {
-                Event::SubmitJoinable(request.command())
-            }
+            let grouping = if forms_groups { request.grouping() } else { Grouping::Never };
+            RouterEvent::Enqueue(request.route(), grouping)
         });
-        let mut map = self.step(clock::now(), submits.chain([Event::Tick]));
+        let mut map = self.step(clock::now(), submits.chain([RouterEvent::Tick]));
         let mut answered_count = 0;
         let mut has_waited = false;
         loop {
@@ -169,8 +167,9 @@ impl Pipeline {
                 }
                 self.begin_tries(requests, &map, client);
             }
-            if let Some(offer) = needs.offer {
-                map = self.offer(&offer, requests, client);
+            // Get what the router needs next.
+            if let Some(candidates) = needs.candidates {
+                map = self.group(&candidates, requests, client);
                 if self.keys.is_some() {
                     // The requests go without a group, so no time has passed.
                     continue;
@@ -179,7 +178,7 @@ impl Pipeline {
                 if !client.claim(len) {
                     return;
                 }
-                map = self.step(clock::now(), [Event::Claimed]);
+                map = self.step(clock::now(), [RouterEvent::Claimed]);
             } else if let Some(wake_at) = needs.wake_at {
                 map = self.wait(wake_at, requests, client);
             } else {
@@ -189,10 +188,10 @@ impl Pipeline {
         }
     }
 
-    /// Offers requests to a group, waits for the outcome, and tells the router.
-    fn offer<R: Routable>(
+    /// Runs candidates in a group if that is quicker, waits for the outcome, and tells the router.
+    fn group<R: AnyWay>(
         &mut self,
-        offer: &Offer,
+        candidates: &Candidates,
         requests: &[R],
         client: &mut impl Client<R>,
     ) -> BorrowedMap {
@@ -204,17 +203,17 @@ impl Pipeline {
         // The router no longer waits for these. A pause may follow without any try, and must not
         // find the position of whoever had the batch before.
         self.tries.clear();
-        Batch::renew(&mut self.batch, 0, self.number);
-        let offered = requests.get(offer.indexes.clone()).unwrap_or_default();
-        let (letter, keys) = self.node.offer(offer, offered, client);
+        Outcomes::renew(&mut self.batch, 0, self.number);
+        let requests = requests.get(candidates.indexes.clone()).unwrap_or_default();
+        let (result, keys) = self.node.execute_in_group(candidates, requests, client);
         self.keys = keys;
-        self.is_grouped |= offer.is_group;
-        if let Some(position) = letter.unsynced
+        self.is_grouped |= candidates.is_group;
+        if let Some(position) = result.unsynced
             && !self.node.is_synced(position)
         {
             client.hold(position);
         }
-        self.step(clock::now(), [Event::Grouped(letter.grouped)])
+        self.step(clock::now(), [RouterEvent::Grouped(result.grouped)])
     }
 
     /// Gives the router's replies to the client, and appends its new tries to `self.tries`.
@@ -227,11 +226,11 @@ impl Pipeline {
         let mut needs = Needs::default();
         for action in self.actions.drain(..) {
             match action {
-                Action::Try(new) => self.tries.push(new),
-                Action::Offer(offer) => needs.offer = Some(offer),
-                Action::Claim(len) => needs.claim_len = Some(len),
-                Action::WakeAt(at) => needs.wake_at = Some(at),
-                Action::Reply { reply, may_repeat } => {
+                RouterAction::Try(new) => self.tries.push(new),
+                RouterAction::Group(candidates) => needs.candidates = Some(candidates),
+                RouterAction::Claim(len) => needs.claim_len = Some(len),
+                RouterAction::WakeAt(at) => needs.wake_at = Some(at),
+                RouterAction::Reply { reply, may_repeat } => {
                     let Some(request) = requests.get(*answered_count) else {
                         unreachable!("each is answered once")
                     };
@@ -243,7 +242,7 @@ impl Pipeline {
         needs
     }
 
-    fn swap_memory(&mut self, spare: &mut Spare) {
+    fn swap_memory(&mut self, spare: &mut PipelineMemory) {
         self.router.swap_memory(&mut spare.commands);
         std::mem::swap(&mut self.actions, &mut spare.actions);
         std::mem::swap(&mut self.tries, &mut spare.tries);
@@ -251,9 +250,9 @@ impl Pipeline {
     }
 
     /// Steps the router, and returns the map that it saw.
-    fn step(&mut self, now: Time, events: impl IntoIterator<Item = Event>) -> BorrowedMap {
+    fn step(&mut self, now: Time, events: impl IntoIterator<Item = RouterEvent>) -> BorrowedMap {
         let map = self.node.borrow_map();
-        let view = View { map: &map, well_at: self.node.well_at() };
+        let view = RouterView { map: &map, well_at: self.node.well_at() };
         for event in events {
             self.router.step(now, event, view, &mut self.actions);
         }
@@ -261,7 +260,7 @@ impl Pipeline {
     }
 
     /// Waits for the outcomes of the round, at most until `wake_at`, and tells the router.
-    fn wait<R: Routable>(
+    fn wait<R: AnyWay>(
         &mut self,
         wake_at: Time,
         requests: &[R],
@@ -278,11 +277,11 @@ impl Pipeline {
             now = clock::now();
         }
         let map = self.node.borrow_map();
-        let view = View { map: &map, well_at: self.node.well_at() };
+        let view = RouterView { map: &map, well_at: self.node.well_at() };
         self.batch.take(|position, outcome| {
             let Some(Try { id, .. }) = self.tries.get(position) else { return };
             let Some(request) = requests.get(id.index) else { return };
-            let event = Event::Tried(*id, request.understand(outcome));
+            let event = RouterEvent::Tried(*id, request.understand(outcome));
             self.router.step(now, event, view, &mut self.actions);
         });
         if let Some(position) = self.batch.unsynced()
@@ -294,28 +293,36 @@ impl Pipeline {
             self.tries.clear();
         }
         if self.actions.is_empty() {
-            self.router.step(clock::now(), Event::Tick, view, &mut self.actions);
+            self.router.step(clock::now(), RouterEvent::Tick, view, &mut self.actions);
         }
         map
     }
 
-    /// Forwards the tries for other servers, and then executes those for this one.
-    fn begin_tries<R: Routable>(
+    /// Dispatches the tries of a round by their way.
+    fn begin_tries<R: AnyWay>(
         &mut self,
         requests: &mut [R],
         map: &Map,
         client: &mut impl Client<R>,
     ) {
-        let node = &self.node;
-        Batch::renew(&mut self.batch, self.tries.len(), self.number);
-        if let [only] = &self.tries[..]
-            && only.place == Place::Coordinator
-            && let Some(request) = requests.get_mut(only.id.index)
-        {
-            node.execute_single(request, only, &self.batch, &mut |len| client.raise_claim(len));
-            return;
+        Outcomes::renew(&mut self.batch, self.tries.len(), self.number);
+        let Some(first) = self.tries.first() else { return };
+        match first.way() {
+            // A batch is the only try of its round, and this thread coordinates it.
+            Way::Batch => {
+                let Some(request) = requests.get_mut(first.id.index) else {
+                    unreachable!("the request was submitted")
+                };
+                let raise_claim = &mut |len| client.raise_claim(len);
+                self.node.execute_single(request, first, &self.batch, raise_claim);
+            }
+            Way::Read | Way::ShortWrite => self.send_tries(requests, map),
         }
-        let requests = &*requests;
+    }
+
+    /// Forwards the tries for other servers, and then executes those for this one.
+    fn send_tries<R: AnyWay>(&mut self, requests: &[R], map: &Map) {
+        let node = &self.node;
         let target = |tried: &Try| other_server(tried, node.id);
         // This server comes last, because this thread may sync for it. The sort is stable, so each
         // server gets its tries in the client's order.

@@ -10,9 +10,9 @@ use net::LARGE_REPLY_LEN;
 
 use crate::clock;
 use crate::node::Node;
-use crate::request::batch::Outcome;
+use crate::request::front_end::{Attempt, LocalRequest};
 use crate::request::optimistic_reads::{Published, may_report_miss};
-use crate::request::routable::{Attempt, Routable};
+use crate::request::outcomes::OperationOutcome;
 use crate::simulation::{self, Delay};
 
 /// Published records, as a read sees them.
@@ -79,7 +79,7 @@ impl Node {
     /// The request must go another way.
     pub fn run_as_read(
         &self,
-        request: &impl Routable,
+        request: &impl LocalRequest,
         attempt: Attempt,
         buf: &mut Vec<u8>,
     ) -> Result<Vec<u8>, Unanswered> {
@@ -98,16 +98,16 @@ impl Node {
             let copies =
                 &mut PublishedCopies { records: &self.store, now: &clock::now, is_durable, buf };
             let reader = Reader { copies, permits: &self.permits, ring: map.ring(), allowance };
-            reader.run(request.command().slot, request.key(), compute)
+            reader.run(request.route().slot, request.key(), compute)
         };
         request.with_read(run).unwrap_or(Err(Unanswered::NotNow))
     }
 
     /// Returns whether the declared keys can be read now, and without a further claim of memory.
-    fn may_begin_read(&self, request: &impl Routable, attempt: Attempt) -> bool {
+    fn may_begin_read(&self, request: &impl LocalRequest, attempt: Attempt) -> bool {
         if request.is_plain_command() {
             // Its first read finds out about the permit and the length.
-            return self.is_slot_synced(request.command().slot);
+            return self.is_slot_synced(request.route().slot);
         }
         let now = clock::now();
         let mut is_ready = true;
@@ -121,11 +121,11 @@ impl Node {
     /// the permits that are missing.
     pub(super) fn try_as_read(
         self: &Arc<Self>,
-        request: &impl Routable,
+        request: &impl LocalRequest,
         attempt: Attempt,
         buf: &mut Vec<u8>,
-    ) -> Option<Outcome> {
-        let command = request.command();
+    ) -> Option<OperationOutcome> {
+        let command = request.route();
         if command.key.is_some() {
             self.want_permits(std::iter::once(command.slot), &self.map());
         } else {
@@ -133,10 +133,11 @@ impl Node {
             self.want_permits(keys.iter().map(|key| self.slot_of(token_of(key))), &self.map());
         }
         match self.run_as_read(request, attempt, buf) {
-            Ok(reply) => {
-                Some(Outcome::Replied(Reply::Updated { reply: reply.into(), has_written: false }))
-            }
-            Err(Unanswered::Left(_)) => Some(Outcome::refused(Refusal::NeedsLocks)),
+            Ok(reply) => Some(OperationOutcome::Replied(Reply::Updated {
+                reply: reply.into(),
+                has_written: false,
+            })),
+            Err(Unanswered::Left(_)) => Some(OperationOutcome::refused(Refusal::NeedsLocks)),
             Err(Unanswered::NotNow) => None,
         }
     }

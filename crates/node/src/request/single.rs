@@ -5,14 +5,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cluster::execution::CallKind;
-use cluster::execution::batch::{self, BatchTime, Member};
+use cluster::execution::batch::{self, BatchMember, BatchTime};
 use cluster::{Records, router};
 
 use crate::clock;
 use crate::node::Node;
-use crate::request::batch::{Batch, Outcome};
 use crate::request::coordinator::Coordinator;
-use crate::request::routable::{Routable, ScriptSettings};
+use crate::request::front_end::{AnyWay, ScriptSettings};
+use crate::request::outcomes::{OperationOutcome, Outcomes};
 
 /// The only request of a batch.
 struct Single<'r, R> {
@@ -26,7 +26,7 @@ impl<R> fmt::Debug for Single<'_, R> {
     }
 }
 
-impl<R: Routable> Member for Single<'_, R> {
+impl<R: AnyWay> BatchMember for Single<'_, R> {
     /// The bytes stay with the connection.
     fn byte_len(&self) -> usize {
         0
@@ -37,7 +37,7 @@ impl<R: Routable> Member for Single<'_, R> {
     }
 
     fn fix_time(&mut self, time: BatchTime) {
-        self.request.fix_batch_time(time);
+        self.request.fix_time(time);
     }
 
     fn make_long(&mut self) {
@@ -51,15 +51,15 @@ impl<R: Routable> Member for Single<'_, R> {
 
 impl Node {
     /// Executes a request and waits for it. Its outcome is the only one of `outcomes`.
-    pub(super) fn execute_single<R: Routable>(
+    pub(super) fn execute_single<R: AnyWay>(
         self: &Arc<Self>,
         request: &mut R,
         tried: &router::Try,
-        outcomes: &Batch,
+        outcomes: &Outcomes,
         raise_claim: &mut dyn FnMut(usize) -> bool,
     ) {
         let plan = self.complete_plan(request.plan());
-        let kind = CallKind::of(request.command().shape, &plan.keys);
+        let kind = CallKind::of(request.route().shape, &plan.keys);
         let budget = request.batch_budget();
         let kept_locks = self.requests.lock_keeper.add(clock::now());
         let prolonged = kept_locks.clone();
@@ -73,10 +73,12 @@ impl Node {
         let batch = batch::Batch::of_one(single, kind, plan, tried, budget, &mut &**self);
         let mut coordinator = Coordinator::<R>::new(self, batch, kept_locks, raise_claim);
         match coordinator.execute() {
-            router::Outcome::Replied(reply) => {
-                outcomes.add([(0, Outcome::Replied(reply))], coordinator.unsynced)
+            router::TryOutcome::Replied(reply) => {
+                outcomes.add([(0, OperationOutcome::Replied(reply))], coordinator.unsynced)
             }
-            router::Outcome::Large(len) => outcomes.add([(0, Outcome::Large(len))], None),
+            router::TryOutcome::Large(len) => {
+                outcomes.add([(0, OperationOutcome::Large(len))], None)
+            }
         }
     }
 }

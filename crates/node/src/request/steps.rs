@@ -6,21 +6,21 @@
 //!          └─▶ this server's state machine
 //! ```
 //!
-//! A coordinator waits for its [`Round`]. No thread waits for a settlement: the last reply of one
+//! A coordinator waits for its [`SentRound`]. No thread waits for a settlement: the last reply of one
 //! round begins the next.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bitcask::Intent;
-use cluster::txn::{Answer, Event, Lock, Read, Settlement, Step, StepId};
+use cluster::txn::{Answer, Lock, Read, Settlement, Step, StepId, TxnEvent};
 use cluster::{Map, Reply, ServerId, SlotId, Time};
 
 use crate::clock;
 use crate::node::Node;
-use crate::request::batch::{Batch, Outcome, ReplyTo};
 use crate::request::operations::{Operation, Task};
 use crate::request::optimistic_reads::answer_by_permit;
+use crate::request::outcomes::{OperationOutcome, Outcomes, ReplyTo};
 use crate::storage::adapter::get;
 
 /// Steps with their slots.
@@ -35,20 +35,20 @@ pub(super) struct AwaitedStep {
 
 /// The steps of a round that go to one server.
 #[derive(Default)]
-struct Share {
+struct ServerSteps {
     ids: Vec<StepId>,
     steps: Steps,
 }
 
 /// The steps that a coordinator has sent together.
 #[derive(Default)]
-pub(super) struct Round {
+pub(super) struct SentRound {
     /// In the order of their outcomes in `batch`. Empty when all have come.
     ids: Vec<StepId>,
-    batch: Arc<Batch>,
+    batch: Arc<Outcomes>,
 }
 
-impl Round {
+impl SentRound {
     /// Returns whether replies are outstanding.
     pub(super) fn is_open(&self) -> bool {
         !self.ids.is_empty()
@@ -56,7 +56,7 @@ impl Round {
 
     /// Waits for the replies, at most until `wake_at`, and adds what has happened to `events`. Returns
     /// the position that must be synced before the client learns of it.
-    pub(super) fn wait(&mut self, wake_at: Time, events: &mut Vec<Event>) -> Option<u64> {
+    pub(super) fn wait(&mut self, wake_at: Time, events: &mut Vec<TxnEvent>) -> Option<u64> {
         if !self.is_open() {
             // The coordinator pauses before it tries again.
             clock::sleep(wake_at.since(clock::now()));
@@ -71,13 +71,13 @@ impl Round {
         }
         self.batch.take(|index, outcome| {
             if let Some(id) = self.ids.get(index) {
-                events.push(Event::Replied(*id, outcome.into_reply()));
+                events.push(TxnEvent::Replied(*id, outcome.into_reply()));
             }
         });
         if is_complete {
             self.ids.clear();
         } else {
-            events.push(Event::Tick);
+            events.push(TxnEvent::Tick);
         }
         self.batch.unsynced()
     }
@@ -89,24 +89,24 @@ impl Node {
         self: &Arc<Self>,
         awaited: Vec<AwaitedStep>,
         map: &Map,
-        events: &mut Vec<Event>,
-    ) -> Round {
+        events: &mut Vec<TxnEvent>,
+    ) -> SentRound {
         let reads = awaited.iter().filter(|it| matches!(it.step, Step::Look(_)));
         self.want_permits(reads.map(|it| it.id.slot), map);
-        let mut shares = BTreeMap::<ServerId, Share>::new();
+        let mut shares = BTreeMap::<ServerId, ServerSteps>::new();
         for AwaitedStep { id, to, step } in awaited {
             if let Step::Look(read) = &step
                 && let Some(answer) = self.read_optimistically(id.slot, read)
             {
                 let reply = Reply::Answered { answer: Box::new(answer), has_written: false };
-                events.push(Event::Replied(id, reply));
+                events.push(TxnEvent::Replied(id, reply));
                 continue;
             }
             let share = shares.entry(to).or_default();
             share.ids.push(id);
             share.steps.push((id.slot, step));
         }
-        let batch = Batch::unordered(shares.values().map(|share| share.ids.len()).sum());
+        let batch = Outcomes::unordered(shares.values().map(|share| share.ids.len()).sum());
         let own = shares.remove(&self.id);
         let mut ids = Vec::new();
         for (to, share) in shares {
@@ -123,7 +123,7 @@ impl Node {
             self.submit(operations(&share.steps, ids.len()), &batch);
             ids.extend(share.ids);
         }
-        Round { ids, batch }
+        SentRound { ids, batch }
     }
 
     /// Asks for the permits that this server lacks for its copies of these slots.
@@ -172,7 +172,7 @@ impl Node {
         // The node holds the batch, so a strong reference would keep both alive for ever.
         let node = Arc::downgrade(self);
         batch.then(Box::new(move |outcomes, _| {
-            let replies: Vec<_> = outcomes.into_iter().map(Outcome::into_reply).collect();
+            let replies: Vec<_> = outcomes.into_iter().map(OperationOutcome::into_reply).collect();
             if let Some(node) = node.upgrade()
                 && let Some(next) = settlement.next(&replies)
             {
@@ -182,8 +182,8 @@ impl Node {
     }
 
     /// Sends steps to their primaries, and returns the batch of their outcomes, in any order.
-    pub(super) fn send_in_background(self: &Arc<Self>, steps: Steps, map: &Map) -> Arc<Batch> {
-        let batch = Batch::unordered(steps.len());
+    pub(super) fn send_in_background(self: &Arc<Self>, steps: Steps, map: &Map) -> Arc<Outcomes> {
+        let batch = Outcomes::unordered(steps.len());
         let mut by_primary = BTreeMap::<_, Steps>::new();
         for (slot, step) in steps {
             by_primary.entry(map.slot(slot).primary_id()).or_default().push((slot, step));
@@ -209,7 +209,7 @@ impl Node {
     pub(crate) fn queue_steps(
         &self,
         steps: &[(SlotId, Step)],
-        batch: &Arc<Batch>,
+        batch: &Arc<Outcomes>,
         first_index: usize,
     ) {
         self.enqueue(operations(steps, first_index), batch);

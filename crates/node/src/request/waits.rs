@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use cluster::execution::{Wait, WaitReporter};
+use cluster::execution::{ClientWait, WaitReporter};
 use cluster::{Feature, SlotId};
 
 use crate::clock;
@@ -12,7 +12,7 @@ use crate::request::steps::Steps;
 /// The waits of one blocked client. They end when this is dropped.
 struct ReportedWaits {
     node: Arc<Node>,
-    waits: Vec<Wait>,
+    waits: Vec<ClientWait>,
 }
 
 impl Drop for ReportedWaits {
@@ -24,7 +24,7 @@ impl Drop for ReportedWaits {
 impl Node {
     /// Tells the primaries what a client waits for, until the result is dropped.
     #[doc(hidden)]
-    pub fn report_waits(self: &Arc<Self>, mut waits: Vec<Wait>) -> impl Sized + use<> {
+    pub fn report_waits(self: &Arc<Self>, mut waits: Vec<ClientWait>) -> impl Sized + use<> {
         self.send_reports(|reporter| reporter.begin(&mut waits));
         ReportedWaits { node: Arc::clone(self), waits }
     }

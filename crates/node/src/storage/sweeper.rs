@@ -19,8 +19,8 @@ use crossbeam_channel::{Receiver, RecvTimeoutError};
 use names::{Cut, FieldExpiry, PagesId};
 
 use crate::node::Node;
-use crate::request::batch::{Batch, Outcome};
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
+use crate::request::outcomes::{OperationOutcome, Outcomes};
 use crate::storage::adapter::{engine_slot, ring_slots};
 use crate::{clock, simulation, wall_clock};
 
@@ -345,7 +345,7 @@ impl Sweeper<'_> {
         sweeps: &[P],
         id_of: fn(&P) -> PagesId,
     ) -> Option<Vec<Reply>> {
-        let batch = Batch::unordered(sweeps.len());
+        let batch = Outcomes::unordered(sweeps.len());
         let anchors: Vec<_> = sweeps.iter().map(|sweep| id_of(sweep).anchor()).collect();
         let operations = sweeps.iter().zip(&anchors).enumerate().map(|(index, (program, key))| {
             let task = Task::Run { key, program, request: None, is_retry: false };
@@ -357,7 +357,7 @@ impl Sweeper<'_> {
         }
         let mut replies = Vec::new();
         batch.take(|_, outcome| match outcome {
-            Outcome::Replied(reply) => replies.push(reply),
+            OperationOutcome::Replied(reply) => replies.push(reply),
             _ => replies.push(Reply::Unknown),
         });
         Some(replies)

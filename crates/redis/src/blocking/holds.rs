@@ -10,14 +10,15 @@
 //! | `g`, a name | a stream with an entry that this consumer group was not given | no entry |
 
 use budget::Exit;
+use records::Extent;
 
 use crate::blocking::waiters::Wanted;
 use crate::call::{Call, CallContext, Outcome};
 use crate::execution::change::Written;
-use crate::execution::keyspace::Records;
-use crate::execution::overlay::Overlay;
+use crate::execution::keyspace::Keyspace;
 use crate::execution::read_cache::ReadCache;
 use crate::execution::request::Request;
+use crate::execution::run_records::RunRecords;
 use crate::types::collection::{Database, Head, Kind};
 use crate::types::stream::entries::Stream;
 use crate::types::stream::id::Id;
@@ -66,10 +67,10 @@ pub(crate) fn leaves_for_waiters(
     name: &[u8],
     written: &Written,
     now_ms: u64,
-    records: &mut dyn Records,
+    records: &mut RunRecords<'_>,
 ) -> Outcome<bool> {
     let Some((database, key)) = names::key_in(name) else { return Ok(false) };
-    let conditions = records.awaited(name);
+    let conditions = records.stored.awaited(name);
     // Two blocked clients must not wait for each other.
     if conditions.is_empty()
         || request.may_block()
@@ -79,8 +80,9 @@ pub(crate) fn leaves_for_waiters(
     }
     let cx = CallContext { database, now_ms, ..request.call.cx };
     let mut old = None;
-    records
-        .read(name, &mut |current| old = cx.alive(current).and_then(|it| Head::parse(it.value)))?;
+    records.read(Extent::Whole, name, |current| {
+        old = cx.alive(current).and_then(|it| Head::parse(it.value))
+    })?;
     let Some(old) = old else { return Ok(false) };
     let new = written.as_ref().and_then(|(value, _)| Head::parse(value));
     let new_count = new.filter(|new| new.kind == old.kind).map_or(0, |new| new.element_count());
@@ -94,7 +96,7 @@ pub(crate) fn leaves_for_waiters(
             _ => false,
         };
         if is_met {
-            return Ok(records.exit(Exit::Held));
+            return Ok(records.stored.exit(Exit::Held));
         }
     }
     Ok(false)
@@ -105,10 +107,10 @@ fn has_unread_entry(
     key: &[u8],
     condition: &[u8],
     cx: CallContext,
-    records: &mut dyn Records,
+    records: &mut RunRecords<'_>,
 ) -> Outcome<bool> {
     let mut has_entry = false;
-    Database::with(cx, &mut Overlay::new(ReadCache::new(records), 0), |database| {
+    Database::with(cx, &mut Keyspace::new(ReadCache::new(records.reborrow()), 0), |database| {
         let stream = Stream::open(database, key)?;
         let last_read = match condition {
             [STREAM, id @ ..] => Some(Id::ending(id)),

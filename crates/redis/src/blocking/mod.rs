@@ -4,7 +4,8 @@
 //!
 //! **Owns** the queues of this server's blocked clients.
 //!
-//! **May call** `connection/`, `commands/` and `execution/` for each try; `types/` to look at a key.
+//! **May call** `connection/`, `commands/` and `execution/` for each try; `types/` to look at a
+//! key. It reaches the server through `host/`.
 
 pub(crate) mod holds;
 pub(crate) mod last_pop;

@@ -14,9 +14,9 @@ use crate::call::{Call, NOT_EXECUTED, WRONG_TYPE};
 use crate::commands::keys::EXISTS;
 use crate::commands::transactions::EXEC;
 use crate::connection::session::Session;
-use crate::execution::request::{Request, Step, Transaction};
+use crate::execution::request::{Multi, MultiStep, Request};
 use crate::flag::Group;
-use crate::server::Server;
+use crate::host::{Connection, Retries};
 use crate::table;
 
 /// Most keys that a server reads in one round. An unavailable one would fail all later rounds.
@@ -102,16 +102,16 @@ impl Session {
         &self,
         call: &Call<'_>,
         ends_at: Option<Instant>,
-        server: &mut dyn Server,
+        connection: &mut dyn Connection,
     ) -> Tried {
         let is_pop = call.command.origin.group != Group::Stream;
-        if !is_pop || call.awaited_keys().nth(1).is_none() || !server.facts().is_cluster {
-            return try_once(self.request_of(call.clone(), None), server);
+        if !is_pop || call.awaited_keys().nth(1).is_none() || !connection.servers().is_cluster() {
+            return try_once(self.request_of(call.clone(), None), connection);
         }
         let keys: Vec<_> = awaited(call).collect();
-        let probed = probe(&keys, call, ends_at, server);
-        pop_first(probed, call, ends_at, server, |from, server| {
-            try_once(self.request_of(call.for_key(from.key), None), server)
+        let probed = probe(&keys, call, ends_at, connection);
+        pop_first(probed, call, ends_at, connection, |from, connection| {
+            try_once(self.request_of(call.for_key(from.key), None), connection)
         })
     }
 
@@ -121,18 +121,22 @@ impl Session {
         call: &Call<'_>,
         due: &BTreeSet<usize>,
         ends_at: Option<Instant>,
-        server: &mut dyn Server,
+        connection: &mut dyn Connection,
     ) -> Tried {
         if call.command.origin.group == Group::Stream {
-            return try_once(self.request_of(call.clone(), None), server);
+            return try_once(self.request_of(call.clone(), None), connection);
         }
         if call.is_move() {
-            return self.pop_and_count(call.clone(), Awaited { index: 0, key: call.key() }, server);
+            return self.pop_and_count(
+                call.clone(),
+                Awaited { index: 0, key: call.key() },
+                connection,
+            );
         }
         let keys = awaited(call).filter(|it| due.contains(&it.index)).collect();
-        let probed = probe_after_hint(keys, call, ends_at, server);
-        pop_first(probed, call, ends_at, server, |from, server| {
-            match self.pop_and_count(call.for_key(from.key), from, server) {
+        let probed = probe_after_hint(keys, call, ends_at, connection);
+        pop_first(probed, call, ends_at, connection, |from, connection| {
+            match self.pop_and_count(call.for_key(from.key), from, connection) {
                 // As in Redis, a key that gets another type does not end a wait.
                 Tried::Reply(reply, _) if is_error(&reply, WRONG_TYPE) => Tried::Nothing,
                 tried => tried,
@@ -141,13 +145,18 @@ impl Session {
     }
 
     /// Pops from one key and counts its other elements, in one `MULTI`.
-    fn pop_and_count(&self, pop: Call<'_>, from: Awaited<'_>, server: &mut dyn Server) -> Tried {
+    fn pop_and_count(
+        &self,
+        pop: Call<'_>,
+        from: Awaited<'_>,
+        connection: &mut dyn Connection,
+    ) -> Tried {
         let name = if pop.command.origin.group == Group::List { "llen" } else { "zcard" };
         let Some(command) = table::find(name.as_bytes()) else { unreachable!("{name} has a row") };
         let cx = pop.cx;
-        let steps = vec![Step::Call(pop), Step::Call(Call::of(command, [from.key], cx))];
-        let both = Box::new(Transaction { watched: Vec::new(), steps });
-        let tried = try_once(self.request_of(Call::of(&EXEC, [], cx), Some(both)), server);
+        let steps = vec![MultiStep::Call(pop), MultiStep::Call(Call::of(command, [from.key], cx))];
+        let both = Box::new(Multi { watched: Vec::new(), steps });
+        let tried = try_once(self.request_of(Call::of(&EXEC, [], cx), Some(both)), connection);
         let Tried::Reply(mut reply, _) = tried else { return tried };
         let leaving = match take_count(&mut reply) {
             Some(rest_count) => Leaving::Popped { index: from.index, rest_count },
@@ -174,8 +183,8 @@ fn pop_first<'k>(
     Probed { mut present, mut absent }: Probed<'k>,
     call: &Call<'_>,
     ends_at: Option<Instant>,
-    server: &mut dyn Server,
-    pop: impl Fn(Awaited<'k>, &mut dyn Server) -> Tried,
+    connection: &mut dyn Connection,
+    pop: impl Fn(Awaited<'k>, &mut dyn Connection) -> Tried,
 ) -> Tried {
     // The reads have no order, so a transaction may have come between two of them. The keys before
     // the first one with a value are read again, until none of them has one.
@@ -183,7 +192,7 @@ fn pop_first<'k>(
         && !mutant!("a pop from a later key without a second look")
     {
         absent.retain(|it| it.index < first.index);
-        let again = probe(&absent, call, ends_at, server);
+        let again = probe(&absent, call, ends_at, connection);
         if again.present.is_empty() {
             break;
         }
@@ -191,9 +200,9 @@ fn pop_first<'k>(
         absent = again.absent;
     }
     for from in present {
-        match pop(from, server) {
+        match pop(from, connection) {
             // Each further key could be refused for as long.
-            Tried::Refused if is_over(ends_at, server) => break,
+            Tried::Refused if is_over(ends_at, connection) => break,
             Tried::Nothing | Tried::Refused => {}
             tried => return tried,
         }
@@ -208,8 +217,8 @@ struct Probed<'k> {
     absent: Vec<Awaited<'k>>,
 }
 
-fn is_over(ends_at: Option<Instant>, server: &dyn Server) -> bool {
-    ends_at.is_some_and(|at| at <= server.now())
+fn is_over(ends_at: Option<Instant>, connection: &dyn Connection) -> bool {
+    ends_at.is_some_and(|at| at <= connection.now())
 }
 
 /// Asks which keys have a value. After a lasting error a key counts as present, so its pop shows
@@ -218,13 +227,14 @@ fn probe<'k>(
     keys: &[Awaited<'k>],
     call: &Call<'_>,
     ends_at: Option<Instant>,
-    server: &mut dyn Server,
+    connection: &mut dyn Connection,
 ) -> Probed<'k> {
     let mut probed = Probed::default();
     for keys in keys.chunks(PROBED_COUNT_MAX) {
         let questions = keys.iter().map(|it| Request::of(Call::of(&EXISTS, [it.key], call.cx)));
         let mut was_refused = false;
-        for (key, reply) in keys.iter().zip(server.execute_briefly(questions.collect())) {
+        for (key, reply) in keys.iter().zip(connection.execute(questions.collect(), Retries::Brief))
+        {
             if reply == b":0\r\n" {
                 probed.absent.push(*key);
             } else if reply.strip_prefix(b"-").is_some_and(is_transient) {
@@ -235,9 +245,9 @@ fn probe<'k>(
         }
         if was_refused {
             // The next requests get their full time.
-            server.wait(&mut || {});
+            connection.wait(&mut || {});
             // Each further round could be refused for as long.
-            if is_over(ends_at, server) {
+            if is_over(ends_at, connection) {
                 break;
             }
         }
@@ -251,30 +261,30 @@ fn probe_after_hint<'k>(
     mut keys: Vec<Awaited<'k>>,
     call: &Call<'_>,
     ends_at: Option<Instant>,
-    server: &mut dyn Server,
+    connection: &mut dyn Connection,
 ) -> Probed<'k> {
     let last = keys.split_off(keys.len().saturating_sub(1));
     if keys.is_empty() {
         return Probed { present: last, absent: keys };
     }
-    let present = probe(&last, call, ends_at, server).present;
+    let present = probe(&last, call, ends_at, connection).present;
     if present.is_empty() {
-        probe(&keys, call, ends_at, server)
+        probe(&keys, call, ends_at, connection)
     } else {
         Probed { present, absent: keys }
     }
 }
 
-fn try_once(request: Request<'_>, server: &mut dyn Server) -> Tried {
-    if server.has_client_ended() && !mutant!("a pop for a client that has gone") {
+fn try_once(request: Request<'_>, connection: &mut dyn Connection) -> Tried {
+    if connection.has_client_ended() && !mutant!("a pop for a client that has gone") {
         return Tried::Gone;
     }
-    let reply = server.execute_briefly(vec![request]).pop().unwrap_or_default();
+    let reply = connection.execute(vec![request], Retries::Brief).pop().unwrap_or_default();
     if reply.strip_prefix(b"-").is_some_and(is_transient) {
         // Nothing was done, and the client is willing to wait. Its other keys may be served.
-        server.wait(&mut || {});
+        connection.wait(&mut || {});
         // A group refuses the try of a client that has gone (R67), which must pass its turn on.
-        return if server.has_client_ended() { Tried::Gone } else { Tried::Refused };
+        return if connection.has_client_ended() { Tried::Gone } else { Tried::Refused };
     }
     Tried::of(reply, Leaving::Served)
 }

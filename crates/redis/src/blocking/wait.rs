@@ -14,19 +14,20 @@ use std::time::{Duration, Instant};
 use resp::Writer;
 
 use crate::blocking::tries::{Tried, is_transient};
-use crate::blocking::waiters::{End, Leaving, Step, Waiters};
+use crate::blocking::waiters::{End, Leaving, WaitStep, Waiters};
 use crate::call::{Call, Outcome};
 use crate::command::Wait;
 use crate::connection::permissions;
 use crate::connection::session::Session;
-use crate::server::{Server, Shared};
+use crate::host::Connection;
+use crate::shared::Shared;
 
 /// The blocked clients of a server.
 #[derive(Debug, Default)]
-pub(crate) struct Blocked(Mutex<State>);
+pub(crate) struct BlockedClients(Mutex<BlockedState>);
 
 #[derive(Debug, Default)]
-struct State {
+struct BlockedState {
     waiters: Waiters,
     alarms: BTreeMap<i64, Arc<Alarm>>,
     is_stopping: bool,
@@ -60,13 +61,13 @@ impl Alarm {
     }
 }
 
-impl Blocked {
-    fn lock(&self) -> MutexGuard<'_, State> {
+impl BlockedClients {
+    fn lock(&self) -> MutexGuard<'_, BlockedState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Changes the state, and wakes the clients that `change` returns.
-    fn wake(&self, change: impl FnOnce(&mut State) -> Vec<i64>) -> usize {
+    fn wake(&self, change: impl FnOnce(&mut BlockedState) -> Vec<i64>) -> usize {
         let mut state = self.lock();
         let clients = change(&mut state);
         let alarms: Vec<_> =
@@ -114,16 +115,16 @@ impl Shared {
 }
 
 /// A client's place in the queues, which it leaves when this is dropped.
-struct Place<'b> {
-    blocked: &'b Blocked,
+struct QueuePlace<'b> {
+    blocked: &'b BlockedClients,
     client: i64,
     alarm: Arc<Alarm>,
     leaving: Leaving,
 }
 
-impl<'b> Place<'b> {
+impl<'b> QueuePlace<'b> {
     fn take(
-        blocked: &'b Blocked,
+        blocked: &'b BlockedClients,
         client: i64,
         call: &Call<'_>,
         times: (Instant, Option<Instant>),
@@ -138,21 +139,21 @@ impl<'b> Place<'b> {
 
     /// Replaces the arguments that stand for the present state, and waits for their slots if it
     /// must. Returns why the wait has ended before that, if it has.
-    fn pin(&self, call: &mut Call<'_>, server: &mut dyn Server) -> Outcome<Option<End>> {
+    fn pin(&self, call: &mut Call<'_>, connection: &mut dyn Connection) -> Outcome<Option<End>> {
         let pins = call.command.pins.filter(|_| !mutant!("a stream's end taken anew by each try"));
         let Some(pins) = pins else { return Ok(None) };
         let arrived_at_ms = call.cx.now_ms;
         // Each try pauses by itself. A sleep between two would only miss new entries.
-        while let Err(failure) = pins(call, arrived_at_ms, server) {
+        while let Err(failure) = pins(call, arrived_at_ms, connection) {
             if !is_transient(failure.0.as_bytes()) {
                 return Err(failure);
             }
-            call.cx.now_ms = server.wait(&mut || {});
-            if server.has_client_ended() {
+            call.cx.now_ms = connection.wait(&mut || {});
+            if connection.has_client_ended() {
                 return Ok(Some(End::Closed));
             }
-            let mut steps = std::iter::repeat_with(|| self.step(server.now()));
-            if let Some(Step::End(end)) = steps.find(|step| !matches!(step, Step::Try(_))) {
+            let mut steps = std::iter::repeat_with(|| self.step(connection.now()));
+            if let Some(WaitStep::End(end)) = steps.find(|step| !matches!(step, WaitStep::Try(_))) {
                 return Ok(Some(end));
             }
         }
@@ -160,17 +161,17 @@ impl<'b> Place<'b> {
     }
 
     /// Returns the next step. Whatever happens after it rings the alarm.
-    fn step(&self, now: Instant) -> Step {
+    fn step(&self, now: Instant) -> WaitStep {
         let mut state = self.blocked.lock();
         *self.alarm.has_rung() = false;
         match state.is_stopping {
-            true => Step::End(End::Closed),
+            true => WaitStep::End(End::Closed),
             false => state.waiters.step(now, self.client),
         }
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for QueuePlace<'_> {
     fn drop(&mut self) {
         self.blocked.wake(|state| {
             state.alarms.remove(&self.client);
@@ -184,41 +185,41 @@ impl Session {
     pub(crate) fn block(
         &mut self,
         (call, wait): (&Call<'_>, Wait),
-        server: &mut dyn Server,
+        connection: &mut dyn Connection,
         out: &mut Vec<u8>,
     ) -> Outcome<()> {
-        server.settle();
+        connection.settle();
         self.registration.info.last_pop.note_next_wait();
         if self.shared.blocked.lock().is_stopping {
             return self.end_wait(End::Closed, out);
         }
         // A client that does not read its earlier replies must not hold up a queue.
-        self.cx.now_ms = server.wait(&mut || {});
+        self.cx.now_ms = connection.wait(&mut || {});
         let mut call = Call { cx: self.cx, ..call.clone() };
         let shared = Arc::clone(&self.shared);
         let early = mutant!("a first try before its client queues")
-            .then(|| self.try_first(&call, None, server));
-        let now = server.now();
+            .then(|| self.try_first(&call, None, connection));
+        let now = connection.now();
         let ends_at = if let Wait::For(limit) = wait { now.checked_add(limit) } else { None };
         // It joins before its first try, so that no hint falls between the two.
         let mut place =
-            Place::take(&shared.blocked, self.registration.info.id, &call, (now, ends_at));
-        if let Some(end) = place.pin(&mut call, server)? {
+            QueuePlace::take(&shared.blocked, self.registration.info.id, &call, (now, ends_at));
+        if let Some(end) = place.pin(&mut call, connection)? {
             return self.end_wait(end, out);
         }
-        let mut tried = early.unwrap_or_else(|| self.try_first(&call, ends_at, server));
+        let mut tried = early.unwrap_or_else(|| self.try_first(&call, ends_at, connection));
         let mut reported = None;
         let end = loop {
             match tried {
                 _ if mutant!("a time-out that abandons a try")
-                    && ends_at.is_some_and(|at| at <= server.now()) =>
+                    && ends_at.is_some_and(|at| at <= connection.now()) =>
                 {
                     break End::TimedOut;
                 }
                 Tried::Reply(mut reply, leaving) => {
                     place.leaving = leaving;
                     if call.is_removal() {
-                        self.registration.info.last_pop.note_pop(server.now());
+                        self.registration.info.last_pop.note_pop(connection.now());
                     }
                     out.append(&mut reply);
                     return Ok(());
@@ -227,19 +228,19 @@ impl Session {
                 Tried::Nothing | Tried::Refused => {}
             }
             // A worker that always finds a job costs no report.
-            reported.get_or_insert_with(|| server.report_waits(call.waits()));
-            let step = place.step(server.now());
-            let limit = if let Step::Sleep(limit) = step { limit } else { Duration::ZERO };
-            call.cx.now_ms = server.await_alarm(&place.alarm, limit);
+            reported.get_or_insert_with(|| connection.report_waits(call.waits()));
+            let step = place.step(connection.now());
+            let limit = if let WaitStep::Sleep(limit) = step { limit } else { Duration::ZERO };
+            call.cx.now_ms = connection.await_alarm(&place.alarm, limit);
             self.cx.now_ms = call.cx.now_ms;
             tried = match step {
-                Step::End(end) => break end,
-                Step::Sleep(_) if server.has_client_ended() => Tried::Gone,
-                Step::Sleep(_) => Tried::Nothing,
-                Step::Try(indexes) => {
+                WaitStep::End(end) => break end,
+                WaitStep::Sleep(_) if connection.has_client_ended() => Tried::Gone,
+                WaitStep::Sleep(_) => Tried::Nothing,
+                WaitStep::Try(indexes) => {
                     self.login.refresh();
                     permissions::check(&self.login, &call)?;
-                    self.try_again(&call, &indexes, ends_at, server)
+                    self.try_again(&call, &indexes, ends_at, connection)
                 }
             };
         };

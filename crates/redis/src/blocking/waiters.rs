@@ -61,7 +61,7 @@ pub(crate) enum End {
 
 /// What a client does next.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum WaitStep {
     /// It tries the names at these positions.
     Try(BTreeSet<usize>),
     /// It sleeps until it is woken, at most so long.
@@ -88,7 +88,7 @@ struct Waiter {
 
 /// A client in a queue.
 #[derive(Clone, Copy, Debug)]
-struct Entry {
+struct WaiterEntry {
     ticket: u64,
     client: i64,
     /// The position of the queue's name among the client's.
@@ -99,7 +99,7 @@ struct Entry {
 struct Queue {
     wanted: Wanted,
     /// In the order of their tickets.
-    entries: VecDeque<Entry>,
+    entries: VecDeque<WaiterEntry>,
     /// How many clients were served in their turn: ever, and since a try has last found nothing.
     served_count: usize,
     streak_count: usize,
@@ -161,7 +161,7 @@ impl Queues {
             .is_some_and(|it| it.client == client)
     }
 
-    fn join(&mut self, name: &[u8], wanted: &Wanted, entry: Entry) {
+    fn join(&mut self, name: &[u8], wanted: &Wanted, entry: WaiterEntry) {
         if let Some(queue) = self.get(name, wanted) {
             // A client may name a key twice.
             if queue.entries.back().is_none_or(|last| last.ticket != entry.ticket) {
@@ -207,7 +207,7 @@ impl Waiters {
         self.last_ticket += 1;
         let (ticket, poll_at) = (self.last_ticket, now + POLL_EVERY);
         for (index, name) in names.iter().enumerate() {
-            self.queues.join(name, &wanted, Entry { ticket, client, index });
+            self.queues.join(name, &wanted, WaiterEntry { ticket, client, index });
         }
         let (due, trying, poll_count, end, is_blocked) = Default::default();
         let waiter = Waiter {
@@ -238,8 +238,8 @@ impl Waiters {
     }
 
     /// Returns what a client does after a try that has found nothing, or after a sleep.
-    pub(crate) fn step(&mut self, now: Instant, client: i64) -> Step {
-        let Some(waiter) = self.clients.get_mut(&client) else { return Step::End(End::Closed) };
+    pub(crate) fn step(&mut self, now: Instant, client: i64) -> WaitStep {
+        let Some(waiter) = self.clients.get_mut(&client) else { return WaitStep::End(End::Closed) };
         for name in std::mem::take(&mut waiter.trying).keys().filter_map(|at| waiter.names.get(*at))
         {
             if let Some(queue) = self.queues.get(name, &waiter.wanted) {
@@ -248,7 +248,7 @@ impl Waiters {
         }
         let is_over = waiter.ends_at.is_some_and(|at| at <= now);
         if let Some(end) = waiter.end.or(is_over.then_some(End::TimedOut)) {
-            return Step::End(end);
+            return WaitStep::End(end);
         }
         if waiter.poll_at <= now {
             (waiter.poll_at, waiter.poll_count) = (now + POLL_EVERY, waiter.poll_count + 1);
@@ -263,7 +263,9 @@ impl Waiters {
         }
         if waiter.due.is_empty() {
             waiter.is_blocked = true;
-            return Step::Sleep(waiter.poll_at.min(waiter.ends_at.unwrap_or(waiter.poll_at)) - now);
+            return WaitStep::Sleep(
+                waiter.poll_at.min(waiter.ends_at.unwrap_or(waiter.poll_at)) - now,
+            );
         }
         // One transaction may have filled an earlier name too, whose hint is still on its way.
         let last_due = waiter.due.last().copied().unwrap_or(0);
@@ -277,7 +279,7 @@ impl Waiters {
                 waiter.names.get(*index).and_then(|name| self.queues.get(name, &waiter.wanted));
             waiter.trying.insert(*index, queue.map_or(0, |queue| queue.served_count));
         }
-        Step::Try(std::mem::take(&mut waiter.due))
+        WaitStep::Try(std::mem::take(&mut waiter.due))
     }
 
     /// Has a client's next step end its wait. Returns whether it waits.
@@ -325,7 +327,7 @@ mod tests {
     use super::Wanted::{Group, List, SortedSet, Stream};
     use super::*;
 
-    const ASLEEP: Step = Step::Sleep(POLL_EVERY);
+    const ASLEEP: WaitStep = WaitStep::Sleep(POLL_EVERY);
 
     /// Returns clients 1, 2 and so on, which wait for the names of one letter each, and the time.
     fn waiting(all: &[(Wanted, &str)]) -> (Waiters, Instant) {
@@ -349,7 +351,7 @@ mod tests {
         ]);
         assert_eq!(waiters.hint(b"b"), [1, 3, 4, 5]);
         assert_eq!([waiters.hint(b"b"), waiters.hint(b"d")], [[0_i64; 0]; 2]);
-        assert_eq!(waiters.step(now, 1), Step::Try([0, 1].into()), "it prefers its first name");
+        assert_eq!(waiters.step(now, 1), WaitStep::Try([0, 1].into()), "it prefers its first name");
         assert_eq!([waiters.step(now, 1), waiters.step(now, 2)], [ASLEEP; 2]);
         assert_eq!(waiters.blocked_count(), 2);
     }
@@ -403,7 +405,7 @@ mod tests {
         let (mut waiters, now) = waiting(&[(List, "a")]);
         for _ in 0..2 {
             assert_eq!(waiters.hint(b"a"), [1]);
-            assert_eq!(waiters.step(now, 1), Step::Try([0].into()));
+            assert_eq!(waiters.step(now, 1), WaitStep::Try([0].into()));
         }
         assert_eq!(waiters.step(now, 1), ASLEEP);
     }
@@ -412,7 +414,7 @@ mod tests {
     fn only_the_first_of_a_queue_polls_and_it_wakes_the_next_if_it_finds_something() {
         let (mut waiters, now) = waiting(&[(List, "a"), (List, "ab"), (List, "a")]);
         let steps = [1, 2, 3].map(|client| waiters.step(now + POLL_EVERY, client));
-        assert_eq!(steps, [Step::Try([0].into()), Step::Try([1].into()), ASLEEP]);
+        assert_eq!(steps, [WaitStep::Try([0].into()), WaitStep::Try([1].into()), ASLEEP]);
         assert_eq!(waiters.remove(1, Leaving::Unserved), [2]);
     }
 
@@ -428,9 +430,9 @@ mod tests {
     fn a_wait_ends_at_its_time_or_when_it_is_told() {
         let ((mut waiters, now), short) = (waiting(&[(List, "a")]), POLL_EVERY / 4);
         waiters.add(2, (List, vec![b"a".to_vec()]), (now, Some(now + short)));
-        assert_eq!(waiters.step(now, 2), Step::Sleep(short));
-        assert_eq!(waiters.step(now + short, 2), Step::End(End::TimedOut));
+        assert_eq!(waiters.step(now, 2), WaitStep::Sleep(short));
+        assert_eq!(waiters.step(now + short, 2), WaitStep::End(End::TimedOut));
         assert!(waiters.end(1, End::Unblocked) && !waiters.end(3, End::Unblocked));
-        assert_eq!(waiters.step(now, 1), Step::End(End::Unblocked));
+        assert_eq!(waiters.step(now, 1), WaitStep::End(End::Unblocked));
     }
 }

@@ -71,7 +71,7 @@ fn write_number(number: Option<u64>, out: &mut Writer<'_>) {
 /// `CACHE STATUS`: whether eviction is paused, the count of evicted keys, and a row for each pool.
 /// A row has the database or -1 for the cluster, the limit, the policy, the bytes and the keys.
 fn status(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let settings = settings::read(cx.server, call.cx)?;
+    let settings = settings::read(cx.connection, call.cx)?;
     let status = cx.session.shared.cache.status();
     out.array(3);
     out.integer((status.is_paused || settings.paused_until_ms > call.cx.now_ms).into());
@@ -92,7 +92,7 @@ fn status(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
 
 /// `CACHE HOTKEYS`: the server, the database, the key and its share, for each that the user may read.
 fn hot_keys(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let all = cx.server.hot_keys();
+    let all = cx.servers().caches().hot_keys();
     let inquiry = cx.inquiry();
     let shown = all.iter().filter_map(|hot| {
         let (database, key) = names::users_key_in(&hot.name)?;

@@ -3,15 +3,15 @@
 //! | file | what it does |
 //! |---|---|
 //! | `settings` | reads and changes the cluster's settings |
-//! | `board` | what the last round has found, for `INFO` |
+//! | `stats` | what the last round has found, for `INFO` |
 //! | `commands` | `CACHE`, which `kvclient cache` sends |
 //!
-//! **Owns** the board.
+//! **Owns** the statistics of eviction.
 //!
-//! **May call** `connection/` for the session.
+//! **May call** `connection/` for the session. It reaches the server through `host/`.
 
-mod board;
 pub(crate) mod commands;
 pub(crate) mod settings;
+mod stats;
 
-pub use board::{Board, HotKey};
+pub use stats::{EvictionStats, HotKey};

@@ -6,7 +6,7 @@ use eviction::{LEASE, Settings};
 
 use crate::call::{CallContext, Outcome};
 use crate::connection::session::Context;
-use crate::server::Server;
+use crate::host::Connection;
 use crate::system_keys::{self, EVICTION_KEY};
 
 fn parse(value: Option<&[u8]>) -> Outcome<Settings> {
@@ -15,11 +15,11 @@ fn parse(value: Option<&[u8]>) -> Outcome<Settings> {
 }
 
 /// Returns the cluster's present settings.
-pub(crate) fn read(server: &mut dyn Server, cx: CallContext) -> Outcome<Settings> {
+pub(crate) fn read(connection: &mut dyn Connection, cx: CallContext) -> Outcome<Settings> {
     if !cx.has_newer_commands {
         return Ok(Settings::default());
     }
-    parse(system_keys::read(server, cx, EVICTION_KEY)?.as_deref())
+    parse(system_keys::read(connection, cx, EVICTION_KEY)?.as_deref())
 }
 
 /// Changes the settings. When it returns, no server evicts a key that they keep (R93).
@@ -27,7 +27,7 @@ pub(crate) fn change(cx: &mut Context<'_>, change: impl Fn(&mut Settings)) -> Ou
     let call_cx = cx.session.cx;
     call_cx.check_newer_commands()?;
     let (old, new) = system_keys::until_written(|| {
-        let stored = system_keys::read(cx.server, call_cx, EVICTION_KEY)?;
+        let stored = system_keys::read(cx.connection, call_cx, EVICTION_KEY)?;
         let old = parse(stored.as_deref())?;
         let mut new = old.clone();
         change(&mut new);
@@ -36,20 +36,20 @@ pub(crate) fn change(cx: &mut Context<'_>, change: impl Fn(&mut Settings)) -> Ou
         }
         new.revision += 1;
         let pair = [EVICTION_KEY, &new.to_stored()];
-        let is_written = system_keys::write_if(cx.server, call_cx, stored.as_deref(), &[pair])?;
+        let is_written = system_keys::write_if(cx.connection, call_cx, stored.as_deref(), &[pair])?;
         Ok(is_written.then_some((old, new)))
     })?;
     if new != old {
-        cx.server.wake_evictors();
+        cx.servers().caches().wake_evictors();
     }
-    let board = &cx.session.shared.cache;
+    let stats = &cx.session.shared.cache;
     let must_outlast_leases = new.protects_more_than(&old, call_cx.now_ms);
-    cx.server.wait(&mut || {
+    cx.connection.wait(&mut || {
         if must_outlast_leases {
             thread::sleep(LEASE);
         }
         if new != old {
-            board.await_revision(new.revision);
+            stats.await_revision(new.revision);
         }
     });
     Ok(())

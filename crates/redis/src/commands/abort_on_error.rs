@@ -8,7 +8,7 @@ use resp::{Reply, Writer, read_reply};
 
 use crate::call::{Call, Outcome};
 use crate::connection::session::Context;
-use crate::execution::request::Step;
+use crate::execution::request::MultiStep;
 
 /// The error for the command in any other place.
 pub(super) const MISPLACED: &str = "ERR ABORTONERROR must be the first command after MULTI";
@@ -20,8 +20,8 @@ pub(super) fn refuse(_: &Call<'_>, _: &mut Context<'_>, _: &mut Writer<'_>) -> O
 
 /// Checks that a request's reply contains no error, if its `first` step is `ABORTONERROR`. Commands
 /// count from the next step.
-pub(crate) fn check_replies(first: Option<&Step<'_>>, reply: &[u8]) -> Outcome<()> {
-    if !matches!(first, Some(Step::AbortOnError)) {
+pub(crate) fn check_replies(first: Option<&MultiStep<'_>>, reply: &[u8]) -> Outcome<()> {
+    if !matches!(first, Some(MultiStep::AbortOnError)) {
         return Ok(());
     }
     let Ok(Some((Reply::Array(replies), _))) = read_reply(reply) else {

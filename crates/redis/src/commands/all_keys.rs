@@ -17,19 +17,19 @@ use crate::execution::request::{KEY_COUNT_MAX, Request};
 use crate::flag::Flag::{Fast, ReadOnly, Write};
 use crate::flag::{Flag, Group, Origin};
 use crate::glob;
+use crate::host::{CURSOR_END, KeyPage, Retries, Servers};
 use crate::memory_limits::request_len_max;
-use crate::server::{CURSOR_END, KeyPage, Server};
-use crate::survey::Inquiry;
+use crate::queries::Inquiry;
 use crate::table;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("dbsize", 1, &[ReadOnly, Fast], (0, 0, 0), Session(dbsize), Group::Server.since("1.0.0"), "Counts the keys").with(Flag::AllKeys).surveyed(|view, call, keyspace, out| view.dbsize(call, keyspace, out)),
+    command("dbsize", 1, &[ReadOnly, Fast], (0, 0, 0), Session(dbsize), Group::Server.since("1.0.0"), "Counts the keys").with(Flag::AllKeys).query(|view, call, keyspace, out| view.dbsize(call, keyspace, out)),
     command("flushall", -1, &[Write], (0, 0, 0), Session(flushall), Group::Server.since("1.0.0"), "Deletes all keys of all databases").with_all(&[Flag::AllKeys, Flag::AllDatabases]),
     command("flushdb", -1, &[Write], (0, 0, 0), Session(flushdb), Group::Server.since("1.0.0"), "Deletes all keys of the database").with(Flag::AllKeys),
-    command("keys", 2, &[ReadOnly], (0, 0, 0), Session(keys), Group::Generic.since("1.0.0"), "Returns all keys that match a pattern").with_all(&[Flag::AllKeys, Flag::NeedsRead]).surveyed(|view, call, keyspace, out| view.keys(call, keyspace, out)),
-    command("randomkey", 1, &[ReadOnly], (0, 0, 0), Session(randomkey), Group::Generic.since("1.0.0"), "Returns any key").with_all(&[Flag::AllKeys, Flag::NeedsRead]).surveyed(|view, call, keyspace, out| view.randomkey(call, keyspace, out)),
-    command("scan", -2, &[ReadOnly], (0, 0, 0), Session(scan), Group::Generic.since("2.8.0"), "Returns the keys in parts").with_all(&[Flag::AllKeys, Flag::NeedsRead]).surveyed(|view, call, keyspace, out| view.scan(call, keyspace, out)),
+    command("keys", 2, &[ReadOnly], (0, 0, 0), Session(keys), Group::Generic.since("1.0.0"), "Returns all keys that match a pattern").with_all(&[Flag::AllKeys, Flag::NeedsRead]).query(|view, call, keyspace, out| view.keys(call, keyspace, out)),
+    command("randomkey", 1, &[ReadOnly], (0, 0, 0), Session(randomkey), Group::Generic.since("1.0.0"), "Returns any key").with_all(&[Flag::AllKeys, Flag::NeedsRead]).query(|view, call, keyspace, out| view.randomkey(call, keyspace, out)),
+    command("scan", -2, &[ReadOnly], (0, 0, 0), Session(scan), Group::Generic.since("2.8.0"), "Returns the keys in parts").with_all(&[Flag::AllKeys, Flag::NeedsRead]).query(|view, call, keyspace, out| view.scan(call, keyspace, out)),
 ];
 
 /// Writes the clearing of a slot (R50): `clear <its key> <one of 4,096 positions on the ring>`. It is not in the
@@ -78,7 +78,7 @@ pub(crate) fn walk(
 ) -> Outcome<()> {
     cx.check_database(database)?;
     while cursor < CURSOR_END {
-        let mut page = cx.server.keys_from(database, cursor, count)?;
+        let mut page = cx.servers.keys_from(database, cursor, count)?;
         cursor = if page.next == 0 { CURSOR_END } else { page.next };
         let all_count = page.keys.len();
         page.keys.retain(|key| cx.may_read(key));
@@ -102,7 +102,7 @@ pub(crate) fn write_keys(keys: &[impl AsRef<[u8]>], out: &mut Writer<'_>) {
 }
 
 fn dbsize(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    out.integer(count(cx.server.key_count(cx.session.cx.database)?));
+    out.integer(count(cx.servers().key_count(cx.session.cx.database)?));
     Ok(())
 }
 
@@ -147,7 +147,7 @@ fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         if seen_count >= count { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
     if let Some(kind) = kind {
-        keep_type(&mut found, kind, call, &mut cx.inquiry())?;
+        keep_type(&mut found, kind, call, |reads| cx.connection.execute(reads, Retries::Usual))?;
     }
     out.array(2);
     out.bulk(next.to_string());
@@ -160,11 +160,11 @@ pub(crate) fn keep_type(
     keys: &mut Vec<Vec<u8>>,
     kind: &[u8],
     call: &Call<'_>,
-    cx: &mut Inquiry<'_>,
+    execute: impl FnOnce(Vec<Request<'_>>) -> Vec<Vec<u8>>,
 ) -> Outcome<()> {
     let command = table::find(b"type").ok_or(Failure::SYNTAX)?;
     let questions = keys.iter().map(|key| Request::of(Call::of(command, [&**key], call.cx)));
-    let mut replies = cx.server.execute(questions.collect()).into_iter();
+    let mut replies = execute(questions.collect()).into_iter();
     keys.retain(|_| replies.next().is_some_and(|reply| !is_other_type(&reply, kind)));
     Ok(())
 }
@@ -233,11 +233,11 @@ fn flush(call: &Call<'_>, databases: Range<u8>, cx: &mut Context<'_>) -> Outcome
     let mut has_deleted = false;
     let flushed = databases.into_iter().try_for_each(|database| {
         let cleared = CallContext { database, ..call.cx };
-        let Some(slot_count) = cx.server.clearable_slot_count_in(database) else {
+        let Some(slot_count) = cx.servers().clearable_slot_count(database) else {
             return delete_keys(cleared, cx, &mut has_deleted);
         };
         let count_max = if database == 0 { DELETED_COUNT_MAX } else { DELETED_ELSEWHERE_COUNT_MAX };
-        match (database, cx.server.key_count(database)?) {
+        match (database, cx.servers().key_count(database)?) {
             (1.., 0) => Ok(()),
             (_, key_count) if key_count > count_max => {
                 check_replies(&clear_slots(cleared, slot_count, cx), &mut has_deleted)
@@ -267,7 +267,7 @@ fn clear_slots(cleared: CallContext, slot_count: u16, cx: &mut Context<'_>) -> V
     let key = clearing_of(cleared.database);
     let unnamed = CallContext { database: 0, ..cleared };
     let calls = positions.iter().map(|it| Call::of(&CLEAR, [key, it.as_bytes()], unnamed));
-    cx.server.execute(calls.map(Request::of).collect())
+    cx.connection.execute(calls.map(Request::of).collect(), Retries::Usual)
 }
 
 /// Lists the keys, and deletes them.
@@ -281,7 +281,7 @@ fn delete_keys(cleared: CallContext, cx: &mut Context<'_>, has_deleted: &mut boo
             (Vec::new(), affordable_count(PAGE_COUNT, cleared) / stretches.len());
         let mut found_len = 0;
         for stretch in &mut stretches {
-            let page = cx.server.keys_from(cleared.database, stretch.start, count)?;
+            let page = cx.servers().keys_from(cleared.database, stretch.start, count)?;
             stretch.start = if page.next == 0 { CURSOR_END } else { page.next };
             found_len += page.keys.iter().map(Vec::len).sum::<usize>();
             found.push(page.keys);
@@ -293,14 +293,14 @@ fn delete_keys(cleared: CallContext, cx: &mut Context<'_>, has_deleted: &mut boo
         stretches.retain(|stretch| !stretch.is_empty());
         let parts = found
             .iter()
-            .flat_map(|page| by_slot(page, cleared, cx.server))
+            .flat_map(|page| by_slot(page, cleared, cx.servers()))
             .flat_map(|keys| keys.chunks(KEY_COUNT_MAX));
         // A key that is stored may be longer than this server lets clients write.
         let unlimited = CallContext { key_len_max: usize::MAX, ..cleared };
         let deletes = parts
             .map(|keys| Request::of(Call::of(del, keys.iter().map(Vec::as_slice), unlimited)))
             .collect();
-        check_replies(&cx.server.execute(deletes), has_deleted)?;
+        check_replies(&cx.connection.execute(deletes, Retries::Usual), has_deleted)?;
     }
     Ok(())
 }
@@ -320,11 +320,11 @@ fn check_replies(replies: &[Vec<u8>], has_deleted: &mut bool) -> Outcome<()> {
 fn by_slot<'k>(
     mut keys: &'k [Vec<u8>],
     cx: CallContext,
-    server: &dyn Server,
+    servers: &dyn Servers,
 ) -> impl Iterator<Item = &'k [Vec<u8>]> {
     std::iter::from_fn(move || {
-        let slot = server.slot_of(&cx.name(keys.first()?));
-        keys.split_off(..keys.partition_point(|key| server.slot_of(&cx.name(key)) == slot))
+        let slot = servers.slot_of(&cx.name(keys.first()?));
+        keys.split_off(..keys.partition_point(|key| servers.slot_of(&cx.name(key)) == slot))
     })
 }
 

@@ -13,7 +13,7 @@ use crate::connection::session::{Context, ReplyMode};
 use crate::flag::Flag::{Admin, Loading, NoScript, Stale};
 use crate::flag::Group;
 use crate::peers::requests::{CLIENT_KILL, CLIENT_LIST, CLIENT_UNBLOCK};
-use crate::server::Shared;
+use crate::shared::Shared;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -153,7 +153,7 @@ fn unblock(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
     }
     let was_blocked = unblock_here(&cx.session.shared, args)?
         || call.cx.has_peer_questions
-            && cx.server.exchange().sum_of_peers(CLIENT_UNBLOCK, args) > 0;
+            && cx.servers().exchange().sum_of_peers(CLIENT_UNBLOCK, args) > 0;
     out.integer(was_blocked.into());
     Ok(())
 }
@@ -175,7 +175,7 @@ fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     let args = call.args_from(1);
     let mut lines = list_here(&cx.session.shared, args)?;
     if call.cx.has_peer_questions {
-        lines.extend(cx.server.exchange().texts_of_peers(CLIENT_LIST, args));
+        lines.extend(cx.servers().exchange().texts_of_peers(CLIENT_LIST, args));
     }
     out.verbatim(&lines);
     Ok(())
@@ -263,7 +263,7 @@ fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     }
     let mut killed_count = count(found.len());
     if has_target && killed_count == 0 && call.cx.has_peer_questions {
-        killed_count = cx.server.exchange().sum_of_peers(CLIENT_KILL, args);
+        killed_count = cx.servers().exchange().sum_of_peers(CLIENT_KILL, args);
     }
     match killed_count {
         _ if args.len() > 1 => out.integer(killed_count),

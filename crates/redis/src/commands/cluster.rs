@@ -45,11 +45,11 @@ struct Share {
 
 /// Returns the servers that take commands. One that has been replaced is left out, so clients leave it.
 fn shares(cx: &Context<'_>) -> Vec<Share> {
-    let members = cx.server.members();
+    let members = cx.status().members();
     let start = |index: usize| index * HASH_SLOT_COUNT / members.len();
     let shares = members.iter().enumerate().map(|(index, member)| Share {
         id: redis_id(member.id),
-        address: cx.reachable(cx.server.name_of(member).unwrap_or_else(|| member.address.into())),
+        address: cx.reachable(cx.status().name_of(member).unwrap_or_else(|| member.address.into())),
         hash_slots: start(index)..start(index + 1),
     });
     shares.collect()
@@ -76,14 +76,15 @@ fn shards(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
 }
 
 fn nodes(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let own_id = redis_id(cx.server.facts().id);
+    let own_id = redis_id(cx.status().facts().id);
     out.verbatim(&shares(cx).iter().map(|share| node_line(share, &own_id)).collect::<String>());
     Ok(())
 }
 
 /// `CLUSTER INFO`: as large a share of the hash slots has failed as of Ringcask's own slots.
 fn info(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let ((unavailable_count, slot_count), size) = (cx.server.unavailable_slots(), shares(cx).len());
+    let ((unavailable_count, slot_count), size) =
+        (cx.status().unavailable_slots(), shares(cx).len());
     let failed_count = (unavailable_count * HASH_SLOT_COUNT).div_ceil(slot_count.max(1));
     let fields = [
         ("slots_assigned", HASH_SLOT_COUNT),
@@ -100,7 +101,7 @@ fn info(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()>
 }
 
 fn myid(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    out.bulk(redis_id(cx.server.facts().id));
+    out.bulk(redis_id(cx.status().facts().id));
     Ok(())
 }
 

@@ -149,7 +149,7 @@ fn auth(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
 
 /// Logs in. Without users, everybody is the user `default`, with any password.
 fn log_in(
-    Context { session, server }: &mut Context<'_>,
+    Context { session, connection }: &mut Context<'_>,
     user: &[u8],
     password: &[u8],
 ) -> Outcome<()> {
@@ -157,7 +157,7 @@ fn log_in(
         return Ok(());
     }
     let credentials = Credentials::new(String::from_utf8_lossy(user), password);
-    match session.login.log_in(&credentials, &|| server.has_client_ended()) {
+    match session.login.log_in(&credentials, &|| connection.has_client_ended()) {
         Ok(()) => session.registration.change(|info| info.user.clone_from(&credentials.user)),
         Err(LoginError::Unchecked) => {
             // Client libraries connect again after this error, and take most others for a wrong password.

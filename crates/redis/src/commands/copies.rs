@@ -34,7 +34,7 @@ struct Transfer<'n> {
 
 impl Transfer<'_> {
     /// Executes it if the source has a value, and the target may take it. Returns whether that is so.
-    fn run(&self, call: &Call<'_>, keyspace: &mut dyn Keyspace) -> Outcome<bool> {
+    fn run(&self, call: &Call<'_>, keyspace: &mut Keyspace<'_>) -> Outcome<bool> {
         let (Self { from, to, may_replace, is_moved }, now_ms) = (*self, call.cx.now_ms);
         check_name_len(to.len())?;
         if !keyspace.has_value(from, now_ms)? || !may_replace && keyspace.has_value(to, now_ms)? {
@@ -66,15 +66,15 @@ fn rename_key_use(_: &Call<'_>, index: usize) -> KeyUse {
     if index == 0 { KeyUse::Both } else { KeyUse::Write }
 }
 
-fn rename(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn rename(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     rename_if(call, keyspace, true).map(|_| out.simple("OK"))
 }
 
-fn renamenx(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn renamenx(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     rename_if(call, keyspace, false).map(|is_done| out.integer(is_done.into()))
 }
 
-fn rename_if(call: &Call<'_>, keyspace: &mut dyn Keyspace, may_replace: bool) -> Outcome<bool> {
+fn rename_if(call: &Call<'_>, keyspace: &mut Keyspace<'_>, may_replace: bool) -> Outcome<bool> {
     let (from, to) = (&*call.cx.name(call.arg(1)), &*call.cx.name(call.arg(2)));
     if !keyspace.has_value(from, call.cx.now_ms)? {
         return Err("ERR no such key".into());
@@ -82,7 +82,7 @@ fn rename_if(call: &Call<'_>, keyspace: &mut dyn Keyspace, may_replace: bool) ->
     Transfer { from, to, may_replace, is_moved: true }.run(call, keyspace)
 }
 
-fn move_key(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn move_key(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (from, to) = (&*call.cx.name(call.key()), &*names::of_key(call.database(2)?, call.key()));
     if from == to {
         return Err(SAME.into());
@@ -91,7 +91,7 @@ fn move_key(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) 
     transfer.run(call, keyspace).map(|is_done| out.integer(is_done.into()))
 }
 
-fn copy(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn copy(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (mut may_replace, mut database, mut index) = (false, call.cx.database, 3);
     while index < call.args.len() {
         if call.is(index, "replace") {

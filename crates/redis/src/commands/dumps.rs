@@ -74,7 +74,7 @@ impl Options {
     }
 }
 
-fn dump(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn dump(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     match payload::dump(db, call.key())? {
         Some(payload) => out.bulk(payload),
         None => out.null(),
@@ -82,7 +82,7 @@ fn dump(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()>
     Ok(())
 }
 
-fn restore(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn restore(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let options = Options::parse(call)?;
     let name = call.cx.name(call.key());
     let has_value = keyspace.has_value(&name, call.cx.now_ms)?;
@@ -126,7 +126,7 @@ fn read_string(call: &Call<'_>, reader: &mut PayloadReader<'_>) -> Outcome<Vec<u
 
 fn read_collection<'d>(
     call: &Call<'_>,
-    db: &'d Database<'_>,
+    db: &'d Database<'_, '_>,
     kind: Kind,
     reader: &mut PayloadReader<'_>,
 ) -> Outcome<Restored<'d>> {

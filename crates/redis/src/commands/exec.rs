@@ -14,8 +14,9 @@ use super::pubsub;
 use crate::call::{Call, Failure, KnownScript, Outcome, RESULT_GONE};
 use crate::command::Run;
 use crate::connection::session::Context;
-use crate::execution::request::{Step, Transaction};
+use crate::execution::request::{Multi, MultiStep};
 use crate::flag::Flag;
+use crate::host::Retries;
 use crate::pubsub::subscriptions::Subscriptions;
 use crate::script::cache::{NO_SCRIPT, ScriptCache};
 use crate::script::sha1_hex;
@@ -23,7 +24,7 @@ use crate::script::sha1_hex;
 /// A transaction that is being put together.
 #[derive(Default)]
 pub(super) struct Execution {
-    transaction: Transaction<'static>,
+    transaction: Multi<'static>,
     deferred: Vec<Call<'static>>,
     /// It is random, so no other reply contains it.
     placeholder: Option<Vec<u8>>,
@@ -37,7 +38,7 @@ pub(super) struct Execution {
 
 impl Execution {
     pub(super) fn new(watched: Vec<(Vec<u8>, Vec<u8>)>, free_len: usize) -> Self {
-        let transaction = Transaction { watched, steps: Vec::new() };
+        let transaction = Multi { watched, steps: Vec::new() };
         Self { transaction, free_len, ..Self::default() }
     }
 
@@ -46,26 +47,26 @@ impl Execution {
         let mut reply = Vec::new();
         let step = match call.command.run {
             // This step needs a transaction, which a cluster of a lower format level may not have.
-            _ if call.command.is(Flag::ShowsTime) && call.cx.has_collections => Step::Time,
-            _ if call.command.is(Flag::AbortsOnError) => Step::AbortOnError,
-            Run::Session(_) if call.command.is(Flag::AllKeys) => Step::Call(call),
+            _ if call.command.is(Flag::ShowsTime) && call.cx.has_collections => MultiStep::Time,
+            _ if call.command.is(Flag::AbortsOnError) => MultiStep::AbortOnError,
+            Run::Session(_) if call.command.is(Flag::AllKeys) => MultiStep::Call(call),
             Run::Session(_) => self.defer(call),
             Run::Plain(_) => {
-                cx.session.answer(&call, cx.server, &mut reply);
-                Step::Answered(reply)
+                cx.session.answer(&call, cx.connection, &mut reply);
+                MultiStep::Answered(reply)
             }
             _ => match self.attach(&mut call, cx) {
-                Ok(()) => Step::Call(call),
+                Ok(()) => MultiStep::Call(call),
                 Err(Failure(text)) => {
                     Writer::new(&mut reply, call.cx.protocol).error(text.as_bytes());
-                    Step::Answered(reply)
+                    MultiStep::Answered(reply)
                 }
             },
         };
         self.transaction.steps.push(step);
     }
 
-    fn defer(&mut self, call: Call<'static>) -> Step<'static> {
+    fn defer(&mut self, call: Call<'static>) -> MultiStep<'static> {
         if call.command.is(Flag::LoadsScript) {
             self.note_script(Arc::new(KnownScript::new(sha1_hex(call.arg(1)), call.arg(1))));
         } else if call.command.is(Flag::FlushesScripts)
@@ -76,7 +77,7 @@ impl Execution {
         }
         self.deferred.push(call);
         let draw = || format!("+{:032x}\r\n", fastrand::u128(..)).into_bytes();
-        Step::Answered(self.placeholder.get_or_insert_with(draw).clone())
+        MultiStep::Answered(self.placeholder.get_or_insert_with(draw).clone())
     }
 
     fn note_script(&mut self, script: Arc<KnownScript>) {
@@ -88,7 +89,7 @@ impl Execution {
         if !call.command.is(Flag::Function) {
             return self.attach_script(call, &cx.session.shared.scripts);
         }
-        cx.session.attach_library(call, cx.server)?;
+        cx.session.attach_library(call, cx.connection)?;
         self.count_source(call)
     }
 
@@ -128,12 +129,12 @@ impl Execution {
             cx.session.request = Some(request);
             return Ok(());
         };
-        cx.session.track_reads(&request, cx.server);
-        let reply = cx.server.execute(vec![request]).pop().unwrap_or_default();
+        cx.session.track_reads(&request, cx.connection);
+        let reply = cx.connection.execute(vec![request], Retries::Usual).pop().unwrap_or_default();
         let error = reply.strip_prefix(b"-");
         if error.is_some_and(|text| text.starts_with(RESULT_GONE.as_bytes())) {
             for call in &self.deferred {
-                cx.session.answer(call, cx.server, &mut Vec::new());
+                cx.session.answer(call, cx.connection, &mut Vec::new());
             }
         }
         // The reply to a transaction that was aborted or refused has no placeholders.
@@ -144,7 +145,7 @@ impl Execution {
         }
         for (offset, call) in memchr::memmem::find_iter(&reply, &placeholder).zip(&self.deferred) {
             out.raw(reply.get(start..offset).unwrap_or_default());
-            cx.session.answer(call, cx.server, out.buffer());
+            cx.session.answer(call, cx.connection, out.buffer());
             if let Some(subscriptions) = &mut cx.session.subscriptions {
                 out.raw(&subscriptions.take_confirmations());
             }

@@ -5,7 +5,7 @@ use resp::{Writer, parse_integer};
 use crate::call::{Call, Failure, Outcome};
 use crate::command::Run::One;
 use crate::command::{Command, command};
-use crate::execution::change::{Change, Current};
+use crate::execution::change::{Change, PresentValue};
 use crate::flag::Flag::{Fast, ReadOnly, Write};
 use crate::flag::{Flag, Group};
 
@@ -120,17 +120,25 @@ impl Conditions {
     }
 }
 
-fn expire(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn expire(
+    call: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     set_expiry(call, current, ExpiryOption { unit: Unit::Seconds, is_absolute: false }, out)
 }
 
-fn pexpire(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn pexpire(
+    call: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     set_expiry(call, current, ExpiryOption { unit: Unit::Milliseconds, is_absolute: false }, out)
 }
 
 fn expireat(
     call: &Call<'_>,
-    current: Option<Current<'_>>,
+    current: Option<PresentValue<'_>>,
     out: &mut Writer<'_>,
 ) -> Outcome<Change> {
     set_expiry(call, current, ExpiryOption { unit: Unit::Seconds, is_absolute: true }, out)
@@ -138,7 +146,7 @@ fn expireat(
 
 fn pexpireat(
     call: &Call<'_>,
-    current: Option<Current<'_>>,
+    current: Option<PresentValue<'_>>,
     out: &mut Writer<'_>,
 ) -> Outcome<Change> {
     set_expiry(call, current, ExpiryOption { unit: Unit::Milliseconds, is_absolute: true }, out)
@@ -147,7 +155,7 @@ fn pexpireat(
 /// Sets when a key expires. A time that is over deletes the key.
 fn set_expiry(
     call: &Call<'_>,
-    current: Option<Current<'_>>,
+    current: Option<PresentValue<'_>>,
     option: ExpiryOption,
     out: &mut Writer<'_>,
 ) -> Outcome<Change> {
@@ -160,8 +168,9 @@ fn set_expiry(
     let since = if option.is_absolute { 0 } else { now(call) };
     let new = millis.and_then(|millis| millis.checked_add(since));
     let new = new.ok_or_else(|| call.invalid_expiry())?;
-    let old =
-        |current: &Current<'_>| current.key_deadline_ms().and_then(|at| i64::try_from(at).ok());
+    let old = |current: &PresentValue<'_>| {
+        current.key_deadline_ms().and_then(|at| i64::try_from(at).ok())
+    };
     let Some(current) = current.filter(|current| conditions.are_met(old(current), new)) else {
         out.integer(0);
         return Ok(Change::Same);
@@ -173,27 +182,43 @@ fn set_expiry(
     Ok(Change::expiry(current, u64::try_from(new).ok()))
 }
 
-fn persist(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn persist(
+    _: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     let expiring = current.filter(|current| current.key_deadline_ms().is_some());
     out.integer(i64::from(expiring.is_some()));
     Ok(expiring.map_or(Change::Same, |current| Change::expiry(current, None)))
 }
 
-fn ttl(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn ttl(
+    call: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     show_expiry(current, now(call), Unit::Seconds, out)
 }
 
-fn pttl(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn pttl(
+    call: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     show_expiry(current, now(call), Unit::Milliseconds, out)
 }
 
-fn expiretime(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn expiretime(
+    _: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     show_expiry(current, 0, Unit::Seconds, out)
 }
 
 fn pexpiretime(
     _: &Call<'_>,
-    current: Option<Current<'_>>,
+    current: Option<PresentValue<'_>>,
     out: &mut Writer<'_>,
 ) -> Outcome<Change> {
     show_expiry(current, 0, Unit::Milliseconds, out)
@@ -201,7 +226,7 @@ fn pexpiretime(
 
 /// Writes when a key expires, counted from `since`: -1 is never, -2 a key without a value. Seconds are rounded to the nearest.
 fn show_expiry(
-    current: Option<Current<'_>>,
+    current: Option<PresentValue<'_>>,
     since: i64,
     unit: Unit,
     out: &mut Writer<'_>,

@@ -35,7 +35,7 @@ pub(super) static COMMANDS: &[Command] = &[
 ];
 
 /// Stores the fields and values among the arguments, and returns how many fields are new.
-fn put_all(call: &Call<'_>, db: &Database<'_>) -> Outcome<usize> {
+fn put_all(call: &Call<'_>, db: &Database<'_, '_>) -> Outcome<usize> {
     let (pairs, []) = call.args_from(2).as_chunks() else { return Err(call.wrong_arity()) };
     let mut hash = db.open(call.key(), Hash)?;
     let new_count = pairs.iter().filter(|[field, value]| hash.put_member(field, value)).count();
@@ -45,27 +45,27 @@ fn put_all(call: &Call<'_>, db: &Database<'_>) -> Outcome<usize> {
     db.save(hash).map(|()| new_count)
 }
 
-fn hset(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hset(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     put_all(call, db).map(|new_count| out.integer(count(new_count)))
 }
 
-fn hmset(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hmset(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     put_all(call, db).map(|_| out.simple("OK"))
 }
 
-fn hsetnx(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hsetnx(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut hash = db.open(call.key(), Hash)?;
     let is_new = hash.value_of(call.arg(2)).is_none() && hash.put_member(call.arg(2), call.arg(3));
     out.integer(is_new.into());
     db.save(hash)
 }
 
-fn hexists(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hexists(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     out.integer(db.open(call.key(), Hash)?.value_of(call.arg(2)).is_some().into());
     Ok(())
 }
 
-fn hstrlen(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hstrlen(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let value = db.open(call.key(), Hash)?.value_of(call.arg(2));
     out.integer(count(value.map_or(0, |value| value.len())));
     Ok(())
@@ -74,7 +74,7 @@ fn hstrlen(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<
 /// `HGETALL`, `HKEYS` and `HVALS`.
 fn all(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     (has_fields, has_values): (bool, bool),
 ) -> Outcome<()> {
@@ -103,7 +103,7 @@ fn all(
 /// Replaces the number in the field in argument 2, which is 0 if there is none.
 fn update(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     change: impl FnOnce(&[u8]) -> Outcome<String>,
 ) -> Outcome<()> {
     let mut hash = db.open(call.key(), Hash)?;
@@ -112,7 +112,7 @@ fn update(
     db.save(hash)
 }
 
-fn hincrby(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hincrby(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let amount = call.integer(3)?;
     update(call, db, |old| {
         let old = parse_integer(old).ok_or(Failure::from("ERR hash value is not an integer"))?;
@@ -120,7 +120,7 @@ fn hincrby(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<
     })
 }
 
-fn hincrbyfloat(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hincrbyfloat(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     if parse_float(call.arg(3))?.is_infinite() {
         return Err("ERR value is NaN or Infinity".into());
     }

@@ -6,7 +6,7 @@ use crate::call::{Call, Failure, Outcome};
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, KeyUse, command};
 use crate::connection::hits;
-use crate::execution::change::{Change, Current};
+use crate::execution::change::{Change, PresentValue};
 use crate::execution::keyspace::Keyspace;
 use crate::execution::strings::look_at_whole;
 use crate::flag::Flag::{DenyOom, Edits, Fast, NeedsRedis74, ReadOnly, Write};
@@ -27,17 +27,17 @@ struct Stored {
 }
 
 impl Stored {
-    fn of(current: Option<Current<'_>>) -> Outcome<Self> {
+    fn of(current: Option<PresentValue<'_>>) -> Outcome<Self> {
         match current {
             None => Ok(Self { sketch: HyperLogLog::new(), expires_at_ms: None }),
             Some(head) if names::is_head(head.value) => Err(Failure::WRONG_TYPE),
-            Some(Current { value, expires_at_ms }) => {
+            Some(PresentValue { value, expires_at_ms }) => {
                 Ok(Self { sketch: HyperLogLog::parse(value)?, expires_at_ms })
             }
         }
     }
 
-    fn read(call: &Call<'_>, keyspace: &mut dyn Keyspace, key: &[u8]) -> Outcome<Self> {
+    fn read(call: &Call<'_>, keyspace: &mut Keyspace<'_>, key: &[u8]) -> Outcome<Self> {
         let mut stored = Self::of(None);
         look_at_whole(&call.cx, keyspace, key, |current| {
             if call.command.is(ReadOnly) {
@@ -58,7 +58,11 @@ fn encode(call: &Call<'_>, sketch: &HyperLogLog) -> Outcome<Vec<u8>> {
     Ok(value)
 }
 
-fn pfadd(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn pfadd(
+    call: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     let Stored { mut sketch, expires_at_ms } = Stored::of(current)?;
     let mut has_changed = current.is_none();
     for element in call.args_from(2) {
@@ -71,7 +75,7 @@ fn pfadd(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) ->
     Ok(Change::Value { value: encode(call, &sketch)?, expires_at_ms })
 }
 
-fn pfcount(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn pfcount(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let keys = call.args_from(1);
     let mut union = [0; REGISTER_COUNT];
     for key in keys {
@@ -88,7 +92,7 @@ fn pfcount(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -
     Ok(())
 }
 
-fn pfmerge(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn pfmerge(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let Stored { mut sketch, expires_at_ms } = Stored::read(call, keyspace, call.key())?;
     let mut union = [0; REGISTER_COUNT];
     for key in call.args_from(2) {

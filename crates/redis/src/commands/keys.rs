@@ -6,7 +6,7 @@ use resp::{Writer, parse_integer};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, command};
-use crate::execution::change::{Change, Current};
+use crate::execution::change::{Change, PresentValue};
 use crate::execution::keyspace::Keyspace;
 use crate::flag::Flag::{Fast, ReadOnly, Write};
 use crate::flag::{Flag, Group};
@@ -44,17 +44,21 @@ const EMBEDDED_LEN_MAX: usize = 44;
 /// Numbers below this are shared objects in Redis. `OBJECT REFCOUNT` shows it.
 const SHARED_NUMBER_MAX: i64 = 10_000;
 
-fn del(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn del(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
     out.integer(i64::from(current.is_some()));
     Ok(if current.is_some() { Change::Absent } else { Change::Same })
 }
 
-fn exists(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn exists(
+    _: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     out.integer(i64::from(current.is_some()));
     Ok(Change::Same)
 }
 
-fn kind(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn kind(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
     let kind = |value| Head::parse(value).map_or("string", |head| head.names().0);
     out.simple(current.map_or("none", |current| kind(current.value)));
     Ok(Change::Same)
@@ -62,7 +66,7 @@ fn kind(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Out
 
 /// Replies what Redis would say of such a value, or that there is none.
 fn describe(
-    current: Option<Current<'_>>,
+    current: Option<PresentValue<'_>>,
     out: &mut Writer<'_>,
     write: fn(&[u8], &mut Writer<'_>),
 ) -> Outcome<Change> {
@@ -73,7 +77,11 @@ fn describe(
     Ok(Change::Same)
 }
 
-fn encoding(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn encoding(
+    _: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     describe(current, out, |value, out| match Head::parse(value) {
         Some(head) => out.bulk(head.names().1),
         None if parse_integer(value).is_some() => out.bulk("int"),
@@ -82,7 +90,11 @@ fn encoding(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) ->
     })
 }
 
-fn refcount(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn refcount(
+    _: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     describe(current, out, |value, out| {
         let is_shared = parse_integer(value).is_some_and(|it| (0..SHARED_NUMBER_MAX).contains(&it));
         out.integer(if is_shared { i32::MAX.into() } else { 1 });
@@ -100,7 +112,7 @@ struct Coldness {
 }
 
 /// Returns the coldness of the call's key, if that has a value.
-fn coldness(call: &Call<'_>, keyspace: &mut dyn Keyspace) -> Outcome<Option<Coldness>> {
+fn coldness(call: &Call<'_>, keyspace: &mut Keyspace<'_>) -> Outcome<Option<Coldness>> {
     let name = call.cx.name(call.key());
     if !keyspace.has_value(&name, call.cx.now_ms)? {
         return Ok(None);
@@ -109,14 +121,14 @@ fn coldness(call: &Call<'_>, keyspace: &mut dyn Keyspace) -> Outcome<Option<Cold
     if call.cx.has_newer_commands {
         keyspace.inquire(&mut |cx| {
             found.is_counted = cx.shared().cache.rule_of(call.cx.database).policy.counts_uses();
-            found.stored = cx.server.coldness(&name);
+            found.stored = cx.servers.caches().coldness(&name);
             Ok(())
         })?;
     }
     Ok(Some(found))
 }
 
-fn idletime(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn idletime(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     match coldness(call, keyspace)? {
         None => out.null(),
         Some(Coldness { is_counted: false, stored }) => out.integer(stored.unwrap_or(0).into()),
@@ -127,7 +139,7 @@ fn idletime(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) 
     Ok(())
 }
 
-fn freq(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn freq(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     match coldness(call, keyspace)? {
         None => out.null(),
         Some(Coldness { is_counted: true, stored }) => {
@@ -143,7 +155,7 @@ fn freq(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> O
 /// `MEMORY USAGE`: the bytes of the key and its value, with a full leaf for each page of a collection. It needs no `SAMPLES`.
 fn memory_usage(
     call: &Call<'_>,
-    current: Option<Current<'_>>,
+    current: Option<PresentValue<'_>>,
     out: &mut Writer<'_>,
 ) -> Outcome<Change> {
     match call.args_from(2) {
@@ -155,7 +167,7 @@ fn memory_usage(
         }
         _ => return Err(Failure::SYNTAX),
     }
-    let Some(Current { value, .. }) = current else {
+    let Some(PresentValue { value, .. }) = current else {
         out.null();
         return Ok(Change::Same);
     };

@@ -42,7 +42,7 @@ fn common(a: &[u8], b: &[u8]) -> Vec<(usize, usize)> {
     found
 }
 
-fn lcs(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn lcs(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut read = |index| match look_at_string(call, keyspace, call.arg(index), <[u8]>::to_vec) {
         Err(failure) if failure == Failure::WRONG_TYPE => {
             Err("ERR The specified keys must contain string values".into())

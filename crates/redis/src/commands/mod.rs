@@ -3,8 +3,8 @@
 //! **Owns** the arguments, replies and error texts of commands.
 //!
 //! **May call** `types/` for collections, `execution/` for other keys, and `connection/`,
-//! `blocking/`, `cache/`, `events/`, `functions/`, `peers/`, `pubsub/`, `script/`, `survey/` and
-//! `tracking/` for the commands about them.
+//! `blocking/`, `cache/`, `events/`, `functions/`, `peers/`, `pubsub/`, `script/`, `queries/` and
+//! `tracking/` for the commands about them. It reaches the server through `host/`.
 
 pub(crate) mod abort_on_error;
 pub(crate) mod all_keys;

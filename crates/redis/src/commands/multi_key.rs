@@ -14,7 +14,7 @@ use crate::connection::hits;
 use crate::events::letters::GENERIC;
 use crate::events::log::KeyEvents;
 use crate::execution::change::Change;
-use crate::execution::keyspace::{Keyspace, REPLY_LEN_MAX, Use, too_long};
+use crate::execution::keyspace::{Keyspace, MemoryUse, REPLY_LEN_MAX, too_long};
 use crate::execution::strings::look_at_whole;
 use crate::flag::Flag::{DenyOom, Fast, MovableKeys, ReadOnly, Write};
 use crate::flag::{Flag, Group};
@@ -31,7 +31,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("unlink", -2, &[Write, Fast], (1, -1, 1), Keys(del), Group::Generic.since("4.0.0"), "Deletes keys").only_writes().with_all(&[Flag::Blind, Flag::Deletes]).per_key(&keys::UNLINK, Merge::Sum),
 ];
 
-fn mget(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn mget(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let keys = call.args_from(1);
     let begin = out.written_len();
     out.array(keys.len());
@@ -39,7 +39,7 @@ fn mget(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> O
         if out.written_len() > REPLY_LEN_MAX {
             return Err(too_long());
         }
-        keyspace.reserve(Use::Command, out.written_len() - begin)?;
+        keyspace.reserve(MemoryUse::Command, out.written_len() - begin)?;
         look_at_whole(&call.cx, keyspace, key, |current| {
             hits::note(current.is_some());
             match current.filter(|current| !is_head(current.value)) {
@@ -50,13 +50,13 @@ fn mget(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> O
     })
 }
 
-fn mset(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn mset(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     set_all(call, pairs(call)?, keyspace)?;
     out.simple("OK");
     Ok(())
 }
 
-fn msetnx(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn msetnx(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let pairs = pairs(call)?;
     let is_free = count_values(call, keyspace, pairs.iter().filter_map(|pair| pair.first()))? == 0;
     if is_free {
@@ -67,7 +67,7 @@ fn msetnx(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) ->
 }
 
 /// `TOUCH` reads the values, which is what counts as a use (R94).
-fn touch(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn touch(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     for key in call.args_from(1) {
         keyspace.look_at(&call.cx.name(key), &mut |_| Change::Same)?;
     }
@@ -83,7 +83,7 @@ fn counted_pairs(call: &Call<'_>) -> Outcome<Range<usize>> {
 }
 
 /// `MSETEX count key value … [NX | XX] [EX seconds | … | KEEPTTL]`.
-fn msetex(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn msetex(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let positions = counted_pairs(call)?;
     let options = Options::parse(call, positions.end, Verb::SetMany)?;
     let mut expires_at_ms = options.expires_at_ms(call)?;
@@ -138,7 +138,7 @@ fn pairs<'a>(call: &'a Call<'_>) -> Outcome<Vec<&'a [Arg<'a>]>> {
     Ok(args.chunks(2).collect())
 }
 
-fn set_all(call: &Call<'_>, pairs: Vec<&[Arg<'_>]>, keyspace: &mut dyn Keyspace) -> Outcome<()> {
+fn set_all(call: &Call<'_>, pairs: Vec<&[Arg<'_>]>, keyspace: &mut Keyspace<'_>) -> Outcome<()> {
     for pair in pairs {
         let [key, value] = pair else { return Err(Failure::SYNTAX) };
         keyspace.put(&call.cx.name(key), Some((value.to_vec(), None)))?;
@@ -146,7 +146,7 @@ fn set_all(call: &Call<'_>, pairs: Vec<&[Arg<'_>]>, keyspace: &mut dyn Keyspace)
     Ok(())
 }
 
-fn del(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn del(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut deleted_count = 0;
     for key in call.args_from(1) {
         if has_value(call, keyspace, key)? {
@@ -158,14 +158,14 @@ fn del(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Ou
     Ok(())
 }
 
-fn exists(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn exists(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     out.integer(count(count_values(call, keyspace, call.args_from(1).iter())?));
     Ok(())
 }
 
 fn count_values<'a>(
     call: &Call<'_>,
-    keyspace: &mut dyn Keyspace,
+    keyspace: &mut Keyspace<'_>,
     keys: impl Iterator<Item = &'a Arg<'a>>,
 ) -> Outcome<usize> {
     let mut value_count = 0;
@@ -179,6 +179,6 @@ fn count_values<'a>(
     Ok(value_count)
 }
 
-fn has_value(call: &Call<'_>, keyspace: &mut dyn Keyspace, key: &[u8]) -> Outcome<bool> {
+fn has_value(call: &Call<'_>, keyspace: &mut Keyspace<'_>, key: &[u8]) -> Outcome<bool> {
     keyspace.has_value(&call.cx.name(key), call.cx.now_ms)
 }

@@ -6,7 +6,7 @@ use super::strings::parts;
 use crate::call::{Call, Failure, Outcome};
 use crate::command::Run::One;
 use crate::command::{Command, command};
-use crate::execution::change::{Change, Current};
+use crate::execution::change::{Change, PresentValue};
 use crate::flag::Flag::{DenyOom, Fast, Write};
 use crate::flag::Group;
 
@@ -33,24 +33,32 @@ const PLACE_COUNT: u32 = 17;
 /// One, as a decimal with [`PLACE_COUNT`] places.
 const ONE: i128 = 10_i128.pow(PLACE_COUNT);
 
-fn incr(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn incr(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
     add(current, 1, out)
 }
 
-fn decr(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn decr(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
     add(current, -1, out)
 }
 
-fn incrby(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn incrby(
+    call: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     add(current, call.integer(2)?, out)
 }
 
-fn decrby(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn decrby(
+    call: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     let amount = call.integer(2)?.checked_neg();
     add(current, amount.ok_or(Failure::from("ERR decrement would overflow"))?, out)
 }
 
-fn add(current: Option<Current<'_>>, amount: i64, out: &mut Writer<'_>) -> Outcome<Change> {
+fn add(current: Option<PresentValue<'_>>, amount: i64, out: &mut Writer<'_>) -> Outcome<Change> {
     let old = current.map_or(Some(0), |current| parse_integer(current.value));
     let sum = add_integers(old.ok_or(Failure::NOT_AN_INTEGER)?, amount)?;
     out.integer(sum);
@@ -73,7 +81,7 @@ fn decimal(number: i64) -> Vec<u8> {
 
 fn incrbyfloat(
     call: &Call<'_>,
-    current: Option<Current<'_>>,
+    current: Option<PresentValue<'_>>,
     out: &mut Writer<'_>,
 ) -> Outcome<Change> {
     let (old, expires_at_ms) = parts(current);

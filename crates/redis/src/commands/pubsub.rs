@@ -18,7 +18,7 @@ use crate::peers::sentinel::{hears_of_changes, is_for_sentinels};
 use crate::pubsub::envelope::NO_COUNT;
 use crate::pubsub::subscriptions::Kind::{self, Channel, Pattern, Shard};
 use crate::pubsub::subscriptions::{Message, Subscriptions, subscription_len};
-use crate::survey::Inquiry;
+use crate::queries::Inquiry;
 
 /// The flags of commands that change subscriptions.
 const LISTENS: &[Flag] = &[Flag::ForSubscribers];
@@ -27,11 +27,11 @@ const LISTENS: &[Flag] = &[Flag::ForSubscribers];
 pub(super) static COMMANDS: &[Command] = &[
     command("psubscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Pattern)), Group::PubSub.since("2.0.0"), "Listens to the channels that match patterns").with_all(LISTENS),
     command("publish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("2.0.0"), "Sends a message to a channel").publishes(Channel),
-    command("pubsub|channels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, &cx.inquiry(), out, Channel)), Group::PubSub.since("2.8.0"), "Lists the channels that have subscribers").surveyed(|view, call, keyspace, out| view.reply(|call, cx, out| channels(call, cx, out, Channel), call, keyspace, out)),
-    command("pubsub|numpat", 2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numpat(call, &cx.inquiry(), out)), Group::PubSub.since("2.8.0"), "Counts the patterns that have subscribers").surveyed(|view, call, keyspace, out| view.reply(numpat, call, keyspace, out)),
-    command("pubsub|numsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, &cx.inquiry(), out, Channel)), Group::PubSub.since("2.8.0"), "Counts the subscribers of channels").surveyed(|view, call, keyspace, out| view.reply(|call, cx, out| numsub(call, cx, out, Channel), call, keyspace, out)),
-    command("pubsub|shardchannels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, &cx.inquiry(), out, Shard)), Group::PubSub.since("7.0.0"), "Lists the shard channels that have subscribers").surveyed(|view, call, keyspace, out| view.reply(|call, cx, out| channels(call, cx, out, Shard), call, keyspace, out)),
-    command("pubsub|shardnumsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, &cx.inquiry(), out, Shard)), Group::PubSub.since("7.0.0"), "Counts the subscribers of shard channels").surveyed(|view, call, keyspace, out| view.reply(|call, cx, out| numsub(call, cx, out, Shard), call, keyspace, out)),
+    command("pubsub|channels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, &cx.inquiry(), out, Channel)), Group::PubSub.since("2.8.0"), "Lists the channels that have subscribers").query(|view, call, keyspace, out| view.reply(|call, cx, out| channels(call, cx, out, Channel), call, keyspace, out)),
+    command("pubsub|numpat", 2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numpat(call, &cx.inquiry(), out)), Group::PubSub.since("2.8.0"), "Counts the patterns that have subscribers").query(|view, call, keyspace, out| view.reply(numpat, call, keyspace, out)),
+    command("pubsub|numsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, &cx.inquiry(), out, Channel)), Group::PubSub.since("2.8.0"), "Counts the subscribers of channels").query(|view, call, keyspace, out| view.reply(|call, cx, out| numsub(call, cx, out, Channel), call, keyspace, out)),
+    command("pubsub|shardchannels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, &cx.inquiry(), out, Shard)), Group::PubSub.since("7.0.0"), "Lists the shard channels that have subscribers").query(|view, call, keyspace, out| view.reply(|call, cx, out| channels(call, cx, out, Shard), call, keyspace, out)),
+    command("pubsub|shardnumsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, &cx.inquiry(), out, Shard)), Group::PubSub.since("7.0.0"), "Counts the subscribers of shard channels").query(|view, call, keyspace, out| view.reply(|call, cx, out| numsub(call, cx, out, Shard), call, keyspace, out)),
     command("punsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Pattern)), Group::PubSub.since("2.0.0"), "Stops listening to patterns").with_all(LISTENS),
     command("spublish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("7.0.0"), "Sends a message to a shard channel").publishes(Shard),
     command("ssubscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Shard)), Group::PubSub.since("7.0.0"), "Listens to shard channels").with_all(LISTENS),
@@ -79,7 +79,7 @@ impl Call<'_> {
 }
 
 /// `PUBLISH` in a transaction or a script. The message leaves after the commit.
-fn publish(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn publish(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let Some(message) = call.as_message() else { unreachable!("its row has the kind") };
     call.cx.check_channel(message.channel)?;
     keyspace.publish(message, Some(out.written_len()))?;
@@ -94,7 +94,7 @@ fn publish(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -
 
 /// Changes the connection's subscriptions. The confirmations follow its earlier replies.
 pub(super) fn change<T>(cx: &mut Context<'_>, change: impl FnOnce(&mut Subscriptions) -> T) -> T {
-    let (session, outlet) = (&mut *cx.session, cx.server.outlet());
+    let (session, outlet) = (&mut *cx.session, cx.connection.outlet());
     let subscriptions = session.subscriptions.get_or_insert_with(|| {
         let (id, client) =
             (session.registration.info.id, (session.cx.protocol, session.login.clone()));
@@ -134,7 +134,7 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
     }
     if call.cx.has_peer_questions && names.iter().any(|name| hears_of_changes(kind, name)) {
         // Changes are announced from the present master on.
-        cx.server.exchange().look_up_master();
+        cx.servers().exchange().look_up_master();
     }
     let budget = Arc::clone(&cx.session.shared.client_budget);
     change(cx, |own| {
@@ -161,7 +161,7 @@ fn channels(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>, kind: Kind)
         _ => return Err(call.wrong_subcommand()),
     };
     call.cx.check_channel(pattern)?;
-    let mut names = cx.server.exchange().names(kind, pattern);
+    let mut names = cx.servers.exchange().names(kind, pattern);
     names.retain(|name| cx.may_read(name));
     out.array(names.len());
     names.iter().for_each(|name| out.bulk(name));
@@ -170,7 +170,7 @@ fn channels(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>, kind: Kind)
 
 fn numpat(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     call.cx.check_messages()?;
-    out.integer(count(cx.server.exchange().names(Pattern, b"*").len()));
+    out.integer(count(cx.servers.exchange().names(Pattern, b"*").len()));
     Ok(())
 }
 
@@ -180,7 +180,7 @@ fn numsub(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>, kind: Kind) -
     if let Some(login) = cx.login {
         names.iter().try_for_each(|name| check_channel(login, Need::Read(name)))?;
     }
-    write_counts(names, cx.server.exchange().subscriber_counts(kind, names), out);
+    write_counts(names, cx.servers.exchange().subscriber_counts(kind, names), out);
     Ok(())
 }
 

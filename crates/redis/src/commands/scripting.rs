@@ -29,7 +29,7 @@ pub(super) static COMMANDS: &[Command] = &[
 
 pub(crate) fn eval(
     call: &Call<'_>,
-    keyspace: &mut dyn Keyspace,
+    keyspace: &mut Keyspace<'_>,
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     Script::new(call).map(|script| script.run(keyspace, out))
@@ -48,7 +48,7 @@ fn load(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         )
     })?;
     // Clients may use it at another server. One that lacks it asks for the source.
-    cx.server.spread_script(source);
+    cx.servers().spread_script(source);
     out.bulk(sha);
     Ok(())
 }
@@ -75,7 +75,7 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
 pub(crate) fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     call.cx.check_redis_74_commands()?;
     let own_count = kill_long_runs();
-    if cx.server.exchange().sum_of_peers(SCRIPT_KILL, &[]) == 0 && own_count == 0 {
+    if cx.servers().exchange().sum_of_peers(SCRIPT_KILL, &[]) == 0 && own_count == 0 {
         return Err("NOTBUSY No scripts in execution right now.".into());
     }
     out.simple("OK");

@@ -82,7 +82,7 @@ fn known_name<'c>(call: &Call<'_>, cx: &'c Context<'_>) -> Outcome<Option<&'c St
 
 /// A null reply makes clients ask the next Sentinel.
 fn master_address(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    match known_name(call, cx)?.and_then(|_| cx.server.exchange().look_up_master().master) {
+    match known_name(call, cx)?.and_then(|_| cx.servers().exchange().look_up_master().master) {
         Some(master) => {
             let address = cx.reachable(master.addresses.server);
             out.array(2);
@@ -96,7 +96,7 @@ fn master_address(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -
 
 fn master(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let name = known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
-    let master = cx.server.exchange().look_up_master().master;
+    let master = cx.servers().exchange().look_up_master().master;
     let master = master.ok_or("MASTERDOWN this server reaches no server that is ready")?;
     write_fields(master_fields(name, &master, cx), out);
     Ok(())
@@ -104,7 +104,7 @@ fn master(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
 
 fn masters(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     call.cx.check_redis_74_commands()?;
-    let Some(master) = cx.server.exchange().look_up_master().master else {
+    let Some(master) = cx.servers().exchange().look_up_master().master else {
         out.array(0);
         return Ok(());
     };
@@ -119,7 +119,7 @@ fn masters(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
 /// `SENTINEL CKQUORUM`. Any one Sentinel that reaches a ready server can name it.
 fn ckquorum(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
-    let found = cx.server.exchange().look_up_master();
+    let found = cx.servers().exchange().look_up_master();
     let count = found.peers.len() + 1;
     if found.master.is_none() {
         return Err(format!("NOQUORUM {count} usable Sentinels. No server is ready").into());
@@ -131,14 +131,14 @@ fn ckquorum(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outc
 }
 
 fn myid(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let facts = cx.server.facts();
+    let facts = cx.status().facts();
     out.bulk(format!("{:040x}", facts.id ^ u128::from(facts.run_id)));
     Ok(())
 }
 
 /// `INFO` at the port that is only a Sentinel. It tells nothing of the data.
 pub(super) fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let facts = cx.server.facts();
+    let facts = cx.status().facts();
     let mut lines = vec![
         "# Server".to_owned(),
         format!("redis_version:{}", call.cx.redis_version()),
@@ -148,13 +148,13 @@ pub(super) fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) 
         String::new(),
         "# Sentinel".to_owned(),
     ];
-    let found = call.cx.has_peer_questions.then(|| cx.server.exchange().look_up_master());
+    let found = call.cx.has_peer_questions.then(|| cx.servers().exchange().look_up_master());
     let master = found.and_then(|found| found.master);
     let names = master.as_ref().map_or(&[][..], |_| &cx.session.shared.appearance.sentinel_names);
     lines.push(format!("sentinel_masters:{}", names.len()));
     for ((index, name), master) in names.iter().enumerate().zip(master.iter().cycle()) {
         let address = cx.reachable(master.addresses.server.clone());
-        let count = cx.server.peer_count() + 1;
+        let count = cx.status().peer_count() + 1;
         lines.push(format!(
             "master{index}:name={name},status=ok,address={address},slaves=0,sentinels={count}"
         ));
@@ -171,7 +171,7 @@ fn replicas(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outc
 
 fn sentinels(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
-    let mut peers = cx.server.exchange().look_up_master().peers;
+    let mut peers = cx.servers().exchange().look_up_master().peers;
     peers.sort_by_key(|peer| peer.addresses.ip_address);
     out.array(peers.len());
     for peer in peers {
@@ -201,7 +201,7 @@ fn master_fields(name: &str, master: &Candidate, cx: &Context<'_>) -> Fields {
         ("role-reported", "master".to_owned()),
         ("num-slaves", "0".to_owned()),
         // Clients may demand a minimum, so servers that are down count too, as in Redis.
-        ("num-other-sentinels", cx.server.peer_count().to_string()),
+        ("num-other-sentinels", cx.status().peer_count().to_string()),
         ("quorum", "1".to_owned()),
     ]);
     fields

@@ -38,21 +38,21 @@ pub(super) static COMMANDS: &[Command] = &[
     command("sunionstore", -3, &[Write, DenyOom], (1, -1, 1), Collections(|call, db, out| of_sets(call, db, out, (Union, Store))), Group::Set.since("1.0.0"), "Stores the members that any set has").key_use(store_use).stores(),
 ];
 
-fn sadd(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn sadd(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut set = db.open(call.key(), Set)?;
     let added = call.args_from(2).iter().filter(|member| set.put_member(member, &[]));
     out.integer(count(added.count()));
     db.save(set)
 }
 
-fn smembers(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn smembers(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let set = db.open(call.key(), Set)?;
     out.set(set.len());
     set.each_member(ALL, Order::Ascending, |member, _| out.bulk(member));
     Ok(())
 }
 
-fn smove(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn smove(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (mut source, member) = (db.open(call.arg(1), Set)?, call.arg(3));
     if !source.exists() || call.arg(1) == call.arg(2) {
         out.integer(source.value_of(member).is_some().into());

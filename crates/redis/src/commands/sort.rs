@@ -78,15 +78,15 @@ fn target(call: &Call<'_>) -> std::ops::Range<usize> {
 }
 
 /// Finds the values that patterns name.
-struct Lookup<'l, 'k> {
+struct Lookup<'l, 'k, 'r> {
     call: &'l Call<'l>,
-    db: &'l Database<'k>,
+    db: &'l Database<'k, 'r>,
     source: &'l Collection<'l>,
     /// Elements times patterns may be many more than there are arguments or records.
     len: Cell<usize>,
 }
 
-impl Lookup<'_, '_> {
+impl Lookup<'_, '_, '_> {
     /// Returns the element for `#`, a string for `key*`, and a hash's field for `key*->field`.
     fn get(&self, pattern: &[u8], element: &[u8]) -> Outcome<Option<Vec<u8>>> {
         let found = match pattern.iter().position(|byte| *byte == b'*') {
@@ -131,7 +131,7 @@ fn parse_weight(text: &[u8]) -> Outcome<f64> {
 fn ordered(
     source: &Collection<'_>,
     options: &Options<'_>,
-    lookup: &Lookup<'_, '_>,
+    lookup: &Lookup<'_, '_, '_>,
 ) -> Outcome<Vec<Vec<u8>>> {
     let (start, count) = (options.skipped_count, options.count_max.unwrap_or(usize::MAX));
     let read = |range, order| {
@@ -177,7 +177,7 @@ fn ordered(
     Ok(all.into_iter().skip(start).take(count).map(|(_, _, element)| element).collect())
 }
 
-fn sort(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn sort(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let options = Options::parse(call)?;
     let source = db.open_any(call.key(), &[Kind::List, Kind::Set, Kind::SortedSet])?;
     let lookup = Lookup { call, db, source: &source, len: Cell::new(0) };

@@ -10,7 +10,7 @@ use crate::command::Run::One;
 use crate::command::{Command, KeyUse, PutArgs, command};
 use crate::events::letters::GENERIC;
 use crate::events::log::KeyEvents;
-use crate::execution::change::{Change, Current};
+use crate::execution::change::{Change, PresentValue};
 use crate::execution::keyspace::Keyspace;
 use crate::execution::strings::{look_at_whole, on_record};
 use crate::flag::Flag::{DenyOom, Edits, Fast, ReadOnly, Write};
@@ -40,7 +40,7 @@ pub(super) static GET: Command = command("get", 2, &[ReadOnly, Fast], (1, 1, 1),
 
 pub(super) const TOO_LONG: &str = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
 
-fn get(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn get(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
     match current {
         Some(current) => out.bulk(current.value),
         None => out.null(),
@@ -143,7 +143,11 @@ impl<'a> Options<'a> {
     }
 }
 
-fn set(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn set(
+    call: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     let options = Options::parse(call, 3, Verb::Set)?;
     let expires_at_ms = options.expires_at_ms(call)?;
     let is_refused = match options.expected {
@@ -203,7 +207,11 @@ fn expiring_put(
     Some(PutArgs { value_index, expires_at_ms: Some(at_ms), is_relative: !option.is_absolute })
 }
 
-fn setnx(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn setnx(
+    call: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     out.integer(i64::from(current.is_none()));
     Ok(match current {
         Some(_) => Change::Same,
@@ -211,11 +219,11 @@ fn setnx(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) ->
     })
 }
 
-fn setex(call: &Call<'_>, _: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn setex(call: &Call<'_>, _: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
     set_with_expiry(call, Unit::Seconds, out)
 }
 
-fn psetex(call: &Call<'_>, _: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn psetex(call: &Call<'_>, _: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
     set_with_expiry(call, Unit::Milliseconds, out)
 }
 
@@ -226,19 +234,31 @@ fn set_with_expiry(call: &Call<'_>, unit: Unit, out: &mut Writer<'_>) -> Outcome
     Ok(Change::Value { value: call.arg(3).to_vec(), expires_at_ms })
 }
 
-fn getset(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn getset(
+    call: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     get(call, current, out)?;
     Ok(Change::Value { value: call.arg(2).to_vec(), expires_at_ms: None })
 }
 
-fn getdel(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn getdel(
+    call: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     get(call, current, out)?;
     Ok(if current.is_some() { Change::Absent } else { Change::Same })
 }
 
-fn getex(call: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn getex(
+    call: &Call<'_>,
+    current: Option<PresentValue<'_>>,
+    out: &mut Writer<'_>,
+) -> Outcome<Change> {
     let options = Options::parse(call, 2, Verb::Get)?;
-    let Some(current @ Current { value, expires_at_ms: old }) = current else {
+    let Some(current @ PresentValue { value, expires_at_ms: old }) = current else {
         out.null();
         return Ok(Change::Same);
     };
@@ -287,14 +307,14 @@ fn setrange<'c>(
 }
 
 /// Returns the value and its expiry; an empty value if there is none.
-pub(super) fn parts(current: Option<Current<'_>>) -> (&[u8], Option<u64>) {
+pub(super) fn parts(current: Option<PresentValue<'_>>) -> (&[u8], Option<u64>) {
     current.map_or((&[], None), |current| (current.value, current.expires_at_ms))
 }
 
 /// Returns what `look` makes of a key's string, which is empty if the key has no value.
 pub(super) fn look_at_string<T>(
     call: &Call<'_>,
-    keyspace: &mut dyn Keyspace,
+    keyspace: &mut Keyspace<'_>,
     key: &[u8],
     mut look: impl FnMut(&[u8]) -> T,
 ) -> Outcome<T> {

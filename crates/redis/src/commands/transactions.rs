@@ -16,6 +16,7 @@ use crate::execution::keyspace::CHANGES_LEN_MAX;
 use crate::execution::watch;
 use crate::flag::Flag::{AllowBusy, Fast, Loading, NoScript, ReadOnly, SkipSlowlog, Stale};
 use crate::flag::{Flag, Group, Origin};
+use crate::host::Retries;
 use crate::memory_limits::{Claim, ClientBudget};
 
 #[rustfmt::skip]
@@ -119,9 +120,9 @@ impl Queue {
     ) -> Result<(), String> {
         let calls = self.calls.get_or_insert_default();
         let len = CALL_HEAD_LEN + ARG_HEAD_LEN * call.args.len() + call.byte_len();
-        // A survey needs a transaction, which a cluster of a lower format level may not have.
-        let has_survey = call.command.surveyed.is_some() && call.cx.has_collections;
-        if call.command.is(Flag::NoMulti) || call.command.is(Flag::AllKeys) && !has_survey {
+        // A query of all servers needs a transaction, which a cluster of a lower format level may not have.
+        let is_query = call.command.query.is_some() && call.cx.has_collections;
+        if call.command.is(Flag::NoMulti) || call.command.is(Flag::AllKeys) && !is_query {
             return Err(format!("ERR {} is not supported in a transaction", call.command.name));
         }
         if call.command.is(Flag::AbortsOnError) {
@@ -186,7 +187,9 @@ fn watch(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     }
     cx.session.queue.claim_watched(call, &cx.session.shared.client_budget)?;
     let keys = call.args_from(1);
-    let replies = watch::versions_of(keys, call.cx, &mut |requests| cx.server.execute(requests));
+    let replies = watch::versions_of(keys, call.cx, &mut |requests| {
+        cx.connection.execute(requests, Retries::Usual)
+    });
     let mut first_error = None;
     for (key, reply) in keys.iter().zip(replies) {
         let known = cx.session.queue.watched.entry(call.cx.name(key).into_owned()).or_default();

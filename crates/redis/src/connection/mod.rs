@@ -8,7 +8,7 @@
 //! **Owns** each connection's user, database, protocol and queued transaction.
 //!
 //! **May call** `commands/`, `execution/`, `blocking/`, `functions/`, `peers/`, `pubsub/`,
-//! `script/`, `survey/` and `tracking/`.
+//! `script/`, `queries/` and `tracking/`. It reaches the server through `host/`.
 
 mod activity;
 pub(crate) mod clients;

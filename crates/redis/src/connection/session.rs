@@ -14,13 +14,14 @@ use crate::connection::clients::{Endpoints, Registration};
 use crate::connection::monitors::Monitoring;
 use crate::connection::permissions;
 use crate::connection::stats::Meter;
-use crate::execution::request::{Request, Scope, Transaction};
+use crate::execution::request::{Multi, Request, Scope};
 use crate::flag::Flag;
 use crate::functions::CheckedCatalog;
+use crate::host::{Connection, Servers, Status};
 use crate::memory_limits::Claim;
 use crate::peers::address::HostPort;
 use crate::pubsub::subscriptions::{Kind, Subscriptions};
-use crate::server::{Server, Shared};
+use crate::shared::Shared;
 use crate::table;
 use crate::tracking::session::Tracking;
 
@@ -75,10 +76,18 @@ pub struct Session {
 /// What a command about the connection or the server works on.
 pub(crate) struct Context<'a> {
     pub(crate) session: &'a mut Session,
-    pub(crate) server: &'a mut dyn Server,
+    pub(crate) connection: &'a mut dyn Connection,
 }
 
 impl Context<'_> {
+    pub(crate) fn servers(&self) -> &dyn Servers {
+        self.connection.servers()
+    }
+
+    pub(crate) fn status(&self) -> &dyn Status {
+        self.servers().status()
+    }
+
     /// Returns a server's address for this client. A standalone server may listen on 0.0.0.0.
     pub(crate) fn reachable(&self, mut address: HostPort) -> HostPort {
         if address.is_unspecified() {
@@ -141,13 +150,6 @@ impl Session {
         Meter::new(&self.shared, self.registration.info.id)
     }
 
-    /// Notes that all its requests so far are answered, and no longer hold memory.
-    #[doc(hidden)]
-    pub fn note_requests_ended(&mut self) {
-        self.executing.clear();
-        self.checked_catalog = None;
-    }
-
     /// Returns whether the connection must be closed after the last command's reply.
     #[must_use]
     pub fn is_closing(&self) -> bool {
@@ -170,20 +172,6 @@ impl Session {
     #[must_use]
     pub fn is_subscribed(&self) -> bool {
         self.registration.info.is_subscribed()
-    }
-
-    /// Returns whether it tracks keys. Its cache may answer all reads, so it never counts as idle.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_tracking(&self) -> bool {
-        self.tracking.is_some()
-    }
-
-    /// Returns whether it has sent `MONITOR`. It then never counts as idle.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_monitor(&self) -> bool {
-        self.monitoring.is_some()
     }
 
     /// Shows a command to the monitors. Those of a transaction come just before its `EXEC`.
@@ -209,7 +197,7 @@ impl Session {
 
     /// Returns whether its port has the command of this name.
     #[inline]
-    fn offers(&self, name: &[u8]) -> bool {
+    fn has_command(&self, name: &[u8]) -> bool {
         if self.is_sentinel {
             SENTINEL_COMMANDS.iter().any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
         } else {
@@ -235,26 +223,10 @@ impl Session {
         call.as_message().map_or(Ok(()), |message| call.cx.check_channel(message.channel))
     }
 
-    /// Takes a command. Unless it becomes a request, its reply is appended to `out`.
-    pub fn accept<'a>(
-        &mut self,
-        args: Vec<Arg<'a>>,
-        server: &mut dyn Server,
-        out: &mut Vec<u8>,
-    ) -> Accepted<'a> {
-        self.registration.info.activity.note_arrival(self.cx.now_ms);
-        let accepted = self.take_command(args, server, out);
-        self.registration.info.activity.note_queued_count(self.queue.count());
-        if self.tracking.is_some() {
-            self.track(&accepted, server);
-        }
-        accepted
-    }
-
     #[cold]
-    fn track(&mut self, accepted: &Accepted<'_>, server: &dyn Server) {
+    fn track(&mut self, accepted: &Accepted<'_>, connection: &dyn Connection) {
         if let Accepted::Request(request) = accepted {
-            self.track_reads(request, server);
+            self.track_reads(request, connection);
         }
         let answered =
             if let Accepted::Answered(call) = accepted { Some(call.command) } else { None };
@@ -265,14 +237,17 @@ impl Session {
     fn take_command<'a>(
         &mut self,
         args: Vec<Arg<'a>>,
-        server: &mut dyn Server,
+        connection: &mut dyn Connection,
         out: &mut Vec<u8>,
     ) -> Accepted<'a> {
+        // `CLIENT REPLY SKIP` silences exactly the next command.
         self.reply_mode = match self.reply_mode {
             ReplyMode::SkipNext => ReplyMode::SkipThis,
             ReplyMode::SkipThis => ReplyMode::On,
             mode => mode,
         };
+
+        // Find the command, and check that this client may run it now.
         let call = match self.parse(args) {
             Ok(call) => call,
             Err((command, error)) => return self.reject(command, error, out),
@@ -284,8 +259,10 @@ impl Session {
             self.queue.note_refusal(call.command);
             return self.reject(Some(call.command), text.as_bytes().to_vec(), out);
         }
+
+        // After `MULTI`, most commands are queued.
         if !self.queue.takes(call.command) {
-            return self.begin(call, server, out);
+            return self.begin(call, connection, out);
         }
         if let Err(error) = self.queue.push(&call, &self.shared.client_budget) {
             return self.reject(Some(call.command), error.into_bytes(), out);
@@ -309,7 +286,7 @@ impl Session {
     fn begin<'a>(
         &mut self,
         mut call: Call<'a>,
-        server: &mut dyn Server,
+        connection: &mut dyn Connection,
         out: &mut Vec<u8>,
     ) -> Accepted<'a> {
         if self.shared.monitors.has_any() {
@@ -317,8 +294,8 @@ impl Session {
         }
         // With wrong arguments it is an ordinary request, which finds Redis's first error.
         if let Ok(Some(wait)) = call.wait() {
-            self.settle_invalidations(server);
-            return match self.block((&call, wait), server, out) {
+            self.settle_invalidations(connection);
+            return match self.block((&call, wait), connection, out) {
                 Ok(()) => Accepted::Answered(call),
                 Err(failure) => Self::fail(call, failure, out),
             };
@@ -326,12 +303,12 @@ impl Session {
         let request = match call.command.run {
             Run::One(_) => return Accepted::Request(Request::of(call)),
             _ if call.command.publishes.is_some() => return Accepted::Message(call),
-            Run::Keys(_) | Run::Collections(_) => match self.attach_script(&mut call, server) {
+            Run::Keys(_) | Run::Collections(_) => match self.attach_script(&mut call, connection) {
                 Ok(()) => self.request_of(call, None),
                 Err(failure) => return Self::fail(call, failure, out),
             },
             Run::Plain(_) | Run::Session(_) => {
-                self.answer(&call, server, out);
+                self.answer(&call, connection, out);
                 let Some(mut request): Option<Request<'a>> = self.request.take() else {
                     return Accepted::Answered(call);
                 };
@@ -347,9 +324,13 @@ impl Session {
 
     /// Gives a call its script or its library, if it runs one.
     #[inline]
-    fn attach_script(&mut self, call: &mut Call<'_>, server: &mut dyn Server) -> Outcome<()> {
+    fn attach_script(
+        &mut self,
+        call: &mut Call<'_>,
+        connection: &mut dyn Connection,
+    ) -> Outcome<()> {
         if call.command.is(Flag::Function) {
-            self.attach_library(call, server)
+            self.attach_library(call, connection)
         } else {
             self.shared.scripts.attach(call)
         }
@@ -361,14 +342,19 @@ impl Session {
     }
 
     /// Appends the reply to a command that is no function of keys.
-    pub(crate) fn answer(&mut self, call: &Call<'_>, server: &mut dyn Server, out: &mut Vec<u8>) {
+    pub(crate) fn answer(
+        &mut self,
+        call: &Call<'_>,
+        connection: &mut dyn Connection,
+        out: &mut Vec<u8>,
+    ) {
         let begin = out.len();
         let writer = &mut Writer::new(out, self.cx.protocol);
         let answered = match call.command.run {
             Run::Plain(run) if call.command.is(Flag::ShowsTime) => {
                 // The scripts before it in its pipeline must get earlier times.
-                server.settle();
-                run(&call.at(server.take_time()), writer)
+                connection.settle();
+                run(&call.at(connection.take_time()), writer)
             }
             Run::Plain(run) => run(call, writer),
             _ if call.command.is(Flag::Cluster) && !self.shared.appearance.is_cluster_mode => {
@@ -376,9 +362,9 @@ impl Session {
             }
             Run::Session(run) => {
                 if !call.command.is(Flag::NoWait) {
-                    server.settle();
+                    connection.settle();
                 }
-                run(call, &mut Context { session: self, server }, writer)
+                run(call, &mut Context { session: self, connection }, writer)
             }
             Run::One(_) | Run::Keys(_) | Run::Collections(_) => {
                 unreachable!("{} needs keys", call.command.name)
@@ -394,7 +380,7 @@ impl Session {
     pub(crate) fn request_of<'a>(
         &self,
         call: Call<'a>,
-        transaction: Option<Box<Transaction<'a>>>,
+        transaction: Option<Box<Multi<'a>>>,
     ) -> Request<'a> {
         let login = self.login.has_users().then(|| Box::new(self.login.clone()));
         Request::new(call, transaction, Scope::Any(login))
@@ -425,14 +411,14 @@ impl Session {
         let name = args.first().map_or(&[][..], |name| name);
         // The table has subcommands behind a bar, which is no part of a name.
         let found = table::find(name).filter(|found| !found.is(Flag::Sub));
-        let is_offered = self.offers(name);
-        let found = found.filter(|_| is_offered);
+        let has_command = self.has_command(name);
+        let found = found.filter(|_| has_command);
         let is_plain = |found: &&Command| !found.is(Flag::HasSubs);
         if let Some(found) = found.filter(is_plain) {
             self.last_command = Some(found);
             return Ok(found);
         }
-        let error = match (args.get(1), is_offered && table::has_subcommands(name)) {
+        let error = match (args.get(1), has_command && table::has_subcommands(name)) {
             (None, true) => {
                 return found.ok_or_else(|| (None, wrong_arity(&name.to_ascii_lowercase())));
             }
@@ -453,6 +439,43 @@ impl Session {
             _ => unknown_command(args),
         };
         Err((None, error))
+    }
+}
+
+#[doc(hidden)]
+impl Session {
+    /// Notes that all its requests so far are answered, and no longer hold memory.
+    pub fn note_requests_ended(&mut self) {
+        self.executing.clear();
+        self.checked_catalog = None;
+    }
+
+    /// Returns whether it tracks keys. Its cache may answer all reads, so it never counts as idle.
+    #[must_use]
+    pub fn is_tracking(&self) -> bool {
+        self.tracking.is_some()
+    }
+
+    /// Returns whether it has sent `MONITOR`. It then never counts as idle.
+    #[must_use]
+    pub fn is_monitor(&self) -> bool {
+        self.monitoring.is_some()
+    }
+
+    /// Takes a command. Unless it becomes a request, its reply is appended to `out`.
+    pub fn receive<'a>(
+        &mut self,
+        args: Vec<Arg<'a>>,
+        connection: &mut dyn Connection,
+        out: &mut Vec<u8>,
+    ) -> Accepted<'a> {
+        self.registration.info.activity.note_arrival(self.cx.now_ms);
+        let accepted = self.take_command(args, connection, out);
+        self.registration.info.activity.note_queued_count(self.queue.count());
+        if self.tracking.is_some() {
+            self.track(&accepted, connection);
+        }
+        accepted
     }
 }
 

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use crate::call::Call;
 use crate::command::Command;
 use crate::flag::Flag;
-use crate::server::Shared;
+use crate::shared::Shared;
 use crate::table;
 
 /// The time from which a command is slow, and how many are kept. These are Redis's defaults.

@@ -13,7 +13,7 @@ use super::KeyEvent;
 use super::letters::{KEYEVENT, KEYSPACE};
 use crate::glob;
 use crate::pubsub::subscriptions::{Admission, Kind, Message, Subscribers, queue};
-use crate::server::Shared;
+use crate::shared::Shared;
 
 const KEYSPACE_PREFIX: &[u8] = b"__keyspace@";
 const KEYEVENT_PREFIX: &[u8] = b"__keyevent@";

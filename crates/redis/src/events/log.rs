@@ -7,7 +7,7 @@ use super::KeyEvent;
 use super::letters::{self, GENERIC, HASH, NEW};
 use crate::call::Call;
 use crate::command::Run;
-use crate::execution::keyspace::Records;
+use crate::execution::run_records::RunRecords;
 
 /// A request's events become a gap when they take this much memory. No subscriber could take them.
 const LEN_MAX: usize = 64 << 20;
@@ -93,7 +93,7 @@ impl EventLog {
     }
 
     /// Gives the events to the records, which have all changes.
-    pub(crate) fn finish(self, records: &mut dyn Records) {
+    pub(crate) fn finish(self, records: &mut RunRecords<'_>) {
         if self.len > LEN_MAX {
             return records.lose_events();
         }

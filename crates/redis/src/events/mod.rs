@@ -14,14 +14,4 @@ pub(crate) mod channels;
 pub(crate) mod letters;
 pub(crate) mod log;
 
-/// Something that has happened to a key.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug)]
-pub struct KeyEvent<'a> {
-    /// The letter of its class.
-    pub class: u8,
-    /// What has happened, such as `lpush`.
-    pub what: &'a [u8],
-    /// The key's [name](names).
-    pub name: &'a [u8],
-}
+pub use records::KeyEvent;

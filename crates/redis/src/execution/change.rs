@@ -9,14 +9,14 @@ use names::is_head;
 
 /// The present value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Current<'a> {
+pub struct PresentValue<'a> {
     /// The value.
     pub value: &'a [u8],
     /// When it expires, in milliseconds since 1970-01-01 UTC. `None` means never.
     pub expires_at_ms: Option<u64>,
 }
 
-impl<'a> Current<'a> {
+impl<'a> PresentValue<'a> {
     /// Returns the value that a change has written.
     #[inline]
     pub(super) fn of(written: &'a Written) -> Option<Self> {
@@ -30,7 +30,7 @@ impl<'a> Current<'a> {
     }
 }
 
-impl Current<'static> {
+impl PresentValue<'static> {
     /// Stands for a value that was not read, because the command only asks whether there is one.
     pub const UNSEEN: Self = Self { value: &[], expires_at_ms: None };
 }
@@ -48,14 +48,14 @@ pub(crate) enum Change {
         expires_at_ms: Option<u64>,
     },
     /// Changes a part of the present value. Only for a key that has one.
-    Edit(Edit),
+    Edit(ValueEdit),
     /// Nothing was done or replied, because the string lies in pages or must move there (R91).
     NeedsPages,
 }
 
 /// A change to a part of a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Edit {
+pub(crate) struct ValueEdit {
     /// The value's new length. It grows by zeros.
     pub(crate) len: usize,
     /// Where `bytes` go. They end within `len`.
@@ -66,40 +66,50 @@ pub(crate) struct Edit {
 
 impl Change {
     /// Returns the change that writes `bytes` at `offset` and keeps the expiry.
-    pub(crate) fn patch(current: Option<Current<'_>>, offset: usize, bytes: &[u8]) -> Self {
+    pub(crate) fn patch(current: Option<PresentValue<'_>>, offset: usize, bytes: &[u8]) -> Self {
         let end = offset + bytes.len();
-        let Some(Current { value, expires_at_ms }) = current else {
+        let Some(PresentValue { value, expires_at_ms }) = current else {
             let mut value = vec![0; end];
             value.split_at_mut(offset).1.copy_from_slice(bytes);
             return Self::Value { value, expires_at_ms: None };
         };
-        Self::Edit(Edit { len: end.max(value.len()), offset, bytes: bytes.to_vec(), expires_at_ms })
+        Self::Edit(ValueEdit {
+            len: end.max(value.len()),
+            offset,
+            bytes: bytes.to_vec(),
+            expires_at_ms,
+        })
     }
 
     /// Returns the change that gives a value another expiry.
-    pub(crate) fn expiry(current: Current<'_>, expires_at_ms: Option<u64>) -> Self {
+    pub(crate) fn expiry(current: PresentValue<'_>, expires_at_ms: Option<u64>) -> Self {
         if let Some(old) = FieldExpiry::in_head(current.value) {
             let new = FieldExpiry { key_ms: expires_at_ms, ..old };
             let bytes = new.to_bytes();
             let len = current.value.len();
             let offset = len - bytes.len();
-            return Self::Edit(Edit { len, offset, bytes, expires_at_ms: new.record_ms() });
+            return Self::Edit(ValueEdit { len, offset, bytes, expires_at_ms: new.record_ms() });
         }
-        Self::Edit(Edit { len: current.value.len(), offset: 0, bytes: Vec::new(), expires_at_ms })
+        Self::Edit(ValueEdit {
+            len: current.value.len(),
+            offset: 0,
+            bytes: Vec::new(),
+            expires_at_ms,
+        })
     }
 
     /// Returns the change of a whole string as one of its head. Only the expiry may be edited.
-    pub(crate) fn for_head(self, head: Option<Current<'_>>) -> Self {
+    pub(crate) fn for_head(self, head: Option<PresentValue<'_>>) -> Self {
         let (Self::Edit(edit), Some(head)) = (&self, head) else { return self };
         assert!(edit.bytes.is_empty(), "a command that edits bytes has a function for parts");
         Self::expiry(head, edit.expires_at_ms)
     }
 
     /// Returns whether it writes a string that would be taken for the head of a collection (R51).
-    pub(crate) fn makes_a_head(&self, current: Option<Current<'_>>) -> bool {
+    pub(crate) fn makes_a_head(&self, current: Option<PresentValue<'_>>) -> bool {
         match self {
             Self::Value { value, .. } => is_head(value),
-            Self::Edit(Edit { offset, bytes, .. })
+            Self::Edit(ValueEdit { offset, bytes, .. })
                 if *offset < PREFIX.len() && !bytes.is_empty() =>
             {
                 let old = current.map_or(&[][..], |current| current.value);
@@ -112,7 +122,7 @@ impl Change {
     }
 
     /// Returns the same change with the whole new value in place of an edit of `current`.
-    pub(crate) fn into_whole(self, current: Option<Current<'_>>) -> Self {
+    pub(crate) fn into_whole(self, current: Option<PresentValue<'_>>) -> Self {
         let Self::Edit(edit) = self else { return self };
         let mut value = Vec::with_capacity(edit.len);
         value.extend_from_slice(current.map_or(&[], |current| current.value));
@@ -122,7 +132,7 @@ impl Change {
     }
 
     /// Returns what is written to a key that has `current`, if anything.
-    pub(crate) fn into_written(self, current: Option<Current<'_>>) -> Option<Written> {
+    pub(crate) fn into_written(self, current: Option<PresentValue<'_>>) -> Option<Written> {
         match self.into_whole(current) {
             Self::Same => None,
             Self::Absent => Some(None),
@@ -133,7 +143,7 @@ impl Change {
     }
 }
 
-impl Edit {
+impl ValueEdit {
     /// Changes a value in place.
     pub(crate) fn apply(&self, (value, expires_at_ms): &mut (Vec<u8>, Option<u64>)) {
         value.resize(self.len, 0);

@@ -24,7 +24,7 @@ use crate::call::{Call, CallContext, Failure, KnownScript, Outcome};
 use crate::commands::all_keys::CLEAR;
 use crate::commands::members::field_expiry::REMOVE_EXPIRED;
 use crate::commands::transactions::{EXEC, VERSION};
-use crate::execution::request::{KEY_COUNT_MAX, Request, Scope, Step, Transaction};
+use crate::execution::request::{KEY_COUNT_MAX, Multi, MultiStep, Request, Scope};
 use crate::execution::watch::DELETE_EXPIRED;
 use crate::flag::Flag;
 use crate::script::sha1_hex;
@@ -146,9 +146,11 @@ impl<'a> Request<'a> {
         };
         let Some(transaction) = &self.transaction else { return push(&self.call, args) };
         transaction.steps.iter().for_each(|step| match step {
-            Step::Call(call) => push(call, args),
-            Step::Time | Step::AbortOnError => unreachable!("such a transaction is not forwarded"),
-            Step::Answered(reply) => args.extend([number(0), reply[..].into()]),
+            MultiStep::Call(call) => push(call, args),
+            MultiStep::Time | MultiStep::AbortOnError => {
+                unreachable!("such a transaction is not forwarded")
+            }
+            MultiStep::Answered(reply) => args.extend([number(0), reply[..].into()]),
         });
     }
 
@@ -162,33 +164,39 @@ impl<'a> Request<'a> {
             let is_update = !request.is_read();
             return Ok((request, is_update));
         }
+
+        // A transaction begins with its watched keys and their versions.
         let mut args = args.into_iter().skip(2);
         let mut next = || args.next().ok_or(Failure::SYNTAX);
         let count = |arg: Arg<'_>| {
             parse_integer(&arg).and_then(|it| usize::try_from(it).ok()).ok_or(Failure::SYNTAX)
         };
-        let (is_array, mut transaction) = (*next()? == *b"*", Transaction::default());
+        let (is_array, mut transaction) = (*next()? == *b"*", Multi::default());
         for _ in 0..count(next()?)?.min(KEY_COUNT_MAX) {
             let (key, version) = (next()?, next()?);
             transaction
                 .watched
                 .extend((!version.is_empty()).then(|| (key.into_owned(), version.into_owned())));
         }
+
+        // Each step follows its count of arguments. With 0, it is a finished reply.
         while let Ok(word) = next() {
             transaction.steps.push(match count(word)? {
-                0 => Step::Answered(next()?.into_owned()),
-                arg_count => Step::Call(read_call(
+                0 => MultiStep::Answered(next()?.into_owned()),
+                arg_count => MultiStep::Call(read_call(
                     (0..arg_count).map(|_| next()).collect::<Outcome<_>>()?,
                     cx,
                 )?),
             });
         }
+
+        // Without an array as its reply, it is one command that runs as a transaction.
         if is_array {
             let (call, transaction) = (Call::of(&EXEC, [], cx), Some(Box::new(transaction)));
             return Ok((Self::new(call, transaction, Scope::Declared), true));
         }
         match transaction.steps.pop() {
-            Some(Step::Call(call)) => Ok((Self::of(call), true)),
+            Some(MultiStep::Call(call)) => Ok((Self::of(call), true)),
             _ => Err(Failure::SYNTAX),
         }
     }

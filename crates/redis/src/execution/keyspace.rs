@@ -1,25 +1,29 @@
-//! The keys that commands work on: the stored [`Records`], and a [`Keyspace`] with changes on top.
+//! The keys that commands work on: the run's records, under the changes that are not written yet.
+//!
+//! A [`Keyspace`] is the overlay of a run. It reads from the records and collects changes, which the caller then writes
+//! together. Commands that follow see them. A value is copied when it first changes, and edited in
+//! place from then on. After a savepoint the overlay also keeps what it needs to go back.
 
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use budget::{Allowance, Exit};
+use budget::Exit;
+use foldhash::fast::FixedState;
 use hashring::SlotId;
-use names::{Deadlines, PagesId};
+use names::{Name, PagesId, is_page};
+use records::Extent;
 use resp::Writer;
 
-use crate::call::{Call, Failure, Outcome};
-use crate::command::Run;
-use crate::events::KeyEvent;
-use crate::events::log::EventLog;
-use crate::execution::change::{Change, Current, Written};
-use crate::execution::strings::execute_on_pages;
-use crate::flag::Flag;
+use crate::call::{Call, CallContext, Failure, Outcome};
+use crate::events::letters::NEW;
+use crate::events::log::{ChangedKey, EventLog};
+use crate::execution::change::{Change, PresentValue, ValueEdit, Written};
+use crate::execution::guard::Guard;
+use crate::execution::memory::RunMemory;
+use crate::execution::read_cache::ReadCache;
+use crate::peers::receivers::ReceiverCounts;
 use crate::pubsub::envelope::Notice;
 use crate::pubsub::subscriptions::Message;
-use crate::server::Server;
-use crate::survey::Inquiry;
-use crate::types::collection::Database;
+use crate::queries::{Asker, Inquiry, ListedChange, RunView};
 
 /// Longest reply to a request: about this long, since it may end with a large value.
 pub const REPLY_LEN_MAX: usize = 512 << 20;
@@ -29,7 +33,7 @@ pub(crate) const CHANGES_LEN_MAX: usize = 512 << 20;
 
 /// What a request needs memory for, besides its changes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Use {
+pub(crate) enum MemoryUse {
     /// The replies of the commands and scripts that have ended. No other runs now.
     Reply,
     /// The heap of the running script, between two of its commands.
@@ -38,392 +42,555 @@ pub(crate) enum Use {
     Command,
 }
 
-/// The newest record of a key.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Version {
-    /// It rises with each write of the key. It is 0 if the key has no record.
-    pub number: u64,
-    /// Whether it is a value that has not expired.
-    pub is_live: bool,
-}
-
-/// The stored records, which nobody else changes while a request runs. Any error ends the run.
-pub trait Records {
-    /// Gives a key's value to `look`.
-    ///
-    /// # Errors
-    /// It cannot be read.
-    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()>;
-
-    /// Does the same, but may give the [outline](names::outlined_len) of a long string.
-    ///
-    /// # Errors
-    /// It cannot be read.
-    #[doc(hidden)]
-    fn read_outline(
-        &mut self,
-        key: &[u8],
-        look: &mut dyn FnMut(Option<Current<'_>>),
-    ) -> Outcome<()> {
-        self.read(key, look)
-    }
-
-    /// Returns a key's newest record, without its value.
-    ///
-    /// # Errors
-    /// It cannot be read.
-    fn version(&mut self, key: &[u8], now_ms: u64) -> Outcome<Version>;
-
-    /// Takes a change. It is called when the request has run, at most once for each key.
-    fn write(&mut self, key: &[u8], written: Written);
-
-    /// Says that the changes work a backlog off, so that a full disk takes them (R65).
-    #[doc(hidden)]
-    fn mark_as_drain(&mut self) {}
-
-    /// Returns whether a database has reached its limit, and cannot evict (R93).
-    #[doc(hidden)]
-    fn is_over_limit(&self, _database: u8) -> bool {
-        false
-    }
-
-    /// Returns whether keyspace notifications are on.
-    #[doc(hidden)]
-    fn wants_events(&self) -> bool {
-        false
-    }
-
-    /// Returns whether they are for the class with this letter.
-    #[doc(hidden)]
-    fn wants_class(&self, _class: u8) -> bool {
-        self.wants_events()
-    }
-
-    /// Takes the next event of the changes.
-    #[doc(hidden)]
-    fn announce(&mut self, _event: KeyEvent<'_>) {}
-
-    /// Says that the changes have too many events to announce.
-    #[doc(hidden)]
-    fn lose_events(&mut self) {}
-
-    /// Returns a version that every later write of the key will exceed, although it has no value now.
-    fn mark(&self, _key: &[u8]) -> u64 {
-        0
-    }
-
-    /// Returns the deadlines of a key's stored value, even if they have passed.
-    ///
-    /// # Errors
-    /// It cannot be read.
-    #[doc(hidden)]
-    fn deadlines(&mut self, _key: &[u8]) -> Outcome<Deadlines> {
-        Ok(Deadlines::default())
-    }
-
-    /// Returns whether a value with this deadline may be deleted for good.
-    #[doc(hidden)]
-    fn may_delete_expired(&self, _expires_at_ms: u64) -> bool {
-        false
-    }
-
-    /// Returns the slot of a key.
-    #[doc(hidden)]
-    fn slot_of(&self, key: &[u8]) -> SlotId {
-        names::token_of(key).slot()
-    }
-
-    /// Says that these pages will probably be read next, in this order.
-    #[doc(hidden)]
-    fn read_ahead(&mut self, _id: PagesId, _numbers: &[u64]) {}
-
-    /// Says that the request now needs `len` bytes of memory in all.
-    ///
-    /// # Errors
-    /// The memory is not free.
-    #[doc(hidden)]
-    fn reserve(&mut self, _len: usize) -> Outcome<()> {
-        Ok(())
-    }
-
-    /// Says that the request cannot end here: it needs more time, or its client's own server. Returns
-    /// whether it will get that. This run then counts for nothing.
-    fn leave(&mut self) -> bool {
-        false
-    }
-
-    /// Does the same, and says why.
-    #[doc(hidden)]
-    fn exit(&mut self, _why: Exit) -> bool {
-        self.leave()
-    }
-
-    /// Returns what the run may spend.
-    #[doc(hidden)]
-    fn allowance(&self) -> &Allowance {
-        &Allowance::NOT_LONG
-    }
-
-    /// Notes the processor time that the run's scripts have taken.
-    #[doc(hidden)]
-    fn note_script_time(&mut self, _time: Duration) {}
-
-    /// Gives the client's server to `ask`, which may wait for other servers (R88). Records that
-    /// belong to no server do not call it.
-    ///
-    /// # Errors
-    /// This run may not wait, and counts for nothing.
-    #[doc(hidden)]
-    fn ask_servers(&mut self, _why: Exit, _ask: &mut dyn FnMut(&mut dyn Server)) -> Outcome<()> {
-        Ok(())
-    }
-
-    /// Returns when the run's batch got its locks. What was counted since then is recent enough.
-    #[doc(hidden)]
-    fn locked_at(&self) -> Option<Instant> {
-        None
-    }
-
-    /// Returns what blocked clients want of a key (R90).
-    #[doc(hidden)]
-    fn awaited(&self, _key: &[u8]) -> Vec<Arc<[u8]>> {
-        Vec::new()
-    }
-}
-
 /// A question for all servers.
-pub(crate) type Ask<'q> = &'q mut dyn FnMut(&mut Inquiry<'_>) -> Outcome<()>;
+pub(crate) type AskServers<'q> = &'q mut dyn FnMut(&mut Inquiry<'_>) -> Outcome<()>;
 
 /// A look at the present value of a key.
-pub(crate) type Look<'l> = &'l mut dyn FnMut(Option<Current<'_>>) -> Change;
-
-/// Keys that a command can read and change, by their [names].
-pub(crate) trait Keyspace {
-    /// Gives a key's value to `look`, which returns the key's change.
-    fn look_at(&mut self, key: &[u8], look: Look<'_>) -> Outcome<()>;
-
-    /// Gives a key's value to `look`, or only the [outline](names::outlined_len) of a long string.
-    fn read_outline(
-        &mut self,
-        key: &[u8],
-        look: &mut dyn FnMut(Option<Current<'_>>),
-    ) -> Outcome<()>;
-
-    /// Gives a page's bytes to `look`, if there is such a page.
-    fn read_page(&mut self, name: &[u8], look: &mut dyn FnMut(&[u8])) -> Outcome<()>;
-
-    /// Returns whether a key has a value, without reading it.
-    fn has_value(&mut self, key: &[u8], now_ms: u64) -> Outcome<bool>;
-
-    /// Replaces or deletes a key's value, without reading it.
-    fn put(&mut self, key: &[u8], written: Written) -> Outcome<()>;
-
-    /// Moves the value of `from`, with its expiry, to another key.
-    fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()>;
-
-    /// Returns an id for pages of the collection `owner`, which no record has yet.
-    fn new_pages_id(&mut self, owner: &[u8]) -> PagesId;
-
-    /// Says that these pages will probably be read next, in this order.
-    fn read_ahead(&mut self, id: PagesId, numbers: &[u64]);
-
-    /// Says that `len` bytes of a string in pages are about to be read or written. They count like
-    /// pages that are read, zeros too, so it fails if the run must leave its way (R53).
-    fn expect_string(&mut self, len: usize) -> Outcome<()>;
-
-    /// Says how much memory a part of the request needs now. It fails if the request is refused as
-    /// a whole, for this reason or an earlier one.
-    fn reserve(&mut self, part: Use, len: usize) -> Outcome<()>;
-
-    /// Returns the run's events, if keyspace notifications are on.
-    fn event_log(&mut self) -> Option<&mut EventLog>;
-
-    /// Adds a notice. It is undone like a change.
-    fn emit(&mut self, notice: Notice);
-
-    /// Adds the notice of a message. The reply has its number of receivers at `count_offset`.
-    fn publish(&mut self, message: Message<'_>, count_offset: Option<usize>) -> Outcome<()>;
-
-    /// Checks that a script may give a command.
-    fn admit(&self, _call: &Call<'_>) -> Outcome<()> {
-        Ok(())
-    }
-
-    /// Executes a command about all servers, from the request's [survey](crate::survey).
-    fn survey(&mut self, call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()>;
-
-    /// Waits while `ask` fetches answers for that survey. A failure refuses the whole request.
-    fn inquire(&mut self, ask: Ask<'_>) -> Outcome<()>;
-
-    /// Returns how many subscribers of all servers a message will reach.
-    fn receiver_count(&mut self, message: Message<'_>) -> Outcome<i64>;
-
-    /// Takes a command's error. Some refuse the whole request, even if a script catches them.
-    fn note_failure(&mut self, failure: &Failure);
-
-    /// Marks the present state, so that the changes that follow can be undone. Marks do not nest.
-    fn set_savepoint(&mut self);
-
-    /// Keeps or undoes the changes since the savepoint.
-    fn end_savepoint(&mut self, is_undone: bool);
-}
+pub(crate) type LookAndChange<'l> = &'l mut dyn FnMut(Option<PresentValue<'_>>) -> Change;
 
 /// Returns the error for a reply that is too long.
 pub(crate) fn too_long() -> Failure {
     format!("ERR a reply has at most {REPLY_LEN_MAX} bytes").into()
 }
 
-/// A keyspace that refuses a key if `check` does, and a script's command if `admit` does.
-pub(crate) struct Guarded<'a, C> {
-    pub(crate) keyspace: &'a mut dyn Keyspace,
-    pub(crate) check: C,
-    pub(crate) admit: &'a dyn Fn(&Call<'_>) -> Outcome<()>,
+/// What a change takes besides its key and value.
+const CHANGE_HEAD_LEN: usize = 64;
+
+const NO_SERVERS: &str = "ERR there are no servers to ask";
+
+/// Keys that a command can read and change, by their [names].
+pub(crate) struct Keyspace<'a> {
+    pub(super) source: ReadCache<'a>,
+    pub(super) changes: BTreeMap<Name, Written>,
+    /// Bytes of the changes, and the most that they may have.
+    pub(super) len: usize,
+    pub(super) len_max: usize,
+    /// Beyond these bytes, a script or a command of several records asks to leave its way.
+    changes_len_max: usize,
+    /// Most bytes of one slot's changes that are not staged.
+    pub(super) slot_len_max: usize,
+    /// Bytes of the changes in each slot, without pages. It is made when a slot may have too many.
+    slot_lens: Option<BTreeMap<SlotId, usize>>,
+    /// The ids of pages that this request has made.
+    pub(super) new_ids: HashSet<PagesId, FixedState>,
+    /// Bytes of strings in pages that the request has read and written.
+    strings_len: usize,
+    memory: RunMemory,
+    notices: Vec<Notice>,
+    /// The events so far, if notifications are on, and the time by which a key counts as new.
+    pub(super) event_log: Option<Box<EventLog>>,
+    pub(super) now_ms: u64,
+    savepoint: Option<Savepoint>,
+    /// Why none of the changes may be written.
+    pub(crate) refusal: Option<Failure>,
+    /// What the running script may use.
+    pub(crate) guard: Guard<'a>,
+    pub(super) asker: Option<Asker<'a>>,
+    receiver_counts: Option<Box<ReceiverCounts>>,
+    /// The run's view of all keys once it has listed some, and the changed keys that the view lacks.
+    view: Option<Box<RunView<'a>>>,
+    unreported: BTreeSet<Vec<u8>>,
 }
 
-impl<C: Fn(&[u8]) -> Outcome<()>> Keyspace for Guarded<'_, C> {
-    fn look_at(&mut self, key: &[u8], look: Look<'_>) -> Outcome<()> {
-        (self.check)(key)?;
-        self.keyspace.look_at(key, look)
+/// The way back to an earlier state of the changes.
+#[derive(Debug)]
+struct Savepoint {
+    len: usize,
+    notice_count: usize,
+    event_count: usize,
+    /// Bytes of the changes that were changed again. The way back keeps at most these.
+    replaced_len: usize,
+    undos: BTreeMap<Vec<u8>, Undo>,
+}
+
+/// The way back for one key: restore `replaced`, then apply `edits` from the last to the first.
+#[derive(Debug, Default)]
+struct Undo {
+    /// The key's entry in the changes, if any, when it was first replaced as a whole.
+    replaced: Option<Option<Written>>,
+    /// The inverses of the edits before that, and their bytes.
+    edits: Vec<ValueEdit>,
+    edits_len: usize,
+}
+
+pub(super) fn change_len(key: &[u8], written: &Written) -> usize {
+    CHANGE_HEAD_LEN + key.len() + written.as_ref().map_or(0, |(value, _)| value.len())
+}
+
+/// Returns what must be noted about a change to `key`, unless its way back is complete.
+fn open_undo<'s>(savepoint: &'s mut Option<Savepoint>, key: &[u8]) -> Option<&'s mut Undo> {
+    // The way back to no changes needs no notes.
+    let undo = savepoint.as_mut().filter(|it| it.len > 0)?.undos.entry(key.to_vec()).or_default();
+    undo.replaced.is_none().then_some(undo)
+}
+
+impl<'a> Keyspace<'a> {
+    /// Returns present values, of which changes of up to `len_max` bytes are collected.
+    pub(crate) fn new(source: ReadCache<'a>, len_max: usize) -> Self {
+        Self {
+            changes_len_max: source.records.stored.allowance().changes_len,
+            source,
+            changes: BTreeMap::new(),
+            len: 0,
+            len_max,
+            slot_len_max: usize::MAX,
+            slot_lens: None,
+            new_ids: HashSet::default(),
+            strings_len: 0,
+            memory: RunMemory::default(),
+            notices: Vec::new(),
+            event_log: None,
+            now_ms: 0,
+            savepoint: None,
+            refusal: None,
+            guard: Guard::default(),
+            asker: None,
+            receiver_counts: None,
+            view: None,
+            unreported: BTreeSet::new(),
+        }
     }
 
-    fn read_outline(
+    /// Gives the changes and their events to the records, and returns the notices.
+    pub(super) fn write(&mut self, cx: CallContext) -> Outcome<Vec<Notice>> {
+        // Copying a collection to fit a limit is nothing that others must hear of.
+        let notices = std::mem::take(&mut self.notices);
+        let event_log = self.event_log.take();
+        self.reduce_page_changes(cx)?;
+        for (key, written) in &mut self.changes {
+            self.source.records.write(key, written.take());
+        }
+        if let Some(log) = event_log {
+            log.finish(&mut self.source.records);
+        }
+        Ok(notices)
+    }
+
+    /// Returns the bytes of a key's change.
+    #[inline]
+    fn len_of(&self, key: &[u8]) -> usize {
+        self.changes.get(key).map_or(0, |written| change_len(key, written))
+    }
+
+    /// Counts `new_len` bytes in place of `old_len`, if they fit.
+    fn recount(&mut self, old_len: usize, new_len: usize) -> Outcome<()> {
+        let len = self.len - old_len + new_len;
+        if len > self.len_max {
+            // A script that went on could leave half of a tree's change.
+            return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
+        }
+        let is_long = self.savepoint.is_some() && len - new_len > self.changes_len_max;
+        if is_long {
+            if self.source.records.stored.exit(Exit::Size) {
+                // This only ends the run, which counts for nothing.
+                return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
+            }
+            self.changes_len_max = usize::MAX;
+        }
+        if let Some(savepoint) = &mut self.savepoint {
+            savepoint.replaced_len = savepoint.len.min(savepoint.replaced_len + old_len);
+        }
+        self.reserve_with(len)?;
+        self.len = len;
+        Ok(())
+    }
+
+    /// Refuses the whole request if this is an error.
+    #[inline]
+    fn or_refuse<T>(&mut self, outcome: Outcome<T>) -> Outcome<T> {
+        outcome.inspect_err(|failure| _ = self.refusal.get_or_insert_with(|| failure.clone()))
+    }
+
+    /// Reserves all memory of the run, with changes of this length.
+    #[inline]
+    fn reserve_with(&mut self, changes_len: usize) -> Outcome<()> {
+        let undo_len = self.savepoint.as_ref().map_or(0, |savepoint| savepoint.replaced_len);
+        let len = changes_len + undo_len + self.source.memory_len();
+        let reserved = self.memory.reserve(len, self.source.records.stored);
+        self.or_refuse(reserved)
+    }
+
+    /// Counts a key's change in its slot, after it has replaced one of `old_len` bytes.
+    #[inline]
+    fn recount_slot(&mut self, key: &[u8], old_len: usize) {
+        if self.slot_lens.is_none() && self.len <= self.slot_len_max || is_page(key) {
+            return;
+        }
+        let new_len = self.len_of(key);
+        let records = &self.source.records;
+        let lens = self.slot_lens.get_or_insert_with(|| {
+            let mut lens = BTreeMap::new();
+            for (name, written) in self.changes.iter().filter(|(name, _)| !is_page(name)) {
+                let len = if **name == *key { old_len } else { change_len(name, written) };
+                *lens.entry(records.stored.slot_of(name)).or_default() += len;
+            }
+            lens
+        });
+        let len = lens.entry(records.stored.slot_of(key)).or_default();
+        *len = *len + new_len - old_len;
+    }
+
+    /// Refuses the request if a key's slot has too many changes that cannot be staged. A single
+    /// change may be as large as a value.
+    #[inline]
+    fn check_slot(&mut self, key: &[u8]) -> Outcome<()> {
+        let Some(lens) = self.slot_lens.as_ref().filter(|_| !is_page(key)) else { return Ok(()) };
+        let len = lens.get(&self.source.records.stored.slot_of(key)).copied().unwrap_or(0);
+        if len > self.slot_len_max && len > self.len_of(key) {
+            return self.or_refuse(Err(Failure::TOO_MANY_BYTES_IN_SLOT));
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn note_change(&mut self, key: &[u8]) {
+        if self.view.is_some() && !is_page(key) {
+            self.unreported.insert(key.to_vec());
+        }
+    }
+
+    /// Returns whether a key that is about to get a value must be announced as new.
+    #[inline]
+    fn is_new(&mut self, key: &[u8]) -> Outcome<bool> {
+        if self.event_log.is_none() || is_page(key) || !self.source.records.wants_class(NEW) {
+            return Ok(false);
+        }
+        Ok(!self.is_live(key, self.now_ms)?)
+    }
+
+    /// Tells the event log of a key's change.
+    #[inline]
+    fn log_change(&mut self, key: &[u8], is_new: bool) {
+        let Some(log) = self.event_log.as_mut().filter(|_| !is_page(key)) else { return };
+        let written = self.changes.get(key).and_then(Option::as_ref);
+        log.note_change(ChangedKey {
+            name: key.to_vec(),
+            is_new,
+            is_gone: written.is_none(),
+            has_expiry: written.is_some_and(|(_, expires_at_ms)| expires_at_ms.is_some()),
+            side_event: None,
+            has_expired_fields: false,
+        });
+    }
+
+    /// Tells the view of the keys that have changed since the last call.
+    fn report_changes(&mut self, view: &mut RunView<'_>, now_ms: u64) -> Outcome<()> {
+        while let Some(name) = self.unreported.pop_first() {
+            let version = self.source.records.version(&name, now_ms);
+            let was_live = self.or_refuse(version)?.is_live;
+            let is_live = self.is_live(&name, now_ms)?;
+            view.note_change(&ListedChange { name, was_live, is_live });
+        }
+        Ok(())
+    }
+
+    /// Takes a key's change out. There must be no savepoint.
+    pub(super) fn forget(&mut self, key: &[u8]) {
+        self.len -= self.changes.remove(key).map_or(0, |written| change_len(key, &written));
+    }
+
+    fn is_live(&mut self, key: &[u8], now_ms: u64) -> Outcome<bool> {
+        match self.changes.get(key) {
+            Some(written) => {
+                Ok(written.as_ref().is_some_and(|(_, end)| end.is_none_or(|end| end > now_ms)))
+            }
+            None => {
+                let version = self.source.records.version(key, now_ms);
+                Ok(self.or_refuse(version)?.is_live)
+            }
+        }
+    }
+
+    #[inline]
+    fn store(&mut self, key: &[u8], written: Written) -> Outcome<()> {
+        self.recount(self.len_of(key), change_len(key, &written))?;
+        self.replace(key, written)
+    }
+
+    fn replace(&mut self, key: &[u8], written: Written) -> Outcome<()> {
+        self.note_change(key);
+        let is_new = written.is_some() && self.is_new(key)?;
+        let old = self.changes.insert(Name::from_slice(key), written);
+        self.log_change(key, is_new);
+        self.recount_slot(key, old.as_ref().map_or(0, |old| change_len(key, old)));
+        if let Some(undo) = open_undo(&mut self.savepoint, key) {
+            undo.replaced = Some(old);
+        }
+        self.check_slot(key)
+    }
+
+    /// Edits a value that has changed before.
+    fn edit(&mut self, key: &[u8], edit: &ValueEdit) -> Outcome<()> {
+        let old_len = self.len_of(key);
+        self.recount(old_len, change_len(key, &None) + edit.len)?;
+        self.note_change(key);
+        let Some(Some(written)) = self.changes.get_mut(key) else {
+            unreachable!("only a present value is edited")
+        };
+        match open_undo(&mut self.savepoint, key) {
+            // The way back must not grow much larger than the value.
+            Some(undo) if undo.edits_len > written.0.len() => {
+                undo.replaced = Some(Some(Some(written.clone())));
+            }
+            Some(undo) => {
+                undo.edits.push(edit.inverse(written));
+                undo.edits_len += CHANGE_HEAD_LEN + edit.bytes.len();
+            }
+            None => {}
+        }
+        edit.apply(written);
+        let is_new = false;
+        self.log_change(key, is_new);
+        self.recount_slot(key, old_len);
+        self.check_slot(key)
+    }
+}
+
+/// What commands use.
+impl Keyspace<'_> {
+    /// Gives a key's value to `look`, which returns the key's change.
+    pub(crate) fn look_at(&mut self, key: &[u8], look: LookAndChange<'_>) -> Outcome<()> {
+        self.guard.check_key(key)?;
+        let mut change = Change::Same;
+        match self.changes.get(key) {
+            Some(written) => change = look(PresentValue::of(written)),
+            None => {
+                let look = &mut |current: Option<PresentValue<'_>>| {
+                    change = look(current).into_whole(current)
+                };
+                let read = self.source.read(key, Extent::Whole, look);
+                self.or_refuse(read)?;
+            }
+        }
+        let written = match change {
+            Change::Same => return Ok(()),
+            Change::Edit(edit) => return self.edit(key, &edit),
+            Change::Value { value, expires_at_ms } => Some((value, expires_at_ms)),
+            Change::Absent => None,
+            Change::NeedsPages => unreachable!("the command runs again"),
+        };
+        self.store(key, written)
+    }
+
+    /// Gives a key's value to `look`, or only the [outline](names::outlined_len) of a long string.
+    pub(crate) fn read_outline(
         &mut self,
         key: &[u8],
-        look: &mut dyn FnMut(Option<Current<'_>>),
+        look: &mut dyn FnMut(Option<PresentValue<'_>>),
     ) -> Outcome<()> {
-        (self.check)(key)?;
-        self.keyspace.read_outline(key, look)
-    }
-
-    fn read_page(&mut self, name: &[u8], look: &mut dyn FnMut(&[u8])) -> Outcome<()> {
-        (self.check)(name)?;
-        self.keyspace.read_page(name, look)
-    }
-
-    fn has_value(&mut self, key: &[u8], now_ms: u64) -> Outcome<bool> {
-        (self.check)(key)?;
-        self.keyspace.has_value(key, now_ms)
-    }
-
-    fn put(&mut self, key: &[u8], written: Written) -> Outcome<()> {
-        (self.check)(key)?;
-        self.keyspace.put(key, written)
-    }
-
-    fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()> {
-        [from, to].into_iter().try_for_each(&self.check)?;
-        self.keyspace.rename(from, to)
-    }
-
-    fn new_pages_id(&mut self, owner: &[u8]) -> PagesId {
-        self.keyspace.new_pages_id(owner)
-    }
-
-    fn read_ahead(&mut self, id: PagesId, numbers: &[u64]) {
-        self.keyspace.read_ahead(id, numbers);
-    }
-
-    fn expect_string(&mut self, len: usize) -> Outcome<()> {
-        self.keyspace.expect_string(len)
-    }
-
-    fn reserve(&mut self, part: Use, len: usize) -> Outcome<()> {
-        self.keyspace.reserve(part, len)
-    }
-
-    fn event_log(&mut self) -> Option<&mut EventLog> {
-        self.keyspace.event_log()
-    }
-
-    fn emit(&mut self, notice: Notice) {
-        self.keyspace.emit(notice);
-    }
-
-    /// A channel is checked like a key. The number goes to the script, not into the reply.
-    fn publish(&mut self, message: Message<'_>, _: Option<usize>) -> Outcome<()> {
-        (self.check)(message.channel)?;
-        self.keyspace.publish(message, None)
-    }
-
-    fn admit(&self, call: &Call<'_>) -> Outcome<()> {
-        (self.admit)(call)?;
-        self.keyspace.admit(call)
-    }
-
-    fn survey(&mut self, call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-        self.keyspace.survey(call, out)
-    }
-
-    fn inquire(&mut self, ask: Ask<'_>) -> Outcome<()> {
-        self.keyspace.inquire(ask)
-    }
-
-    fn receiver_count(&mut self, message: Message<'_>) -> Outcome<i64> {
-        self.keyspace.receiver_count(message)
-    }
-
-    fn note_failure(&mut self, failure: &Failure) {
-        self.keyspace.note_failure(failure);
-    }
-
-    fn set_savepoint(&mut self) {
-        self.keyspace.set_savepoint();
-    }
-
-    fn end_savepoint(&mut self, is_undone: bool) {
-        self.keyspace.end_savepoint(is_undone);
-    }
-}
-
-/// Executes a command: appends the reply, and changes the keyspace.
-pub(crate) fn execute(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Vec<u8>) {
-    let begin = out.len();
-    // Scripts and transactions can ask for one large value a thousand times.
-    let checked = if begin > REPLY_LEN_MAX { Err(too_long()) } else { call.check_lengths() };
-    let checked = checked.and_then(|()| call.check_level());
-    let done = checked.and_then(|()| match call.command.run {
-        Run::One(_) => execute_one(call, keyspace, out),
-        Run::Keys(run) => run(call, keyspace, &mut Writer::new(out, call.cx.protocol)),
-        Run::Collections(run) => Database::with(call.collection_cx(), keyspace, |database| {
-            run(call, database, &mut Writer::new(out, call.cx.protocol))
-        }),
-        Run::Plain(run) => run(call, &mut Writer::new(out, call.cx.protocol)),
-        Run::Session(_) if call.command.surveyed.is_some() => {
-            keyspace.survey(call, &mut Writer::new(out, call.cx.protocol))
+        self.guard.check_key(key)?;
+        if let Some(written) = self.changes.get(key) {
+            look(PresentValue::of(written));
+            return Ok(());
         }
-        Run::Session(_) => {
-            Err(format!("ERR {} is not supported in scripts", call.command.name).into())
-        }
-    });
-    if let Some(log) = keyspace.event_log() {
-        log.end_command(call);
+        let read = self.source.read(key, Extent::Outline, look);
+        self.or_refuse(read)
     }
-    if let Err(Failure(text)) = done.inspect_err(|failure| keyspace.note_failure(failure)) {
-        out.truncate(begin);
-        Writer::new(out, call.cx.protocol).error(text.as_bytes());
-    }
-}
 
-fn execute_one(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Vec<u8>) -> Outcome<()> {
-    let key = &*call.cx.name(call.key());
-    if let Some((value, expires_at_ms)) = call.as_put() {
-        out.extend_from_slice(b"+OK\r\n");
-        return keyspace.put(key, Some((value.to_vec(), expires_at_ms)));
+    /// Gives a page's bytes to `look`, if there is such a page.
+    pub(crate) fn read_page(&mut self, name: &[u8], look: &mut dyn FnMut(&[u8])) -> Outcome<()> {
+        self.guard.check_key(name)?;
+        let mut look = |page: Option<PresentValue<'_>>| page.map_or((), |page| look(page.value));
+        if let Some(written) = self.changes.get(name) {
+            look(PresentValue::of(written));
+            return Ok(());
+        }
+        let read = self.source.records.read(Extent::Whole, name, look);
+        self.or_refuse(read)
     }
-    if call.command.is(Flag::NoValue) {
-        return keyspace.read_outline(key, &mut |current| _ = call.change(current, out));
+
+    /// Returns whether a key has a value, without reading it.
+    pub(crate) fn has_value(&mut self, key: &[u8], now_ms: u64) -> Outcome<bool> {
+        self.guard.check_key(key)?;
+        self.is_live(key, now_ms)
     }
-    if !call.command.is(Flag::Blind) {
-        let mut needs_pages = false;
-        keyspace.look_at(key, &mut |current| match call.change(current, out) {
-            Change::NeedsPages => {
-                needs_pages = true;
+
+    /// Replaces or deletes a key's value, without reading it.
+    pub(crate) fn put(&mut self, key: &[u8], written: Written) -> Outcome<()> {
+        self.guard.check_key(key)?;
+        self.store(key, written)
+    }
+
+    /// Moves the value of `from`, with its expiry, to another key.
+    pub(crate) fn rename(&mut self, from: &[u8], to: &[u8]) -> Outcome<()> {
+        self.guard.check_key(from)?;
+        self.guard.check_key(to)?;
+        let mut stored = None;
+        if !self.changes.contains_key(from) {
+            self.look_at(from, &mut |current| {
+                stored = current.map(|current| (current.value.to_vec(), current.expires_at_ms));
                 Change::Same
-            }
-            change => change,
-        })?;
-        return if needs_pages { execute_on_pages(call, keyspace, out) } else { Ok(()) };
+            })?;
+        }
+        let moved = self.changes.get(from).unwrap_or(&stored);
+        let new_len = change_len(from, &None) + change_len(to, moved);
+        self.recount(self.len_of(from) + self.len_of(to), new_len)?;
+        self.note_change(from);
+        let old = self.changes.insert(Name::from_slice(from), None);
+        let is_new = false;
+        self.log_change(from, is_new);
+        self.recount_slot(from, old.as_ref().map_or(0, |old| change_len(from, old)));
+        if let Some(undo) = open_undo(&mut self.savepoint, from) {
+            undo.replaced = Some(old.clone());
+        }
+        self.replace(to, old.unwrap_or(stored))
     }
-    let current = keyspace.has_value(key, call.cx.now_ms)?.then_some(Current::UNSEEN);
-    call.change(current, out).into_written(current).map_or(Ok(()), |it| keyspace.put(key, it))
+
+    /// Returns an id for pages of the collection `owner`, which no record has yet.
+    pub(crate) fn new_pages_id(&mut self, owner: &[u8]) -> PagesId {
+        let id = PagesId::new(owner, fastrand::u128(..) | 1);
+        self.new_ids.insert(id);
+        id
+    }
+
+    /// Says that these pages will probably be read next, in this order.
+    pub(crate) fn read_ahead(&mut self, id: PagesId, numbers: &[u64]) {
+        if !self.new_ids.contains(&id) {
+            self.source.records.stored.read_ahead(id, numbers);
+        }
+    }
+
+    /// Says that `len` bytes of a string in pages are about to be read or written. They count like
+    /// pages that are read, zeros too, so it fails if the run must leave its way (R53).
+    pub(crate) fn expect_string(&mut self, len: usize) -> Outcome<()> {
+        self.strings_len += len;
+        let records = &mut self.source.records;
+        if self.strings_len > records.stored.allowance().pages_len
+            && records.stored.exit(Exit::Size)
+        {
+            // This only ends the run, which counts for nothing.
+            return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
+        }
+        Ok(())
+    }
+
+    /// Says how much memory a part of the request needs now. It fails if the request is refused as
+    /// a whole, for this reason or an earlier one.
+    pub(crate) fn reserve(&mut self, part: MemoryUse, len: usize) -> Outcome<()> {
+        if let Some(refusal) = &self.refusal {
+            return Err(refusal.clone());
+        }
+        self.memory.set(part, len);
+        self.reserve_with(self.len)
+    }
+
+    /// Returns the run's events, if keyspace notifications are on.
+    pub(crate) fn event_log(&mut self) -> Option<&mut EventLog> {
+        self.event_log.as_deref_mut()
+    }
+
+    /// Adds a notice. It is undone like a change.
+    pub(crate) fn emit(&mut self, notice: Notice) {
+        self.notices.push(notice);
+    }
+
+    /// Adds the notice of a message. The reply has its number of receivers at `count_offset`.
+    pub(crate) fn publish(
+        &mut self,
+        message: Message<'_>,
+        count_offset: Option<usize>,
+    ) -> Outcome<()> {
+        // A channel is checked like a key. A script gets the number itself, and not its reply.
+        self.guard.check_key(message.channel)?;
+        let count_offset = count_offset.filter(|_| !self.guard.is_on());
+        let Message { kind, channel, payload } = message;
+        self.recount(0, CHANGE_HEAD_LEN + channel.len() + payload.len())?;
+        let (channel, payload) = (channel.to_vec(), payload.to_vec());
+        self.emit(Notice::Message { kind, channel, payload, count_offset });
+        Ok(())
+    }
+
+    /// Executes a command about all servers, from the request's [cached answers](crate::queries).
+    pub(crate) fn query(&mut self, call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+        let run = call.command.query.ok_or(Failure::SYNTAX)?;
+        let mut view = match self.view.take() {
+            Some(view) => view,
+            None => {
+                let keys = self.changes.keys().filter(|name| !is_page(name));
+                self.unreported.extend(keys.map(|name| name.to_vec()));
+                Box::new(RunView::new(self.asker.ok_or(NO_SERVERS)?))
+            }
+        };
+        let reported = self.report_changes(&mut view, call.cx.now_ms);
+        // The query checks the user's permissions by itself.
+        let guarded = self.guard.suspend();
+        let ran = reported.and_then(|()| run(&mut view, call, self, out));
+        self.guard.resume(guarded);
+        self.view = Some(view);
+        ran
+    }
+
+    /// Waits while `ask` fetches such answers. A failure refuses the whole request.
+    pub(crate) fn inquire(&mut self, ask: AskServers<'_>) -> Outcome<()> {
+        let login = self.asker.and_then(|asker| asker.login);
+        let mut answered = Err(NO_SERVERS.into());
+        let asked = self.source.records.ask_servers(Exit::Listing, |servers| {
+            answered = ask(&mut Inquiry { login, servers });
+        });
+        self.or_refuse(asked.and(answered))
+    }
+
+    /// Returns how many subscribers of all servers a message will reach.
+    pub(crate) fn receiver_count(&mut self, message: Message<'_>) -> Outcome<i64> {
+        let channel = (message.kind, message.channel.to_vec());
+        let counts = self.receiver_counts.get_or_insert_default();
+        if let Some(count) = counts.get(&channel) {
+            return Ok(count);
+        }
+        let since = self.source.records.settings.locked_at;
+        let asked = self.source.records.ask_servers(Exit::Subscribers, |servers| {
+            counts.fetch(&channel, since, servers.exchange());
+        });
+        let count = counts.get(&channel).unwrap_or(0);
+        self.or_refuse(asked)?;
+        Ok(count)
+    }
+
+    /// Takes a command's error. Some refuse the whole request, even if a script catches them.
+    pub(crate) fn note_failure(&mut self, failure: &Failure) {
+        if failure.is_missing_level() {
+            self.refusal = Some(failure.clone());
+        }
+    }
+
+    /// Marks the present state, so that the changes that follow can be undone. Marks do not nest.
+    pub(crate) fn set_savepoint(&mut self) {
+        let notice_count = self.notices.len();
+        self.savepoint = Some(Savepoint {
+            len: self.len,
+            notice_count,
+            event_count: self.event_log.as_ref().map_or(0, |log| log.count()),
+            replaced_len: 0,
+            undos: BTreeMap::new(),
+        });
+    }
+
+    /// Keeps or undoes the changes since the savepoint.
+    pub(crate) fn end_savepoint(&mut self, is_undone: bool) {
+        let Some(Savepoint { len, notice_count, event_count, undos, .. }) =
+            self.savepoint.take().filter(|_| is_undone)
+        else {
+            return;
+        };
+        self.len = len;
+        self.notices.truncate(notice_count);
+        if let Some(log) = &mut self.event_log {
+            log.truncate(event_count);
+        }
+        if len == 0 || !undos.is_empty() {
+            self.slot_lens = None;
+        }
+        if len == 0 {
+            std::mem::take(&mut self.changes).keys().for_each(|key| self.note_change(key));
+        }
+        for (key, Undo { replaced, edits, .. }) in undos {
+            self.note_change(&key);
+            let present = self.changes.remove(&*key);
+            let Some(mut written) = replaced.unwrap_or(present) else { continue };
+            if let Some(written) = &mut written {
+                edits.iter().rev().for_each(|edit| edit.apply(written));
+            }
+            self.changes.insert(key.into(), written);
+        }
+    }
 }

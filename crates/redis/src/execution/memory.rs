@@ -1,37 +1,40 @@
 //! Adds up the memory of a run, and reserves it as it grows.
 
+use records::Records;
+
 use crate::call::Outcome;
-use crate::execution::keyspace::{Records, Use};
+use crate::execution::keyspace::MemoryUse;
+use crate::execution::refusals::failure;
 use crate::memory_limits::check_request;
 
-/// The bytes of each [`Use`], and the highest sum so far.
+/// The bytes of each [`MemoryUse`], and the highest sum so far.
 #[derive(Debug, Default)]
-pub(super) struct Memory {
+pub(super) struct RunMemory {
     reply_len: usize,
     script_len: usize,
     command_len: usize,
     reserved_len: usize,
 }
 
-impl Memory {
-    pub(super) fn set(&mut self, part: Use, len: usize) {
+impl RunMemory {
+    pub(super) fn set(&mut self, part: MemoryUse, len: usize) {
         self.command_len = 0;
         match part {
-            Use::Reply => {
+            MemoryUse::Reply => {
                 self.reply_len = len;
                 self.script_len = 0;
             }
-            Use::Script => self.script_len = len,
-            Use::Command => self.command_len = len,
+            MemoryUse::Script => self.script_len = len,
+            MemoryUse::Command => self.command_len = len,
         }
     }
 
-    /// Reserves the memory of all uses, and `overlay_len` bytes for changes and kept records.
-    pub(super) fn reserve(&mut self, overlay_len: usize, records: &mut dyn Records) -> Outcome<()> {
-        let len = overlay_len + self.reply_len + self.script_len + self.command_len;
+    /// Reserves the memory of all uses, and `changes_len` bytes for changes and kept records.
+    pub(super) fn reserve(&mut self, changes_len: usize, records: &mut dyn Records) -> Outcome<()> {
+        let len = changes_len + self.reply_len + self.script_len + self.command_len;
         if len > self.reserved_len {
             check_request(len)?;
-            records.reserve(len)?;
+            records.reserve(len).map_err(failure)?;
             self.reserved_len = len;
         }
         Ok(())

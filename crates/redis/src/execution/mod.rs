@@ -3,9 +3,11 @@
 //! | file | what it does |
 //! |---|---|
 //! | `request`, `run_time` | a command, a transaction or a script, and the time of one run |
-//! | `keyspace`, `read_cache` | what it reads |
+//! | `run`, `dispatch` | run a request; execute one of its commands |
+//! | `run_records`, `read_cache` | the records that it reads |
+//! | `guard`, `refusals` | what a script may use; the errors of a refused request |
 //! | `outlines` | the keys whose long strings it need not read |
-//! | `overlay`, `change` | its changes, until they are written |
+//! | `keyspace`, `change` | what commands see: the records, and the changes until they are written |
 //! | `strings` | runs a command on a string, in one record or in pages |
 //! | `page_changes` | drops needless changes of pages, and fits the others into their slots |
 //! | `memory` | the memory that it reserves |
@@ -15,20 +17,24 @@
 //!
 //! **Owns** the changes of one run. The caller commits them.
 //!
-//! **May call** `blocking/`, `peers/`,
-//! `commands/`, `events/`, `script/`, `survey/`, `types/` and `pubsub/`, and the
+//! **May call** `blocking/`, `host/`, `peers/`,
+//! `commands/`, `events/`, `script/`, `queries/`, `types/` and `pubsub/`, and the
 //! permissions of `connection/`.
 
 pub(crate) mod change;
+pub(crate) mod dispatch;
 pub(crate) mod drains;
 pub(crate) mod forwarded;
+mod guard;
 pub(crate) mod keyspace;
 mod memory;
 mod outlines;
-pub(crate) mod overlay;
 mod page_changes;
 pub(crate) mod read_cache;
+pub(crate) mod refusals;
 pub(crate) mod request;
+pub mod run;
+pub(crate) mod run_records;
 pub(crate) mod run_time;
 pub(crate) mod strings;
 #[cfg(test)]

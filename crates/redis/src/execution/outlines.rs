@@ -12,8 +12,10 @@ use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 
 use foldhash::fast::FixedState;
 
+use records::Extent;
+
 use crate::call::Call;
-use crate::execution::read_cache::{ReadCache, Wanted};
+use crate::execution::read_cache::ReadCache;
 use crate::execution::request::Request;
 use crate::flag::Flag;
 
@@ -39,7 +41,7 @@ fn bit_of(position: usize) -> u16 {
 
 /// Returns the positions of the keys whose values a call probably needs.
 fn needed_positions(call: &Call<'_>) -> u16 {
-    if call.is_script() {
+    if call.runs_script() {
         mark_of(call).load(Relaxed)
     } else if call.command.is_any(&[Flag::NoValue, Flag::Blind]) || call.as_put().is_some() {
         0
@@ -69,13 +71,13 @@ impl Request<'_> {
 
     /// Notes what a run has needed of the long strings that its scripts declare.
     pub(super) fn note_long_reads(&self, reads: &ReadCache<'_>) {
-        for script in self.calls().filter(|call| call.is_script()) {
+        for script in self.calls().filter(|call| call.runs_script()) {
             let mut needed = 0;
             let mut unneeded = 0;
             for (position, key) in script.named_keys().enumerate() {
                 match reads.wanted_of(&script.cx.name(key)) {
-                    Some(Wanted::Bytes) => needed |= bit_of(position),
-                    Some(Wanted::Outline) => unneeded |= bit_of(position),
+                    Some(Extent::Whole) => needed |= bit_of(position),
+                    Some(Extent::Outline) => unneeded |= bit_of(position),
                     None => {}
                 }
             }

@@ -16,7 +16,7 @@ use names::{Cut, PagesId, Subtree};
 
 use crate::call::{CallContext, Failure, Outcome};
 use crate::execution::change::Written;
-use crate::execution::overlay::{Overlay, change_len};
+use crate::execution::keyspace::{Keyspace, change_len};
 use crate::types::collection::{DELETED_COUNT_MAX, Database, put_cuts};
 
 /// A page takes at most so many bytes in cuts, and the last cut so many more.
@@ -42,7 +42,7 @@ fn id_of(name: &[u8], written: &Written) -> Option<PagesId> {
     Some(cut.filter(|_| *name == id.anchor()).map_or(id, |cut| cut.id))
 }
 
-impl Overlay<'_> {
+impl Keyspace<'_> {
     /// Drops the changes of pages that no head reaches, and makes the others fit into their slots.
     pub(super) fn reduce_page_changes(&mut self, cx: CallContext) -> Outcome<()> {
         let is_small = self.changes.len() <= DELETED_COUNT_MAX && self.len <= self.slot_len_max;
@@ -90,13 +90,13 @@ impl Overlay<'_> {
         let mut lens = BTreeMap::<_, usize>::new();
         for (name, written) in &self.changes {
             if PagesId::in_name(name).is_none_or(|id| !self.new_ids.contains(&id)) {
-                *lens.entry(self.source.records.slot_of(name)).or_default() +=
+                *lens.entry(self.source.records.stored.slot_of(name)).or_default() +=
                     change_len(name, written);
             }
         }
         in_place.sort_by_key(|(_, changed)| changed.len);
         for (id, changed) in in_place.into_iter().rev() {
-            let len = lens.entry(self.source.records.slot_of(&id.anchor())).or_default();
+            let len = lens.entry(self.source.records.stored.slot_of(&id.anchor())).or_default();
             if *len <= self.slot_len_max || changed.names.is_empty() {
                 continue;
             }

@@ -5,10 +5,11 @@
 //! Pages do not come this way, because two scans would keep a whole collection.
 
 use foldhash::HashMap;
+use records::Extent;
 
 use crate::call::Outcome;
-use crate::execution::change::Current;
-use crate::execution::keyspace::Records;
+use crate::execution::change::PresentValue;
+use crate::execution::run_records::RunRecords;
 
 /// Shorter values are read as fast as a command runs.
 const CACHED_LEN_MIN: usize = 4096;
@@ -18,7 +19,7 @@ const LEN_MAX: usize = 512 << 20;
 
 /// The records, and the large values that were read from them.
 pub(crate) struct ReadCache<'a> {
-    pub(crate) records: &'a mut dyn Records,
+    pub(crate) records: RunRecords<'a>,
     /// The keys that have turned out to have large values.
     values: HashMap<Vec<u8>, LargeValue>,
     len: usize,
@@ -33,14 +34,6 @@ struct LargeValue {
     cached: Option<Cached>,
 }
 
-/// How much of a large value a command needs.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wanted {
-    Bytes,
-    /// Its [outline](names::outlined_len). The records may give the bytes all the same.
-    Outline,
-}
-
 #[derive(Debug)]
 struct Cached {
     value: Vec<u8>,
@@ -48,7 +41,7 @@ struct Cached {
 }
 
 impl<'a> ReadCache<'a> {
-    pub(crate) fn new(records: &'a mut dyn Records) -> Self {
+    pub(crate) fn new(records: RunRecords<'a>) -> Self {
         Self { records, values: HashMap::default(), len: 0 }
     }
 
@@ -63,44 +56,43 @@ impl<'a> ReadCache<'a> {
     }
 
     /// Returns how much the commands have needed of a key's value, if they have met a large one.
-    pub(super) fn wanted_of(&self, key: &[u8]) -> Option<Wanted> {
-        Some(if self.values.get(key)?.was_needed { Wanted::Bytes } else { Wanted::Outline })
+    pub(super) fn wanted_of(&self, key: &[u8]) -> Option<Extent> {
+        Some(if self.values.get(key)?.was_needed { Extent::Whole } else { Extent::Outline })
     }
 
     #[inline]
     pub(super) fn read(
         &mut self,
         key: &[u8],
-        wanted: Wanted,
-        look: &mut dyn FnMut(Option<Current<'_>>),
+        wanted: Extent,
+        look: &mut dyn FnMut(Option<PresentValue<'_>>),
     ) -> Outcome<()> {
         if self.has_large_values()
             && let Some(large) = self.values.get_mut(key)
             && let Some(Cached { value, expires_at_ms }) = &large.cached
         {
-            large.was_needed |= wanted == Wanted::Bytes;
-            look(Some(Current { value, expires_at_ms: *expires_at_ms }));
+            large.was_needed |= wanted == Extent::Whole;
+            look(Some(PresentValue { value, expires_at_ms: *expires_at_ms }));
             return Ok(());
         }
-        let look_and_keep = &mut |current: Option<Current<'_>>| {
+
+        // Keep a large value from its second read on, while there is room.
+        let look_and_keep = &mut |current: Option<PresentValue<'_>>| {
             look(current);
-            let Some(Current { value, expires_at_ms }) = current else { return };
-            if wanted == Wanted::Outline && names::outlined_len(value).is_some() {
+            let Some(PresentValue { value, expires_at_ms }) = current else { return };
+            if wanted == Extent::Outline && names::outlined_len(value).is_some() {
                 self.values.entry(key.to_vec()).or_default();
             }
             if value.len() < CACHED_LEN_MIN || self.len + value.len() > LEN_MAX {
                 return;
             }
             let large = self.values.entry(key.to_vec()).or_default();
-            large.was_needed |= wanted == Wanted::Bytes;
+            large.was_needed |= wanted == Extent::Whole;
             if std::mem::replace(&mut large.was_read, true) {
                 large.cached = Some(Cached { value: value.to_vec(), expires_at_ms });
                 self.len += value.len();
             }
         };
-        match wanted {
-            Wanted::Bytes => self.records.read(key, look_and_keep),
-            Wanted::Outline => self.records.read_outline(key, look_and_keep),
-        }
+        self.records.read(wanted, key, look_and_keep)
     }
 }

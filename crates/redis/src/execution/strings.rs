@@ -19,7 +19,7 @@ use resp::Writer;
 
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::OnParts;
-use crate::execution::change::{Change, Current};
+use crate::execution::change::{Change, PresentValue};
 use crate::execution::keyspace::Keyspace;
 use crate::flag::Flag;
 use crate::types::collection::Database;
@@ -67,7 +67,7 @@ impl Call<'_> {
 /// Runs a command's function for parts on a string in one record.
 pub(crate) fn on_record(
     call: &Call<'_>,
-    current: Option<Current<'_>>,
+    current: Option<PresentValue<'_>>,
     out: &mut Writer<'_>,
 ) -> Outcome<Change> {
     let Some(run) = call.command.on_parts else { unreachable!("its row names the function") };
@@ -98,7 +98,7 @@ fn patched(string: &dyn Parts, patches: &[Patch<'_>], range: Range<usize>) -> Ve
 #[cold]
 pub(super) fn execute_on_pages(
     call: &Call<'_>,
-    keyspace: &mut dyn Keyspace,
+    keyspace: &mut Keyspace<'_>,
     out: &mut Vec<u8>,
 ) -> Outcome<()> {
     if let Some(run) = call.command.on_parts {
@@ -118,7 +118,7 @@ pub(super) fn execute_on_pages(
 fn edit_pages(
     call: &Call<'_>,
     run: OnParts,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let mut string = db.open_string(call.key())?;
@@ -138,9 +138,9 @@ fn edit_pages(
 #[inline]
 pub(crate) fn look_at_whole(
     cx: &CallContext,
-    keyspace: &mut dyn Keyspace,
+    keyspace: &mut Keyspace<'_>,
     key: &[u8],
-    mut look: impl FnMut(Option<Current<'_>>),
+    mut look: impl FnMut(Option<PresentValue<'_>>),
 ) -> Outcome<()> {
     let mut has_pages = false;
     keyspace.look_at(&cx.name(key), &mut |current| {
@@ -155,13 +155,16 @@ pub(crate) fn look_at_whole(
 
 fn look_at_pages(
     cx: &CallContext,
-    keyspace: &mut dyn Keyspace,
+    keyspace: &mut Keyspace<'_>,
     key: &[u8],
-    look: &mut dyn FnMut(Option<Current<'_>>),
+    look: &mut dyn FnMut(Option<PresentValue<'_>>),
 ) -> Outcome<()> {
     Database::with(*cx, keyspace, |db| {
         let string = db.open_string(key)?;
-        look(Some(Current { value: &string.read_all()?, expires_at_ms: string.expires_at_ms() }));
+        look(Some(PresentValue {
+            value: &string.read_all()?,
+            expires_at_ms: string.expires_at_ms(),
+        }));
         Ok(())
     })
 }

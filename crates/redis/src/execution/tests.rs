@@ -12,14 +12,15 @@ use resp::Writer;
 use crate::call::{Call, CallContext, Outcome};
 use crate::command::{Command, Run, command};
 use crate::commands::transactions::Queue;
-use crate::execution::change::{Change, Current, Written};
-use crate::execution::keyspace::{Keyspace as _, REPLY_LEN_MAX, Records, Version, execute};
-use crate::execution::overlay::Overlay;
-use crate::execution::read_cache::ReadCache;
-use crate::execution::request::{Request, Scope, Step, Transaction};
+use crate::compat::records::keyspace_on;
+use crate::execution::change::{Change, PresentValue, Written};
+use crate::execution::dispatch::execute;
+use crate::execution::keyspace::REPLY_LEN_MAX;
+use crate::execution::request::{Multi, MultiStep, Request, Scope};
 use crate::flag::Flag::ReadOnly;
 use crate::flag::Origin;
 use crate::table;
+use crate::{Records, Version};
 
 const VALUE_LEN: usize = 1 << 20;
 
@@ -50,7 +51,7 @@ thread_local! {
 static PROBE: Command =
     command("probe", 2, &[ReadOnly], (1, 1, 1), Run::One(probe), Origin::INTERNAL, "");
 
-fn probe(_: &Call<'_>, current: Option<Current<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
+fn probe(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
     let (value, (address, len)) = (current.unwrap().value, SEEN.get());
     SEEN.set((value.as_ptr(), len + if value.as_ptr() == address { 0 } else { value.len() }));
     out.simple("OK");
@@ -82,8 +83,8 @@ fn script_of(commands: &[&str]) -> Call<'static> {
 struct Stored<'a>(&'a [u8], &'a Cell<usize>);
 
 impl Records for Stored<'_> {
-    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
-        let current = Current { value: self.0, expires_at_ms: None };
+    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<PresentValue<'_>>)) -> Outcome<()> {
+        let current = PresentValue { value: self.0, expires_at_ms: None };
         self.1.set(self.1.get() + if key == b"k" { self.0.len() } else { 0 });
         look((key == b"k").then_some(current));
         Ok(())
@@ -114,7 +115,7 @@ fn a_value_that_is_edited_many_times_is_not_copied_each_time() {
         SEEN.set((std::ptr::null(), 0));
         let read_len = Cell::new(0);
         let mut stored = Stored(&value, &read_len);
-        let mut overlay = Overlay::new(ReadCache::new(&mut stored), usize::MAX);
+        let mut overlay = keyspace_on(&mut stored, usize::MAX);
         calls.iter().for_each(|call| execute(call, &mut overlay, &mut Vec::new()));
         let new = overlay.changes.remove(&b"k"[..]).flatten().unwrap().0;
         assert_eq!(new.len(), VALUE_LEN + ROUND_COUNT * "tail".len(), "{form}");
@@ -130,7 +131,7 @@ struct Empty {
 }
 
 impl Records for Empty {
-    fn read(&mut self, _: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
+    fn read(&mut self, _: &[u8], look: &mut dyn FnMut(Option<PresentValue<'_>>)) -> Outcome<()> {
         look(None);
         Ok(())
     }
@@ -152,7 +153,7 @@ impl Records for Empty {
 fn a_script_with_large_changes_leaves_its_servers_lock_at_once_r69() {
     for (may_leave, count, done_count) in [(true, 16, 16), (true, 17, 16), (false, 17, 17)] {
         let mut empty = Empty { may_leave };
-        let mut overlay = Overlay::new(ReadCache::new(&mut empty), usize::MAX);
+        let mut overlay = keyspace_on(&mut empty, usize::MAX);
         overlay.set_savepoint();
         for key in 0..count {
             let command = format!("setrange {key} {VALUE_LEN} v");
@@ -167,7 +168,7 @@ fn a_script_with_large_changes_leaves_its_servers_lock_at_once_r69() {
 fn a_large_value_that_is_looked_at_many_times_is_read_twice() {
     let (value, read_len) = (vec![b'v'; VALUE_LEN], Cell::new(0));
     let mut stored = Stored(&value, &read_len);
-    let mut overlay = Overlay::new(ReadCache::new(&mut stored), usize::MAX);
+    let mut overlay = keyspace_on(&mut stored, usize::MAX);
     let looks = ["strlen k", "getrange k 0 1", "ttl k", "persist k", "exists k", "setnx k v"];
     let mut replies = Vec::new();
     for _ in 0..ROUND_COUNT {
@@ -213,7 +214,7 @@ fn what_follows_a_savepoint_is_undone_without_a_trace_or_kept_whole() {
             let (read_len, mut replies) = (Cell::new(0), Vec::new());
             // Some of the commands do not fit.
             let mut stored = Stored(b"stored", &read_len);
-            let mut overlay = Overlay::new(ReadCache::new(&mut stored), 400);
+            let mut overlay = keyspace_on(&mut stored, 400);
             before.iter().for_each(|call| execute(call, &mut overlay, &mut replies));
             if has_savepoint {
                 overlay.set_savepoint();
@@ -243,7 +244,7 @@ fn a_script_whose_reply_would_pass_the_limit_is_undone() {
         let (read_len, mut out) = (Cell::new(0), vec![0; REPLY_LEN_MAX + 100]);
         out.truncate(REPLY_LEN_MAX - 3);
         let mut stored = Stored(b"", &read_len);
-        let mut overlay = Overlay::new(ReadCache::new(&mut stored), usize::MAX);
+        let mut overlay = keyspace_on(&mut stored, usize::MAX);
         let source = format!("redis.call('del', 'k') {end}");
         execute(&call_of(["eval", &source, "0"]), &mut overlay, &mut out);
         let is_refused = out[REPLY_LEN_MAX - 3..].starts_with(b"-ERR a reply has at most");
@@ -254,7 +255,7 @@ fn a_script_whose_reply_would_pass_the_limit_is_undone() {
 fn reply_of(source: &str) -> String {
     let (read_len, mut reply) = (Cell::new(0), Vec::new());
     let mut stored = Stored(b"", &read_len);
-    let mut overlay = Overlay::new(ReadCache::new(&mut stored), usize::MAX);
+    let mut overlay = keyspace_on(&mut stored, usize::MAX);
     execute(&call_of(["eval", source, "0"]), &mut overlay, &mut reply);
     String::from_utf8(reply).unwrap()
 }
@@ -372,9 +373,9 @@ fn a_missing_format_level_refuses_a_transaction_or_a_script_whole_r48() {
         let mut script = script_of(&["set k 1", command]);
         script.cx.has_collections = false;
         let cx = script.cx;
-        let step = |words: &str| Step::Call(Call { cx, ..call_of(words.split(' ')) });
+        let step = |words: &str| MultiStep::Call(Call { cx, ..call_of(words.split(' ')) });
         let steps = vec![step("set k 1"), step(command)];
-        let transaction = Some(Box::new(Transaction { steps, watched: Vec::new() }));
+        let transaction = Some(Box::new(Multi { steps, watched: Vec::new() }));
         let mut requests = vec![Request::new(script, None, Scope::Any(None))];
         if command == "select 1" {
             let select = Call { cx, ..call_of(command.split(' ')) };

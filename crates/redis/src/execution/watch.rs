@@ -17,9 +17,9 @@ use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::Run::Keys;
 use crate::command::{Command, command};
 use crate::commands::transactions::VERSION;
-use crate::execution::keyspace::{Records, Version};
+use crate::execution::refusals::failure;
 use crate::execution::request::Request;
-use crate::execution::run_time::RunTime;
+use crate::execution::run_records::{RunRecords, Version};
 use crate::flag::{Flag, Origin};
 use crate::types::collection::{Database, Kind};
 
@@ -71,13 +71,17 @@ impl Request<'_> {
     /// Runs [`VERSION`] or [`DELETE_EXPIRED`] at the key's primary.
     pub(super) fn run_for_watch(
         &self,
-        time: RunTime,
-        records: &mut dyn Records,
+        mut records: RunRecords<'_>,
         out: &mut Writer<'_>,
     ) -> Outcome<()> {
         let key = self.key();
-        let deadlines = records.deadlines(key)?;
-        let has_expired = deadlines.value_ms.is_some_and(|at_ms| records.may_delete_expired(at_ms));
+        let now_ms = records.settings.time.now_ms;
+        let slot = records.stored.slot_of(key);
+        let deadlines = records.stored.deadlines(slot, key).map_err(failure)?;
+        let deletable_until_ms = records.settings.deletable_until_ms;
+        let has_expired =
+            deadlines.value_ms.is_some_and(|at_ms| at_ms <= now_ms.min(deletable_until_ms()));
+        // `DELETE_EXPIRED` writes a tombstone.
         if self.is_write() {
             if has_expired {
                 records.write(key, None);
@@ -85,16 +89,17 @@ impl Request<'_> {
             out.simple("OK");
             return Ok(());
         }
-        let Version { number, is_live } = records.version(key, time.now_ms)?;
+        // `VERSION` replies with one of the texts in the table above.
+        let Version { number, is_live } = records.version(key, now_ms)?;
         if !is_live {
             let mark = if has_expired { HAS_EXPIRED } else { "" };
-            out.bulk(format!("-{}{mark}", number.max(records.mark(key))));
+            out.bulk(format!("-{}{mark}", number.max(records.stored.commit_point(slot).0)));
             return Ok(());
         }
         out.bulk(match deadlines.first_field_ms {
             None => number.to_string(),
-            Some(at_ms) if at_ms > time.now_ms => format!("{number}@{at_ms}"),
-            Some(_) => match self.next_field_deadline(time, records)? {
+            Some(at_ms) if at_ms > now_ms => format!("{number}@{at_ms}"),
+            Some(_) => match self.next_field_deadline(records)? {
                 Some(at_ms) => format!("{number}@{at_ms}{HAS_EXPIRED}"),
                 None => format!("{number}{HAS_EXPIRED}"),
             },
@@ -103,15 +108,11 @@ impl Request<'_> {
     }
 
     /// Returns when the next field of its key's hash expires.
-    fn next_field_deadline(
-        &self,
-        time: RunTime,
-        records: &mut dyn Records,
-    ) -> Outcome<Option<u64>> {
-        let call = self.call.at(time);
-        let mut overlay = self.overlay_on(records, time.now_ms);
+    fn next_field_deadline(&self, records: RunRecords<'_>) -> Outcome<Option<u64>> {
+        let call = self.call.at(records.settings.time);
+        let mut keyspace = self.keyspace_on(records);
         let mut deadline = None;
-        Database::with(call.cx, &mut overlay, |database| {
+        Database::with(call.cx, &mut keyspace, |database| {
             deadline = database.open(call.key(), Kind::Hash)?.next_deadline();
             Ok(())
         })?;

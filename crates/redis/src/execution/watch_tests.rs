@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use bitcask::Lsn;
+use hashring::SlotId;
 use names::{Deadlines, FieldExpiry};
+use records::{Current, Entry, Look, NewState, Records, Refusal};
 use resp::{Reply, read_reply};
 
-use super::change::{Current, Written};
-use super::keyspace::{Records, Version};
+use super::change::{PresentValue, Written};
 use super::request::Request;
+use super::run_records::{RunSettings, Version};
 use super::watch::{DELETE_EXPIRED, FIELD_COUNT_MAX, versions_of};
-use crate::call::{Call, CallContext, Outcome};
+use crate::call::{Call, CallContext};
 
 /// Records in memory, each with its version, and the time by which they expire.
 #[derive(Default)]
@@ -20,36 +23,42 @@ struct Store {
 }
 
 impl Records for Store {
-    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
-        look(self.stored(key).filter(|it| it.expires_at_ms.is_none_or(|ms| ms > self.now_ms)));
+    fn slot_of(&self, _: &[u8]) -> SlotId {
+        SlotId::FIRST
+    }
+
+    fn read(&mut self, _: SlotId, key: &[u8], look: Look<'_>) -> Result<(), Refusal> {
+        let live = self.stored(key).filter(|it| it.expires_at_ms.is_none_or(|ms| ms > self.now_ms));
+        look(live.map(|PresentValue { value, expires_at_ms }| Current {
+            value,
+            expires_at_ms,
+            version: Lsn(0),
+        }));
         Ok(())
     }
 
-    fn version(&mut self, key: &[u8], _: u64) -> Outcome<Version> {
+    fn newest(&mut self, slot: SlotId, key: &[u8], _: u64) -> Result<Option<Entry>, Refusal> {
         let mut is_live = false;
-        self.read(key, &mut |current| is_live = current.is_some())?;
-        Ok(Version { number: self.records.get(key).map_or(0, |(lsn, _)| *lsn), is_live })
+        self.read(slot, key, &mut |current| is_live = current.is_some())?;
+        Ok(self.records.get(key).map(|(lsn, _)| Entry { lsn: Lsn(*lsn), is_live }))
     }
 
-    fn write(&mut self, key: &[u8], written: Written) {
+    fn write(&mut self, _: SlotId, key: &[u8], state: NewState) {
         self.lsn += 1;
-        self.records.insert(key.to_vec(), (self.lsn, written));
+        self.records.insert(key.to_vec(), (self.lsn, state.into_value()));
     }
 
-    fn deadlines(&mut self, key: &[u8]) -> Outcome<Deadlines> {
-        let of = |it: Current<'_>| Deadlines::new(it.expires_at_ms, FieldExpiry::in_head(it.value));
+    fn deadlines(&mut self, _: SlotId, key: &[u8]) -> Result<Deadlines, Refusal> {
+        let of =
+            |it: PresentValue<'_>| Deadlines::new(it.expires_at_ms, FieldExpiry::in_head(it.value));
         Ok(self.stored(key).map(of).unwrap_or_default())
-    }
-
-    fn may_delete_expired(&self, expires_at_ms: u64) -> bool {
-        expires_at_ms <= self.now_ms
     }
 }
 
 impl Store {
-    fn stored(&self, key: &[u8]) -> Option<Current<'_>> {
+    fn stored(&self, key: &[u8]) -> Option<PresentValue<'_>> {
         let (value, expires_at_ms) = self.records.get(key)?.1.as_ref()?;
-        Some(Current { value, expires_at_ms: *expires_at_ms })
+        Some(PresentValue { value, expires_at_ms: *expires_at_ms })
     }
 
     fn cx(&self) -> CallContext {
@@ -59,7 +68,8 @@ impl Store {
 
     fn execute(&mut self, request: &Request<'_>) -> Vec<u8> {
         let mut reply = Vec::new();
-        request.run(self, &mut reply);
+        let settings = RunSettings::at_ms(self.now_ms);
+        request.run_on(self, &settings, &mut reply);
         assert_ne!(reply[0], b'-', "{}", reply.escape_ascii());
         reply
     }
@@ -75,7 +85,7 @@ impl Store {
     fn sweep(&mut self) {
         let cx = self.cx();
         self.execute(&Request::of(Call::of(&DELETE_EXPIRED, [&b"k"[..]], cx)));
-        if self.deadlines(b"k").unwrap().first_field_ms.is_some() {
+        if self.deadlines(SlotId::FIRST, b"k").unwrap().first_field_ms.is_some() {
             self.execute(&Request::remove_expired_fields(b"k", u16::MAX, cx));
         }
     }
@@ -94,7 +104,9 @@ fn commits(commands: &str, watch_ms: u64, exec_ms: u64, is_swept: bool) -> bool 
     if is_swept {
         store.sweep();
     }
-    store.version(b"k", exec_ms).unwrap().is_still(&version, exec_ms)
+    let newest = store.newest(SlotId::FIRST, b"k", exec_ms).unwrap();
+    let present = newest.map(|Entry { lsn, is_live }| Version { number: lsn.0, is_live });
+    present.unwrap_or_default().is_still(&version, exec_ms)
 }
 
 /// Returns whether `EXEC` fails exactly if something has expired since `WATCH`.

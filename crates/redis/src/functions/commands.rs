@@ -128,7 +128,7 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
 }
 
 fn dump(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let catalog = cx.session.read_catalog(cx.server)?;
+    let catalog = cx.session.read_catalog(cx.connection)?;
     out.bulk(rdb::write_libraries(catalog.libraries().map(|it| &*it.script.source)));
     Ok(())
 }
@@ -150,7 +150,7 @@ fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
             );
         }
     }
-    let catalog = cx.session.read_catalog(cx.server)?;
+    let catalog = cx.session.read_catalog(cx.connection)?;
     let is_wanted = |library: &&Library| {
         pattern.as_ref().is_none_or(|it| glob::matches(it, &library.name.to_ascii_lowercase()))
     };
@@ -186,7 +186,7 @@ fn describe(Function { name, description, flags }: &Function, out: &mut Writer<'
 
 /// `FUNCTION STATS`. A running function keeps no command waiting, so none is shown.
 fn stats(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let catalog = cx.session.read_catalog(cx.server)?;
+    let catalog = cx.session.read_catalog(cx.connection)?;
     out.map(2);
     out.bulk("running_script");
     out.null();

@@ -14,7 +14,8 @@
 //! **Owns** this server's copy of the catalog.
 //!
 //! **May call** `script/` to run a library, `connection/` for the session, `commands/` for what
-//! scripts share with functions, and `peers/` to end long ones.
+//! scripts share with functions, and `peers/` to end long ones. It reaches the server through
+//! `host/`.
 
 mod catalog;
 pub(crate) mod commands;

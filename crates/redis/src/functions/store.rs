@@ -7,7 +7,7 @@ use super::commands::FCALL_OF_READ;
 use crate::call::{Call, Outcome};
 use crate::connection::session::{Context, Session};
 use crate::flag::Flag;
-use crate::server::Server;
+use crate::host::Connection;
 use crate::system_keys::{self, LIBRARIES_KEY, LIBRARIES_VERSION_KEY};
 
 /// Most bytes of all libraries. Each server has them in memory, and each change writes them all.
@@ -56,15 +56,18 @@ pub(crate) struct CheckedCatalog {
 
 impl Session {
     /// Returns the cluster's present catalog.
-    pub(super) fn read_catalog(&mut self, server: &mut dyn Server) -> Outcome<Arc<Catalog>> {
+    pub(super) fn read_catalog(
+        &mut self,
+        connection: &mut dyn Connection,
+    ) -> Outcome<Arc<Catalog>> {
         self.checked_catalog = None;
         let known = self.shared.functions.get();
         if !self.cx.has_newer_commands
-            || system_keys::read(server, self.cx, LIBRARIES_VERSION_KEY)? == known.version
+            || system_keys::read(connection, self.cx, LIBRARIES_VERSION_KEY)? == known.version
         {
             return Ok(known);
         }
-        let stored = system_keys::read(server, self.cx, LIBRARIES_KEY)?;
+        let stored = system_keys::read(connection, self.cx, LIBRARIES_KEY)?;
         let catalog = stored.map_or(Some(Catalog::default()), |it| Catalog::from_stored(&it));
         Ok(self.shared.functions.set(catalog.ok_or("ERR the stored functions cannot be read")?))
     }
@@ -73,12 +76,12 @@ impl Session {
     pub(crate) fn attach_library(
         &mut self,
         call: &mut Call<'_>,
-        server: &mut dyn Server,
+        connection: &mut dyn Connection,
     ) -> Outcome<()> {
         let arrived_at_ms = self.cx.now_ms;
         let catalog = match &self.checked_catalog {
             Some(checked) if checked.arrived_at_ms == arrived_at_ms => Arc::clone(&checked.catalog),
-            _ => self.read_catalog(server)?,
+            _ => self.read_catalog(connection)?,
         };
         self.checked_catalog =
             Some(CheckedCatalog { arrived_at_ms, catalog: Arc::clone(&catalog) });
@@ -103,7 +106,7 @@ pub(super) fn change(
     change: impl Fn(&mut Catalog) -> Outcome<()>,
 ) -> Outcome<()> {
     system_keys::until_written(|| {
-        let old = cx.session.read_catalog(cx.server)?;
+        let old = cx.session.read_catalog(cx.connection)?;
         let mut new = Catalog::clone(&old);
         change(&mut new)?;
         // Applications load their libraries whenever they start.
@@ -118,7 +121,7 @@ pub(super) fn change(
             return Err(format!("ERR all libraries have at most {len_max} bytes together").into());
         }
         let pairs = [[LIBRARIES_VERSION_KEY, &version], [LIBRARIES_KEY, &stored]];
-        if !system_keys::write_if(cx.server, cx.session.cx, old.version.as_deref(), &pairs)? {
+        if !system_keys::write_if(cx.connection, cx.session.cx, old.version.as_deref(), &pairs)? {
             return Ok(None);
         }
         cx.session.shared.functions.set(new);

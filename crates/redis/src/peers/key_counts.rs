@@ -8,7 +8,7 @@ use resp::Arg;
 
 use super::requests::KEY_COUNTS;
 use crate::pubsub::exchange::Exchange;
-use crate::server::Shared;
+use crate::shared::Shared;
 
 /// Each other server's last counts of the keys that it is the primary of, by database.
 #[derive(Debug, Default)]

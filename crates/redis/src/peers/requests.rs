@@ -17,7 +17,7 @@ use crate::commands::client;
 use crate::pubsub::exchange::{Exchange, add_up, items_of};
 use crate::pubsub::subscriptions::Kind;
 use crate::script::kill_long_runs;
-use crate::server::Shared;
+use crate::shared::Shared;
 
 pub(super) const CANDIDATE: &[u8] = b"candidate";
 pub(super) const KEY_COUNTS: &[u8] = b"key-counts";
@@ -60,7 +60,7 @@ impl Shared {
         out: &mut Writer<'_>,
     ) -> Option<()> {
         match name {
-            CANDIDATE => write_text(&self.sentinel.offer()?.to_text(), out),
+            CANDIDATE => write_text(&self.sentinel.candidate()?.to_text(), out),
             KEY_COUNTS => {
                 self.key_counts.take_report(args)?;
                 out.array(0);

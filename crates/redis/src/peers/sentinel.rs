@@ -14,7 +14,7 @@ use super::requests::CANDIDATE;
 use crate::glob;
 use crate::pubsub::exchange::Exchange;
 use crate::pubsub::subscriptions::{Kind, Message, Registry};
-use crate::server::Shared;
+use crate::shared::Shared;
 
 /// The channels on which a change of the master is announced, in that order.
 const CHANNELS: [&[u8]; 3] = [b"+sdown", b"+odown", b"+switch-master"];
@@ -114,7 +114,7 @@ impl Sentinel {
     }
 
     /// Returns this server's answer to a look-up.
-    pub(super) fn offer(&self) -> Option<Candidate> {
+    pub(super) fn candidate(&self) -> Option<Candidate> {
         self.is_used.store(true, Relaxed);
         lock(&self.own).as_ref().map(|own| Candidate {
             run_id: own.run_id,
@@ -132,7 +132,7 @@ impl Exchange {
         let begun_at = Instant::now();
         let answers = self.texts_of_peers(CANDIDATE, &[]);
         let peers: Vec<_> = answers.iter().filter_map(|text| Candidate::parse(text)).collect();
-        let all: Vec<_> = peers.iter().cloned().chain(sentinel.offer()).collect();
+        let all: Vec<_> = peers.iter().cloned().chain(sentinel.candidate()).collect();
         // The lock keeps announcements in order. Their delivery never waits.
         let mut named = lock(&sentinel.named);
         if let Some(new) = choose(all.iter()).map(|master| &master.addresses.server)

@@ -16,7 +16,7 @@ use resp::{Arg, Protocol, Reply, Writer, read_reply};
 use crate::call::{Call, count};
 use crate::pubsub::envelope::Envelope;
 use crate::pubsub::subscriptions::{Kind, Message};
-use crate::server::Shared;
+use crate::shared::Shared;
 
 const PUBLISH: &[u8] = b"publish";
 const COUNT: &[u8] = b"count";
@@ -32,10 +32,10 @@ pub trait Peers: fmt::Debug + Send + Sync {
 }
 
 /// The subscribers and blocked clients of all servers.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Exchange {
     pub(crate) shared: Arc<Shared>,
-    pub(crate) peers: Box<dyn Peers>,
+    pub(crate) peers: Arc<dyn Peers>,
 }
 
 pub(crate) fn items_of(answer: &[u8]) -> Vec<Reply<'_>> {
@@ -56,7 +56,7 @@ impl Exchange {
     /// Returns that of a server.
     #[must_use]
     pub fn new(shared: &Arc<Shared>, peers: impl Peers + 'static) -> Self {
-        Self { shared: Arc::clone(shared), peers: Box::new(peers) }
+        Self { shared: Arc::clone(shared), peers: Arc::new(peers) }
     }
 
     /// Executes calls that were [accepted as messages](crate::Accepted::Message), and returns how

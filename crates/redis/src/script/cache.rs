@@ -127,7 +127,7 @@ impl ScriptCache {
         let unknown = || Failure::from(NO_SCRIPT);
         if call.command.is(Flag::Hashed) {
             call.script = Some(self.get(call.arg(1)).ok_or_else(unknown)?);
-        } else if call.is_script() {
+        } else if call.runs_script() {
             call.script = Some(self.add_evaluated(call.arg(1)));
         }
         Ok(())

@@ -16,7 +16,7 @@ use mlua::{HookTriggers, Lua, VmState};
 
 use super::deadline;
 use crate::call::Outcome;
-use crate::execution::keyspace::{Keyspace, Use};
+use crate::execution::keyspace::{Keyspace, MemoryUse};
 use crate::memory_limits::request_len_max;
 
 /// Most memory of a script, in bytes: a few of the largest values.
@@ -134,10 +134,10 @@ pub(super) fn check(lua: &Lua) -> mlua::Result<()> {
 
 /// Reserves memory for the script's heap and `len` more bytes. Ends the script if its request is
 /// refused, which then has the refusal as its reply.
-pub(super) fn reserve(lua: &Lua, keyspace: &mut dyn Keyspace, len: usize) -> mlua::Result<()> {
+pub(super) fn reserve(lua: &Lua, keyspace: &mut Keyspace<'_>, len: usize) -> mlua::Result<()> {
     // With the base, every script of a job library would need a claim, and wait for large replies.
     let own_len = lua.used_memory().saturating_sub(BASE_LEN.get());
-    keyspace.reserve(Use::Script, own_len + len).or_else(|_| stop(lua))
+    keyspace.reserve(MemoryUse::Script, own_len + len).or_else(|_| stop(lua))
 }
 
 fn stop(lua: &Lua) -> mlua::Result<()> {

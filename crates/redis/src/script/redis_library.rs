@@ -15,7 +15,8 @@ use super::limits::{self, WORK_LEN_MAX};
 use super::source::{Script, hex_of};
 use super::values;
 use crate::call::{Call, CallContext, Failure};
-use crate::execution::keyspace::{self, Guarded, Keyspace};
+use crate::execution::dispatch;
+use crate::execution::keyspace::Keyspace;
 use crate::flag::{Flag, Group};
 
 /// Bytes of most replies to a script's commands.
@@ -155,7 +156,7 @@ pub(super) fn sha1_in_time(lua: &Lua, text: &[u8]) -> mlua::Result<String> {
 /// Calls `run`, in which `redis.call` gives the commands of `script` to `keyspace`.
 pub(super) fn with_keyspace<T>(
     script: &Script<'_>,
-    keyspace: &mut dyn Keyspace,
+    keyspace: &mut Keyspace<'_>,
     run: impl FnOnce() -> T,
 ) -> T {
     let mut execute = |lua: &Lua, args: &Arguments<'_>, protocol, on_error| {
@@ -187,18 +188,18 @@ fn call(
     args: &Arguments<'_>,
     script: &Script<'_>,
     protocol: Protocol,
-    keyspace: &mut dyn Keyspace,
+    keyspace: &mut Keyspace<'_>,
     on_error: OnError,
 ) -> mlua::Result<Value> {
     // One long text can be thousands of arguments, and one large value the value of as many keys.
     let mut texts = SmallVec::<[_; USUAL_ARG_COUNT]>::new();
     texts.extend(args.all().iter().map(|it| it.as_string().map(LuaString::as_bytes)));
     limits::check_memory(lua, texts.iter().flatten().map(|text| text.len()).sum())?;
-    let check = |_: &[u8]| limits::check_time();
-    let mut guarded = Guarded { keyspace, check, admit: &|_| Ok(()) };
-    let reply = execute(script, protocol, args.all(), &texts, &mut guarded);
+    keyspace.guard.active.is_timed = true;
+    let reply = execute(script, protocol, args.all(), &texts, keyspace);
+    keyspace.guard.active.is_timed = false;
     limits::check_len(lua, reply.len())?;
-    limits::reserve(lua, &mut guarded, reply.len())?;
+    limits::reserve(lua, keyspace, reply.len())?;
     match read_reply(&reply) {
         Ok(Some((Reply::Error(text), _))) if on_error == OnError::Raise => {
             Err(error_reply(lua, text))
@@ -221,14 +222,14 @@ fn execute(
     protocol: Protocol,
     args: &MultiValue,
     texts: &[Option<BorrowedBytes>],
-    keyspace: &mut dyn Keyspace,
+    keyspace: &mut Keyspace<'_>,
 ) -> Vec<u8> {
     let mut reply = Vec::with_capacity(USUAL_REPLY_LEN);
     let cx =
         CallContext { protocol, database: script.database.get(), is_in_script: true, ..script.cx };
     let call = call_of(args, texts, cx);
     let admitted = match &call {
-        Ok(call) => keyspace.admit(call).map(|()| call),
+        Ok(call) => keyspace.guard.admit(call).map(|()| call),
         Err(text) => Err(Failure::from(*text)),
     };
     let is_old = !cx.has_redis_74_replies;
@@ -264,7 +265,7 @@ fn execute(
             return reply;
         }
         Ok(call) => {
-            keyspace::execute(call, keyspace, &mut reply);
+            dispatch::execute(call, keyspace, &mut reply);
             return reply;
         }
     };

@@ -56,7 +56,7 @@ impl<'a> Script<'a> {
 
     /// Runs the script and appends its reply. What a script did before an error stays, as in Redis,
     /// but not if it broke a limit.
-    pub(crate) fn run(&self, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) {
+    pub(crate) fn run(&self, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) {
         let out = out.buffer();
         let begin = out.len();
         START_COUNT.fetch_add(1, Relaxed);

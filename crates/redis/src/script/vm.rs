@@ -217,7 +217,7 @@ impl Vm {
     pub(super) fn run(
         &mut self,
         script: &Script<'_>,
-        keyspace: &mut dyn Keyspace,
+        keyspace: &mut Keyspace<'_>,
         out: &mut Vec<u8>,
     ) -> Result<(), Stop> {
         let (function, sha) = self.compiled(script.source, script.sha, Origin::of(script))?;

@@ -11,7 +11,7 @@ use crate::command::{Command, command};
 use crate::connection::session::Context;
 use crate::flag::Flag::{Loading, NoScript, Stale};
 use crate::flag::{Flag, Group};
-use crate::server::Shared;
+use crate::shared::Shared;
 
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[
@@ -39,12 +39,12 @@ fn tracking(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outc
     let session = &mut *cx.session;
     let given = Given::parse(call.args_from(2))?;
     given.redirect.map_or(Ok(()), |id| check_target(id, &session.shared))?;
-    session.settle_invalidations(cx.server);
+    session.settle_invalidations(cx.connection);
     if call.is(1, "on") {
         call.cx.check_newer_commands()?;
         let options = given.after(session.tracking.as_ref().map(|old| &old.options))?;
         let was_on = session.tracking.is_some();
-        session.track_with(options, cx.server).inspect_err(|_| {
+        session.track_with(options, cx.connection).inspect_err(|_| {
             if !was_on {
                 session.end_tracking();
             }

@@ -16,7 +16,7 @@ use super::tracker::{Invalidation, Tracker};
 use crate::events::KeyEvent;
 use crate::execution::request::Request;
 use crate::flag::Flag;
-use crate::server::Shared;
+use crate::shared::Shared;
 
 /// Most memory of tracked keys: about Redis's million. Beyond it the oldest are invalidated.
 const LEN_MAX: usize = 160 << 20;

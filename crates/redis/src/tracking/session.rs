@@ -10,9 +10,9 @@ use crate::command::Command;
 use crate::connection::session::{Context, Session};
 use crate::execution::request::Request;
 use crate::flag::Flag;
+use crate::host::Connection;
 use crate::memory_limits::Claim;
 use crate::pubsub::subscriptions::subscription_len;
-use crate::server::Server;
 
 /// The tracking of one connection. It ends with this value.
 #[derive(Debug)]
@@ -42,14 +42,18 @@ impl Session {
     }
 
     /// Tracks keys with these options from now on.
-    pub(super) fn track_with(&mut self, options: Options, server: &mut dyn Server) -> Outcome<()> {
+    pub(super) fn track_with(
+        &mut self,
+        options: Options,
+        connection: &mut dyn Connection,
+    ) -> Outcome<()> {
         let client = self.tracked_client(&options);
         let id = self.registration.info.id;
         let tracking = self.tracking.get_or_insert_with(|| {
             Box::new(Tracking {
                 registry: Arc::clone(&self.shared.tracking),
                 id,
-                tracker: Arc::new(Tracker::new(server.outlet(), client.clone())),
+                tracker: Arc::new(Tracker::new(connection.outlet(), client.clone())),
                 options: Options::default(),
                 is_caching_given: false,
                 is_holding: false,
@@ -64,7 +68,7 @@ impl Session {
         self.cx.is_noloop = options.is_noloop;
         tracking.options = options;
         self.registration.change(|info| info.is_tracking = true);
-        server.begin_tracking()
+        connection.servers().caches().begin_tracking()
     }
 
     pub(crate) fn end_tracking(&mut self) {
@@ -81,7 +85,7 @@ impl Session {
     }
 
     /// Tracks the keys that a request is about to read. For a script these are the declared ones.
-    pub(crate) fn track_reads(&mut self, request: &Request<'_>, server: &dyn Server) {
+    pub(crate) fn track_reads(&mut self, request: &Request<'_>, connection: &dyn Connection) {
         let Some(tracking) = &mut self.tracking else { return };
         let is_tracked = match tracking.options.mode {
             Mode::AllReads => true,
@@ -98,7 +102,7 @@ impl Session {
                 tracking.tracker.hold();
             }
             for name in call.named_keys().map(|key| call.cx.name(key)) {
-                let version_of = |name: &[u8]| server.known_version(name);
+                let version_of = |name: &[u8]| connection.servers().caches().known_version(name);
                 tracking.registry.track(tracking.id, &name, &version_of, &self.shared);
             }
         }
@@ -134,10 +138,10 @@ impl Session {
     }
 
     /// Answers the requests so far, and sends their invalidations. A command does so before it waits.
-    pub(crate) fn settle_invalidations(&mut self, server: &mut dyn Server) {
+    pub(crate) fn settle_invalidations(&mut self, connection: &mut dyn Connection) {
         if self.holds_invalidations() {
-            server.settle();
-            drop(server.outlet());
+            connection.settle();
+            drop(connection.outlet());
             self.release_invalidations();
         }
     }

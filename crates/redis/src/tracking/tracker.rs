@@ -9,7 +9,7 @@ use access::{Login, Need};
 use resp::{Protocol, Writer};
 
 use crate::pubsub::subscriptions::{Kind, Outlet, Subscriber};
-use crate::server::Shared;
+use crate::shared::Shared;
 
 /// The channel on which a connection gets the invalidations of others.
 pub(super) const CHANNEL: &[u8] = b"__redis__:invalidate";

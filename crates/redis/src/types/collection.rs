@@ -14,7 +14,7 @@ use crate::call::{CallContext, Failure, Outcome};
 use crate::connection::hits;
 use crate::digits::Digits;
 use crate::events::log::EventLog;
-use crate::execution::change::{Change, Current};
+use crate::execution::change::{Change, PresentValue};
 use crate::execution::keyspace::Keyspace;
 use crate::pubsub::envelope::Notice;
 use crate::types::deadlines::Deadlines;
@@ -35,9 +35,9 @@ pub(crate) const DELETED_COUNT_MAX: usize = 64;
 const ITEM_LEN: usize = 64;
 
 /// The keys of a command's database.
-pub(crate) struct Database<'k> {
+pub(crate) struct Database<'k, 'r> {
     pub(super) cx: CallContext,
-    pub(super) access: Access<'k>,
+    pub(super) access: Access<'k, 'r>,
 }
 
 /// A collection that is open. It is empty if its key has no value.
@@ -78,7 +78,7 @@ struct Opened {
 
 /// Records subtrees of the pages `id` for the sweep (R64).
 pub(crate) fn put_cuts(
-    keyspace: &mut dyn Keyspace,
+    keyspace: &mut Keyspace<'_>,
     id: PagesId,
     subtrees: &[Subtree],
 ) -> Outcome<()> {
@@ -129,11 +129,11 @@ impl Collection<'_> {
     }
 }
 
-impl<'k> Database<'k> {
+impl<'k, 'r> Database<'k, 'r> {
     /// Calls `run` with a database, and returns its result unless a page could not be read.
     pub(crate) fn with(
         cx: CallContext,
-        keyspace: &'k mut dyn Keyspace,
+        keyspace: &'k mut Keyspace<'r>,
         run: impl FnOnce(&Self) -> Outcome<()>,
     ) -> Outcome<()> {
         let database = Self { cx, access: Access::new(keyspace) };
@@ -161,7 +161,7 @@ impl<'k> Database<'k> {
     }
 
     /// Gives a record's value to `look`, if it has one.
-    pub(super) fn look(&self, name: &[u8], look: &mut dyn FnMut(Current<'_>)) -> Outcome<()> {
+    pub(super) fn look(&self, name: &[u8], look: &mut dyn FnMut(PresentValue<'_>)) -> Outcome<()> {
         self.access.keyspace.borrow_mut().look_at(name, &mut |current| {
             if self.cx.is_counted_read {
                 hits::note(self.cx.alive(current).is_some());
@@ -236,7 +236,7 @@ impl<'k> Database<'k> {
     #[inline(always)]
     fn read_head(&self, name: &[u8], found: &mut Option<Head>) -> Outcome<Option<u64>> {
         let mut outcome = Ok(None);
-        self.look(name, &mut |Current { value, expires_at_ms }| {
+        self.look(name, &mut |PresentValue { value, expires_at_ms }| {
             *found = Head::parse(value);
             outcome = match found {
                 Some(_) => Ok(expires_at_ms),

@@ -51,7 +51,7 @@ impl End {
     }
 }
 
-impl Database<'_> {
+impl Database<'_, '_> {
     /// Opens a key's list.
     ///
     /// # Errors

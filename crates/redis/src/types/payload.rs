@@ -57,7 +57,7 @@ pub(crate) fn check_len(value: &[u8], len_max: usize) -> Outcome<()> {
 }
 
 /// Returns the payload of a key's value, if it has one.
-pub(crate) fn dump(db: &Database<'_>, key: &[u8]) -> Outcome<Option<Vec<u8>>> {
+pub(crate) fn dump(db: &Database<'_, '_>, key: &[u8]) -> Outcome<Option<Vec<u8>>> {
     if let Some(value) = db.string(key)? {
         db.collect(value.len())?;
         let mut writer = PayloadWriter::new(rdb::Kind::String);
@@ -163,7 +163,7 @@ impl<'d> Restored<'d> {
         }
     }
 
-    pub(crate) fn save(self, db: &Database<'_>, expires_at_ms: Option<u64>) -> Outcome<()> {
+    pub(crate) fn save(self, db: &Database<'_, '_>, expires_at_ms: Option<u64>) -> Outcome<()> {
         match self {
             Self::Plain(mut collection) => {
                 collection.expires_at_ms = expires_at_ms;

@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use names::PagesId;
 
 use crate::call::{Failure, Outcome};
-use crate::execution::keyspace::{CHANGES_LEN_MAX, Keyspace, Use};
+use crate::execution::keyspace::{CHANGES_LEN_MAX, Keyspace, MemoryUse};
 use crate::types::tree::{RESULT_LEN_MAX, Source};
 
 pub(super) const DAMAGED: &str =
@@ -15,8 +15,8 @@ pub(super) const DAMAGED: &str =
 const STEP_LEN: usize = 4096;
 
 /// A command's keyspace, and the memory that the command has taken.
-pub(super) struct Access<'k> {
-    pub(super) keyspace: RefCell<&'k mut dyn Keyspace>,
+pub(super) struct Access<'k, 'r> {
+    pub(super) keyspace: RefCell<&'k mut Keyspace<'r>>,
     /// The first error of a function that cannot return one.
     failure: RefCell<Option<Failure>>,
     /// Bytes of its reply or its result.
@@ -26,8 +26,8 @@ pub(super) struct Access<'k> {
     reserved_len: Cell<usize>,
 }
 
-impl<'k> Access<'k> {
-    pub(super) fn new(keyspace: &'k mut dyn Keyspace) -> Self {
+impl<'k, 'r> Access<'k, 'r> {
+    pub(super) fn new(keyspace: &'k mut Keyspace<'r>) -> Self {
         Self {
             keyspace: keyspace.into(),
             failure: None.into(),
@@ -57,12 +57,12 @@ impl<'k> Access<'k> {
         let len = self.result_len.get() + self.open_len.get();
         if len.abs_diff(self.reserved_len.get()) >= STEP_LEN && !self.has_failed() {
             self.reserved_len.set(len);
-            self.note(self.keyspace.borrow_mut().reserve(Use::Command, len));
+            self.note(self.keyspace.borrow_mut().reserve(MemoryUse::Command, len));
         }
     }
 }
 
-impl Source for Access<'_> {
+impl Source for Access<'_, '_> {
     fn read(&self, id: PagesId, number: u64, look: &mut dyn FnMut(&[u8])) {
         let read = self.keyspace.borrow_mut().read_page(&id.page_name(number), look);
         self.note(read);

@@ -9,7 +9,7 @@ use std::ops::Range;
 use names::{StringLayout, is_head, is_paged_string};
 
 use crate::call::{CallContext, Failure, Outcome};
-use crate::execution::change::Current;
+use crate::execution::change::PresentValue;
 use crate::types::collection::{Collection, Database, Head, Kind};
 use crate::types::source::DAMAGED;
 use crate::types::tree::put_number;
@@ -41,8 +41,8 @@ pub(crate) struct Patch<'c> {
 }
 
 /// A string in pages that is open.
-pub(crate) struct OpenString<'d, 'k> {
-    database: &'d Database<'k>,
+pub(crate) struct OpenString<'d, 'k, 'r> {
+    database: &'d Database<'k, 'r>,
     chunks: Collection<'d>,
     layout: StringLayout,
     exists: bool,
@@ -70,7 +70,7 @@ pub(crate) fn within(range: Range<usize>, len: usize) -> Range<usize> {
     range.start.min(end)..end
 }
 
-impl Parts for Option<Current<'_>> {
+impl Parts for Option<PresentValue<'_>> {
     fn exists(&self) -> bool {
         self.is_some()
     }
@@ -104,7 +104,7 @@ fn key_of(chunk_number: usize) -> [u8; 4] {
     u32::try_from(chunk_number).unwrap_or(u32::MAX).to_be_bytes()
 }
 
-impl<'k> Database<'k> {
+impl<'k, 'r> Database<'k, 'r> {
     /// Returns a key's value if that is a string.
     pub(crate) fn string(&self, key: &[u8]) -> Outcome<Option<Vec<u8>>> {
         match self.find_string(key)? {
@@ -118,7 +118,7 @@ impl<'k> Database<'k> {
     ///
     /// # Errors
     /// `WRONGTYPE`, if the key has a collection.
-    pub(crate) fn open_string(&self, key: &[u8]) -> Outcome<OpenString<'_, 'k>> {
+    pub(crate) fn open_string(&self, key: &[u8]) -> Outcome<OpenString<'_, 'k, 'r>> {
         let (stored, expires_at_ms) = self.find_string(key)?;
         let value = match stored {
             Stored::Collection => return Err(Failure::WRONG_TYPE),
@@ -142,7 +142,7 @@ impl<'k> Database<'k> {
     /// Returns what a key has, and when that expires.
     fn find_string(&self, key: &[u8]) -> Outcome<(Stored, Option<u64>)> {
         let mut found = (Stored::Nothing, None);
-        self.look(&self.cx.name(key), &mut |Current { value, expires_at_ms }| {
+        self.look(&self.cx.name(key), &mut |PresentValue { value, expires_at_ms }| {
             let stored = if is_paged_string(value) {
                 Stored::Paged(Head::parse(value))
             } else if is_head(value) {
@@ -160,7 +160,7 @@ impl<'k> Database<'k> {
         key: &[u8],
         head: Option<Head>,
         expires_at_ms: Option<u64>,
-    ) -> Outcome<OpenString<'_, 'k>> {
+    ) -> Outcome<OpenString<'_, 'k, 'r>> {
         let head = head.ok_or(DAMAGED)?;
         let layout = StringLayout::parse(&head.meta).ok_or(DAMAGED)?;
         let chunks = self.collection(&self.cx.name(key), head, expires_at_ms);
@@ -175,7 +175,7 @@ impl<'k> Database<'k> {
     }
 }
 
-impl OpenString<'_, '_> {
+impl OpenString<'_, '_, '_> {
     /// Returns when the string expires.
     pub(crate) fn expires_at_ms(&self) -> Option<u64> {
         self.chunks.expires_at_ms
@@ -223,7 +223,7 @@ impl OpenString<'_, '_> {
     }
 }
 
-impl Parts for OpenString<'_, '_> {
+impl Parts for OpenString<'_, '_, '_> {
     fn exists(&self) -> bool {
         self.exists
     }

@@ -3,10 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, UNIX_EPOCH};
 
+use bitcask::Lsn;
 use bitcask::reserved::PREFIX;
+use budget::Exit;
 use hashring::SlotId;
 use names::{Cut, PagesId};
-use redis::{CallContext, Current, Failure, KeyEvent, Outcome, Records, Request, Version, Written};
+use records::{Announcement, Classes, Entry, Look, NewState, Records, Refusal};
+use redis::run::RunSettings;
+use redis::{CallContext, Current, Failure, Request};
 use resp::{Protocol, Writer};
 
 use super::compare::Side;
@@ -133,7 +137,11 @@ impl Local {
     /// Runs a request. A loop may need more than the short time limit in a build without optimization.
     pub(crate) fn run(&mut self, request: &Request<'_>, reply: &mut Vec<u8>) {
         request.run_apart(Some(Duration::from_secs(600)), fastrand::u64(..), || {
-            request.run(self, reply)
+            let mut settings = RunSettings::at_ms(request.now_ms());
+            if self.heard.is_some() {
+                settings.event_classes = Classes::ALL.with(Classes::CHANGED, false);
+            }
+            request.run_on(self, &settings, reply)
         });
     }
 
@@ -201,7 +209,7 @@ impl Side for Local {
 }
 
 impl Records for Local {
-    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
+    fn read(&mut self, _: SlotId, key: &[u8], look: Look<'_>) -> Result<(), Refusal> {
         let costs = &mut self.costs;
         costs.read_count += 1;
         if self.is_counting_waits && costs.fetched.insert(key.to_vec()) {
@@ -209,7 +217,11 @@ impl Records for Local {
             costs.fetched.extend(costs.announced.iter().skip_while(|it| *it != key).cloned());
         }
         self.costs.touched_len += self.records.get(key).map_or(0, |(value, _)| value.len());
-        look(self.current(key));
+        look(self.current(key).map(|Current { value, expires_at_ms }| records::Current {
+            value,
+            expires_at_ms,
+            version: Lsn(1),
+        }));
         Ok(())
     }
 
@@ -219,38 +231,42 @@ impl Records for Local {
         }
     }
 
-    fn reserve(&mut self, len: usize) -> Outcome<()> {
-        if len > self.memory_len_max { Err("ERR no memory".into()) } else { Ok(()) }
+    fn reserve(&mut self, len: usize) -> Result<(), Refusal> {
+        if len > self.memory_len_max { Err(Refusal::NoMemory) } else { Ok(()) }
     }
 
-    /// Only tags let keys share a slot here, so that a tiny limit refuses no `MOVE`.
+    /// Only tags let keys share a slot here, so that a tiny limit refuses no `MOVE`. Events keep
+    /// their order only within a slot.
     fn slot_of(&self, key: &[u8]) -> SlotId {
         let has_tag = key.contains(&b'{');
-        if has_tag || names::is_page(key) {
+        if self.heard.is_some() {
+            SlotId::FIRST
+        } else if has_tag || names::is_page(key) {
             names::token_of(key).slot()
         } else {
             SlotId::of_key(key)
         }
     }
 
-    fn wants_events(&self) -> bool {
-        self.heard.is_some()
+    fn announce(&mut self, _: SlotId, announcement: Announcement) {
+        announcement.events.iter().for_each(|event| self.heard.as_mut().unwrap().add(event));
     }
 
-    fn announce(&mut self, event: KeyEvent<'_>) {
-        self.heard.as_mut().unwrap().add(event);
+    fn newest(&mut self, _: SlotId, key: &[u8], _: u64) -> Result<Option<Entry>, Refusal> {
+        Ok(Some(Entry { lsn: Lsn(1), is_live: self.current(key).is_some() }))
     }
 
-    fn version(&mut self, key: &[u8], _: u64) -> Outcome<Version> {
-        Ok(Version { number: 1, is_live: self.current(key).is_some() })
-    }
-
-    fn write(&mut self, key: &[u8], written: Written) {
+    fn write(&mut self, _: SlotId, key: &[u8], state: NewState) {
+        let written = state.into_value();
         self.costs.write_count += 1;
         self.costs.touched_len += written.as_ref().map_or(0, |(value, _)| value.len());
         match written {
             Some(record) => self.records.insert(key.to_vec(), record),
             None => self.records.remove(key),
         };
+    }
+
+    fn ask_servers(&mut self, _: Exit, _: &mut dyn FnMut()) -> Result<(), Refusal> {
+        Ok(())
     }
 }

@@ -2,6 +2,7 @@
 
 use names::{Cut, PagesId};
 use redis::Request;
+use redis::memory_limits::NO_MEMORY;
 
 use super::compare::Side as _;
 use super::local::{Costs, Local};
@@ -212,7 +213,7 @@ fn a_list_beyond_512_mib_is_searched_and_trimmed_in_little_memory_and_its_reply_
     let mut local = large_list(520);
     local.memory_len_max = 20 * MIB;
     assert!(local.ask("lrange l 0 -1").starts_with("-ERR a reply or a result has at most 512 MiB"));
-    assert_eq!(local.ask("lrange l 0 510"), "-ERR no memory");
+    assert_eq!(local.ask("lrange l 0 510"), format!("-{NO_MEMORY}"));
     local.memory_len_max = 2 * MIB;
     assert_eq!(
         local.eval("redis.call('lpos', 'l', 1) return redis.call('lrem', 'l', 0, 1)"),
@@ -229,12 +230,12 @@ fn a_request_reserves_its_memory_as_it_grows_and_ends_when_that_is_refused() {
     local.memory_len_max = 8 * MIB;
     let mget = format!("mget{}", " k".repeat(40));
     for line in ["lrange l 0 -1", "lpop l 39", "copy l other", "sort l alpha limit 0 1", &mget] {
-        assert_eq!(local.ask(line), "-ERR no memory", "{line}");
+        assert_eq!(local.ask(line), format!("-{NO_MEMORY}"), "{line}");
         assert!(local.costs.read_count < 12 && local.costs.write_count == 0, "{line}");
     }
     for step in ["t[i] = redis.pcall('get', 'k') .. i", "redis.pcall('copy', 'k', i)"] {
         let source = format!("local t = {{}} for i = 1, 1/0 do pcall(function() {step} end) end");
-        assert_eq!(local.eval(&source), "-ERR no memory\r\n", "{step}");
+        assert_eq!(local.eval(&source), format!("-{NO_MEMORY}\r\n"), "{step}");
     }
     assert_eq!(local.ask("lpos l none"), "$null");
 }

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use cluster::router::{Action, Command, Event, Offer, Router, Settings, Try, View};
+use cluster::router::{Action, Candidates, Event, Grouping, Route, Router, Settings, Try, View};
 use cluster::{Reply, Time};
 
 use crate::hosts::node::Host;
@@ -25,7 +25,7 @@ pub struct Connection {
 pub enum Routed {
     /// A try of the command with this number.
     Try(usize, Try),
-    Offer(Offer),
+    Group(Candidates),
     /// A command's reply, and whether the client is told that it may send the pipeline again (R31).
     Reply {
         id: usize,
@@ -56,9 +56,9 @@ impl Connection {
     }
 
     /// Returns the events that submit a pipeline, whose commands have the numbers from `first` on.
-    pub fn submit(&mut self, first: usize, commands: Vec<Command>) -> Vec<Event> {
+    pub fn submit(&mut self, first: usize, commands: Vec<Route>) -> Vec<Event> {
         (self.ids, self.next) = (first..first + commands.len(), first);
-        let submits = commands.into_iter().map(Event::Submit);
+        let submits = commands.into_iter().map(|route| Event::Enqueue(route, Grouping::Never));
         [Event::PipelineEnded].into_iter().chain(submits).chain([Event::Tick]).collect()
     }
 
@@ -84,7 +84,7 @@ impl Connection {
                 let is_transient = matches!(reply, Reply::Refused(it) if it.is_transient());
                 Routed::Reply { id: self.next - 1, reply, may_repeat: may_repeat && is_transient }
             }
-            Action::Offer(offer) => Routed::Offer(offer),
+            Action::Group(offer) => Routed::Group(offer),
             Action::WakeAt(at) => Routed::WakeIn(at.since(now).as_nanos() as Nanos),
             Action::Claim(_) => unreachable!("a claim is a step's last action"),
         };

@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use cluster::Reply;
+use cluster::execution::Way;
+use node::front_end::LocalRequest as _;
 use node::simulation::Environment;
-use node::{Client, Node, Pipeline, Routable};
+use node::{Client, Node, Pipeline};
 
 use super::World;
 use super::process::Process;
@@ -86,7 +88,7 @@ impl Clients {
 fn check_permit(world: &World, node: &Node, job: &Job) {
     let state = world.state();
     // After a fault the ledger may have a vote whose append has failed.
-    let has_vote = !state.faults.has_begun && state.ledger.has_open_vote(job.command().slot);
+    let has_vote = !state.faults.has_begun && state.ledger.has_open_vote(job.route().slot);
     drop(state);
     assert!(!has_vote || job.read(node).is_none(), "R42: a slot with an open vote has a permit");
 }
@@ -121,10 +123,10 @@ impl Output<'_> {
             assert!(may_fail, "without a fault, request {} got {reply:?}", job.number());
         } else {
             state.report.routed += 1;
-            state.report.transactions += u64::from(job.command().is_spanning);
+            state.report.transactions += u64::from(job.route().way == Way::Batch);
             state.report.permitted += u64::from(matches!(reply, Reply::Value(_)));
         }
-        let newest = state.ledger.newest(job.command().slot, job.key());
+        let newest = state.ledger.newest(job.route().slot, job.key());
         state.transactions.end_job(job, world.scheduler.now(), reply, newest);
     }
 }

@@ -14,7 +14,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cluster::router::{Access, Command, Event, Outcome, Place, Try, TryId};
+use cluster::execution::Way;
+use cluster::router::{Access, Event, Outcome, Place, Route, Try, TryId};
 use cluster::{Ask, Bytes, Compute, NewState, Records, Reply, SlotId, Update};
 use fastrand::Rng;
 use hashring::Token;
@@ -127,7 +128,7 @@ impl Pipelines {
     }
 
     /// Draws a pipeline, and returns its commands.
-    fn draw(&mut self, client: u64, now: Nanos, slot_count: u16) -> Vec<Command> {
+    fn draw(&mut self, client: u64, now: Nanos, slot_count: u16) -> Vec<Route> {
         let (first, mut kind, mut key, mut commands) =
             (self.sent.len(), Kind::Append, 0, Vec::new());
         let mut after = first;
@@ -145,13 +146,13 @@ impl Pipelines {
             {
                 after = self.sent.len();
             }
-            commands.push(Command {
+            commands.push(Route {
                 slot: slot_of(&key, slot_count),
-                key: Some(Command::hash_of(Token::of_key(&key))),
+                key: Some(Route::hash_of(Token::of_key(&key))),
                 shape: kind as u64,
                 access: if kind == Kind::Read { Access::Read } else { Access::Write },
-                is_script: false,
-                is_spanning: false,
+                may_run_long: false,
+                way: Way::ShortWrite,
             });
             self.sent.push(Sent { client, kind, key, after, reply: None, may_repeat: false });
         }
@@ -280,7 +281,7 @@ impl World {
                 Routed::Reply { id, reply, may_repeat } => {
                     self.note_answer((index, id), reply, may_repeat)
                 }
-                Routed::Offer(_) => unreachable!("no command may join a group"),
+                Routed::Group(_) => unreachable!("no command may join a group"),
                 Routed::WakeIn(time) => self.wake_pipeline(index, self.now + time + MS / 10),
             }
         }

@@ -15,11 +15,11 @@ use budget::{Budget, Exit};
 use hashring::Ring;
 use names::token_of;
 
-use super::member::{BatchTime, Party, Seat};
-use super::overlay::{Overlay, Verdict};
+use super::member::{BatchTime, ConnectionMembers, MemberState};
+use super::overlay::{GroupOverlay, Verdict};
 use crate::event::{Refusal, Reply};
 use crate::execution::CallHistory;
-use crate::router::{Grouped, Outcome, Rest};
+use crate::router::{Grouped, Rest, TryOutcome};
 use crate::txn::{Gathered, Plan, Transaction};
 use crate::types::{Bytes, SlotId, Time};
 use crate::update::Records;
@@ -46,21 +46,21 @@ pub struct Group<C> {
     hot_key: Option<Bytes>,
     budget: Budget,
     begun_at: Time,
-    parties: Vec<Party<C>>,
+    connections: Vec<ConnectionMembers<C>>,
     is_unknown: bool,
     has_run: bool,
     was_refused_before: bool,
 }
 
 impl<C> Group<C> {
-    /// Returns a group whose parties come later.
+    /// Returns a group whose members come later.
     #[must_use]
     pub fn new(hot_key: Option<Bytes>, budget: Budget, now: Time) -> Self {
         Self {
             hot_key,
             budget,
             begun_at: now,
-            parties: Vec::new(),
+            connections: Vec::new(),
             is_unknown: false,
             has_run: false,
             was_refused_before: false,
@@ -74,11 +74,14 @@ impl<C> Group<C> {
         Transaction::of_group(Plan { keys, is_write: true, ..plan.clone() }, self.budget)
     }
 
-    /// Takes the parties from [`Registry::close`](super::Registry::close).
-    pub fn admit(&mut self, parties: Vec<Party<C>>) {
-        assert!(parties.is_empty() || !self.has_run, "nobody joins after the first run");
-        assert!(parties.iter().all(|party| !party.seats.is_empty()), "each party has a request");
-        self.parties.extend(parties);
+    /// Takes the members from [`Registry::close`](super::Registry::close).
+    pub fn admit(&mut self, connections: Vec<ConnectionMembers<C>>) {
+        assert!(connections.is_empty() || !self.has_run, "nobody joins after the first run");
+        assert!(
+            connections.iter().all(|joined| !joined.members.is_empty()),
+            "each connection has a request"
+        );
+        self.connections.extend(connections);
     }
 
     /// Returns whether it has gone on without some members, after a refusal.
@@ -88,29 +91,29 @@ impl<C> Group<C> {
     }
 
     pub(super) fn connection_count(&self) -> usize {
-        self.parties.len()
+        self.connections.len()
     }
 
-    fn seats(&self) -> impl Iterator<Item = &Seat> {
-        self.parties.iter().flat_map(|party| &party.seats)
+    fn members(&self) -> impl Iterator<Item = &MemberState> {
+        self.connections.iter().flat_map(|joined| &joined.members)
     }
 
     /// Returns how many members have not left.
     #[must_use]
     pub fn member_count(&self) -> usize {
-        self.seats().count()
+        self.members().count()
     }
 
     /// Returns the members' replies from the last run, in the order in which they ran.
     pub fn replies(&self) -> impl Iterator<Item = &[u8]> {
-        self.seats().map(|seat| &seat.last_run.reply[..])
+        self.members().map(|state| &state.last_run.reply[..])
     }
 
-    /// Has each party leave from its first member on for which `must_leave` holds.
-    fn send_away(&mut self, rest: Rest, mut must_leave: impl FnMut(&Seat) -> bool) {
-        for party in &mut self.parties {
-            if let Some(index) = party.seats.iter().position(&mut must_leave) {
-                party.leave_from(index, rest);
+    /// Removes each connection's members, from the first for which `must_leave` holds.
+    fn remove_members(&mut self, rest: Rest, mut must_leave: impl FnMut(&MemberState) -> bool) {
+        for joined in &mut self.connections {
+            if let Some(index) = joined.members.iter().position(&mut must_leave) {
+                joined.leave_from(index, rest);
             }
         }
     }
@@ -118,10 +121,10 @@ impl<C> Group<C> {
     /// Returns the keys that its transaction locks after the hot one.
     pub fn gather(&mut self) -> Gathered {
         if !mutant!("a member whose blocked client has gone") {
-            self.send_away(Rest::Abandoned, |seat| seat.member.is_abandoned());
+            self.remove_members(Rest::Abandoned, |state| state.member.is_abandoned());
         }
-        let mut all = Gathered { connection_count: self.parties.len(), ..Gathered::default() };
-        for Seat { footprint, .. } in self.seats() {
+        let mut all = Gathered { connection_count: self.connections.len(), ..Gathered::default() };
+        for MemberState { footprint, .. } in self.members() {
             for key in footprint.keys() {
                 let keys = if footprint.is_blind {
                     &mut all.blind_keys
@@ -138,12 +141,13 @@ impl<C> Group<C> {
 
     /// Gives the members the time of the runs, in their order.
     pub fn fix_time(&mut self, time: BatchTime) {
-        let mut seats: Vec<_> = self.parties.iter_mut().flat_map(|it| &mut it.seats).collect();
+        let mut states: Vec<_> =
+            self.connections.iter_mut().flat_map(|it| &mut it.members).collect();
         if mutant!("time that falls from member to member") {
-            seats.reverse();
+            states.reverse();
         }
-        for seat in seats {
-            seat.member.fix_time(time);
+        for state in states {
+            state.member.fix_time(time);
         }
     }
 
@@ -152,19 +156,19 @@ impl<C> Group<C> {
         assert!(!self.is_unknown, "nothing runs after a commit that may have been done");
         self.has_run = true;
         let begun_at = clock();
-        let mut overlay = Overlay::new(stored, &self.budget);
+        let mut overlay = GroupOverlay::new(stored, &self.budget);
         let mut has_enough = false;
-        for party in &mut self.parties {
+        for joined in &mut self.connections {
             let mut index = 0;
-            while let Some(seat) = party.seats.get_mut(index) {
+            while let Some(state) = joined.members.get_mut(index) {
                 if has_enough {
-                    party.leave_from(index, Rest::Again);
+                    joined.leave_from(index, Rest::NextGroup);
                     continue;
                 }
-                match overlay.run(seat) {
+                match overlay.run(state) {
                     Verdict::Stays => index += 1,
-                    Verdict::Leaves(Exit::Size) => party.leave_from(index, Rest::Apart),
-                    Verdict::Leaves(why) => party.leave_from(index, Rest::Left(why)),
+                    Verdict::Leaves(Exit::Size) => joined.leave_from(index, Rest::NeverGrouped),
+                    Verdict::Leaves(why) => joined.leave_from(index, Rest::Left(why)),
                     Verdict::RunFailed => return,
                 }
                 has_enough = overlay.is_full() || clock().since(begun_at) >= RUN_MAX;
@@ -173,57 +177,64 @@ impl<C> Group<C> {
         overlay.write();
     }
 
-    /// Takes the outcome of its transaction. All its parties must have been admitted.
+    /// Takes the outcome of its transaction. All its members must have been admitted.
     pub fn take_outcome(
         &mut self,
         now: Time,
-        outcome: &Outcome,
+        outcome: &TryOutcome,
         failed_slots: &[SlotId],
         ring: &Ring,
         history: &mut CallHistory,
     ) -> Progress {
+        // A commit or an unknown outcome ends the group.
         let refusal = match outcome {
-            Outcome::Replied(Reply::Updated { .. }) => {
+            TryOutcome::Replied(Reply::Updated { .. }) => {
                 assert!(self.has_run, "a commit follows a run");
-                for Seat { footprint, last_run, .. } in self.seats() {
+                for MemberState { footprint, last_run, .. } in self.members() {
                     history.note(footprint.kind, last_run.undeclared_reads.iter());
                     history.note_exit(footprint.kind, last_run.exit);
                 }
                 return Progress::Ended;
             }
-            Outcome::Replied(Reply::Refused(refusal)) => *refusal,
-            Outcome::Large(_) => Refusal::TooLarge,
-            Outcome::Replied(_) if mutant!("members that leave after the commit is sent") => {
+            TryOutcome::Replied(Reply::Refused(refusal)) => *refusal,
+            TryOutcome::Large(_) => Refusal::TooLarge,
+            TryOutcome::Replied(_) if mutant!("members that leave after the commit is sent") => {
                 Refusal::Stopped
             }
-            Outcome::Replied(_) => {
+            TryOutcome::Replied(_) => {
                 self.is_unknown = true;
                 return Progress::Ended;
             }
         };
-        let rest = if refusal.is_transient() { Rest::Refused(refusal) } else { Rest::Apart };
+        let rest = if refusal.is_transient() { Rest::Refused(refusal) } else { Rest::NeverGrouped };
         if mutant!("a reading member answered without the commit") {
-            self.send_away(rest, |seat| {
-                seat.last_run.has_written || seat.last_run.reply.is_empty()
+            self.remove_members(rest, |state| {
+                state.last_run.has_written || state.last_run.reply.is_empty()
             });
             return Progress::Ended;
         }
+        // After a refusal the members that need a failed slot leave.
         let old_count = self.member_count();
-        self.send_away(rest, |seat| {
-            let is_to_blame = needs_any(seat, failed_slots, ring)
+        self.remove_members(rest, |state| {
+            let is_to_blame = needs_any(state, failed_slots, ring)
                 || mutant!("a slot that refuses the members of others");
             if is_to_blame {
                 // It may have been refused for a key that it no longer needs.
-                history.forget(seat.footprint.kind);
+                history.forget(state.footprint.kind);
             }
             is_to_blame
         });
+        // The others try again, if that can help.
         let is_smaller = (1..old_count).contains(&self.member_count());
         if !is_smaller || now.since(self.begun_at) >= TRIES_FOR {
-            self.send_away(rest, |_| true);
+            self.remove_members(rest, |_| true);
             return Progress::Ended;
         }
-        if !self.parties.iter().flat_map(Party::keys).any(|key| Some(key) == self.hot_key.as_ref())
+        if !self
+            .connections
+            .iter()
+            .flat_map(ConnectionMembers::keys)
+            .any(|key| Some(key) == self.hot_key.as_ref())
         {
             self.hot_key = None;
         }
@@ -234,7 +245,7 @@ impl<C> Group<C> {
     /// Returns what each connection's router must be told.
     pub fn finish(self) -> impl Iterator<Item = (C, Grouped)> {
         let is_unknown = self.is_unknown;
-        let reply_to = move |Seat { last_run, .. }: Seat| {
+        let reply_to = move |MemberState { last_run, .. }: MemberState| {
             let has_written = last_run.has_written;
             if is_unknown && (has_written || !mutant!("an outcome unknown only to writers")) {
                 Reply::Unknown
@@ -242,18 +253,20 @@ impl<C> Group<C> {
                 Reply::Updated { reply: last_run.reply.into(), has_written }
             }
         };
-        self.parties.into_iter().map(move |Party { connection, mut seats, rest }| {
-            if mutant!("the reply of another member") {
-                seats.reverse();
-            }
-            (connection, Grouped { replies: seats.into_iter().map(reply_to).collect(), rest })
-        })
+        self.connections.into_iter().map(
+            move |ConnectionMembers { connection, mut members, rest }| {
+                if mutant!("the reply of another member") {
+                    members.reverse();
+                }
+                (connection, Grouped { replies: members.into_iter().map(reply_to).collect(), rest })
+            },
+        )
     }
 }
 
 /// Returns whether a member has a key in one of these slots.
-fn needs_any(seat: &Seat, slots: &[SlotId], ring: &Ring) -> bool {
-    let expected = seat.footprint.keys().map(|key| ring.slot_of(token_of(key)));
-    let mut all = expected.chain(seat.last_run.undeclared_slots.iter().copied());
+fn needs_any(state: &MemberState, slots: &[SlotId], ring: &Ring) -> bool {
+    let expected = state.footprint.keys().map(|key| ring.slot_of(token_of(key)));
+    let mut all = expected.chain(state.last_run.undeclared_slots.iter().copied());
     all.any(|slot| slots.contains(&slot))
 }

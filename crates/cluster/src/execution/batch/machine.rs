@@ -2,25 +2,25 @@
 //!
 //! A batch has the events and actions of its transaction. It answers `Gather` itself, and after a
 //! refusal it goes on with the requests that are not to blame. So a host only sends steps, waits,
-//! and lends its thread to each [`Run`].
+//! and lends its thread to each [`BatchRun`].
 
 use budget::{Budget, Exit};
 use hashring::Ring;
 
 use super::group::{Group, Progress};
-use super::member::{BatchTime, Member, Party};
-use super::overlay::Overlay;
+use super::member::{BatchMember, BatchTime, ConnectionMembers};
+use super::overlay::GroupOverlay;
 use super::registry::{GroupId, Lead};
 use crate::event::Reply;
 use crate::execution::{CallHistory, CallKind};
-use crate::router::{Grouped, Outcome, Try};
-use crate::txn::{Action, Event, Plan, Ran, RunHost, Runner, Transaction, View};
+use crate::router::{Grouped, Try, TryOutcome};
+use crate::txn::{Plan, Ran, RunHost, Runner, Transaction, TxnAction, TxnEvent, TxnView};
 use crate::types::Time;
 
 /// What the batches of a server share. The host reaches a connection by a `C`.
 pub trait Shared<C> {
     /// Calls [`Registry::close`](super::Registry::close).
-    fn close(&mut self, now: Time, id: GroupId) -> Vec<Party<C>>;
+    fn close(&mut self, now: Time, id: GroupId) -> Vec<ConnectionMembers<C>>;
 
     /// Gives the history of calls to `work`.
     fn with_history<T>(&mut self, work: impl FnOnce(&mut CallHistory) -> T) -> T;
@@ -31,15 +31,15 @@ pub trait Shared<C> {
 pub struct Batch<'r, C> {
     transaction: Transaction,
     /// `None` while a run has them.
-    requests: Option<Requests<'r, C>>,
+    requests: Option<BatchRequests<'r, C>>,
     connection_count: usize,
 }
 
 #[derive(Debug)]
-enum Requests<'r, C> {
+enum BatchRequests<'r, C> {
     /// The request may borrow from its connection, whose thread runs it.
     One {
-        request: Box<dyn Member + 'r>,
+        request: Box<dyn BatchMember + 'r>,
         kind: CallKind,
         budget: Budget,
         exit: Option<Exit>,
@@ -53,22 +53,22 @@ enum Requests<'r, C> {
 
 /// A run that has not begun. The host goes on stepping the batch whenever the run waits.
 #[derive(Debug)]
-pub struct Run<'r, C> {
+pub struct BatchRun<'r, C> {
     runner: Runner,
-    requests: Requests<'r, C>,
+    requests: BatchRequests<'r, C>,
 }
 
 /// A run that has ended.
 #[derive(Debug)]
 pub struct EndedRun<'r, C> {
     ran: Ran,
-    requests: Requests<'r, C>,
+    requests: BatchRequests<'r, C>,
 }
 
 impl<'r, C> Batch<'r, C> {
-    /// Returns the batch for a router's try of one request. It begins at the first [`Event::Tick`].
+    /// Returns the batch for a router's try of one request. It begins at the first [`TxnEvent::Tick`].
     pub fn of_one(
-        request: Box<dyn Member + 'r>,
+        request: Box<dyn BatchMember + 'r>,
         kind: CallKind,
         plan: Plan,
         tried: &Try,
@@ -89,7 +89,7 @@ impl<'r, C> Batch<'r, C> {
         if tried.is_brief {
             transaction.shorten_time_limit();
         }
-        let requests = Some(Requests::One { request, kind, budget, exit: None });
+        let requests = Some(BatchRequests::One { request, kind, budget, exit: None });
         Self { transaction, requests, connection_count: 1 }
     }
 
@@ -98,7 +98,7 @@ impl<'r, C> Batch<'r, C> {
     pub fn of_group(now: Time, lead: Lead, plan: Plan, budget: Budget) -> Self {
         let group = Group::new(lead.hot_key, budget, now);
         let transaction = group.transaction(&plan);
-        let requests = Some(Requests::Group { group, id: lead.id, plan });
+        let requests = Some(BatchRequests::Group { group, id: lead.id, plan });
         Self { transaction, requests, connection_count: 0 }
     }
 
@@ -117,17 +117,21 @@ impl<'r, C> Batch<'r, C> {
     /// Returns the group, unless this is a batch of one or a run has the requests.
     #[must_use]
     pub fn group(&self) -> Option<&Group<C>> {
-        if let Some(Requests::Group { group, .. }) = &self.requests { Some(group) } else { None }
+        if let Some(BatchRequests::Group { group, .. }) = &self.requests {
+            Some(group)
+        } else {
+            None
+        }
     }
 
     /// Handles one event and appends the actions that follow from it.
     pub fn step(
         &mut self,
         now: Time,
-        event: Event,
-        view: View<'_>,
+        event: TxnEvent,
+        view: TxnView<'_>,
         shared: &mut impl Shared<C>,
-        actions: &mut Vec<Action>,
+        actions: &mut Vec<TxnAction>,
     ) {
         let mut next = Some(event);
         while let Some(event) = next.take() {
@@ -135,10 +139,10 @@ impl<'r, C> Batch<'r, C> {
             self.transaction.step(now, event, view, actions);
             // Both of these are the last action of their step.
             next = match actions.get(old_count..).and_then(<[_]>::last) {
-                Some(Action::Gather) => Some(self.gather(now, shared)),
-                Some(Action::End(outcome)) => {
+                Some(TxnAction::Gather) => Some(self.gather(now, shared)),
+                Some(TxnAction::End(outcome)) => {
                     match self.take_outcome(now, outcome, view.map.ring(), shared) {
-                        Progress::TryAgain => Some(Event::Tick),
+                        Progress::TryAgain => Some(TxnEvent::Tick),
                         Progress::Ended => None,
                     }
                 }
@@ -150,26 +154,26 @@ impl<'r, C> Batch<'r, C> {
         }
     }
 
-    fn gather(&mut self, now: Time, shared: &mut impl Shared<C>) -> Event {
-        let Some(Requests::Group { group, id, .. }) = &mut self.requests else {
+    fn gather(&mut self, now: Time, shared: &mut impl Shared<C>) -> TxnEvent {
+        let Some(BatchRequests::Group { group, id, .. }) = &mut self.requests else {
             unreachable!("only a group gathers, and before it runs")
         };
         group.admit(shared.close(now, *id));
         self.connection_count = group.connection_count();
-        Event::Gathered(group.gather())
+        TxnEvent::Gathered(group.gather())
     }
 
     fn take_outcome(
         &mut self,
         now: Time,
-        outcome: &Outcome,
+        outcome: &TryOutcome,
         ring: &Ring,
         shared: &mut impl Shared<C>,
     ) -> Progress {
         let transaction = &mut self.transaction;
         match &mut self.requests {
-            Some(Requests::One { kind, exit, .. }) => shared.with_history(|history| {
-                if let Outcome::Replied(Reply::Updated { .. }) = outcome {
+            Some(BatchRequests::One { kind, exit, .. }) => shared.with_history(|history| {
+                if let TryOutcome::Replied(Reply::Updated { .. }) = outcome {
                     history.note(*kind, transaction.undeclared_keys());
                     history.note_exit(*kind, transaction.exit_by_keys().max(*exit));
                 } else {
@@ -177,7 +181,7 @@ impl<'r, C> Batch<'r, C> {
                 }
                 Progress::Ended
             }),
-            Some(Requests::Group { group, id, plan }) => {
+            Some(BatchRequests::Group { group, id, plan }) => {
                 // The group is still open if its first lock was refused.
                 group.admit(shared.close(now, *id));
                 let failed = transaction.failed_slots();
@@ -194,43 +198,43 @@ impl<'r, C> Batch<'r, C> {
         }
     }
 
-    /// Returns the run that [`Action::Run`] asks for. `now_us` is the time of day of that step.
-    pub fn begin_run(&mut self, now_us: u64) -> Run<'r, C> {
+    /// Returns the run that [`TxnAction::Run`] asks for. `now_us` is the time of day of that step.
+    pub fn begin_run(&mut self, now_us: u64) -> BatchRun<'r, C> {
         let Some(mut requests) = self.requests.take() else { unreachable!("runs do not overlap") };
         if self.transaction.has_new_time() {
             let time = BatchTime { now_us, shown_us: self.transaction.granted_us() };
             match &mut requests {
-                Requests::One { request, .. } => request.fix_time(time),
-                Requests::Group { group, .. } => group.fix_time(time),
+                BatchRequests::One { request, .. } => request.fix_time(time),
+                BatchRequests::Group { group, .. } => group.fix_time(time),
             }
         }
         let runner = self.transaction.begin_run();
-        if let Requests::One { request, .. } = &mut requests
+        if let BatchRequests::One { request, .. } = &mut requests
             && runner.has_long_limit
         {
             request.make_long();
         }
-        Run { runner, requests }
+        BatchRun { runner, requests }
     }
 
     /// Takes the requests back, and returns the event that reports their run.
-    pub fn end_run(&mut self, EndedRun { ran, requests }: EndedRun<'r, C>) -> Event {
+    pub fn end_run(&mut self, EndedRun { ran, requests }: EndedRun<'r, C>) -> TxnEvent {
         self.requests = Some(requests);
-        Event::Ran(ran)
+        TxnEvent::Ran(ran)
     }
 
-    /// Returns what the routers of a group must be told after [`Action::End`]. For a batch of one,
+    /// Returns what the routers of a group must be told after [`TxnAction::End`]. For a batch of one,
     /// that action has the outcome.
     #[must_use]
     pub fn finish(self) -> Vec<(C, Grouped)> {
         match self.requests {
-            Some(Requests::Group { group, .. }) => group.finish().collect(),
+            Some(BatchRequests::Group { group, .. }) => group.finish().collect(),
             _ => Vec::new(),
         }
     }
 }
 
-impl<'r, C> Run<'r, C> {
+impl<'r, C> BatchRun<'r, C> {
     /// Runs the requests in their order.
     pub fn execute(
         self,
@@ -240,12 +244,12 @@ impl<'r, C> Run<'r, C> {
     ) -> EndedRun<'r, C> {
         let Self { runner, mut requests } = self;
         let ran = runner.run_with(ring, host, &mut |records| match &mut requests {
-            Requests::One { request, budget, exit, .. } => {
-                let run = Overlay::new(records, budget).run_only(&**request);
+            BatchRequests::One { request, budget, exit, .. } => {
+                let run = GroupOverlay::new(records, budget).run_only(&**request);
                 *exit = run.exit;
                 run.reply
             }
-            Requests::Group { group, .. } => {
+            BatchRequests::Group { group, .. } => {
                 group.run(records, clock);
                 // The group keeps the replies itself.
                 Vec::new()

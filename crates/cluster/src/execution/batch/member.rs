@@ -20,7 +20,7 @@ pub struct BatchTime {
 }
 
 /// A request in a batch. It brings its own user, database and limits.
-pub trait Member: fmt::Debug {
+pub trait BatchMember: fmt::Debug {
     /// Returns about how many bytes it has.
     fn byte_len(&self) -> usize;
 
@@ -74,10 +74,10 @@ impl Footprint {
     }
 }
 
-/// A member in its party.
+/// A member, and what its group knows of it.
 #[derive(Debug)]
-pub(super) struct Seat {
-    pub(super) member: Box<dyn Member + Send>,
+pub(super) struct MemberState {
+    pub(super) member: Box<dyn BatchMember + Send>,
     pub(super) footprint: Footprint,
     pub(super) last_run: MemberRun,
 }
@@ -96,38 +96,38 @@ pub(super) struct MemberRun {
 
 /// The members of one connection, in its order. The host reaches the connection by a `C`.
 #[derive(Debug)]
-pub struct Party<C> {
+pub struct ConnectionMembers<C> {
     pub(super) connection: C,
-    pub(super) seats: Vec<Seat>,
+    pub(super) members: Vec<MemberState>,
     /// What becomes of the members that have left.
     pub(super) rest: Rest,
 }
 
-impl<C> Party<C> {
-    /// Returns a party without members.
+impl<C> ConnectionMembers<C> {
+    /// Returns a connection without members.
     pub fn new(connection: C) -> Self {
-        Self { connection, seats: Vec::new(), rest: Rest::Again }
+        Self { connection, members: Vec::new(), rest: Rest::NextGroup }
     }
 
     /// Adds the connection's next request.
-    pub fn push(&mut self, member: Box<dyn Member + Send>, footprint: Footprint) {
-        self.seats.push(Seat { member, footprint, last_run: MemberRun::default() });
+    pub fn push(&mut self, member: Box<dyn BatchMember + Send>, footprint: Footprint) {
+        self.members.push(MemberState { member, footprint, last_run: MemberRun::default() });
     }
 
     /// Returns the keys of its members. They may repeat.
     pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        self.seats.iter().flat_map(|seat| seat.footprint.keys())
+        self.members.iter().flat_map(|state| state.footprint.keys())
     }
 
     /// Takes out the member at `index` and all later ones, which must not overtake it (R30).
     pub(super) fn leave_from(&mut self, index: usize, rest: Rest) {
-        if index >= self.seats.len() {
+        if index >= self.members.len() {
             return;
         }
         if mutant!("a member that leaves without the later ones of its connection") {
-            self.seats.remove(index);
+            self.members.remove(index);
         } else {
-            self.seats.truncate(index);
+            self.members.truncate(index);
         }
         self.rest = rest;
     }

@@ -5,7 +5,7 @@
 //! keys share a batch, and are a *group*:
 //!
 //! ```text
-//! a router offers requests ─▶ does anything at this server use their keys?
+//! a router has candidates ─▶ does anything at this server use their keys?
 //!    no ────────────────────────▶ they go alone, and their keys count as used meanwhile
 //!    a group that takes members ─▶ they join it, and their connection waits
 //!    anything else ─────────────▶ they begin the next group, and their connection leads it
@@ -14,12 +14,12 @@
 //!             ─▶ run the members in order ─▶ one commit ─▶ the replies
 //! ```
 //!
-//! A *member* is a request, and a *party* the members of one connection.
+//! A *member* is a request in a group.
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `machine` | steps the transaction, runs the requests, and learns from them |
-//! | `member` | members, parties, and what a party is told |
+//! | `member` | a member, and the members of one connection |
 //! | `registry` | decides who joins whom, and which key a group locks first (R66) |
 //! | `group` | runs the members, and decides who leaves (R67) |
 //! | `overlay` | the changes of the earlier members, as the next one sees them |
@@ -36,6 +36,6 @@ mod overlay;
 mod registry;
 
 pub use group::{Group, Progress};
-pub use machine::{Batch, EndedRun, Run, Shared};
-pub use member::{BatchTime, Footprint, Member, Party};
+pub use machine::{Batch, BatchRun, EndedRun, Shared};
+pub use member::{BatchMember, BatchTime, ConnectionMembers, Footprint};
 pub use registry::{GroupId, Lead, MEMBER_COUNT_MAX, Registry};

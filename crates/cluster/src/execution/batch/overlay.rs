@@ -10,7 +10,7 @@ use std::time::Duration;
 use budget::{Allowance, Budget, Exit, Spent};
 use names::{PagesId, is_page};
 
-use super::member::{Member, MemberRun, Seat};
+use super::member::{BatchMember, MemberRun, MemberState};
 use crate::event::Refusal;
 use crate::feed::Announcement;
 use crate::rules::pages::stands_for_itself;
@@ -23,7 +23,7 @@ use crate::update::{Current, Extent, Look, NewState, Records};
 const UNCOMMITTED: Lsn = Lsn(u64::MAX);
 
 #[derive(Debug)]
-struct Change {
+struct MemberChange {
     slot: SlotId,
     state: NewState,
 }
@@ -38,10 +38,10 @@ pub(super) enum Verdict {
 }
 
 /// The changes of a group's run so far.
-pub(super) struct Overlay<'a> {
+pub(super) struct GroupOverlay<'a> {
     stored: &'a mut dyn Records,
     budget: &'a Budget,
-    changes: BTreeMap<Vec<u8>, Change>,
+    changes: BTreeMap<Vec<u8>, MemberChange>,
     announcements: BTreeMap<SlotId, Announcement>,
     /// Whether a member has changed keys without announcing it, because it had an older setting.
     has_unannounced: bool,
@@ -51,23 +51,23 @@ pub(super) struct Overlay<'a> {
 
 /// The run of one member.
 struct MemberRecords<'o, 'a> {
-    overlay: &'o mut Overlay<'a>,
+    overlay: &'o mut GroupOverlay<'a>,
     /// The keys that the request names, if it shares its batch.
     declared: Option<&'o [Bytes]>,
     run: MemberRun,
-    changes: Vec<(Vec<u8>, Change)>,
+    changes: Vec<(Vec<u8>, MemberChange)>,
     announcements: Vec<(SlotId, Announcement)>,
     spent: Spent,
     verdict: Verdict,
 }
 
-impl Change {
+impl MemberChange {
     fn value_len(&self) -> usize {
         self.state.parts().0.map_or(0, <[u8]>::len)
     }
 }
 
-impl<'a> Overlay<'a> {
+impl<'a> GroupOverlay<'a> {
     pub(super) fn new(stored: &'a mut dyn Records, budget: &'a Budget) -> Self {
         Self {
             stored,
@@ -96,24 +96,24 @@ impl<'a> Overlay<'a> {
     }
 
     /// Runs the request of a batch of one.
-    pub(super) fn run_only(mut self, member: &dyn Member) -> MemberRun {
+    pub(super) fn run_only(mut self, member: &dyn BatchMember) -> MemberRun {
         let mut records = self.records_for(None);
         let reply = member.run(&mut records);
         MemberRun { reply, ..records.run }
     }
 
     /// Runs a member of a group, and keeps its changes if it stays.
-    pub(super) fn run(&mut self, seat: &mut Seat) -> Verdict {
-        let mut records = self.records_for(Some(&seat.footprint.declared));
-        let reply = seat.member.run(&mut records);
+    pub(super) fn run(&mut self, state: &mut MemberState) -> Verdict {
+        let mut records = self.records_for(Some(&state.footprint.declared));
+        let reply = state.member.run(&mut records);
         if reply.len() > records.overlay.budget.shared_reply_len {
             records.exit(Exit::Size);
         }
         records.note_undeclared_slots();
         let MemberRecords { run, changes, announcements, verdict, .. } = records;
-        seat.last_run = MemberRun { reply, has_written: !changes.is_empty(), ..run };
+        state.last_run = MemberRun { reply, has_written: !changes.is_empty(), ..run };
         if verdict == Verdict::Stays || mutant!("a member that leaves is not undone") {
-            self.len += seat.last_run.reply.len();
+            self.len += state.last_run.reply.len();
             self.has_unannounced |= announcements.is_empty() && !changes.is_empty();
             self.keep(changes);
             for (slot, later) in announcements {
@@ -128,7 +128,7 @@ impl<'a> Overlay<'a> {
         verdict
     }
 
-    fn keep(&mut self, changes: Vec<(Vec<u8>, Change)>) {
+    fn keep(&mut self, changes: Vec<(Vec<u8>, MemberChange)>) {
         for (key, change) in changes {
             let key_len = key.len();
             self.len += key_len + change.value_len();
@@ -140,7 +140,7 @@ impl<'a> Overlay<'a> {
 
     /// Gives the last change of each key and page to the transaction.
     pub(super) fn write(self) {
-        for (key, Change { slot, state }) in self.changes {
+        for (key, MemberChange { slot, state }) in self.changes {
             self.stored.write(slot, &key, state);
         }
         if !self.has_unannounced {
@@ -281,7 +281,7 @@ impl Records for MemberRecords<'_, '_> {
         if !self.is_shared() {
             return self.overlay.stored.write(slot, key, state);
         }
-        let change = Change { slot, state };
+        let change = MemberChange { slot, state };
         if change.state != NewState::Same && self.count(key.len() + change.value_len()).is_ok() {
             self.note_if_undeclared(slot, key);
             self.changes.push((key.to_vec(), change));

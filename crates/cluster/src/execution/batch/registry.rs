@@ -12,8 +12,8 @@ use foldhash::fast::{FixedState, RandomState};
 use hashbrown::HashMap;
 use smallvec::SmallVec;
 
-use super::member::Party;
-use crate::router::Offer;
+use super::member::ConnectionMembers;
+use crate::router::Candidates;
 use crate::types::{Bytes, Time};
 
 /// Most members of a group, and most bytes of them. So it usually fits into one wave (R62).
@@ -26,7 +26,7 @@ const HOT_COUNT_MAX: usize = 1024;
 /// How long a key counts as one that groups lock together with others: many turns of a slow disk.
 const SPANNED_FOR: Duration = Duration::from_secs(1);
 
-/// Names a group, or the requests of a connection that go alone.
+/// Names a group, or the requests of a connection that run without a group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupId(u64);
 
@@ -55,12 +55,12 @@ impl Lead {
 }
 
 #[derive(Debug)]
-struct Entry<C> {
-    /// The keys of its members, each once for every party that has it.
+struct GroupEntry<C> {
+    /// The keys of its members, each once for every connection that has it.
     keys: KeyHashes,
     hot_key: Option<Bytes>,
     /// The leader's is the first. There are none when it is closed.
-    parties: Vec<Party<C>>,
+    connections: Vec<ConnectionMembers<C>>,
     is_shared: bool,
     member_count: usize,
     members_len: usize,
@@ -72,11 +72,11 @@ struct Entry<C> {
 pub struct Registry<C> {
     last_id: GroupId,
     hasher: RandomState,
-    entries: HashMap<GroupId, Entry<C>, FixedState>,
+    entries: HashMap<GroupId, GroupEntry<C>, FixedState>,
     /// The entry that a key was last added to.
     newest: HashMap<KeyHash, GroupId, FixedState>,
     /// The keys for which connections have met. Their requests begin a group even if they find
-    /// nothing under way, or the first client of each crowd would have a commit to itself.
+    /// nothing under way, or the first of many clients would have a commit to itself.
     hot: BTreeSet<KeyHash>,
     /// When each key was last shared in a group that had other keys too.
     spanned_at: BTreeMap<KeyHash, Time>,
@@ -104,14 +104,19 @@ impl<C> Registry<C> {
         self.newest.get(&self.hash(key)).copied()
     }
 
-    /// Lets offered requests go without a group, if that is quicker. `keys` are those of their
+    /// Lets candidates go without a group, if that is quicker. `keys` are those of their
     /// [footprints](super::Footprint). [`end`](Self::end) must follow.
-    pub fn try_alone(&mut self, now: Time, offer: &Offer, keys: &[&[u8]]) -> Option<GroupId> {
-        if offer.is_group {
+    pub fn try_ungrouped(
+        &mut self,
+        now: Time,
+        candidates: &Candidates,
+        keys: &[&[u8]],
+    ) -> Option<GroupId> {
+        if candidates.is_group {
             return None;
         }
         let keys: KeyHashes = keys.iter().map(|key| self.hash(key)).collect();
-        if offer.is_for_primary
+        if candidates.is_for_primary
             && let [first, others @ ..] = &keys[..]
             && others.iter().all(|key| key == first)
             && self.spanned_at.get(first).is_some_and(|at| now.since(*at) < SPANNED_FOR)
@@ -126,13 +131,14 @@ impl<C> Registry<C> {
         Some(self.add_entry(keys, None))
     }
 
-    /// Adds a party to a group with which it shares a key, or returns the new one that it must lead.
-    pub fn join(&mut self, party: Party<C>) -> Option<Lead> {
-        let keys: BTreeSet<_> = party.keys().cloned().collect();
-        let len: usize = party.seats.iter().map(|seat| seat.member.byte_len()).sum();
-        let has_room = |entry: &Entry<C>| {
-            !entry.parties.is_empty()
-                && entry.member_count + party.seats.len() <= MEMBER_COUNT_MAX
+    /// Adds a connection's members to a group with which they share a key, or returns the new group
+    /// that the connection must lead.
+    pub fn join(&mut self, joined: ConnectionMembers<C>) -> Option<Lead> {
+        let keys: BTreeSet<_> = joined.keys().cloned().collect();
+        let len: usize = joined.members.iter().map(|state| state.member.byte_len()).sum();
+        let has_room = |entry: &GroupEntry<C>| {
+            !entry.connections.is_empty()
+                && entry.member_count + joined.members.len() <= MEMBER_COUNT_MAX
                 && entry.members_len + len <= MEMBERS_LEN_MAX
         };
         let mut related = keys.iter().filter_map(|key| self.newest_of(key));
@@ -150,9 +156,9 @@ impl<C> Registry<C> {
         }
         let entry = self.entry(id);
         entry.is_shared = lead.is_none();
-        entry.member_count += party.seats.len();
+        entry.member_count += joined.members.len();
         entry.members_len += len;
-        entry.parties.push(party);
+        entry.connections.push(joined);
         lead
     }
 
@@ -167,27 +173,27 @@ impl<C> Registry<C> {
         Lead { id, hot_key: hot_key.cloned(), must_wait: predecessor.is_some() }
     }
 
-    /// Makes a group take no more members, and returns its parties. A second call returns none.
-    pub fn close(&mut self, now: Time, id: GroupId) -> Vec<Party<C>> {
+    /// Makes a group take no more members, and returns its members. A second call returns none.
+    pub fn close(&mut self, now: Time, id: GroupId) -> Vec<ConnectionMembers<C>> {
         let Some(entry) = self.entries.get_mut(&id) else { return Vec::new() };
-        let parties = std::mem::take(&mut entry.parties);
-        if parties.len() > 1 {
+        let connections = std::mem::take(&mut entry.connections);
+        if connections.len() > 1 {
             let old = entry.hot_key.take();
-            let hot_key = self.note_shared_keys(now, &parties, old.as_ref());
+            let hot_key = self.note_shared_keys(now, &connections, old.as_ref());
             self.entry(id).hot_key = hot_key;
         }
-        parties
+        connections
     }
 
-    /// Notes the keys for which these parties have met, and returns the new hot key of their group.
+    /// Notes the keys for which these connections have met, and returns the new hot key of their group.
     fn note_shared_keys(
         &mut self,
         now: Time,
-        parties: &[Party<C>],
+        connections: &[ConnectionMembers<C>],
         old: Option<&Bytes>,
     ) -> Option<Bytes> {
-        let distinct_keys = |party| BTreeSet::from_iter(Party::keys(party));
-        let mut keys: Vec<_> = parties.iter().flat_map(distinct_keys).collect();
+        let distinct_keys = |joined| BTreeSet::from_iter(ConnectionMembers::keys(joined));
+        let mut keys: Vec<_> = connections.iter().flat_map(distinct_keys).collect();
         keys.sort_unstable();
         if let Some(old) = old {
             self.hot.remove(&self.hash(old));
@@ -208,7 +214,7 @@ impl<C> Registry<C> {
         Some(hot_key.clone())
     }
 
-    /// Frees the keys of a group or of lone requests, and gives `wake` the leaders that wait for
+    /// Frees the keys of a group or of ungrouped requests, and gives `wake` the leaders that wait for
     /// that. A second call does nothing.
     pub fn end(&mut self, id: GroupId, mut wake: impl FnMut(&C)) {
         let Some(entry) = self.entries.remove(&id) else { return };
@@ -224,7 +230,8 @@ impl<C> Registry<C> {
             self.hot.remove(&self.hash(key));
         }
         for successor in &entry.successors {
-            if let Some(leader) = self.entries.get(successor).and_then(|it| it.parties.first()) {
+            if let Some(leader) = self.entries.get(successor).and_then(|it| it.connections.first())
+            {
                 wake(&leader.connection);
             }
         }
@@ -233,7 +240,7 @@ impl<C> Registry<C> {
     /// Returns how many requests are in groups that still take members.
     #[must_use]
     pub fn waiting_count(&self) -> usize {
-        let open = self.entries.values().filter(|entry| !entry.parties.is_empty());
+        let open = self.entries.values().filter(|entry| !entry.connections.is_empty());
         open.map(|entry| entry.member_count).sum()
     }
 
@@ -242,10 +249,10 @@ impl<C> Registry<C> {
         for key in &keys {
             self.newest.insert(*key, self.last_id);
         }
-        let entry = Entry {
+        let entry = GroupEntry {
             keys,
             hot_key,
-            parties: Vec::new(),
+            connections: Vec::new(),
             is_shared: false,
             member_count: 0,
             members_len: 0,
@@ -255,13 +262,13 @@ impl<C> Registry<C> {
         self.last_id
     }
 
-    fn entry(&mut self, id: GroupId) -> &mut Entry<C> {
+    fn entry(&mut self, id: GroupId) -> &mut GroupEntry<C> {
         let Some(entry) = self.entries.get_mut(&id) else { unreachable!("its keys end with it") };
         entry
     }
 }
 
-/// Returns the key that most parties have: `present` if that is one, and otherwise the lowest. So
+/// Returns the key that most connections have: `present` if that is one, and otherwise the lowest. So
 /// all servers of a queue come to the lowest key that all its requests use, and take turns at it.
 fn most_shared<'k>(sorted: &[&'k Bytes], present: Option<&Bytes>) -> Option<&'k Bytes> {
     let uses = sorted.chunk_by(|a, b| a == b);

@@ -4,7 +4,7 @@
 use std::hint::black_box;
 
 use super::replica::{Phase, Replica};
-use crate::event::Outcome;
+use crate::event::WriteOutcome;
 use crate::rules::commits;
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
@@ -42,7 +42,7 @@ impl Replica {
     pub(crate) fn commit_write(
         &mut self,
         write: &Write<'_>,
-        outcome: Outcome,
+        outcome: WriteOutcome,
         storage: &mut dyn Storage,
     ) -> Option<Lsn> {
         let lsn = self.epoch.lsn(self.primary()?.next);

@@ -17,7 +17,7 @@
 use std::time::Duration;
 
 use super::credit_queue::Waiting;
-use super::operation::Operation;
+use super::operation::ClientOperation;
 use super::state::{Blocked, Requests};
 use crate::event::{Action, Ask, OpId, Refusal, Reply};
 use crate::rules::flow_control;
@@ -60,7 +60,7 @@ impl Requests {
     ) -> impl Iterator<Item = &Bytes> {
         let count = if self.wants_turn { PASSED_COUNT_MAX } else { 0 };
         let first = (0..count).map_while(|index| self.credit_queue.get(index));
-        let scripts = first.filter(move |waiting| waiting.is_script && waiting.since <= since);
+        let scripts = first.filter(move |waiting| waiting.may_run_long && waiting.since <= since);
         let places =
             scripts.map(|it| it.awaited.as_ref().map_or((it.slot, &it.asked.key), Awaited::place));
         places.filter(move |(of, _)| *of == slot).map(|(_, key)| key)
@@ -72,7 +72,7 @@ impl Server {
     pub(super) fn admit(&mut self, waiting: Waiting, end: QueueAt, cx: &mut Context<'_>) {
         let goes_first = end == QueueAt::Front || waiting.is_step();
         let index = if goes_first { 0 } else { self.requests.credit_queue.count() };
-        if self.may_begin(&waiting, index, cx) && (!waiting.is_script || self.take_turn(cx)) {
+        if self.may_begin(&waiting, index, cx) && (!waiting.may_run_long || self.take_turn(cx)) {
             self.begin_admitted(waiting, index, cx);
         } else {
             self.enqueue(waiting, index, cx);
@@ -91,7 +91,7 @@ impl Server {
 
     /// Begins an operation. If it meets a locked key, it waits at `index`. Returns whether it does.
     fn begin_admitted(&mut self, waiting: Waiting, index: usize, cx: &mut Context<'_>) -> bool {
-        let Waiting { slot, asked, since, sender, is_script, awaited } = waiting;
+        let Waiting { slot, asked, since, sender, may_run_long, awaited } = waiting;
         let op = asked.op;
         // Only the direct path can change keys of several slots.
         self.requests.is_admitted = self.config.is_standalone;
@@ -119,7 +119,7 @@ impl Server {
             self.refuse_locked(&asked, refusal, cx);
             return false;
         }
-        let waiting = Waiting { slot, asked, since, sender, is_script, awaited: Some(awaited) };
+        let waiting = Waiting { slot, asked, since, sender, may_run_long, awaited: Some(awaited) };
         self.enqueue(waiting, index, cx)
     }
 
@@ -140,7 +140,7 @@ impl Server {
     }
 
     /// Refuses an operation whose key stays locked. Its router will try it again.
-    fn refuse_locked(&mut self, asked: &Operation, refusal: Refusal, cx: &mut Context<'_>) {
+    fn refuse_locked(&mut self, asked: &ClientOperation, refusal: Refusal, cx: &mut Context<'_>) {
         self.divert(asked);
         cx.refuse(asked.op, refusal);
     }
@@ -165,17 +165,17 @@ impl Server {
         while index < PASSED_COUNT_MAX
             && let Some(waiting) = self.requests.credit_queue.get(index)
         {
-            let is_script = waiting.is_script;
+            let may_run_long = waiting.may_run_long;
             let is_late = cx.now.since(waiting.since) >= self.wait_max(waiting);
             // An earlier write of the slot may be waiting for leases.
             let is_next = !self.requests.deferred_writes.unleased.contains(&waiting.slot);
-            let awaits_turn = is_script && self.requests.wants_turn && !self.requests.has_turn;
+            let awaits_turn = may_run_long && self.requests.wants_turn && !self.requests.has_turn;
             let is_ready = is_next && !awaits_turn && self.may_begin(waiting, index, cx);
             let key = match waiting.awaited.clone() {
                 Some(awaited) => self.check_awaited(&awaited, cx.now),
                 None => KeyState::Free,
             };
-            let begins = is_ready && key == KeyState::Free && (!is_script || self.take_turn(cx));
+            let begins = is_ready && key == KeyState::Free && (!may_run_long || self.take_turn(cx));
             if !begins && !is_late && !matches!(key, KeyState::StaysLocked(_)) {
                 index += 1;
                 continue;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::operation::Operation;
+use super::operation::ClientOperation;
 use crate::event::{Ask, OpId};
 use crate::server::txn::Awaited;
 use crate::types::{SlotId, Time};
@@ -17,12 +17,12 @@ const LEN_MAX: usize = 512 << 20;
 #[derive(Debug)]
 pub(super) struct Waiting {
     pub(super) slot: SlotId,
-    pub(super) asked: Operation,
+    pub(super) asked: ClientOperation,
     pub(super) since: Time,
     /// The connection that has sent it, if that is known.
     pub(super) sender: Option<u64>,
     /// Whether it is a script or a transaction, which may use any keys of its slot.
-    pub(super) is_script: bool,
+    pub(super) may_run_long: bool,
     /// The locked key that it has met.
     pub(super) awaited: Option<Awaited>,
 }
@@ -38,9 +38,9 @@ pub(super) struct CreditQueue {
 }
 
 impl Waiting {
-    pub(super) fn new(slot: SlotId, asked: Operation, since: Time) -> Self {
-        let is_script = asked.is_script();
-        Self { slot, asked, since, sender: None, is_script, awaited: None }
+    pub(super) fn new(slot: SlotId, asked: ClientOperation, since: Time) -> Self {
+        let may_run_long = asked.may_run_long();
+        Self { slot, asked, since, sender: None, may_run_long, awaited: None }
     }
 
     /// Returns whether it is a step of a transaction. Steps and other operations pass each other,
@@ -65,8 +65,8 @@ impl Waiting {
         let client = |write: &Self| write.asked.request().map(|request| request.client);
         self.slot == other.slot
             && !self.is_step()
-            && (self.is_script
-                || other.is_script
+            && (self.may_run_long
+                || other.may_run_long
                 || self.asked.key == other.asked.key
                 || client(self).is_some() && client(self) == client(other))
     }
@@ -134,7 +134,11 @@ mod tests {
     fn put(value: &Bytes) -> Waiting {
         let value = Bytes::clone(value);
         let ask = Ask::Put { value, expires_at_ms: None, condition: None, request: None };
-        Waiting::new(SlotId::FIRST, Operation { op: OpId(1), key: Bytes::from([]), ask }, Time(0))
+        Waiting::new(
+            SlotId::FIRST,
+            ClientOperation { op: OpId(1), key: Bytes::from([]), ask },
+            Time(0),
+        )
     }
 
     #[test]

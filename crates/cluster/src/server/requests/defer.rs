@@ -16,7 +16,7 @@
 
 use super::credit::QueueAt;
 use super::credit_queue::Waiting;
-use super::operation::Operation;
+use super::operation::ClientOperation;
 use super::wait_queue::{DEFER_MAX, Waits};
 use crate::event::{Ask, Refusal};
 use crate::server::replication::Phase;
@@ -25,11 +25,16 @@ use crate::types::{SlotId, Time};
 
 impl Server {
     /// Begins an operation, or lets it wait if its slot will soon be served, here or elsewhere.
-    pub(crate) fn take_operation(&mut self, slot: SlotId, asked: Operation, cx: &mut Context<'_>) {
-        let is_script = asked.is_script();
-        let may_run = !is_script || self.requests.has_turn;
+    pub(crate) fn take_operation(
+        &mut self,
+        slot: SlotId,
+        asked: ClientOperation,
+        cx: &mut Context<'_>,
+    ) {
+        let may_run_long = asked.may_run_long();
+        let may_run = !may_run_long || self.requests.has_turn;
         if may_run && let Some(reply) = self.execute_alone(slot, &asked, cx) {
-            if is_script {
+            if may_run_long {
                 self.requests.end_turn();
             }
             return cx.reply(asked.op, reply);
@@ -44,7 +49,12 @@ impl Server {
 
     /// Lets an operation wait for its slot. Gives it back if it need not wait, or if the queue is
     /// full.
-    fn defer(&mut self, slot: SlotId, asked: Operation, now: Time) -> Option<Operation> {
+    fn defer(
+        &mut self,
+        slot: SlotId,
+        asked: ClientOperation,
+        now: Time,
+    ) -> Option<ClientOperation> {
         let is_read = matches!(asked.ask, Ask::Get);
         if is_read && self.must_read_wait(slot, &asked.key, now) {
             self.requests.deferred_reads.push(slot, asked, now).err()
@@ -70,7 +80,12 @@ impl Server {
 
     /// Lets a write that only reports what is stored wait for leases, if they are on their way.
     /// Returns whether it waits.
-    pub(super) fn defer_state_report(&mut self, slot: SlotId, asked: Operation, now: Time) -> bool {
+    pub(super) fn defer_state_report(
+        &mut self,
+        slot: SlotId,
+        asked: ClientOperation,
+        now: Time,
+    ) -> bool {
         self.must_read_wait(slot, &asked.key, now)
             && self.requests.deferred_writes.push_unleased(slot, asked, now).is_ok()
     }

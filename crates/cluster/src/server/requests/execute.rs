@@ -13,10 +13,10 @@
 
 use budget::Exit;
 
-use super::operation::{Begun, Operation};
+use super::operation::{Begun, ClientOperation};
 use super::packed_reply;
 use crate::event::{OpId, Refusal, Reply};
-use crate::execution::short_write::{Changes, KeyChange, PerChange, Ran, outcome_of};
+use crate::execution::short_write::{Changes, KeyChange, PerChange, RunResult, outcome_of};
 use crate::request_id::RequestId;
 use crate::rules::old_messages;
 use crate::server::replication::Proposal;
@@ -69,7 +69,7 @@ impl Server {
         storage: &mut dyn Storage,
     ) -> Option<Reply> {
         // Only the replicated path writes a request id with an atomic batch, or without a change.
-        let needs_id = request.is_some() && (compute.is_script() || compute.is_retry());
+        let needs_id = request.is_some() && (compute.may_run_long() || compute.is_retry());
         if needs_id {
             return None;
         }
@@ -117,7 +117,7 @@ impl Server {
     pub(super) fn update(
         &mut self,
         slot: SlotId,
-        asked: Operation,
+        asked: ClientOperation,
         compute: &dyn Compute,
         writable: Result<(), Refusal>,
         cx: &mut Context<'_>,
@@ -162,7 +162,7 @@ impl Server {
     fn send_back(
         &mut self,
         slot: SlotId,
-        asked: &Operation,
+        asked: &ClientOperation,
         fenced: Option<RequestId>,
         writable: Result<(), Refusal>,
         cx: &mut Context<'_>,
@@ -196,9 +196,9 @@ impl Server {
     fn propose_changes(
         &mut self,
         slot: SlotId,
-        asked: &Operation,
+        asked: &ClientOperation,
         compute: &dyn Compute,
-        ran: Ran,
+        ran: RunResult,
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
         // Only the direct path can change keys of several slots.
@@ -222,7 +222,7 @@ impl Server {
         slot: SlotId,
         key: &[u8],
         request: Option<RequestId>,
-        ran: &Ran,
+        ran: &RunResult,
         storage: &mut dyn Storage,
     ) -> Result<(), Refusal> {
         if !ran.has_put() {
@@ -241,9 +241,9 @@ impl Server {
     fn request_records(
         &mut self,
         slot: SlotId,
-        asked: &Operation,
+        asked: &ClientOperation,
         compute: &dyn Compute,
-        ran: &Ran,
+        ran: &RunResult,
         storage: &dyn Storage,
     ) -> RequestRecords {
         let Some(request) = asked.request() else { return RequestRecords::default() };

@@ -27,7 +27,7 @@
 
 use super::credit::QueueAt;
 use super::credit_queue::Waiting;
-use super::operation::Operation;
+use super::operation::ClientOperation;
 use super::wait_queue::DEFER_MAX;
 use crate::event::Reply;
 use crate::server::replication::{Phase, Primary, RoleState};
@@ -83,7 +83,7 @@ impl Server {
     pub(super) fn start_delayed_read(
         &mut self,
         slot: SlotId,
-        asked: Operation,
+        asked: ClientOperation,
         cx: &mut Context<'_>,
     ) {
         if mutant!("a read that waited served without a look at the leases") {

@@ -9,7 +9,7 @@
 //! | the same, and the key has a pending record | finds that record, once it is committed |
 //! | the same, and nothing is under way | finds nothing: later writes see the expiry too |
 
-use super::operation::Operation;
+use super::operation::ClientOperation;
 use crate::event::{Ask, ReadTicket, Refusal, Reply};
 use crate::rules::expiry;
 use crate::server::server_machine::{Context, Server};
@@ -49,7 +49,11 @@ impl Server {
         if self.is_locked(slot, key, Intent::Read)
             && !mutant!("an expiry told before a pending vote")
         {
-            return self.take_operation(slot, Operation { op, key: ticket.key, ask: Ask::Get }, cx);
+            return self.take_operation(
+                slot,
+                ClientOperation { op, key: ticket.key, ask: Ask::Get },
+                cx,
+            );
         }
         self.reply_with_pending_value(ticket, cx);
     }

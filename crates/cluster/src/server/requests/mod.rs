@@ -48,6 +48,6 @@ pub(super) use credit::WAIT_MAX;
 pub(crate) use full_disks::ChangeSize;
 pub use listing::{ListMark, ListState};
 pub(super) use misses::has_just_expired;
-pub(super) use operation::{Begun, Operation};
+pub(super) use operation::{Begun, ClientOperation};
 pub(super) use state::Requests;
 pub use wait_queue::Waits;

@@ -9,7 +9,7 @@ use crate::write::Write;
 
 /// A client's operation that has not begun.
 #[derive(Debug)]
-pub(crate) struct Operation {
+pub(crate) struct ClientOperation {
     pub(crate) op: OpId,
     pub(crate) key: Bytes,
     pub(crate) ask: Ask,
@@ -24,7 +24,7 @@ pub(crate) enum Begun {
     Waits,
 }
 
-impl Operation {
+impl ClientOperation {
     /// Returns the operation as a write that is executed now, if its effect does not depend on a
     /// computation.
     pub(super) fn write(&self, storage: &dyn Storage) -> Option<Write<'_>> {
@@ -57,8 +57,8 @@ impl Operation {
     }
 
     /// Returns whether it is a script or a transaction, which may use any keys of its slot.
-    pub(super) fn is_script(&self) -> bool {
-        matches!(&self.ask, Ask::Update { update, .. } if update.0.is_script())
+    pub(super) fn may_run_long(&self) -> bool {
+        matches!(&self.ask, Ask::Update { update, .. } if update.0.may_run_long())
     }
 
     /// Returns the bytes of its key and its value.
@@ -75,7 +75,12 @@ impl Operation {
 
 impl Server {
     /// Begins an operation, and replies if that also ends it.
-    pub(super) fn start_operation(&mut self, slot: SlotId, asked: Operation, cx: &mut Context<'_>) {
+    pub(super) fn start_operation(
+        &mut self,
+        slot: SlotId,
+        asked: ClientOperation,
+        cx: &mut Context<'_>,
+    ) {
         let op = asked.op;
         let begun = match asked.ask {
             Ask::Get => self.begin_read(op, slot, asked.key, cx),

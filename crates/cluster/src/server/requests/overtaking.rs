@@ -3,7 +3,7 @@
 //! A router cannot repeat a command once a later write of its key may have been executed. So the
 //! writes behind a refused one are refused too.
 
-use super::operation::Operation;
+use super::operation::ClientOperation;
 use super::wait_queue::DEFER_MAX;
 use crate::request_id::RequestId;
 use crate::server::server_machine::Server;
@@ -24,7 +24,7 @@ pub(super) struct Diverted {
 
 impl Server {
     /// Records that a write is refused and will be tried again.
-    pub(super) fn divert(&mut self, asked: &Operation) {
+    pub(super) fn divert(&mut self, asked: &ClientOperation) {
         self.divert_request(asked.request());
     }
 

@@ -8,7 +8,7 @@
 //! A slot keeps only a client's last entry. So this is for the last write of a round to its slot,
 //! whose number is the round times 128, plus 127.
 
-use crate::event::Outcome;
+use crate::event::WriteOutcome;
 use crate::request_id::RequestId;
 use crate::txn::ledger::REPLY_COUNT;
 use crate::types::Request;
@@ -51,7 +51,7 @@ pub(super) fn unpack(entry: Request) -> Unpacked {
     let high = entry.number.cast_signed() >> ROUND_BITS;
     let code = (high << LOW_BITS) | i64::from(entry.outcome - IS_PACKED);
     let request = RequestId { client: entry.client, number };
-    Unpacked { entry: request.entry(Outcome::Replaced), code: Some(code) }
+    Unpacked { entry: request.entry(WriteOutcome::Replaced), code: Some(code) }
 }
 
 #[cfg(test)]
@@ -64,7 +64,7 @@ mod tests {
         let limit = 1 << 34;
         for number in [127, last] {
             for code in [0, 1, -1, 127, 128, -129, limit - 1, -limit] {
-                let plain = Outcome::Replaced.request((7, number));
+                let plain = WriteOutcome::Replaced.request((7, number));
                 assert_eq!(
                     unpack(pack(RequestId { client: 7, number }, code).unwrap()),
                     Unpacked { entry: plain, code: Some(code) }

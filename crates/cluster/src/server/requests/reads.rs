@@ -3,7 +3,7 @@
 //! If this server may read the slot, the host fetches the value without holding a lock. The value
 //! is returned only if the server's role and its leases still hold afterwards.
 
-use super::operation::{Begun, Operation};
+use super::operation::{Begun, ClientOperation};
 use crate::event::{Action, Ask, OpId, ReadTicket, Refusal, Reply};
 use crate::rules::{hand_over, reconciliation, safe_reads};
 use crate::server::replication::{Phase, Replica, RoleNumber, RoleState};
@@ -63,7 +63,7 @@ impl Server {
         }
         // The slot changed while the value was read, so the read begins again.
         let ReadTicket { op, slot, key, .. } = ticket;
-        self.take_operation(slot, Operation { op, key, ask: Ask::Get }, cx);
+        self.take_operation(slot, ClientOperation { op, key, ask: Ask::Get }, cx);
     }
 
     /// Returns whether the slot may be read now, or why not (R13, R14).

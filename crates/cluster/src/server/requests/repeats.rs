@@ -3,9 +3,9 @@
 //! A slot remembers each client's last request with its outcome. An update's reply is packed into
 //! that entry, or has a record of its own.
 
-use super::operation::Operation;
+use super::operation::ClientOperation;
 use super::packed_reply;
-use crate::event::{Ask, Outcome, Refusal, Reply};
+use crate::event::{Ask, Refusal, Reply, WriteOutcome};
 use crate::message::RequestEntry;
 use crate::request_id::RequestId;
 use crate::rules::old_messages;
@@ -58,7 +58,7 @@ impl Server {
         let replica = self.replica(slot)?;
         let last = self.newest_request(slot, request.client, storage)?;
         let entry = packed_reply::unpack(last.request).entry;
-        let outcome = Outcome::from_code(entry.outcome)?;
+        let outcome = WriteOutcome::from_code(entry.outcome)?;
         if entry.number > request.number {
             // The request may have been done before the later one, whose outcome has replaced it.
             return Some(KnownOutcome { reply: Reply::Unknown, pending: None });
@@ -77,7 +77,7 @@ impl Server {
     pub(super) fn outcome_of_repeated_update(
         &mut self,
         slot: SlotId,
-        asked: &Operation,
+        asked: &ClientOperation,
         cx: &mut Context<'_>,
     ) -> Option<KnownOutcome> {
         let Ask::Update { update, .. } = &asked.ask else { return None };

@@ -6,7 +6,7 @@ use budget::Exit;
 
 use super::credit_queue::CreditQueue;
 use super::full_disks::Shortage;
-use super::operation::Operation;
+use super::operation::ClientOperation;
 use super::overtaking::Diverted;
 use super::wait_queue::{UnservedSlots, WaitQueue};
 use crate::permit::UsedPermits;
@@ -52,13 +52,13 @@ pub(crate) struct Requests {
 /// An operation, and the locked key that it has met.
 #[derive(Debug)]
 pub(super) struct Blocked {
-    pub(super) asked: Operation,
+    pub(super) asked: ClientOperation,
     pub(super) awaited: Awaited,
 }
 
 impl Requests {
     /// Lets the operation that is beginning wait for a key.
-    pub(crate) fn block(&mut self, asked: Operation, awaited: Awaited) {
+    pub(crate) fn block(&mut self, asked: ClientOperation, awaited: Awaited) {
         self.blocked = Some(Blocked { asked, awaited });
     }
 

@@ -5,9 +5,9 @@
 //! ([`Config::is_durable_when_written`](crate::Config)). Special cases, such as a full disk, a
 //! repeated request or a slot that changes hands, are handled like all other writes.
 
-use super::operation::Operation;
+use super::operation::ClientOperation;
 use super::packed_reply;
-use crate::event::{Ask, Outcome, Reply};
+use crate::event::{Ask, Reply, WriteOutcome};
 use crate::execution::short_write::PerChange;
 use crate::request_id::RequestId;
 use crate::server::replication::Replica;
@@ -23,7 +23,7 @@ impl Server {
     pub(super) fn execute_alone(
         &mut self,
         slot: SlotId,
-        asked: &Operation,
+        asked: &ClientOperation,
         cx: &mut Context<'_>,
     ) -> Option<Reply> {
         match &asked.ask {
@@ -74,10 +74,10 @@ impl Server {
         }
         let events = self.events_of_write(slot, write, storage);
         let replica = self.replica_alone(slot, write.request_id(), storage)?;
-        let lsn = replica.commit_write(write, Outcome::Replaced, storage)?;
+        let lsn = replica.commit_write(write, WriteOutcome::Replaced, storage)?;
         self.events.add(slot, &events);
         self.membership.note_use(slot);
-        Outcome::Replaced.reply(lsn)
+        WriteOutcome::Replaced.reply(lsn)
     }
 
     /// Writes an atomic batch if this also commits it. `None`: it does not, and nothing was done.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use super::operation::Operation;
+use super::operation::ClientOperation;
 use crate::types::{Bytes, SlotId, Time};
 
 /// How long an operation may wait. This is shorter than the time after which clients look for
@@ -17,7 +17,7 @@ const LEN_MAX: usize = 32 << 20;
 /// Waiting reads, or waiting writes, by slot and in the order of their arrival.
 #[derive(Debug, Default)]
 pub(super) struct WaitQueue {
-    pub(super) slots: BTreeMap<SlotId, VecDeque<(Time, Operation)>>,
+    pub(super) slots: BTreeMap<SlotId, VecDeque<(Time, ClientOperation)>>,
     /// Slots whose first operation waits for the leases of a read.
     pub(super) unleased: BTreeSet<SlotId>,
     count: usize,
@@ -100,9 +100,9 @@ impl WaitQueue {
     pub(super) fn push(
         &mut self,
         slot: SlotId,
-        asked: Operation,
+        asked: ClientOperation,
         now: Time,
-    ) -> Result<(), Operation> {
+    ) -> Result<(), ClientOperation> {
         let len = self.len.saturating_add(asked.byte_len());
         if self.count >= COUNT_MAX || len > LEN_MAX {
             return Err(asked);
@@ -120,9 +120,9 @@ impl WaitQueue {
     pub(super) fn push_unleased(
         &mut self,
         slot: SlotId,
-        asked: Operation,
+        asked: ClientOperation,
         now: Time,
-    ) -> Result<(), Operation> {
+    ) -> Result<(), ClientOperation> {
         self.push(slot, asked, now)?;
         self.slots.entry(slot).or_default().rotate_right(1);
         self.unleased.insert(slot);
@@ -134,7 +134,7 @@ impl WaitQueue {
         self.slots.get(&slot)?.front().map(|(_, asked)| &asked.key)
     }
 
-    pub(super) fn pop(&mut self, slot: SlotId, now: Time) -> Option<Operation> {
+    pub(super) fn pop(&mut self, slot: SlotId, now: Time) -> Option<ClientOperation> {
         let line = self.slots.get_mut(&slot)?;
         let (since, asked) = line.pop_front()?;
         self.unleased.remove(&slot);

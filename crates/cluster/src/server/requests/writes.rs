@@ -5,7 +5,7 @@
 //! is committed. If it depends on a committed record, the reply is a kind of read and needs the
 //! same leases.
 
-use super::operation::{Begun, Operation};
+use super::operation::{Begun, ClientOperation};
 use crate::event::{Ask, OpId, Refusal, Reply};
 use crate::rules::{reconciliation, safe_reads};
 use crate::server::replication::{Phase, Proposal};
@@ -19,7 +19,7 @@ impl Server {
     pub(super) fn begin_write(
         &mut self,
         slot: SlotId,
-        asked: Operation,
+        asked: ClientOperation,
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
         let writable = self.may_write(slot);
@@ -52,14 +52,17 @@ impl Server {
     fn put_or_delete(
         &mut self,
         slot: SlotId,
-        asked: Operation,
+        asked: ClientOperation,
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
+        // A transaction that has locked the key goes first.
         if self.is_locked(slot, &asked.key, Intent::Write) {
             let awaited = Awaited::new(slot, asked.key.clone(), Intent::Write);
             self.requests.block(asked, awaited);
             return Ok(Begun::Waits);
         }
+
+        // Decide by the newest record, which may still be pending.
         let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
         let newest = replica.newest_now(&asked.key, cx.storage);
         let Some(write) = asked.write(cx.storage) else { unreachable!("reads do not come here") };
@@ -74,6 +77,8 @@ impl Server {
                 return self.report_state_or_wait(slot, asked, pending, reply, cx.now);
             }
         };
+
+        // Propose the record. The reply and the events wait for its commit.
         let request = write.request_id().map(|request| request.entry(outcome));
         let expires_at_ms = write.expires_at_ms;
         let events = self.events_of_write(slot, &write, cx.storage);
@@ -123,7 +128,7 @@ impl Server {
     pub(crate) fn report_state_or_wait(
         &mut self,
         slot: SlotId,
-        asked: Operation,
+        asked: ClientOperation,
         pending: Option<Lsn>,
         reply: Reply,
         now: Time,

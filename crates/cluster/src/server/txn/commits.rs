@@ -5,7 +5,7 @@ use super::ledger_records::{place_record, place_tombstone};
 use super::lock_table::{Committed, Holder};
 use super::overdue::{TELL_EVERY, time_to_tell};
 use super::steps::{Done, reply_with_record, reply_without_record};
-use crate::event::{Outcome, Refusal, Reply};
+use crate::event::{Refusal, Reply, WriteOutcome};
 use crate::request_id::RequestId;
 use crate::server::replication::Proposal;
 use crate::server::requests::ChangeSize;
@@ -136,7 +136,7 @@ impl Server {
             proposals.push(place_record(commit_key(place), (name, others.clone()).to_bytes()));
         }
         let Some(first) = proposals.first_mut() else { return Ok(Done::Told(Answer::Yes)) };
-        first.request = request.map(|request| Outcome::Replaced.request(request));
+        first.request = request.map(|request| WriteOutcome::Replaced.request(request));
         let lsn = self.write_step(slot, proposals, cx)?;
         if let Some(place) = place {
             let due_at = cx.now + time_to_tell(&others);

@@ -6,7 +6,7 @@ use super::steps::Done;
 use crate::event::{Ask, OpId, Refusal};
 use crate::map::feature::Feature;
 use crate::server::replication::Newest;
-use crate::server::requests::Operation;
+use crate::server::requests::ClientOperation;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::storage_types::Entry;
@@ -27,7 +27,8 @@ impl Server {
         let Some(key) = voted.cloned() else {
             return self.read_keys(slot, &read, cx.storage).map(Done::Told);
         };
-        let asked = Operation { op, key: key.clone(), ask: Ask::Step(Box::new(Step::Look(read))) };
+        let asked =
+            ClientOperation { op, key: key.clone(), ask: Ask::Step(Box::new(Step::Look(read))) };
         self.requests.block(asked, Awaited::new(slot, key, Intent::Read));
         Ok(Done::Later)
     }
@@ -117,13 +118,13 @@ impl Server {
         };
         if newest.is_live && newest.is_pending {
             let extent = extent.unwrap_or(Extent::Outline);
-            let record =
-                extent.read_pending(storage, slot, newest.lsn, key).ok_or(Refusal::Broken)?;
+            let record = crate::update::read_pending_extent(storage, extent, slot, newest.lsn, key)
+                .ok_or(Refusal::Broken)?;
             take(record.current().filter(|value| value.expires_at_ms.is_none_or(|at| at > now_ms)));
         } else if newest.is_live
             && let Some(extent) = extent
         {
-            let is_readable = extent.look_at(storage, slot, key, &mut take);
+            let is_readable = crate::update::look_at_extent(storage, extent, slot, key, &mut take);
             if !is_readable {
                 return Err(Refusal::Broken);
             }

@@ -12,7 +12,7 @@
 
 use super::vote_resolution::Decision;
 use crate::event::{Ask, OpId, Refusal, Reply};
-use crate::server::requests::{Begun, Operation};
+use crate::server::requests::{Begun, ClientOperation};
 use crate::server::server_machine::{Context, Server};
 use crate::txn::steps::{Answer, Step};
 use crate::types::{Bytes, Lsn, SlotId, Time};
@@ -144,7 +144,7 @@ impl Server {
             return Ok(Begun::Answered(reply));
         }
         let Some(step) = retry else { return self.report_state(op, slot, pending, reply, now) };
-        let asked = Operation { op, key: Bytes::default(), ask: Ask::Step(Box::new(step)) };
+        let asked = ClientOperation { op, key: Bytes::default(), ask: Ask::Step(Box::new(step)) };
         self.report_state_or_wait(slot, asked, pending, reply, now)
     }
 

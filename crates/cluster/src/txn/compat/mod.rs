@@ -5,6 +5,7 @@
 //! **May call** the coordinator and its run.
 
 use super::event::{Need, Supply};
+pub use super::event::{TxnAction as Action, TxnEvent as Event, TxnView as View};
 use super::machine::Transaction;
 use super::run::{Ran, RunHost};
 use super::steps::{Answer, Read};

@@ -126,7 +126,7 @@ fn find_bit(value: &[u8], bits: Range<usize>, wanted: bool) -> Option<usize> {
     before.chain(rest).find(|bit| is_set(value, *bit) == wanted)
 }
 
-fn bitop(call: &Call<'_>, keyspace: &mut dyn Keyspace, out: &mut Writer<'_>) -> Outcome<()> {
+fn bitop(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (and, or, xor) = (call.is(1, "and"), call.is(1, "or"), call.is(1, "xor"));
     let not = call.is(1, "not");
     if !(and || or || xor || not) {

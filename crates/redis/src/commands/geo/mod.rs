@@ -84,7 +84,7 @@ fn write_point(point: Point, out: &mut Writer<'_>) {
 }
 
 /// `GEOADD key [NX | XX] [CH] longitude latitude member …`.
-fn add(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn add(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let names = ["nx", "xx", "ch"];
     let is_option = |index: &usize| names.iter().any(|name| call.is(*index, name));
     let start = 2 + (2..call.args.len()).take_while(is_option).count();
@@ -111,7 +111,7 @@ fn add(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> 
 }
 
 /// `GEODIST key member member [unit]`.
-fn distance(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn distance(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let unit_m = match call.args.len() {
         4 => 1.0,
         5 => parse_unit(call, 4)?,
@@ -128,7 +128,7 @@ fn distance(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome
 /// Replies with what `write` makes of each member's place.
 fn each_place(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     write: fn(Option<Point>, &mut Writer<'_>),
 ) -> Outcome<()> {
@@ -143,14 +143,14 @@ fn each_place(
     Ok(())
 }
 
-fn geohashes(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn geohashes(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     each_place(call, db, out, |point, out| match point {
         Some(point) => out.bulk(point.geohash()),
         None => out.null(),
     })
 }
 
-fn positions(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn positions(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     each_place(call, db, out, |point, out| match point {
         Some(point) => write_point(point, out),
         None => out.null_array(),

@@ -27,7 +27,7 @@ struct Place {
 /// `GEOSEARCH`, `GEORADIUS` and their like.
 pub(super) fn search(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     form: Form,
 ) -> Outcome<()> {
@@ -77,7 +77,12 @@ fn find(set: &Collection<'_>, query: &Query) -> Vec<Place> {
     places
 }
 
-fn reply(places: &[Place], query: &Query, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn reply(
+    places: &[Place],
+    query: &Query,
+    db: &Database<'_, '_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
     let detail_count = query.detail_count();
     out.array(places.len());
     for place in places {

@@ -24,7 +24,7 @@ impl End {
 
 pub(super) fn push(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     (end, may_create): (End, bool),
 ) -> Outcome<()> {
@@ -38,7 +38,7 @@ pub(super) fn push(
 
 pub(super) fn pop(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     end: End,
 ) -> Outcome<()> {
@@ -60,7 +60,7 @@ pub(super) fn pop(
 
 pub(super) fn bpop(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     end: End,
 ) -> Outcome<()> {
@@ -71,7 +71,7 @@ pub(super) fn bpop(
 /// `LMPOP` and `BLMPOP`, whose number of keys is argument `index`.
 pub(super) fn lmpop(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     index: usize,
 ) -> Outcome<()> {
@@ -83,7 +83,7 @@ pub(super) fn lmpop(
 
 /// Pops from the first list that exists: one element, or an array of up to `count`.
 fn pop_first<'k>(
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     keys: impl Iterator<Item = &'k [u8]>,
     (end, count): (End, Option<usize>),
     out: &mut Writer<'_>,
@@ -101,17 +101,21 @@ fn pop_first<'k>(
     Ok(())
 }
 
-pub(super) fn lmove(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn lmove(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     move_one(call, db, out, (End::parse(call, 3)?, End::parse(call, 4)?))
 }
 
-pub(super) fn rpoplpush(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn rpoplpush(
+    call: &Call<'_>,
+    db: &Database<'_, '_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
     move_one(call, db, out, (End::Right, End::Left))
 }
 
 fn move_one(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     (from, to): (End, End),
 ) -> Outcome<()> {

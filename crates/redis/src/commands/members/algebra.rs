@@ -68,7 +68,7 @@ impl<'d> Query<'d> {
 
     fn open(
         &mut self,
-        (call, db): (&Call<'_>, &'d Database<'_>),
+        (call, db): (&Call<'_>, &'d Database<'_, '_>),
         keys: Range<usize>,
         kinds: &[Kind],
     ) -> Outcome<()> {
@@ -194,7 +194,7 @@ fn copy(operand: &Collection<'_>, member: &[u8]) -> Vec<u8> {
 /// `SUNION`, `SINTER`, `SDIFF` and their other forms.
 pub(crate) fn of_sets(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     (operation, output): (Operation, Output),
 ) -> Outcome<()> {
@@ -226,7 +226,7 @@ pub(crate) fn of_sets(
 /// `ZUNION`, `ZINTER`, `ZDIFF` and their other forms.
 pub(crate) fn of_sorted_sets(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     (operation, output): (Operation, Output),
 ) -> Outcome<()> {
@@ -257,7 +257,7 @@ pub(crate) fn of_sorted_sets(
 
 /// Fills a new set or sorted set and saves it. The reply is its size.
 pub(crate) fn store(
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     mut target: Collection<'_>,
     members: &[(Vec<u8>, f64)],
     out: &mut Writer<'_>,

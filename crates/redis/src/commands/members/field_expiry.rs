@@ -115,7 +115,7 @@ fn fields<'c>(
 /// `HEXPIRE key time [NX | XX | GT | LT] FIELDS count field …` and its like.
 fn expire(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     option: ExpiryOption,
 ) -> Outcome<()> {
@@ -150,7 +150,7 @@ fn expire_events(events: &mut KeyEvents<'_>, option: ExpiryOption) {
 /// `HTTL` and its like. Unlike `TTL`, they round seconds up.
 fn show(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     option: ExpiryOption,
 ) -> Outcome<()> {
@@ -169,7 +169,7 @@ fn show(
     Ok(())
 }
 
-fn persist(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn persist(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut hash = db.open(call.key(), Hash)?;
     let fields = fields(call, 2, WRONG_COUNT)?;
     out.array(fields.len());
@@ -185,14 +185,14 @@ fn persist(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<
     db.save(hash)
 }
 
-fn remove_expired(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn remove_expired(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut hash = db.open(call.key(), Hash)?;
     hash.remove_expired(call.at_least(2, 0, NOT_POSITIVE)?);
     out.integer(count(hash.expired_count()));
     db.save(hash)
 }
 
-fn check(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn check(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     db.open(call.key(), Hash)?.second.pass(ALL, |_, _| ());
     out.simple("OK");
     Ok(())

@@ -81,7 +81,7 @@ pub(super) struct ValueForm {
 
 impl ValueForm {
     /// Returns the form of a type of collection in a database.
-    pub(super) fn of(kind: Kind, db: &Database<'_>) -> Self {
+    pub(super) fn of(kind: Kind, db: &Database<'_, '_>) -> Self {
         Self { kind, digits: db.digits() }
     }
 }
@@ -101,7 +101,7 @@ fn write_value(form: ValueForm, value: Option<&[u8]>, out: &mut Writer<'_>) {
 /// `HLEN`, `SCARD` and `ZCARD`.
 pub(super) fn len(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     kind: Kind,
 ) -> Outcome<()> {
@@ -112,7 +112,7 @@ pub(super) fn len(
 /// `HGET`, `SISMEMBER` and `ZSCORE`.
 pub(super) fn get(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     kind: Kind,
 ) -> Outcome<()> {
@@ -131,7 +131,7 @@ pub(super) fn get(
 /// `HMGET`, `SMISMEMBER` and `ZMSCORE`.
 pub(super) fn get_many(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     kind: Kind,
 ) -> Outcome<()> {
@@ -148,7 +148,7 @@ pub(super) fn get_many(
 /// `HDEL`, `SREM` and `ZREM`.
 pub(super) fn remove(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     kind: Kind,
 ) -> Outcome<()> {

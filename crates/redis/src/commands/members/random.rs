@@ -43,7 +43,7 @@ fn shuffled(collection: &Collection<'_>) -> impl Iterator<Item = usize> {
 
 /// Writes `count` members, each of which is drawn from all.
 fn write_repeated(
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     collection: &Collection<'_>,
     (count, layout): (usize, Layout),
     out: &mut Writer<'_>,
@@ -96,7 +96,7 @@ fn options(call: &Call<'_>, kind: Kind) -> Outcome<Option<(i64, Layout)>> {
 
 pub(crate) fn members(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     kind: Kind,
 ) -> Outcome<()> {
@@ -123,7 +123,7 @@ pub(crate) fn members(
     Ok(())
 }
 
-pub(crate) fn spop(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(crate) fn spop(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let count = match call.args.len() {
         2 => None,
         3 => Some(call.at_least(2, 0, NOT_POSITIVE)?),

@@ -20,7 +20,7 @@ const COUNT_DEFAULT: usize = 10;
 
 pub(crate) fn scan(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     kind: Kind,
 ) -> Outcome<()> {

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::random::REPEATED_COUNT_MAX;
 use crate::call::{CallContext, Outcome};
-use crate::execution::change::{Current, Written};
-use crate::execution::keyspace::{REPLY_LEN_MAX, Records, Version};
+use crate::execution::change::{PresentValue, Written};
+use crate::execution::keyspace::REPLY_LEN_MAX;
 use crate::execution::request::Request;
 use crate::types::collection::Head;
 use crate::types::members::{COMPACT_LEN_MAX, hashed};
+use crate::{Records, Version};
 
 /// Records in memory.
 #[derive(Default)]
@@ -20,9 +21,9 @@ struct Store {
 }
 
 impl Records for Store {
-    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
+    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<PresentValue<'_>>)) -> Outcome<()> {
         self.read_count += 1;
-        look(self.values.get(key).map(|value| Current { value, expires_at_ms: None }));
+        look(self.values.get(key).map(|value| PresentValue { value, expires_at_ms: None }));
         Ok(())
     }
 

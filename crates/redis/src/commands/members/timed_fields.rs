@@ -123,7 +123,7 @@ fn write_field(hash: &Collection<'_>, field: &[u8], out: &mut Writer<'_>) -> boo
 }
 
 /// `HSETEX key [NX | XX] [FNX | FXX] [EX seconds | … | KEEPTTL] FIELDS count field value …`.
-fn hsetex(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hsetex(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let arguments = Arguments::parse(call, Verb::Set)?;
     let mut hash = db.open(call.key(), Hash)?;
     if arguments.must_key_exist.is_some_and(|must_exist| must_exist != hash.exists()) {
@@ -155,7 +155,7 @@ fn hsetex(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<(
 }
 
 /// `HGETEX key [EX seconds | … | PERSIST] FIELDS count field …`.
-fn hgetex(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hgetex(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let arguments = Arguments::parse(call, Verb::Get)?;
     let mut hash = db.open(call.key(), Hash)?;
     let at_ms = arguments.deadline_ms(call)?;
@@ -174,7 +174,7 @@ fn hgetex(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<(
 }
 
 /// `HGETDEL key FIELDS count field …`.
-fn hgetdel(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hgetdel(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let fields = counted(call, 3, 1)?;
     if !call.is(2, "fields") {
         return Err("ERR Mandatory argument FIELDS is missing or not at the right position".into());

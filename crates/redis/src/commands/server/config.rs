@@ -46,7 +46,7 @@ const FLAGS: [(&str, &str); 15] = [
 
 /// Returns the settings of Redis that have a true value here.
 fn settings(call: &Call<'_>, cx: &Context<'_>) -> Vec<(&'static str, String)> {
-    let facts = cx.server.facts();
+    let facts = cx.status().facts();
     let is_cluster_mode = cx.session.shared.appearance.is_cluster_mode;
     let mut settings = vec![
         ("activedefrag", "no".to_owned()),
@@ -58,7 +58,7 @@ fn settings(call: &Call<'_>, cx: &Context<'_>) -> Vec<(&'static str, String)> {
         ("lfu-decay-time", "1".to_owned()),
         ("lfu-log-factor", "10".to_owned()),
         ("maxmemory-samples", "5".to_owned()),
-        (NOTIFICATIONS, letters::show(|letter| cx.server.has_event_letter(letter))),
+        (NOTIFICATIONS, letters::show(|letter| cx.servers().caches().has_event_letter(letter))),
         ("port", facts.port.to_string()),
         ("proto-max-bulk-len", call.cx.value_len_max.to_string()),
         ("replicaof", String::new()),
@@ -66,7 +66,7 @@ fn settings(call: &Call<'_>, cx: &Context<'_>) -> Vec<(&'static str, String)> {
         ("slowlog-log-slower-than", SLOW.as_micros().to_string()),
         ("slowlog-max-len", SLOW_COUNT_MAX.to_string()),
     ];
-    if cx.server.is_syncing_each_write() {
+    if cx.status().is_syncing_each_write() {
         settings.push(("appendfsync", "always".to_owned()));
     }
     settings
@@ -81,7 +81,7 @@ fn get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
         // Clients ask when they connect, so one slot without a primary must not fail the command.
         let known = |_| cx.session.shared.cache.status().settings;
         let Rule { len_max, policy } =
-            cache::settings::read(cx.server, call.cx).unwrap_or_else(known).cluster;
+            cache::settings::read(cx.connection, call.cx).unwrap_or_else(known).cluster;
         settings.extend([(LIMIT, len_max.to_string()), (POLICY, policy.name().to_owned())]);
     }
     let mut found = std::collections::BTreeMap::new();
@@ -139,7 +139,7 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     set_rule(len_max, policy, cx)?;
     if let Some(letters) = letters {
         call.cx.check_redis_74_commands()?;
-        cx.server.set_event_letters(&letters)?;
+        cx.servers().caches().set_event_letters(&letters)?;
     }
     out.simple("OK");
     Ok(())

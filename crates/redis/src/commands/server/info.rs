@@ -8,9 +8,9 @@ use crate::connection::clients::ClientInfo;
 use crate::connection::hits;
 use crate::connection::session::Context;
 use crate::connection::stats::Totals;
+use crate::host::Facts;
 use crate::pubsub::subscriptions::Kind;
-use crate::server::Facts;
-use crate::survey::Inquiry;
+use crate::queries::Inquiry;
 
 type Fields = Vec<(&'static str, String)>;
 
@@ -42,7 +42,7 @@ pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> O
     let is_asked = |section: &&str| {
         has(section) || has("all") || has("everything") || wants_default && *section != COMMANDSTATS
     };
-    let facts = cx.server.facts();
+    let facts = cx.status().facts();
     let mut text = String::with_capacity(USUAL_LEN);
     for section in SECTIONS.into_iter().filter(is_asked) {
         if !text.is_empty() {
@@ -72,29 +72,29 @@ fn keyspace(cx: &Inquiry<'_>) -> Vec<(String, String)> {
         let counts = format!("keys={live},expires={expiring},avg_ttl=0");
         (live > 0).then(|| (format!("db{database}"), counts))
     };
-    (0..).zip(cx.server.recent_key_counts()).filter_map(line).collect()
+    (0..).zip(cx.status().recent_key_counts()).filter_map(line).collect()
 }
 
 /// Returns `used_memory` and `maxmemory`, whose ratio is what monitors show. With a limit of data
 /// they are about the pool of the connection's database, and otherwise about this process.
 fn memory_fields(database: u8, cx: &Inquiry<'_>) -> Fields {
-    let process_len = cx.server.memory_len();
+    let memory = cx.status().memory();
     let status = cx.shared().cache.status();
     let pool = status.settings.pool_of(database);
     let data_len = status.totals.map(|totals| totals.of(pool.databases).len);
     let (len, len_max) = match data_len {
         Some(len) if pool.rule.len_max > 0 => (len, pool.rule.len_max),
-        _ => (process_len, cx.server.memory_len_max()),
+        _ => (memory.len, memory.len_max),
     };
-    let peak_len = cx.server.peak_memory_len().max(len);
+    let peak_len = memory.peak_len.max(len);
     let human = |len: u64| format!("{:.2}M", len as f64 / 1_048_576.0);
     let functions = cx.shared().functions.size();
     let scripts = cx.shared().scripts.size();
     let mut fields = vec![
         ("used_memory", len.to_string()),
         ("used_memory_human", human(len)),
-        ("used_memory_rss", process_len.to_string()),
-        ("used_memory_rss_human", human(process_len)),
+        ("used_memory_rss", memory.len.to_string()),
+        ("used_memory_rss_human", human(memory.len)),
         ("used_memory_peak", peak_len.to_string()),
         ("used_memory_peak_human", human(peak_len)),
         ("used_memory_peak_perc", format!("{:.2}%", 100.0 * len as f64 / peak_len.max(1) as f64)),
@@ -109,7 +109,7 @@ fn memory_fields(database: u8, cx: &Inquiry<'_>) -> Fields {
         ("used_memory_functions", functions.len.to_string()),
     ];
     fields.extend(data_len.map(|len| ("used_memory_dataset", len.to_string())));
-    if let Some(system_len) = cx.server.system_memory_len() {
+    if let Some(system_len) = memory.system_len {
         fields.push(("total_system_memory", system_len.to_string()));
         fields.push(("total_system_memory_human", human(system_len)));
     }
@@ -133,7 +133,7 @@ fn client_fields(facts: &Facts, cx: &Inquiry<'_>) -> Fields {
 }
 
 fn persistence_fields(cx: &Inquiry<'_>) -> Fields {
-    let status = if cx.server.is_disk_writable() { "ok" } else { "err" };
+    let status = if cx.status().is_disk_writable() { "ok" } else { "err" };
     let mut fields = zeros(&["loading", "async_loading", "rdb_bgsave_in_progress", "rdb_saves"]);
     fields.push(("aof_enabled", "1".to_owned()));
     fields.push(("aof_last_write_status", status.to_owned()));
@@ -141,13 +141,13 @@ fn persistence_fields(cx: &Inquiry<'_>) -> Fields {
 }
 
 fn processor_fields(cx: &Inquiry<'_>) -> Fields {
-    let Some(times) = cx.server.processor_times() else { return Fields::new() };
+    let Some(times) = cx.status().processor_times() else { return Fields::new() };
     let times = [("used_cpu_sys", times.system), ("used_cpu_user", times.user)];
     times.map(|(name, time)| (name, format!("{:.6}", time.as_secs_f64()))).into()
 }
 
 pub(super) fn totals(cx: &Inquiry<'_>) -> Totals {
-    let facts = cx.server.facts();
+    let facts = cx.status().facts();
     [
         ("total_connections_received", cx.shared().clients.total().unsigned_abs()),
         ("total_commands_processed", facts.request_count),
@@ -232,10 +232,11 @@ pub(super) fn memory_stats(
     cx: &mut Context<'_>,
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
-    let len = cx.server.memory_len();
+    let memory = cx.status().memory();
+    let len = memory.len;
     let shared = &cx.session.shared;
     let fields = [
-        ("peak.allocated", cx.server.peak_memory_len().max(len)),
+        ("peak.allocated", memory.peak_len.max(len)),
         ("total.allocated", len),
         ("replication.backlog", 0),
         ("clients.slaves", 0),

@@ -8,7 +8,7 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** `cache/`, `connection/`, `events/`, `execution/`, `pubsub/` and `survey/`.
+//! **May call** `cache/`, `connection/`, `events/`, `execution/`, `pubsub/` and `queries/`.
 
 pub(super) mod acl;
 pub(super) mod config;
@@ -29,7 +29,7 @@ use info::{info, memory_stats, totals};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
-    command("info", -1, &[Loading, Stale], (0, 0, 0), Session(info_of_port), Group::Server.since("1.0.0"), "Describes the server").surveyed(|view, call, keyspace, out| view.reply(info, call, keyspace, out)),
+    command("info", -1, &[Loading, Stale], (0, 0, 0), Session(info_of_port), Group::Server.since("1.0.0"), "Describes the server").query(|view, call, keyspace, out| view.reply(info, call, keyspace, out)),
     command("lastsave", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(lastsave), Group::Server.since("1.0.0"), "Returns the time of the last write to disk"),
     command("config|resetstat", 2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(resetstat), Group::Server.since("2.0.0"), "Resets the statistics of INFO"),
     command("latency|history", 3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(nothing), Group::Server.since("2.8.13"), "Returns no samples, because the latency monitor is off"),
@@ -84,7 +84,7 @@ fn info_of_port(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> 
 fn wait(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     call.integer(1)?;
     check_timeout(call.arg(2))?;
-    out.integer(count(cx.server.other_copy_count()));
+    out.integer(count(cx.status().other_copy_count()));
     Ok(())
 }
 
@@ -96,13 +96,13 @@ fn waitaof(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
     }
     let replica_count = call.at_least(2, 0, super::arguments::NOT_POSITIVE)?;
     check_timeout(call.arg(3))?;
-    let is_synced = cx.server.is_syncing_each_write();
+    let is_synced = cx.status().is_syncing_each_write();
     if !is_synced && (local_count > 0 || replica_count > 0) {
         return Err("ERR WAITAOF needs servers with --sync always".into());
     }
     out.array(2);
     out.integer(is_synced.into());
-    out.integer(if is_synced { count(cx.server.other_copy_count()) } else { 0 });
+    out.integer(if is_synced { count(cx.status().other_copy_count()) } else { 0 });
     Ok(())
 }
 
@@ -168,7 +168,7 @@ fn monitor(_: &Call<'_>, cx: &mut Context<'_>, _: &mut Writer<'_>) -> Outcome<()
     if !session.is_monitor() {
         session.registration.change(|info| info.is_monitor = true);
         let id = session.registration.info.id;
-        let outlet = cx.server.outlet().into();
+        let outlet = cx.connection.outlet().into();
         session.monitoring = Some(session.shared.monitors.add(id, session.login.clone(), outlet));
     }
     Ok(())

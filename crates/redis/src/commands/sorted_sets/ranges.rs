@@ -134,7 +134,7 @@ pub(super) fn seen_from(order: Order, all: Range<usize>, part: Range<usize>) -> 
 
 /// Writes the members of some ranks.
 pub(super) fn write_ranks(
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     set: &Collection<'_>,
     (ranks, order): (Range<usize>, Order),
     layout: Layout,
@@ -146,7 +146,7 @@ pub(super) fn write_ranks(
 
 /// Removes the members of some ranks from a key's sorted set. If that is all, it reads no page.
 pub(super) fn remove_and_save(
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     (key, mut set): (&[u8], Collection<'_>),
     ranks: Range<usize>,
 ) -> Outcome<()> {
@@ -169,7 +169,7 @@ struct Selection<'d> {
 /// choose the kind of bounds and the order, unless the command has a `form` of its own.
 fn select<'d>(
     call: &Call<'_>,
-    db: &'d Database<'_>,
+    db: &'d Database<'_, '_>,
     form: Option<(By, Order)>,
     is_stored: bool,
 ) -> Outcome<Selection<'d>> {
@@ -208,7 +208,7 @@ fn select<'d>(
 /// `ZRANGE` and the older commands for each of its forms.
 pub(super) fn zrange(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     form: Option<(By, Order)>,
 ) -> Outcome<()> {
@@ -219,7 +219,11 @@ pub(super) fn zrange(
     Ok(())
 }
 
-pub(super) fn zrangestore(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn zrangestore(
+    call: &Call<'_>,
+    db: &Database<'_, '_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
     let (Selection { set, ranks, .. }, mut members) = (select(call, db, None, true)?, Vec::new());
     set.each_member(ranks, Order::Ascending, |member, score| {
         set.hold_item(0);
@@ -231,7 +235,7 @@ pub(super) fn zrangestore(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'
 /// Returns the sorted set in argument 1, and the ranks between the next two. The reply is their number.
 fn counted<'d>(
     call: &Call<'_>,
-    db: &'d Database<'_>,
+    db: &'d Database<'_, '_>,
     out: &mut Writer<'_>,
     by: By,
 ) -> Outcome<(Collection<'d>, Range<usize>)> {
@@ -245,7 +249,7 @@ fn counted<'d>(
 /// `ZCOUNT` and `ZLEXCOUNT`.
 pub(super) fn zcount(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     by: By,
 ) -> Outcome<()> {
@@ -255,7 +259,7 @@ pub(super) fn zcount(
 /// `ZREMRANGEBYRANK`, `ZREMRANGEBYSCORE` and `ZREMRANGEBYLEX`.
 pub(super) fn remove(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     by: By,
 ) -> Outcome<()> {
@@ -266,7 +270,7 @@ pub(super) fn remove(
 /// `ZRANK` and `ZREVRANK`.
 pub(super) fn zrank(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     order: Order,
 ) -> Outcome<()> {

@@ -76,7 +76,7 @@ impl Options {
 /// `ZADD`, and `ZINCRBY`, which `is_increment`.
 pub(super) fn zadd(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     is_increment: bool,
 ) -> Outcome<()> {
@@ -114,7 +114,7 @@ pub(super) fn zadd_use(call: &Call<'_>, _: usize) -> KeyUse {
 /// `ZPOPMIN` and `ZPOPMAX`.
 pub(super) fn pop(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     order: Order,
 ) -> Outcome<()> {
@@ -130,7 +130,7 @@ pub(super) fn pop(
 
 /// Writes and removes the first `count` members of a key's sorted set.
 fn take(
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     (key, set): (&[u8], Collection<'_>),
     (order, count, layout): (Order, usize, Layout),
     out: &mut Writer<'_>,
@@ -143,7 +143,7 @@ fn take(
 /// `BZPOPMIN` and `BZPOPMAX`.
 pub(super) fn bpop(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     order: Order,
 ) -> Outcome<()> {
@@ -154,7 +154,7 @@ pub(super) fn bpop(
 /// `ZMPOP` and `BZMPOP`, whose number of keys is argument `index`.
 pub(super) fn zmpop(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     index: usize,
 ) -> Outcome<()> {
@@ -166,7 +166,7 @@ pub(super) fn zmpop(
 
 /// Pops from the first sorted set that exists: one member, or an array of up to `count`.
 fn pop_first<'k>(
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     keys: impl Iterator<Item = &'k [u8]>,
     (order, count): (Order, Option<usize>),
     out: &mut Writer<'_>,

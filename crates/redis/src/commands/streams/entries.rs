@@ -130,7 +130,7 @@ impl Wanted {
     }
 }
 
-pub(super) fn xadd(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn xadd(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let options = Options::parse(call, true)?;
     let wanted = call.args.get(options.end).map_or(Ok(Wanted::Any), |id| Wanted::parse(id))?;
     options.check(true)?;
@@ -160,7 +160,7 @@ pub(super) fn xadd(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> 
     stream.save(db)
 }
 
-pub(super) fn xtrim(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn xtrim(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let options = Options::parse(call, false)?;
     if options.end < call.args.len() {
         return Err(Failure::SYNTAX);
@@ -175,7 +175,7 @@ pub(super) fn parse_ids(args: &[Arg<'_>]) -> Outcome<Vec<Id>> {
     args.iter().map(|arg| Id::parse(arg)).collect()
 }
 
-pub(super) fn xdel(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn xdel(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut stream = Stream::open(db, call.key())?;
     let mut ids = if stream.exists { parse_ids(call.args_from(2))? } else { Vec::new() };
     ids.retain(|id| stream.trees.main.remove(&id.to_bytes()).is_some());
@@ -184,13 +184,13 @@ pub(super) fn xdel(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> 
     stream.save(db)
 }
 
-pub(super) fn xlen(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn xlen(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     Stream::open(db, call.key()).map(|stream| out.integer(count(stream.len())))
 }
 
 pub(super) fn xrange(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
     order: Order,
 ) -> Outcome<()> {
@@ -214,7 +214,7 @@ pub(super) fn xrange(
     Ok(())
 }
 
-pub(super) fn xsetid(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn xsetid(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (id, mut added_count, mut deleted_id) = (Id::parse(call.arg(2))?, None, Id::MIN);
     let too_small =
         |what, than| format!("ERR The {what} specified in XSETID is smaller than the {than}");

@@ -13,7 +13,7 @@ use crate::command::Wait;
 use crate::execution::keyspace::{REPLY_LEN_MAX, too_long};
 use crate::execution::request::Request;
 use crate::flag::Flag;
-use crate::server::Server;
+use crate::host::{Connection, Retries};
 use crate::types::collection::Database;
 use crate::types::stream::entries::{Stream, first, write_entry};
 use crate::types::stream::group::{Consumer, Group, Pending};
@@ -135,18 +135,23 @@ impl Call<'_> {
 }
 
 /// Replaces each `$` by the id of its stream's last entry.
-pub(super) fn pin(call: &mut Call<'_>, arrived_at_ms: u64, server: &mut dyn Server) -> Outcome<()> {
+pub(super) fn pin(
+    call: &mut Call<'_>,
+    arrived_at_ms: u64,
+    connection: &mut dyn Connection,
+) -> Outcome<()> {
     let keys = Options::parse(call)?.keys;
     for (key, id) in keys.clone().zip(keys.end..) {
         if call.arg(id) == b"$" {
             let args = [b"xrevrange", call.arg(key), b"+", b"-", b"count", b"1"].map(Into::into);
             let last = Request::of(Call::parse(args.into(), call.cx)?);
-            let mut last_id = first_id_in(&server.execute_briefly(vec![last]).concat())?;
+            let mut last_id =
+                first_id_in(&connection.execute(vec![last], Retries::Brief).concat())?;
             // After an outage a writer may be faster than this question. An id from the time of
             // the wait shows that its entry is new to the client.
             let new_from_ms = arrived_at_ms + SKEW_MS_MAX;
             if call.cx.now_ms > new_from_ms {
-                let new_until_ms = server.wait(&mut || {}) + SKEW_MS_MAX;
+                let new_until_ms = connection.wait(&mut || {}) + SKEW_MS_MAX;
                 if (new_from_ms..new_until_ms).contains(&Id::parse(&last_id)?.ms()) {
                     last_id = new_from_ms.to_string().into_bytes();
                 }
@@ -169,7 +174,7 @@ fn first_id_in(reply: &[u8]) -> Outcome<Vec<u8>> {
     }
 }
 
-pub(super) fn read(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn read(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (options, mut streams, mut wanted) = (Options::parse(call)?, BTreeMap::new(), Vec::new());
     for index in options.keys.clone() {
         let stream = match streams.entry(call.arg(index)) {

@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 
 use crate::call::{CallContext, Outcome};
-use crate::execution::change::{Current, Written};
-use crate::execution::keyspace::{Records, Version};
-use crate::execution::overlay::Overlay;
-use crate::execution::read_cache::ReadCache;
+use crate::compat::records::keyspace_on;
+use crate::execution::change::{PresentValue, Written};
 use crate::execution::request::Request;
 use crate::types::collection::Database;
 use crate::types::collection::Kind::Stream;
 use crate::types::stream::group::NAME_LEN_MAX;
 use crate::types::tree::Order;
+use crate::{Records, Version};
 
 #[derive(Default)]
 struct Store {
@@ -21,8 +20,8 @@ struct Store {
 }
 
 impl Records for Store {
-    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
-        look(self.records.get(key).map(|value| Current { value, expires_at_ms: None }));
+    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<PresentValue<'_>>)) -> Outcome<()> {
+        look(self.records.get(key).map(|value| PresentValue { value, expires_at_ms: None }));
         Ok(())
     }
 
@@ -64,7 +63,7 @@ fn a_stream_keeps_its_bytes() {
     let mut store = with_a_pending_entry();
     let (cx, id) = (store.cx(), &b"\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02"[..]);
     let entry = |key: &[&[u8]], value: &[&[u8]]| (key.concat(), value.concat());
-    let mut overlay = Overlay::new(ReadCache::new(&mut store), usize::MAX);
+    let mut overlay = keyspace_on(&mut store, usize::MAX);
     let checked = Database::with(cx, &mut overlay, |db| {
         let stream = db.open(b"x", Stream)?;
         assert_eq!(*stream.meta, [id, &[0; 16], &[1, 0]].concat());

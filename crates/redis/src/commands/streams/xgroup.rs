@@ -30,7 +30,7 @@ fn parse_options(call: &Call<'_>, is_creating: bool) -> Outcome<(bool, Option<u6
     Ok((may_create, read_count))
 }
 
-fn open<'d>(call: &Call<'_>, db: &'d Database<'_>, may_create: bool) -> Outcome<Stream<'d>> {
+fn open<'d>(call: &Call<'_>, db: &'d Database<'_, '_>, may_create: bool) -> Outcome<Stream<'d>> {
     let mut stream = Stream::open(db, call.key())?;
     stream.exists |= may_create;
     if stream.exists { Ok(stream) } else { Err(NO_KEY.into()) }
@@ -44,7 +44,7 @@ pub(super) fn group_in(stream: &Stream<'_>, call: &Call<'_>) -> Outcome<Group> {
     })
 }
 
-pub(super) fn create(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn create(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (may_create, read_count) = parse_options(call, true)?;
     let mut stream = open(call, db, may_create)?;
     if call.args.len() > 7 {
@@ -59,7 +59,7 @@ pub(super) fn create(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -
     stream.save(db)
 }
 
-pub(super) fn set_id(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn set_id(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (_, read_count) = parse_options(call, false)?;
     let mut stream = open(call, db, false)?;
     let group = group_in(&stream, call)?;
@@ -73,7 +73,7 @@ pub(super) fn set_id(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -
     stream.save(db)
 }
 
-pub(super) fn destroy(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn destroy(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut stream = open(call, db, false)?;
     let group = stream.group(call.arg(2));
     if let Some(group) = &group {
@@ -86,7 +86,7 @@ pub(super) fn destroy(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) 
 
 pub(super) fn create_consumer(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let mut stream = open(call, db, false)?;
@@ -101,7 +101,7 @@ pub(super) fn create_consumer(
 
 pub(super) fn delete_consumer(
     call: &Call<'_>,
-    db: &Database<'_>,
+    db: &Database<'_, '_>,
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let mut stream = open(call, db, false)?;

@@ -39,7 +39,11 @@ fn begin(name: &[u8], field_count: usize, out: &mut Writer<'_>) {
     out.bulk(name);
 }
 
-pub(super) fn consumers(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn consumers(
+    call: &Call<'_>,
+    db: &Database<'_, '_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
     let stream = Stream::open_existing(db, call.key())?;
     let group = group_in(&stream, call)?;
     let consumers = stream.consumers(&group);
@@ -56,7 +60,7 @@ pub(super) fn consumers(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>
     Ok(())
 }
 
-pub(super) fn groups(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn groups(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let stream = Stream::open_existing(db, call.key())?;
     let groups = stream.groups();
     out.array(groups.len());
@@ -80,7 +84,7 @@ fn write_progress(extent: Extent, group: &Group, out: &mut Writer<'_>) {
     }
 }
 
-pub(super) fn stream(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn stream(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
     let stream = Stream::open_existing(db, call.key())?;
     let listed_count = match call.args.len() {
         2 => None,

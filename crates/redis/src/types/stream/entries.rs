@@ -37,7 +37,7 @@ pub(crate) struct Extent {
 }
 
 impl<'d> Stream<'d> {
-    pub(crate) fn open(db: &'d Database<'_>, key: &[u8]) -> Outcome<Self> {
+    pub(crate) fn open(db: &'d Database<'_, '_>, key: &[u8]) -> Outcome<Self> {
         let trees = db.open(key, Kind::Stream)?;
         let meta = &mut &trees.meta[..];
         let [last_id, deleted_id] = [(); 2].map(|()| Id::take(meta));
@@ -45,11 +45,11 @@ impl<'d> Stream<'d> {
         Ok(Self { exists: trees.exists(), trees, last_id, deleted_id, added_count, wake_count })
     }
 
-    pub(crate) fn open_existing(db: &'d Database<'_>, key: &[u8]) -> Outcome<Self> {
+    pub(crate) fn open_existing(db: &'d Database<'_, '_>, key: &[u8]) -> Outcome<Self> {
         Some(Self::open(db, key)?).filter(|it| it.exists).ok_or(Failure::from("ERR no such key"))
     }
 
-    pub(crate) fn save(mut self, db: &Database<'_>) -> Outcome<()> {
+    pub(crate) fn save(mut self, db: &Database<'_, '_>) -> Outcome<()> {
         if self.exists {
             let mut meta = [self.last_id, self.deleted_id].map(Id::to_bytes).concat();
             put_number(self.added_count, &mut meta);

@@ -7,10 +7,8 @@ use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
 
 use corosensei::Yielder;
-use redis::{
-    Accepted, Alarm, AwaitedKey, Endpoints, Exchange, Facts, KeyPage, Member, Outcome, Outlet,
-    Request, Server, Session,
-};
+use redis::host::{self, AwaitedKey, Caches, Retries, Servers, Status};
+use redis::{Accepted, Alarm, Endpoints, Exchange, KeyPage, Outcome, Outlet, Request, Session};
 
 use super::checks::Inbox;
 use super::links::{ANSWER_WAIT_MAX, Peers, id_of};
@@ -63,7 +61,7 @@ impl<'t> Connection<'t> {
     pub fn ask(&mut self, words: &[impl AsRef<[u8]>]) -> Vec<u8> {
         let (args, mut out) = (words.iter().map(|word| word.as_ref().into()).collect(), Vec::new());
         self.session.cx.has_collections = self.host.time() >= UPGRADED_AT;
-        match self.session.accept(args, &mut self.host, &mut out) {
+        match self.session.receive(args, &mut self.host, &mut out) {
             Accepted::Request(request) => out = self.host.try_once(&request),
             Accepted::Message(call) => {
                 self.host.exchange.publish([call].iter());
@@ -147,8 +145,12 @@ impl Host<'_> {
     }
 }
 
-impl Server for Host<'_> {
-    fn execute(&mut self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>> {
+impl host::Connection for Host<'_> {
+    fn servers(&self) -> &dyn Servers {
+        self
+    }
+
+    fn execute(&mut self, requests: Vec<Request<'_>>, _: Retries) -> Vec<Vec<u8>> {
         if self.has_client_ended() && requests.iter().any(Request::is_write) {
             self.state().log.fail("R57: a pop begins for a client that has gone".into());
         }
@@ -181,67 +183,52 @@ impl Server for Host<'_> {
         self.time() >= self.closes_at
     }
 
-    fn exchange(&self) -> &Exchange {
-        &self.exchange
-    }
-
     fn outlet(&mut self) -> Box<dyn Outlet> {
         Box::new(self.inbox.clone())
     }
 
-    fn facts(&self) -> Facts {
-        Facts {
-            id: id_of(self.peers.server).0,
-            run_id: 1,
-            is_cluster: self.peers.world.used_server_count > 1,
-            port: 1,
-            uptime_s: 0,
-            connection_count_max: usize::MAX,
-            refused_count: 0,
-            request_count: 0,
-        }
-    }
-
     /// Each command has ended before the next is sent.
     fn settle(&mut self) {}
+}
+
+impl Servers for Host<'_> {
+    fn is_cluster(&self) -> bool {
+        self.peers.world.used_server_count > 1
+    }
+
+    fn exchange(&self) -> &Exchange {
+        &self.exchange
+    }
 
     fn slot_of(&self, key: &[u8]) -> u16 {
         names::token_of(key).slot().index()
     }
 
-    fn keys_from(&mut self, _: u8, _: u64, _: usize) -> Outcome<KeyPage> {
+    fn status(&self) -> &dyn Status {
         unreachable!("{UNUSED}")
     }
 
-    fn key_count(&mut self, _: u8) -> Outcome<usize> {
+    fn caches(&self) -> &dyn Caches {
         unreachable!("{UNUSED}")
     }
 
-    fn own_key_counts(&self, _: u8) -> (usize, usize) {
+    fn keys_from(&self, _: u8, _: u64, _: usize) -> Outcome<KeyPage> {
         unreachable!("{UNUSED}")
     }
 
-    fn clearable_slot_count(&self) -> Option<u16> {
+    fn key_count(&self, _: u8) -> Outcome<usize> {
         unreachable!("{UNUSED}")
     }
 
-    fn spread_script(&mut self, _: &[u8]) {
+    fn clearable_slot_count(&self, _: u8) -> Option<u16> {
         unreachable!("{UNUSED}")
     }
 
-    fn memory_len(&self) -> u64 {
+    fn read(&self, _: Vec<Request<'_>>) -> Vec<Vec<u8>> {
         unreachable!("{UNUSED}")
     }
 
-    fn members(&self) -> Vec<Member> {
-        unreachable!("{UNUSED}")
-    }
-
-    fn unavailable_slots(&self) -> (usize, usize) {
-        unreachable!("{UNUSED}")
-    }
-
-    fn other_copy_count(&self) -> usize {
+    fn spread_script(&self, _: &[u8]) {
         unreachable!("{UNUSED}")
     }
 }

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use cluster::Lsn;
 use cluster::execution::{Exit, KnownWaits};
 use cluster::{Bytes, SlotId};
-use redis::{Current, Outcome, Records, Request, Version, Written};
+use records::{Current, Entry, Look, NewState, Records, Refusal};
+use redis::Request;
+use redis::run::RunSettings;
 
 pub const LISTS: [&str; 2] = ["high", "low"];
 pub const STREAM: &str = "events";
@@ -34,7 +37,7 @@ impl Store {
         self.page_count = 0;
         self.is_held = false;
         self.entry_count.take_if(|_| request.is_write() && request.key() == STREAM.as_bytes());
-        let notices = request.run(self, &mut reply);
+        let notices = request.run_on(self, &RunSettings::at_ms(request.now_ms()), &mut reply);
         if *request.call().args[0] == *b"XREADGROUP" && reply.starts_with(b"*1") {
             *self.given_counts.entry(request.call().args[2].to_vec()).or_default() += 1;
         }
@@ -56,14 +59,22 @@ impl Store {
 }
 
 impl Records for Store {
-    fn read(&mut self, name: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
+    fn slot_of(&self, _: &[u8]) -> SlotId {
+        SlotId::FIRST
+    }
+
+    fn read(&mut self, _: SlotId, name: &[u8], look: Look<'_>) -> Result<(), Refusal> {
         self.page_count += usize::from(names::is_page(name));
-        look(self.records.get(name).map(|value| Current { value, expires_at_ms: None }));
+        look(self.records.get(name).map(|value| Current {
+            value,
+            expires_at_ms: None,
+            version: Lsn(1),
+        }));
         Ok(())
     }
 
-    fn version(&mut self, name: &[u8], _: u64) -> Outcome<Version> {
-        Ok(Version { number: 1, is_live: self.records.contains_key(name) })
+    fn newest(&mut self, _: SlotId, name: &[u8], _: u64) -> Result<Option<Entry>, Refusal> {
+        Ok(Some(Entry { lsn: Lsn(1), is_live: self.records.contains_key(name) }))
     }
 
     fn awaited(&self, name: &[u8]) -> Vec<Bytes> {
@@ -75,10 +86,15 @@ impl Records for Store {
         self.is_held
     }
 
-    fn write(&mut self, name: &[u8], written: Written) {
-        match written {
+    fn write(&mut self, _: SlotId, name: &[u8], state: NewState) {
+        match state.into_value() {
             Some((value, _)) => self.records.insert(name.to_vec(), value),
             None => self.records.remove(name),
         };
+    }
+
+    /// The model has no other servers to wait for.
+    fn ask_servers(&mut self, _: Exit, _: &mut dyn FnMut()) -> Result<(), Refusal> {
+        Ok(())
     }
 }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use cluster::execution::Wait;
+use cluster::execution::ClientWait;
 use cluster::txn::Step;
 use cluster::{SlotId, Time};
-use redis::AwaitedKey;
+use redis::host::AwaitedKey;
 
 use super::{State, World};
 
@@ -13,7 +13,7 @@ use super::{State, World};
 pub(super) struct Reported {
     world: Arc<World>,
     server: usize,
-    waits: Vec<Wait>,
+    waits: Vec<ClientWait>,
 }
 
 impl State {
@@ -38,7 +38,7 @@ impl State {
 
 impl Reported {
     pub(super) fn new(world: &Arc<World>, server: usize, keys: Vec<AwaitedKey>) -> Self {
-        let wait_for = |key: AwaitedKey| Wait {
+        let wait_for = |key: AwaitedKey| ClientWait {
             slot: SlotId::FIRST,
             key: key.name.into(),
             condition: key.condition.into(),

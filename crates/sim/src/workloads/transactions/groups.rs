@@ -5,9 +5,11 @@
 //! limits. Such a seed has 2 s of dense faults. `--transactions`, `--lists` or `--standalone` give
 //! it their longer seeds.
 
-use cluster::execution::batch::{Batch, Footprint, Group, GroupId, Lead, Party, Registry, Shared};
+use cluster::execution::batch::{
+    Batch, ConnectionMembers, Footprint, Group, GroupId, Lead, Registry, Shared,
+};
 use cluster::execution::{CallHistory, CallKind};
-use cluster::router::{self, Grouped, Offer, Outcome, Rest};
+use cluster::router::{self, Candidates, Grouped, Outcome, Rest};
 use cluster::txn::{Event, Plan};
 use cluster::{SlotId, Time};
 
@@ -35,7 +37,7 @@ pub struct SharedByBatches<'a> {
 }
 
 impl Shared<u64> for SharedByBatches<'_> {
-    fn close(&mut self, now: Time, id: GroupId) -> Vec<Party<u64>> {
+    fn close(&mut self, now: Time, id: GroupId) -> Vec<ConnectionMembers<u64>> {
         self.registry.close(now, id)
     }
 
@@ -50,7 +52,7 @@ impl World {
     }
 
     /// Takes the offer of the connection at `index`.
-    pub(super) fn take_offer(&mut self, index: usize, offer: &Offer) {
+    pub(super) fn take_candidates(&mut self, index: usize, offer: &Candidates) {
         self.free_lone_keys(index);
         self.watch_connection(index);
         let all = &self.transactions;
@@ -59,7 +61,7 @@ impl World {
         let client = connection.router.ids().0;
         let offered = &all.sent[connection.ids.clone()][offer.indexes.clone()];
         let first = offered[0].request;
-        let mut party = Party::new(client);
+        let mut party = ConnectionMembers::new(client);
         let mut keys = Vec::new();
         for sent in offered {
             let request = &all.requests[sent.request];
@@ -70,9 +72,9 @@ impl World {
         }
         let now = self.servers[node].local(self.now);
         let keys: Vec<_> = keys.iter().map(|key| &**key).collect();
-        if let Some(id) = self.registry_at(node).try_alone(now, offer, &keys) {
+        if let Some(id) = self.registry_at(node).try_ungrouped(now, offer, &keys) {
             self.transactions.lone_keys.insert(client, id);
-            return self.tell_party(client, Grouped { replies: Vec::new(), rest: Rest::Alone });
+            return self.tell_party(client, Grouped { replies: Vec::new(), rest: Rest::Ungrouped });
         }
         let lead = self.registry_at(node).join(party);
         tell!(self, "{} requests from {first} on join a group: {lead:?}", offer.indexes.len());

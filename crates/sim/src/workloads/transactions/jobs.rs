@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
-use cluster::execution::{Budget, batch};
-use cluster::router::{self, Command};
+use cluster::execution::{Budget, Way, batch};
+use cluster::router::{self, Grouping, Route};
 use cluster::{Compute, Lsn, Records, Reply, SlotId, Update, txn};
+use node::front_end::{BatchRequest, LocalRequest, RoutedRequest, ScriptSettings};
 use node::simulation::{self, Delay};
-use node::{Attempt, KeyRead, Node, Outcome, Routable, Task, wall_clock};
+use node::{Attempt, KeyRead, Node, Outcome, Task, wall_clock};
 
 use super::Transactions;
 use super::members::{self, Joined};
@@ -25,7 +25,7 @@ pub(crate) struct Job {
     /// Its place among all that were sent, and the places of its pipeline.
     id: usize,
     pipeline: Range<usize>,
-    command: Command,
+    command: Route,
     program: Program,
     budget: Budget,
     /// The value, if it is a put.
@@ -44,13 +44,14 @@ impl Transactions {
             // A standalone server runs Redis's scripts under its lock, whatever their slots. Only
             // `txn` and `snapshot` go to a coordinator at once.
             let is_txn = request.list.is_none() && request.is_script() && self.rng.u8(..3) == 0;
-            let is_spanning = is_txn || request.is_apart || request.own_id.is_some();
+            let is_batch = is_txn || request.is_apart || request.own_id.is_some();
             let mut value = None;
             if request.kind == Kind::Put {
                 let run = Run { request: number, puts: request.keys.clone(), ..Run::default() };
                 value = Some(self.workload.log(run));
             }
-            let command = Command { is_spanning, ..self.workload.command(request) };
+            let way = if is_batch { Way::Batch } else { Way::ShortWrite };
+            let command = Route { way, ..self.workload.command(request) };
             let mut program = self.program(number, now, false);
             // In a quarter of the seeds many scripts are long, so that they meet each other's locks.
             if plan.seed % 4 == 1 && request.is_script() {
@@ -118,13 +119,17 @@ fn decode_read(reply: Reply) -> Reply {
     Reply::Value(found.map(|(lsn, value)| (value.into(), Lsn(u64::from_le_bytes(*lsn)))))
 }
 
-impl Routable for Job {
-    fn command(&self) -> Command {
+impl LocalRequest for Job {
+    fn route(&self) -> Route {
         self.command
     }
 
     fn key(&self) -> &[u8] {
         &self.program.workload.keys[self.request().keys[0]].1
+    }
+
+    fn plan(&self) -> txn::Plan {
+        self.program.workload.plan(self.request(), None)
     }
 
     fn visit_read_keys(&self, visit: &mut dyn FnMut(&[u8])) {
@@ -158,6 +163,13 @@ impl Routable for Job {
         is_answered.then_some(reply)
     }
 
+    fn with_read<T>(&self, run: impl FnOnce(&dyn Compute) -> T) -> Option<T> {
+        let program = Program { now_ms: wall_clock::now_ms(), ..self.program.clone() };
+        Some(wall_clock::as_of(program.now_ms, || run(&program)))
+    }
+}
+
+impl RoutedRequest for Job {
     fn write_forwarded(&self, _: Attempt, _: &mut Vec<u8>) {
         unreachable!("there is no other server")
     }
@@ -171,22 +183,29 @@ impl Routable for Job {
     }
 
     fn set_time(&mut self, _: u64) {}
+}
 
-    fn fix_time(&mut self, now_us: u64) {
-        self.program.now_ms = now_us / 1000;
-        self.program.is_apart = true;
-    }
-
-    fn plan(&self) -> txn::Plan {
-        self.program.workload.plan(self.request(), None)
-    }
-
+impl BatchRequest for Job {
     fn batch_budget(&self) -> Budget {
         self.budget
     }
 
-    fn may_join(&self) -> bool {
-        self.may_join
+    fn fix_time(&mut self, time: batch::BatchTime) {
+        self.program.now_ms = time.now_us / 1000;
+        self.program.is_apart = true;
+    }
+
+    fn run_in_batch(&self, scripts: &ScriptSettings, records: &mut dyn Records) -> Vec<u8> {
+        simulation::delay(if scripts.is_long { Delay::LongRun } else { Delay::Preemption });
+        self.run(records.slot_of(self.key()), self.key(), records)
+    }
+
+    fn grouping(&self) -> Grouping {
+        if self.may_join { Grouping::Allowed } else { Grouping::Never }
+    }
+
+    fn group_budget(&self) -> Budget {
+        members::budget_of(self.number(), self.request().list.is_some())
     }
 
     fn visit_planned_keys<'s>(&'s self, mut visit: impl FnMut(&'s [u8])) {
@@ -195,22 +214,8 @@ impl Routable for Job {
         }
     }
 
-    fn to_member(&self) -> Box<dyn batch::Member + Send> {
+    fn to_member(&self) -> Box<dyn batch::BatchMember + Send> {
         Joined::boxed(self.program.clone())
-    }
-
-    fn with_read<T>(&self, run: impl FnOnce(&dyn Compute) -> T) -> Option<T> {
-        let program = Program { now_ms: wall_clock::now_ms(), ..self.program.clone() };
-        Some(wall_clock::as_of(program.now_ms, || run(&program)))
-    }
-
-    fn group_budget(&self) -> Budget {
-        members::budget_of(self.number(), self.request().list.is_some())
-    }
-
-    fn run_apart<T>(&self, limit: Option<Duration>, _: u64, run: impl FnOnce() -> T) -> T {
-        simulation::delay(if limit.is_some() { Delay::LongRun } else { Delay::Preemption });
-        run()
     }
 }
 
@@ -235,8 +240,8 @@ impl Compute for Job {
         Program { now_ms: wall_clock::now_ms(), ..self.program.clone() }.run(slot, key, records)
     }
 
-    fn is_script(&self) -> bool {
-        self.command.is_script
+    fn may_run_long(&self) -> bool {
+        self.command.may_run_long
     }
 
     fn is_retry(&self) -> bool {

@@ -15,7 +15,9 @@ use cluster::execution::Exit;
 use cluster::{Bytes, NewState, Records, Refusal, SlotId};
 use fastrand::Rng;
 use names::{is_page, key_in};
-use redis::{CallContext, Current, Failure, Outcome, Version, Written};
+use records::{Current, Entry, Look};
+use redis::run::RunSettings;
+use redis::{CallContext, Written};
 
 use super::workload::{Kind, Program, Request, Run, Seen, Workload};
 use crate::workloads::client::slot_of;
@@ -151,10 +153,6 @@ struct Watched<'a> {
     changes: Vec<(Vec<u8>, Written)>,
 }
 
-fn failure(refusal: Refusal) -> Failure {
-    format!("ERR {refusal:?}").into()
-}
-
 impl Watched<'_> {
     fn key_of(&self, name: &[u8]) -> usize {
         self.program.workload.keys.iter().position(|(_, key)| **key == *name).unwrap()
@@ -169,46 +167,44 @@ impl Watched<'_> {
     }
 }
 
-impl redis::Records for Watched<'_> {
-    fn read(&mut self, name: &[u8], look: &mut dyn FnMut(Option<Current<'_>>)) -> Outcome<()> {
-        let (slot, now_ms, mut head) = (self.records.slot_of(name), self.program.now_ms, None);
+impl Records for Watched<'_> {
+    fn read(&mut self, slot: SlotId, name: &[u8], look: Look<'_>) -> Result<(), Refusal> {
+        let (now_ms, mut head) = (self.program.now_ms, None);
         let has_lsns = cluster::is_planted("a page newer than its head refused");
         let lsn_max = self.run.reads.iter().map(|seen| seen.lsn).max().filter(|_| has_lsns);
-        let mut convert = |found: Option<cluster::Current<'_>>| {
+        let mut convert = |found: Option<Current<'_>>| {
             let found =
                 found.filter(|it| !is_page(name) || lsn_max.is_none_or(|max| it.version <= max));
-            look(found.map(|cluster::Current { mut value, expires_at_ms, version }| {
+            look(found.map(|Current { mut value, expires_at_ms, version }| {
                 if !is_page(name) {
                     let is_live = expires_at_ms.is_none_or(|at_ms| at_ms > now_ms);
                     head = is_live.then(|| (version, super::workload::run_in(value)));
                     value = &value[..value.len() - MARK_LEN];
                 }
-                Current { value, expires_at_ms }
+                Current { value, expires_at_ms, version }
             }));
         };
-        self.records.read(slot, name, &mut convert).map_err(failure)?;
+        self.records.read(slot, name, &mut convert)?;
         match head {
             _ if is_page(name) => self.run.page_count += 1,
             Some((lsn, run)) => {
                 self.note(Seen { key: self.key_of(name), lsn, is_live: true, value: Some(run) });
             }
-            None => _ = self.version(name, now_ms)?,
+            None => _ = self.newest(slot, name, now_ms)?,
         }
         Ok(())
     }
 
-    fn version(&mut self, name: &[u8], now_ms: u64) -> Outcome<Version> {
-        let slot = self.records.slot_of(name);
-        let Some(newest) = self.records.newest(slot, name, now_ms).map_err(failure)? else {
-            return Ok(Version::default());
-        };
-        let (key, lsn, is_live) = (self.key_of(name), newest.lsn, newest.is_live);
-        self.note(Seen { key, lsn, is_live, value: None });
-        Ok(Version { number: lsn.0, is_live })
+    fn newest(&mut self, slot: SlotId, name: &[u8], now_ms: u64) -> Result<Option<Entry>, Refusal> {
+        let newest = self.records.newest(slot, name, now_ms)?;
+        if let Some(Entry { lsn, is_live }) = newest {
+            self.note(Seen { key: self.key_of(name), lsn, is_live, value: None });
+        }
+        Ok(newest)
     }
 
-    fn write(&mut self, name: &[u8], written: Written) {
-        self.changes.push((name.to_vec(), written));
+    fn write(&mut self, _: SlotId, name: &[u8], state: NewState) {
+        self.changes.push((name.to_vec(), state.into_value()));
     }
 
     fn slot_of(&self, key: &[u8]) -> SlotId {
@@ -219,8 +215,8 @@ impl redis::Records for Watched<'_> {
         self.records.read_ahead(id, numbers);
     }
 
-    fn reserve(&mut self, len: usize) -> Outcome<()> {
-        self.records.reserve(len).map_err(failure)
+    fn reserve(&mut self, len: usize) -> Result<(), Refusal> {
+        self.records.reserve(len)
     }
 
     fn mark_as_drain(&mut self) {
@@ -238,7 +234,11 @@ impl Program {
         let run = Run { request: self.request.0, is_apart: self.is_apart, ..Run::default() };
         let mut watched = Watched { records, program: self, run, changes: Vec::new() };
         let mut reply = Vec::new();
-        command.parse(self.now_ms).run(&mut watched, &mut reply);
+        command.parse(self.now_ms).run_on(
+            &mut watched,
+            &RunSettings::at_ms(self.now_ms),
+            &mut reply,
+        );
         let mut changes = std::mem::take(&mut watched.changes);
         if command.words[0] == "LSET" && cluster::is_planted("a page changed without its head") {
             let has_page = changes.iter().any(|(name, _)| is_page(name));

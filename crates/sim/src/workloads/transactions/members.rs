@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use cluster::Records;
 use cluster::coordinator::Settings;
-use cluster::execution::batch::{BatchTime, Member};
+use cluster::execution::batch::{BatchMember, BatchTime};
 use cluster::execution::{Allowance, Budget};
 
 use super::workload::{Program, Request, Workload, run_in};
@@ -70,13 +70,13 @@ pub fn budget_of(request: usize, has_lists: bool) -> Budget {
 }
 
 impl Joined {
-    pub fn boxed(program: Program) -> Box<dyn Member + Send> {
+    pub fn boxed(program: Program) -> Box<dyn BatchMember + Send> {
         Box::new(Self { program: Program { is_apart: true, ..program }, shown_time: 0 })
     }
 }
 
 /// The request of a batch of one.
-impl Member for Program {
+impl BatchMember for Program {
     fn byte_len(&self) -> usize {
         cluster::Compute::byte_len(self)
     }
@@ -96,7 +96,7 @@ impl Member for Program {
     }
 }
 
-impl Member for Joined {
+impl BatchMember for Joined {
     fn byte_len(&self) -> usize {
         self.program.byte_len()
     }

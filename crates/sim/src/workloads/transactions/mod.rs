@@ -48,8 +48,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use cluster::execution::CallHistory;
+use cluster::execution::Way;
 use cluster::execution::batch::{GroupId, Registry};
-use cluster::router::{Access, Event, Outcome, Place, Try, TryId};
+use cluster::router::{Access, Event, Grouping, Outcome, Place, Try, TryId};
 use cluster::txn::{Names, StepId};
 use cluster::{Ask, Lsn, Reply, ServerId, SlotId, Update};
 use fastrand::Rng;
@@ -291,11 +292,11 @@ impl Transactions {
     /// Returns whether the second request of a pipeline must not overtake the first (R30).
     fn is_ordered(&self, pair: [usize; 2], plan: &Plan) -> bool {
         let pair = pair.map(|request| &self.requests[request]);
-        let is_spanning = pair.iter().any(|it| self.workload.command(it).is_spanning);
+        let is_batch = pair.iter().any(|it| self.workload.command(it).way == Way::Batch);
         // A repetition takes effect where its request did.
         pair[1].own_id.is_none()
             && (plan.is_standalone
-                || is_spanning
+                || is_batch
                 || pair[0].keys.iter().any(|key| pair[1].keys.contains(key)))
     }
 
@@ -326,13 +327,13 @@ impl Transactions {
         let requests = self.sent[ids.clone()].iter().map(|sent| &self.requests[sent.request]);
         let commands: Vec<_> = requests.map(|request| self.workload.command(request)).collect();
         let mut events = self.connections[index].as_mut().unwrap().submit(ids.start, commands);
-        let submits = events.iter_mut().filter(|event| matches!(event, Event::Submit(_)));
+        let submits = events.iter_mut().filter(|event| matches!(event, Event::Enqueue(..)));
         for (event, sent) in submits.zip(&self.sent[ids]) {
-            if let Event::Submit(command) = *event
+            if let Event::Enqueue(_, grouping) = event
                 && plan.has_crowds
                 && self.requests[sent.request].may_join()
             {
-                *event = Event::SubmitJoinable(command);
+                *grouping = Grouping::Allowed;
             }
         }
         events
@@ -474,7 +475,7 @@ impl World {
                 Routed::Reply { id, reply, may_repeat } => {
                     self.note_reply((index, id), reply, may_repeat)
                 }
-                Routed::Offer(offer) => self.take_offer(index, &offer),
+                Routed::Group(offer) => self.take_candidates(index, &offer),
                 Routed::WakeIn(time) => self.wake_connection(index, self.true_time(time)),
             }
         }

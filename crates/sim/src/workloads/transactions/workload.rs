@@ -6,8 +6,9 @@
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
+use cluster::execution::Way;
 use cluster::feed::{Announcer, Classes, Event};
-use cluster::router::{Access, Command};
+use cluster::router::{Access, Route};
 use cluster::txn::Plan;
 use cluster::{Bytes, Compute, Lsn, NewState, Records, Refusal, SlotId};
 use fastrand::Rng;
@@ -222,20 +223,24 @@ impl Workload {
     }
 
     /// Returns what the router must know of a request.
-    pub fn command(&self, request: &Request) -> Command {
+    pub fn command(&self, request: &Request) -> Route {
         let (slot, key) = &self.keys[request.keys[0]];
         let has_one_slot = request.keys.iter().all(|key| self.keys[*key].0 == *slot);
-        Command {
+        Route {
             slot: *slot,
             key: request
                 .keys
                 .iter()
                 .all(|it| *it == request.keys[0])
-                .then(|| Command::hash_of(token_of(key))),
+                .then(|| Route::hash_of(token_of(key))),
             shape: request.shipped().map_or(request.kind as u64, |it| it.shape()),
             access: request.access(),
-            is_script: request.is_script(),
-            is_spanning: !has_one_slot || request.own_id.is_some() || request.is_apart,
+            may_run_long: request.is_script(),
+            way: if !has_one_slot || request.own_id.is_some() || request.is_apart {
+                Way::Batch
+            } else {
+                Way::ShortWrite
+            },
         }
     }
 
@@ -368,7 +373,7 @@ impl Compute for Program {
         self.run_at_own_time(records)
     }
 
-    fn is_script(&self) -> bool {
+    fn may_run_long(&self) -> bool {
         self.request.1.is_script()
     }
 

@@ -1,0 +1,105 @@
+//! The threads that keep Sentinel's answers and `INFO keyspace` recent in a cluster.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use execution::{ServerContext, exchange_of, report_key_counts};
+use node::Node;
+use node::wall_clock::now_ms;
+use redis::Exchange;
+use redis::host::SentinelAddresses;
+
+use crate::monitoring::why_not_ready;
+
+/// Pause between two checks of a ready server.
+const CHECK_EVERY: Duration = Duration::from_millis(500);
+
+/// The same while it is not ready, or while clients listen for a change of the master.
+const QUICK_CHECK_EVERY: Duration = Duration::from_millis(100);
+
+/// What another server's failover may take beyond the failure timeout, with an election of the ECS.
+const FAILOVER_MARGIN: Duration = Duration::from_secs(2);
+
+/// New clients are sent elsewhere while less than this part of the connections is free.
+const SPARE_PART: u64 = 10;
+
+/// Does a thread's work once, and returns the pause until the next time.
+type Round = fn(&ServerContext, &Node, &Exchange) -> Duration;
+
+/// The threads. A standalone server has none.
+#[derive(Debug)]
+pub(crate) struct Watchers {
+    stop: Sender<()>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Watchers {
+    /// Offers this server to Sentinel clients.
+    pub(crate) fn start(
+        context: &Arc<ServerContext>,
+        node: &Arc<Node>,
+        addresses: SentinelAddresses,
+        failure_timeout: Duration,
+    ) -> io::Result<Self> {
+        let connections =
+            context.facts.redis_connections.as_ref().unwrap_or(&context.facts.connections);
+        let connections = Arc::clone(connections);
+        let count_max = context.facts.connection_count_max as u64;
+        let has_room = move || connections.read().open < count_max - count_max / SPARE_PART;
+        let (id, run_number) = node.identity();
+        let run_id = id.0 ^ u128::from(run_number);
+        let sentinel = context.redis.sentinel();
+        let (stop, stopped) = bounded(0);
+        if node.cluster().is_none() {
+            sentinel.begin(run_id, addresses, Duration::MAX, has_room);
+            sentinel.note_ready(now_ms());
+            return Ok(Self { stop, threads: Vec::new() });
+        }
+        sentinel.begin(run_id, addresses, failure_timeout + FAILOVER_MARGIN, has_room);
+        let spawn = |name: &str, round: Round| {
+            let context = Arc::clone(context);
+            let node = Arc::clone(node);
+            let stopped = stopped.clone();
+            thread::Builder::new().name(name.into()).spawn(move || {
+                let exchange = exchange_of(&context, &node);
+                let mut pause = Duration::ZERO;
+                while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+                    pause = round(&context, &node, &exchange);
+                }
+            })
+        };
+        // Counting can take seconds, in which a server must not seem to hang.
+        let threads = vec![spawn("sentinel", check)?, spawn("key-counts", report_key_counts)?];
+        Ok(Self { stop, threads })
+    }
+
+    /// Ends the threads.
+    pub(crate) fn stop(self) {
+        drop(self.stop);
+        for thread in self.threads {
+            if thread.join().is_err() {
+                log::error!("a thread that watches the cluster for Redis clients panicked");
+            }
+        }
+    }
+}
+
+/// Checks this server as `/readyz` does, and announces a change of the master.
+fn check(context: &ServerContext, node: &Node, exchange: &Exchange) -> Duration {
+    let has_failed = context.store.poison_cause().is_some();
+    // The fields of `info` are written only when a slot cannot be read.
+    let is_ready = !has_failed
+        && (node.serves_all_slots() || why_not_ready(has_failed, &node.info()).is_none());
+    if is_ready {
+        context.redis.sentinel().note_ready(now_ms());
+    }
+    if is_ready && !context.has_caught_up.load(Relaxed) && node.awaited_copy_count() == 0 {
+        context.has_caught_up.store(true, Relaxed);
+    }
+    let has_listeners = exchange.watch_master();
+    if is_ready && !has_listeners { CHECK_EVERY } else { QUICK_CHECK_EVERY }
+}

@@ -1,0 +1,171 @@
+//! Decides which of a connection's commands may run in a [group](crate::execution::batch) (R68).
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use budget::{Exit, Way};
+
+use super::event::Settings;
+use super::routed::{RouteState, Routed};
+use crate::event::{Refusal, Reply};
+use crate::map::Map;
+use crate::map::feature::Feature;
+
+/// The syncs that a transaction waits for: its votes, and its commit.
+const TRANSACTION_SYNC_COUNT: usize = 2;
+
+/// Series with so many commands for each sync stay as they are. Locks and votes would cost more
+/// than their syncs do.
+const COMMANDS_PER_SYNC_MAX: usize = 64;
+
+/// With so many needless copies of strings, a pipeline saves more in a group than its locks cost.
+const REWRITE_COUNT_MIN: usize = 3;
+
+/// Commands that may run in a group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Candidates {
+    /// Their positions, as in [`TryId`](super::TryId).
+    pub indexes: Range<usize>,
+    /// Whether they save syncs or bytes as a group, even if nobody joins them.
+    pub is_group: bool,
+    /// Whether a primary of the cluster would execute the first without a transaction.
+    pub is_for_primary: bool,
+    /// The id of the group's commit, if this connection leads it (R24).
+    pub request: Option<(u64, u64)>,
+}
+
+/// What has become of [`Candidates`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Grouped {
+    /// The replies to its first commands.
+    pub replies: Vec<Reply>,
+    /// What happens to the others. Nothing of them was done.
+    pub rest: Rest,
+}
+
+/// What happens to candidates that no group has executed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rest {
+    /// Their next round is quicker without a group.
+    Ungrouped,
+    /// They are candidates for the next group, at once.
+    NextGroup,
+    /// They are no candidates any more.
+    NeverGrouped,
+    /// The first needs a batch of its own, for this reason.
+    Left(Exit),
+    /// The first was refused, and may succeed later.
+    Refused(Refusal),
+    /// The first is not tried again, because its client has gone.
+    Abandoned,
+}
+
+/// Returns the candidates among the commands from `first` on, without the id of their commit.
+pub(super) fn candidates(
+    all: &[Routed],
+    first: usize,
+    map: &Map,
+    settings: Settings,
+) -> Option<Candidates> {
+    // A pipeline may be worth a group by itself.
+    let waiting = all.get(first..)?;
+    let count = waiting.iter().take_while(|routed| routed.may_join && routed.is_open()).count();
+    let candidates = waiting.get(..count)?;
+    let sync_count: usize =
+        candidates.chunk_by(|a, b| a.series == b.series).map(sync_count_of).sum();
+    let saves_syncs =
+        sync_count > TRANSACTION_SYNC_COUNT && count < sync_count * COMMANDS_PER_SYNC_MAX;
+    // A script that has left a short write may be long, and would then start a third time.
+    let is_group = (saves_syncs || rewrite_count_of(candidates) >= REWRITE_COUNT_MIN)
+        && !waiting.first()?.has_left;
+    // Otherwise its first series may share a group with other connections.
+    let count = if is_group { count } else { shareable_series(waiting, map, settings)?.len() };
+    // Only its own primary can tell whether a lost write was done, and only until the connection
+    // commits a higher number there (R24).
+    let has_lost =
+        waiting.iter().any(|routed| routed.is_lost) && !mutant!("a lost write in a group");
+    if has_lost || count > candidates.len() || !map.allows(Feature::GroupCommit) {
+        return None;
+    }
+    let is_for_primary = !settings.is_standalone && !waiting.first()?.is_batch();
+    Some(Candidates { indexes: first..first + count, is_group, is_for_primary, request: None })
+}
+
+/// Returns how many commands edit a string that an earlier one edits too.
+fn rewrite_count_of(commands: &[Routed]) -> usize {
+    // Most requests come alone, and need not pay for the set.
+    if commands.len() < 2 {
+        return 0;
+    }
+    let mut keys = BTreeSet::new();
+    commands.iter().filter(|routed| routed.is_edit && !keys.insert(routed.route.key)).count()
+}
+
+/// Returns how many syncs a series waits for, one after the other.
+fn sync_count_of(series: &[Routed]) -> usize {
+    let writes = || series.iter().filter(|routed| routed.is_write());
+    let transaction_count = writes().filter(|routed| routed.is_batch()).count();
+    let has_others = writes().any(|routed| !routed.is_batch());
+    transaction_count * TRANSACTION_SYNC_COUNT + usize::from(has_others)
+}
+
+/// Returns the first series, if it gains by sharing a commit with other connections.
+fn shareable_series<'r>(
+    waiting: &'r [Routed],
+    map: &Map,
+    settings: Settings,
+) -> Option<&'r [Routed]> {
+    let first = waiting.first()?;
+    if !gains_by_sharing(first) {
+        return None;
+    }
+    if first.is_batch() {
+        return waiting.get(..1);
+    }
+    let slot = first.route.slot;
+    let series = waiting.chunk_by(|a, b| a.series == b.series).next()?;
+    // Commands of several slots would need votes. Without a copy here, each page would need a
+    // round trip. Both cost more than the primary's own work.
+    let has_one_slot = series.iter().all(|routed| routed.route.slot == slot);
+    let has_copy = settings.is_standalone || map.slot(slot).is_member(settings.own);
+    if has_one_slot && has_copy { Some(series) } else { None }
+}
+
+/// Writes of one string share their syncs anyway, and have no pages to share.
+fn gains_by_sharing(routed: &Routed) -> bool {
+    routed.is_write() && routed.route.may_run_long
+}
+
+/// Gives the candidates their outcomes. Returns whether the first was refused for now.
+pub(super) fn apply(candidates: &mut [Routed], Grouped { replies, rest }: Grouped) -> bool {
+    let (executed, left) = candidates.split_at_mut(replies.len());
+    for (routed, reply) in executed.iter_mut().zip(replies) {
+        routed.state = RouteState::Ended(reply);
+    }
+    let Some(next) = left.first_mut() else { return false };
+    match rest {
+        Rest::Ungrouped | Rest::NextGroup => {}
+        Rest::Abandoned => next.give_up(),
+        Rest::Refused(refusal) if next.is_write() => {
+            next.state = RouteState::Open(refusal);
+            return executed.is_empty();
+        }
+        // Alone, a read needs no lock, and a replica may answer it.
+        Rest::Refused(_) => next.may_join = false,
+        Rest::Left(why) => {
+            next.route.way = Way::Batch;
+            let shape = next.route.shape;
+            // Later calls of the same script would leave too, unless they meet no blocked client.
+            let count = if why == Exit::Held { 1 } else { left.len() };
+            for routed in left.iter_mut().take(count).filter(|it| it.route.shape == shape) {
+                routed.may_join = false;
+            }
+        }
+        Rest::NeverGrouped => {
+            for routed in left {
+                routed.may_join = false;
+            }
+        }
+    }
+    false
+}

@@ -1,0 +1,202 @@
+//! The thread `evict`.
+//!
+//! It makes rounds while any limit or policy is set. Otherwise it sends no request. It reads the
+//! settings only when its own copy of them has changed, or when another server wakes it.
+
+use std::io;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use bitcask::Lsn;
+use cluster::Feature;
+use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use eviction::{Admissions, Databases, LEASE, Plan, Planner, Settings, Tightness};
+use names::{DATABASE_COUNT, SYSTEM_DATABASE, token_of};
+use node::{Node, engine_slot, wall_clock};
+use redis::EVICTION_KEY;
+
+use super::{holdings, questions, sampling, tracking};
+use crate::context::server_context::ServerContext;
+use crate::request::reads::peek;
+
+/// The pause between two rounds, in a cluster of up to [`QUICK_SERVER_COUNT_MAX`] servers. Each
+/// server answers all others, so a larger cluster makes longer pauses.
+const ROUND_PAUSE: Duration = Duration::from_millis(100);
+const QUICK_SERVER_COUNT_MAX: usize = 6;
+
+/// The pause while the other servers are about to report, after a change of the settings.
+const STARTING_PAUSE: Duration = Duration::from_millis(10);
+
+/// The pause without any limit or policy. The time of uses must advance each second.
+const DORMANT_PAUSE: Duration = Duration::from_millis(500);
+
+/// An eviction ends so long before its lease, because clocks run at slightly different speeds.
+const LEASE_MARGIN: Duration = Duration::from_millis(100);
+
+/// The key in which `kvclient import --follow` keeps the checkpoint of an unfinished move (R74).
+const CHECKPOINT_KEY: &[u8] = b"ringcask:follow";
+
+/// The running thread.
+#[derive(Debug)]
+pub struct Evictor {
+    context: Arc<ServerContext>,
+    stop: Sender<()>,
+    thread: JoinHandle<()>,
+}
+
+impl Evictor {
+    /// Starts the thread.
+    ///
+    /// # Errors
+    /// The system has no thread left.
+    pub fn start(context: &Arc<ServerContext>, node: &Arc<Node>) -> io::Result<Self> {
+        let (stop, stopped) = bounded(0);
+        let mut rounds = Rounds {
+            context: Arc::clone(context),
+            node: Arc::clone(node),
+            planner: Planner::default(),
+            is_read_due: false,
+            stored_version: None,
+            is_memory_short: false,
+            is_moving: false,
+            tracking_checked_at: Instant::now(),
+        };
+        let woken = context.rounds.woken.clone();
+        let thread = thread::Builder::new().name("evict".into()).spawn(move || {
+            while stopped.try_recv().is_err_and(|error| error.is_empty()) {
+                let pause = rounds.step();
+                rounds.is_read_due |= woken.recv_timeout(pause) != Err(RecvTimeoutError::Timeout);
+            }
+        })?;
+        Ok(Self { context: Arc::clone(context), stop, thread })
+    }
+
+    /// Ends the thread, and waits for it.
+    pub fn stop(self) {
+        drop(self.stop);
+        self.context.rounds.wake();
+        if self.thread.join().is_err() {
+            log::error!("the thread that evicts keys panicked");
+        }
+    }
+}
+
+/// The state of the thread.
+struct Rounds {
+    context: Arc<ServerContext>,
+    node: Arc<Node>,
+    planner: Planner,
+    /// Whether the settings may differ from the default ones.
+    is_read_due: bool,
+    /// The version of this server's own copy of the settings.
+    stored_version: Option<Lsn>,
+    is_memory_short: bool,
+    /// Whether the last look has found an unfinished move from Redis.
+    is_moving: bool,
+    tracking_checked_at: Instant,
+}
+
+impl Rounds {
+    /// Does what is due, and returns the pause until the next time.
+    fn step(&mut self) -> Duration {
+        self.context.rounds.advance_use_time(&self.context.store);
+        tracking::end_if_unused(&self.context, &self.node, &mut self.tracking_checked_at);
+        let name = names::of_key(SYSTEM_DATABASE, EVICTION_KEY);
+        let slot = engine_slot(self.node.slot_of(token_of(&name)));
+        let version = self.context.store.entry(slot, &name).map(|entry| entry.lsn);
+        self.is_read_due |= std::mem::replace(&mut self.stored_version, version) != version;
+        if !self.is_read_due || self.node.is_ending() {
+            return DORMANT_PAUSE;
+        }
+        if !self.node.map().allows(Feature::Eviction) {
+            return ROUND_PAUSE;
+        }
+
+        let lease_ms = u64::try_from(LEASE.saturating_sub(LEASE_MARGIN).as_millis()).unwrap_or(0);
+        let until_ms = wall_clock::now_ms() + lease_ms;
+        let stored = peek(&self.context, &self.node, SYSTEM_DATABASE, EVICTION_KEY);
+        match stored.ok().and_then(|value| Settings::from_stored(value.as_deref()).ok()) {
+            Some(settings) if settings.is_active() => self.round(&Arc::new(settings), until_ms),
+            Some(settings) => {
+                self.end_rounds(&settings);
+                DORMANT_PAUSE
+            }
+            None => {
+                // Nothing is evicted by settings that may be old, so no write waits for that.
+                let refused = self.node.refused_databases();
+                self.node.set_admissions(Admissions { refused, ..Admissions::default() });
+                ROUND_PAUSE
+            }
+        }
+    }
+
+    fn end_rounds(&mut self, settings: &Settings) {
+        self.is_read_due = false;
+        if self.context.rounds.replace_measured_settings(None).is_some() {
+            self.context.store.stop_measuring();
+            self.planner = Planner::default();
+            self.apply(&Plan::default(), Tightness::Roomy);
+        }
+        let is_paused = false;
+        self.context.redis.cache.post(settings, None, is_paused);
+    }
+
+    /// Makes a round, whose evictions must happen before `until_ms`. Returns the next pause.
+    fn round(&mut self, settings: &Arc<Settings>, until_ms: u64) -> Duration {
+        let context = Arc::clone(&self.context);
+        let node = Arc::clone(&self.node);
+        context.store.measure(settings.counted_databases().0);
+        let before = context.rounds.replace_measured_settings(Some(Arc::clone(settings)));
+        let others = questions::ask_reports(&node);
+        let own = holdings::report(&context, &node, settings);
+        let primaries: Vec<_> = node.all_primaries().into_keys().map(|id| id.0).collect();
+        let mut plan = self.planner.step(wall_clock::now_ms(), settings, own, others, &primaries);
+        if (plan.needs_eviction() || self.is_moving) && self.has_unfinished_move(&plan) {
+            plan.pause();
+        }
+        self.apply(&plan, own.disk);
+        context.redis.cache.post(settings, Some(&plan), self.is_moving);
+
+        let mut is_behind = false;
+        for task in &plan.tasks {
+            let victims =
+                task.choose(&sampling::sample(&context, &node, task), wall_clock::merge_ms());
+            is_behind |= node.evict(&victims, until_ms) && task.is_behind_after(&victims);
+        }
+        if is_behind {
+            Duration::ZERO
+        } else if !plan.is_complete && before.is_none_or(|it| it.revision != settings.revision) {
+            STARTING_PAUSE
+        } else {
+            let factor = primaries.len().div_ceil(QUICK_SERVER_COUNT_MAX).max(1);
+            ROUND_PAUSE * u32::try_from(factor).unwrap_or(1)
+        }
+    }
+
+    /// Returns whether any database has the checkpoint of a move, or may have one.
+    fn has_unfinished_move(&mut self, plan: &Plan) -> bool {
+        let has_keys = |database: &u8| plan.totals.of(Databases(1 << database)).key_count > 0;
+        let checkpoints = (0..DATABASE_COUNT)
+            .filter(has_keys)
+            .map(|database| peek(&self.context, &self.node, database, CHECKPOINT_KEY));
+        let Ok(checkpoints) = checkpoints.collect::<Result<Vec<_>, _>>() else { return true };
+        let is_moving = checkpoints.iter().any(Option::is_some);
+        if is_moving && !self.is_moving {
+            log::warn!("nothing is evicted until the move from Redis is finished");
+        }
+        self.is_moving = is_moving;
+        is_moving
+    }
+
+    fn apply(&mut self, plan: &Plan, disk: Tightness) {
+        self.node.set_admissions(plan.admissions);
+        self.context.store.hurry_for_disk(disk >= Tightness::Hurried);
+        self.context.store.hurry_for_memory(plan.is_memory_short);
+        if std::mem::replace(&mut self.is_memory_short, plan.is_memory_short)
+            != plan.is_memory_short
+        {
+            self.node.note_memory_short(plan.is_memory_short);
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! Switches the feed for clients' caches off when no server has had such a client for a while.
+//!
+//! A wrong guess does no harm: a server that learns of the change disconnects those clients, and
+//! their next `CLIENT TRACKING` switches the feed on again (R95).
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use cluster::feed::Classes;
+use node::Node;
+
+use super::questions;
+use crate::context::server_context::ServerContext;
+
+/// The pause between two looks.
+const CHECK_EVERY: Duration = Duration::from_secs(30);
+
+/// Looks whether the feed is still needed, if `checked_at` is long enough ago.
+pub(super) fn end_if_unused(context: &ServerContext, node: &Arc<Node>, checked_at: &mut Instant) {
+    if checked_at.elapsed() < CHECK_EVERY {
+        return;
+    }
+    *checked_at = Instant::now();
+    if !node.event_classes().has(Classes::CHANGED)
+        || context.rounds.is_tracking_used(&context.redis)
+        || questions::is_tracking_used_elsewhere(node)
+    {
+        return;
+    }
+    let is_on = false;
+    match node.switch_tracking(is_on) {
+        Ok(()) => log::info!("no client tracks keys, so their changes are no longer announced"),
+        Err(error) => log::debug!("changes may still be announced for clients' caches: {error}"),
+    }
+}

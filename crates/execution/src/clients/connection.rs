@@ -1,0 +1,49 @@
+//! What the connection of a Redis client keeps from one window to the next.
+
+use std::sync::Arc;
+
+use node::request_counts::Kind;
+use node::{Node, Pipeline};
+use redis::{Command, Meter, Request};
+
+use crate::context::server_context::ServerContext;
+use crate::request::job::{Job, SharedServers};
+use crate::servers::handle::ServerHandle;
+
+/// The state of a connection.
+#[derive(Debug)]
+pub(super) struct ClientConnection {
+    pub(super) server: Arc<ServerHandle>,
+    /// The same handle, for the runs of scripts.
+    servers: SharedServers,
+    pub(super) pipeline: Pipeline,
+    pub(super) meter: Meter,
+}
+
+impl ClientConnection {
+    pub(super) fn new(
+        context: &Arc<ServerContext>,
+        node: &Arc<Node>,
+        number: u64,
+        meter: Meter,
+    ) -> Self {
+        let server = Arc::new(ServerHandle::new(context, node, number));
+        Self { servers: server.clone(), server, pipeline: Pipeline::new(node, number), meter }
+    }
+
+    /// Chooses the way of one of the client's requests.
+    pub(super) fn job_of<'a>(&self, request: Request<'a>) -> Job<'a> {
+        Job::new(&self.server.node, Some(&self.servers), request)
+    }
+
+    /// Adds requests to the server's counts by kind.
+    pub(super) fn count_requests(&self, kind: Kind, count: u32) {
+        self.server.context.counts.add_many(self.server.number, kind, count);
+    }
+
+    /// Adds a call that has not failed to the statistics of its command.
+    pub(super) fn note_success(&mut self, command: &'static Command) {
+        let has_failed = false;
+        self.meter.note(command, has_failed);
+    }
+}

@@ -1,0 +1,94 @@
+//! Implements what Redis's commands need from their [`Connection`].
+
+use std::any::Any;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Instant;
+
+use cluster::execution::ClientWait;
+use names::token_of;
+use net::Pusher;
+use node::request_counts::note_blocked;
+use node::wall_clock;
+use redis::host::{AwaitedKey, Connection, Retries, Servers};
+use redis::{Request, RunTime};
+
+use super::collector::collect;
+use super::window::Window;
+use crate::request::run_time;
+use crate::wire::errors::{CHANGING, error};
+
+impl Connection for Window<'_, '_> {
+    fn servers(&self) -> &dyn Servers {
+        &*self.connection.server
+    }
+
+    fn settle(&mut self) {
+        self.flush();
+    }
+
+    fn execute(&mut self, requests: Vec<Request<'_>>, retries: Retries) -> Vec<Vec<u8>> {
+        self.flush();
+        self.wait_count += 1;
+        let count = requests.len();
+        let mut all = Vec::new();
+        collect(self.connection, self.replies, requests.into_iter(), retries, |reply, _| {
+            all.push(reply.to_vec());
+            ControlFlow::Continue(())
+        });
+        // The client is gone if any reply is missing.
+        all.resize(count, error(CHANGING));
+        all
+    }
+
+    fn report_waits(&mut self, keys: Vec<AwaitedKey>) -> Box<dyn Any> {
+        let node = &self.connection.server.node;
+        let wait_for = |AwaitedKey { name, condition }| ClientWait {
+            slot: node.slot_of(token_of(&name)),
+            key: name.into(),
+            condition: condition.into(),
+        };
+        Box::new(node.report_waits(keys.into_iter().map(wait_for).collect()))
+    }
+
+    fn outlet(&mut self) -> Box<dyn redis::Outlet> {
+        Box::new(Subscriber(self.replies.pusher()))
+    }
+
+    fn wait(&mut self, wait: &mut dyn FnMut()) -> u64 {
+        self.replies.flush_all();
+        let begun_at = Instant::now();
+        wait();
+        note_blocked(begun_at.elapsed());
+        self.wait_count += 1;
+        self.connection.meter.start();
+        self.connection.pipeline.resume();
+        wall_clock::now_ms()
+    }
+
+    fn take_time(&mut self) -> RunTime {
+        run_time::take(wall_clock::now_us(), 1)
+    }
+
+    fn has_client_ended(&self) -> bool {
+        self.replies.has_peer_ended()
+    }
+}
+
+/// The way to a subscriber.
+#[derive(Debug)]
+struct Subscriber(Pusher);
+
+impl redis::Outlet for Subscriber {
+    fn queue(&self, message: Arc<[u8]>) {
+        self.0.queue(message);
+    }
+
+    fn flush(&self) {
+        self.0.flush();
+    }
+
+    fn close(&self) {
+        self.0.close();
+    }
+}

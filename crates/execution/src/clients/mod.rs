@@ -1,0 +1,27 @@
+//! The connections of Redis clients.
+//!
+//! ```text
+//! session ─▶ window ─▶ the node's pipeline ─▶ output
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `session` | finds the commands in one read of the socket, and makes requests of them |
+//! | `connection` | what a connection keeps between two reads |
+//! | `window` | collects requests, and executes them together |
+//! | `output` | sends their replies in order |
+//! | `key_by_key` | executes `MGET` and its like in parts |
+//! | `collector` | executes requests whose replies are parts of a command's work |
+//! | `host` | implements what commands need from their connection |
+//!
+//! **Owns** these connections, and the order of their replies.
+//!
+//! **May call** `request/`, `servers/`, `wire/` and `context/`.
+
+mod collector;
+mod connection;
+mod host;
+mod key_by_key;
+mod output;
+pub(crate) mod session;
+mod window;

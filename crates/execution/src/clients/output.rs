@@ -1,0 +1,328 @@
+//! Sends the replies of a window in the order of its requests.
+//!
+//! On a standalone server a write is committed before it is synced. Its reply and all behind it are
+//! then *held*, and the thread that ends the sync sends them. The connection's thread goes on.
+
+use std::ops::Range;
+
+use cluster::execution::Way;
+use cluster::execution::read::Unanswered;
+use cluster::router::Access;
+use cluster::{Refusal, Reply};
+use net::{LARGE_REPLY_LEN, Replies};
+use node::front_end::LocalRequest as _;
+use node::{Attempt, Client, KeyRead, Node, failed_requests};
+use redis::{Call, Exchange, Meter, Tally};
+use resp::{Protocol, Writer};
+
+use crate::request::job::{Job, without_tally};
+use crate::servers::handle::ServerHandle;
+use crate::wire::errors::{UNKNOWN, error, final_reply, refusal_text};
+
+/// How the execution of a window's requests has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Executed {
+    All,
+    /// The last one has no reply: a transaction cannot take it, so it must be executed key by key.
+    AllButLast,
+}
+
+/// A message that is not published yet.
+#[derive(Debug)]
+pub(super) struct Message<'a> {
+    pub(super) call: Call<'a>,
+    /// Whether the client wants no reply.
+    pub(super) is_silent: bool,
+    /// How many of its window's requests come before it, and where the texts before it end.
+    pub(super) job_count: usize,
+    pub(super) text_end: usize,
+}
+
+/// The replies of one window on their way to the client.
+pub(super) struct Output<'w> {
+    server: &'w ServerHandle,
+    node: &'w Node,
+    exchange: &'w Exchange,
+    meter: &'w mut Meter,
+    replies: &'w mut Replies,
+    /// The replies between the requests, such as `QUEUED`.
+    texts: &'w [u8],
+    /// How much of `texts` has been sent.
+    sent_text_len: usize,
+    /// The messages that are left, and how many requests are answered.
+    messages: &'w [Message<'w>],
+    answered_count: usize,
+    held: Option<Held>,
+    /// Whether memory is claimed for the next reply.
+    has_claim: bool,
+    executed: Executed,
+}
+
+/// Replies that wait for a sync.
+#[derive(Default)]
+struct Held {
+    /// The position that must be synced.
+    position: u64,
+    bytes: Vec<u8>,
+    dependent: Vec<Dependent>,
+}
+
+/// A held reply that is only true if the sync succeeds.
+struct Dependent {
+    /// Its place among the held bytes.
+    range: Range<usize>,
+    has_written: bool,
+}
+
+impl Held {
+    /// Returns what is sent instead if the sync has failed.
+    fn into_errors(self) -> Vec<u8> {
+        let mut out = Vec::new();
+        let mut start = 0;
+        for Dependent { range, has_written } in self.dependent {
+            out.extend_from_slice(self.bytes.get(start..range.start).unwrap_or_default());
+            if has_written {
+                out.extend(error(UNKNOWN));
+                failed_requests::note_unknown(1);
+            } else {
+                out.extend(error(refusal_text(Refusal::Broken)));
+            }
+            start = range.end;
+        }
+        out.extend_from_slice(self.bytes.get(start..).unwrap_or_default());
+        out
+    }
+}
+
+impl<'w> Output<'w> {
+    /// Publishes the messages before the first request.
+    pub(super) fn begin(
+        server: &'w ServerHandle,
+        meter: &'w mut Meter,
+        replies: &'w mut Replies,
+        texts: &'w [u8],
+        messages: &'w [Message<'w>],
+    ) -> Self {
+        let mut output = Self {
+            server,
+            node: &server.node,
+            exchange: &server.exchange,
+            messages,
+            answered_count: 0,
+            meter,
+            replies,
+            texts,
+            sent_text_len: 0,
+            held: None,
+            has_claim: false,
+            executed: Executed::All,
+        };
+        output.publish_due();
+        output
+    }
+
+    /// Counts a request as answered.
+    fn end_request(&mut self) {
+        self.answered_count += 1;
+        if !self.messages.is_empty() {
+            self.publish_due();
+        }
+    }
+
+    /// Publishes the messages that wait for no more requests, and replies.
+    fn publish_due(&mut self) {
+        let count = self.messages.partition_point(|it| it.job_count <= self.answered_count);
+        let Some(due @ [_, ..]) = self.messages.split_off(..count) else { return };
+        // Subscribers must not hear of a write that may still be lost (R56).
+        self.replies.wait_completed();
+        if let Some(held) = &self.held {
+            self.node.await_sync(held.position);
+        }
+        self.replies.set_in_parts(true);
+        let receiver_counts = self.exchange.publish(due.iter().map(|message| &message.call));
+        for (message, receiver_count) in due.iter().zip(receiver_counts) {
+            self.send_texts_up_to(message.text_end);
+            let has_failed = false;
+            self.meter.note(message.call.command, has_failed);
+            if !message.is_silent {
+                Writer::new(self.buffer(), Protocol::Resp2).integer(receiver_count);
+            }
+        }
+        self.let_messages_follow();
+    }
+
+    /// Lets the client's own messages go, behind the replies so far. These are all durable.
+    fn let_messages_follow(&mut self) {
+        let unsynced = self.held.as_ref().map(|held| held.position);
+        self.release();
+        self.replies.set_in_parts(false);
+        if let Some(position) = unsynced {
+            self.hold(position);
+        }
+    }
+
+    /// Returns where the next reply goes, if it is true whatever becomes of the sync.
+    fn buffer(&mut self) -> &mut Vec<u8> {
+        match &mut self.held {
+            Some(held) => &mut held.bytes,
+            None => self.replies.buffer(),
+        }
+    }
+
+    /// Answers the reads at the beginning of `jobs`, until one has no permit or is large. Returns how
+    /// many it has answered. `buf` is memory for reading values.
+    pub(super) fn answer_first_reads(&mut self, jobs: &mut [Job<'_>], buf: &mut Vec<u8>) -> usize {
+        let count = jobs.iter().take_while(|job| job.choice.way == Way::Read).count();
+        if count == 0 {
+            return 0;
+        }
+        let keys = jobs.iter().take(count).map(|job| (job.route.slot, job.key()));
+        let begun_at = self.node.begin_reads(keys);
+        for (index, job) in jobs.iter_mut().take(count).enumerate() {
+            self.send_texts_up_to(job.text_end);
+
+            // Write the reply straight into the buffer of the connection.
+            let out = self.replies.buffer();
+            let start = out.len();
+            let (is_answered, tally) = Tally::of(|| {
+                if job.route.access == Access::Read {
+                    let read = KeyRead { slot: job.route.slot, key: job.key(), begun_at };
+                    job.read_by_permit(self.node, read, LARGE_REPLY_LEN - 1, buf, out)
+                } else {
+                    let ran = self.node.run_as_read(job, Attempt::default(), buf);
+                    if let Err(Unanswered::Left(_)) = ran {
+                        job.route.way = Way::Batch;
+                    }
+                    ran.map(|reply| out.extend_from_slice(without_tally(&reply))).is_ok()
+                }
+            });
+
+            // The first read that cannot be answered here, and all after it, go to the router.
+            if !is_answered {
+                return index;
+            }
+            tally.count();
+            let has_failed = out.get(start) == Some(&b'-');
+            self.meter.note(job.request.call().command, has_failed);
+            if job.is_silent {
+                out.truncate(start);
+            }
+            self.replies.end_reply();
+            self.end_request();
+        }
+        count
+    }
+
+    /// Sends what is left after the last request.
+    pub(super) fn finish(mut self) -> Executed {
+        self.release();
+        self.send_texts_up_to(self.texts.len());
+        self.executed
+    }
+
+    fn send_texts_up_to(&mut self, end: usize) {
+        let text = self.texts.get(self.sent_text_len..end).unwrap_or_default();
+        self.sent_text_len = end;
+        self.buffer().extend_from_slice(text);
+    }
+
+    fn send_or_hold(&mut self, reply: &[u8], has_written: bool) {
+        if let Some(held) = &mut self.held {
+            let start = held.bytes.len();
+            held.bytes.extend_from_slice(reply);
+            held.dependent.push(Dependent { range: start..held.bytes.len(), has_written });
+        } else {
+            self.replies.push_value(reply, b"");
+            self.replies.end_reply();
+        }
+    }
+
+    /// Leaves the held replies to the thread that ends their sync.
+    fn release(&mut self) {
+        let Some(held) = self.held.take() else { return };
+        let ticket = self.replies.reserve();
+        self.node.when_synced(Some(held.position), move |is_synced| {
+            ticket.complete(if is_synced { held.bytes } else { held.into_errors() });
+        });
+    }
+}
+
+impl Client<Job<'_>> for Output<'_> {
+    fn reply(&mut self, job: &Job<'_>, reply: Reply, may_repeat: bool) {
+        self.send_texts_up_to(job.text_end);
+        let may_work_by_key = matches!(
+            reply,
+            Reply::Refused(
+                Refusal::CrossSlot
+                    | Refusal::TooLarge
+                    | Refusal::TooManyKeys
+                    | Refusal::TooMuchUsed
+                    | Refusal::SlotOverflow
+                    | Refusal::Full
+                    | Refusal::NoMemory
+            )
+        );
+        if may_work_by_key && job.may_split() {
+            self.executed = Executed::AllButLast;
+            return;
+        }
+        let has_written = !reply.is_reading() && !matches!(reply, Reply::Refused(_));
+        let reply = final_reply(&job.request, &reply, may_repeat, self.replies);
+        let unsynced = self.held.as_ref().map(|held| held.position);
+        // Subscribers must not hear of a write that may still be lost (R56).
+        let mut has_messages = false;
+        let await_sync = || {
+            has_messages = true;
+            self.replies.set_in_parts(true);
+            unsynced.is_none_or(|position| self.node.await_sync(position))
+        };
+        let reply = self.exchange.open(reply, await_sync);
+        self.meter.note(job.request.call().command, reply.starts_with(b"-"));
+        // Holding a large reply would copy it, so this thread waits for the sync instead.
+        if reply.len() >= LARGE_REPLY_LEN
+            && let Some(position) = unsynced
+            && self.node.await_sync(position)
+        {
+            self.release();
+        }
+        let pushes =
+            if has_written { self.server.invalidate_written(&job.request) } else { Vec::new() };
+        if !job.is_silent {
+            self.send_or_hold(&reply, has_written);
+        }
+        if !pushes.is_empty() {
+            self.buffer().extend(pushes);
+        }
+        if has_messages {
+            self.let_messages_follow();
+        }
+        if self.has_claim {
+            // Other clients may be waiting for the memory that this reply has claimed.
+            self.has_claim = false;
+            self.release();
+            self.replies.flush_all();
+            if let Some(position) = unsynced {
+                self.hold(position);
+            }
+        }
+        self.end_request();
+    }
+
+    fn hold(&mut self, position: u64) {
+        let held = self.held.get_or_insert_default();
+        held.position = held.position.max(position);
+    }
+
+    fn claim(&mut self, len: usize) -> bool {
+        self.release();
+        self.has_claim = self.replies.claim(len.min(redis::REPLY_LEN_MAX));
+        self.has_claim
+    }
+
+    fn raise_claim(&mut self, len: usize) -> bool {
+        self.release();
+        let is_raised = self.replies.raise_claim(len.min(redis::REPLY_LEN_MAX));
+        self.has_claim |= is_raised;
+        is_raised
+    }
+}

@@ -1,0 +1,232 @@
+//! A connection of a Redis client: finds the commands in one read of the socket, and has them
+//! executed in order.
+
+use std::sync::Arc;
+use std::thread;
+use std::time::Instant;
+
+use cluster::router::Router;
+use net::{LARGE_REPLY_LEN, Next, Peer, Refusal, Replies};
+use node::Node;
+use node::wall_clock::now_ms;
+use redis::memory_limits::request_len_max;
+use redis::{Accepted, Endpoints, NO_LOGIN, TOO_MANY_CLIENTS};
+use resp::{Arg, Limits, RequestReader};
+
+use super::connection::ClientConnection;
+use super::window::Window;
+use crate::context::server_context::ServerContext;
+use crate::request::level::set_level;
+use crate::wire::errors::error;
+
+/// Most arguments of a request.
+const ARG_COUNT_MAX: usize = 1024 * 1024;
+
+/// A read of so many bytes may be a part of a pipeline. Clients write a shorter one in one piece.
+const PIPELINE_PART_LEN: usize = 4096;
+
+/// Memory that a connection keeps for replies that need no keys. Most are a word.
+const KEPT_TEXT_LEN_MAX: usize = 256;
+
+/// Redis's clients know this word as a reason to try again.
+const NO_MAP: &str = "LOADING the server has no map of its cluster yet";
+
+/// What Redis clients can do on a port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Port {
+    /// Everything.
+    Data,
+    /// Only what a Sentinel does.
+    Sentinel,
+    /// The same, without a login.
+    OpenSentinel,
+}
+
+/// A connection of a Redis client.
+#[derive(Debug)]
+pub struct RespSession {
+    session: redis::Session,
+    reader: RequestReader,
+    connection: ClientConnection,
+    /// The reply to a command that needs no keys.
+    text: Vec<u8>,
+}
+
+impl RespSession {
+    /// Returns the session of a new connection, with its `number` on this server.
+    pub fn new(
+        port: Port,
+        context: &Arc<ServerContext>,
+        node: &Arc<Node>,
+        number: u64,
+        peer: &Peer,
+        replies: &mut Replies,
+    ) -> Self {
+        replies.frame_by_session();
+        replies.limit_idle(context.idle_timeouts.redis);
+        let login = match port {
+            Port::OpenSentinel => access::Login::open(peer.remote),
+            Port::Data | Port::Sentinel => context.security.login(peer.remote),
+        };
+        replies.limit_stranger(login.is_pending());
+        replies.mark_client();
+        let endpoints =
+            Endpoints { remote: peer.remote, local: peer.local, close: Arc::new(replies.closer()) };
+        let mut session =
+            redis::Session::new(&context.redis, login, context.call_context, endpoints);
+        session.is_sentinel = port != Port::Data;
+        let arg_len_max = context.limits.value_len_max.max(context.call_context.newer_key_len_max);
+        Self {
+            reader: RequestReader::new(Limits { arg_count_max: ARG_COUNT_MAX, arg_len_max }),
+            connection: ClientConnection::new(context, node, number, session.meter()),
+            session,
+            text: Vec::new(),
+        }
+    }
+
+    /// Takes all whole commands from the front of `input`, executes them, and replies.
+    fn execute_commands(&mut self, input: &mut &[u8], replies: &mut Replies) -> Next {
+        let Self { session, reader, connection, text } = self;
+        let mut window = Window::new(connection, replies);
+        session.cx.now_ms = now_ms();
+        session.login.refresh();
+        let next = loop {
+            if input.is_empty() {
+                break Next::Continue;
+            }
+            let mut args = window.take_args();
+            match reader.read(input, &mut args) {
+                Ok(Some(len)) => *input = input.get(len..).unwrap_or_default(),
+                Ok(None) => {
+                    window.keep_args(args);
+                    break Next::Continue;
+                }
+                Err(why) => {
+                    window.push_text(&error(&format!("ERR {why}")));
+                    break Next::Close;
+                }
+            }
+            if !args.is_empty() {
+                accept(session, args, &mut window, text);
+            }
+            if session.is_closing() || window.replies.is_dead() {
+                break Next::Close;
+            }
+        };
+        window.finish();
+        session.note_requests_ended();
+        if session.holds_invalidations() {
+            // This puts the replies ahead of them.
+            drop(replies.pusher());
+            session.release_invalidations();
+        }
+        next
+    }
+
+    /// Returns the refusal of the connection in Redis's form.
+    #[must_use]
+    pub fn refusal(refusal: Refusal) -> Vec<u8> {
+        match refusal {
+            Refusal::TooManyConnections { .. } | Refusal::NoThread => error(TOO_MANY_CLIENTS),
+            Refusal::NeedsLogin => error(NO_LOGIN),
+            refusal => error(&format!("ERR {refusal}")),
+        }
+    }
+}
+
+/// Returns whether a server has a map, and so knows the format level (R48).
+fn has_map(node: &Node) -> bool {
+    node.map().version().0 > 0
+}
+
+/// Waits for a new server's first map as long as a command waits for a primary. Returns whether it
+/// has come.
+fn await_map(node: &Node) -> bool {
+    let begun_at = Instant::now();
+    while !has_map(node) && begun_at.elapsed() < Router::RETRY_MAX {
+        thread::sleep(Router::RETRY_PAUSE);
+    }
+    has_map(node)
+}
+
+/// Adds one command to the window, or its reply if it needs no keys. `text` is memory for that.
+fn accept<'a>(
+    session: &mut redis::Session,
+    args: Vec<Arg<'a>>,
+    window: &mut Window<'a, '_>,
+    text: &mut Vec<u8>,
+) {
+    let wait_count = window.wait_count;
+    let accepted = session.receive(args, window, text);
+    // A command that is answered here may have asked other servers.
+    let may_have_waited = matches!(accepted, Accepted::Answered(_));
+    let has_failed = text.starts_with(b"-");
+    if !session.is_silent() && !text.is_empty() {
+        window.push_text(text);
+    }
+    text.clear();
+    text.shrink_to(KEPT_TEXT_LEN_MAX);
+    match accepted {
+        Accepted::Request(request) => window.push(request, session.is_silent()),
+        Accepted::Message(call) => window.push_message(call, session.is_silent()),
+        Accepted::Answered(call) => window.note_answered(call, has_failed),
+        Accepted::Queued(call) => {
+            window.connection.note_success(call.command);
+            window.keep_args(call.args);
+        }
+        Accepted::Rejected(Some(command)) => window.connection.meter.note_rejected(command),
+        // An unknown command has no statistics.
+        Accepted::Rejected(None) => {}
+    }
+    if may_have_waited || window.wait_count != wait_count {
+        // Time may have passed, and later commands compute expiry from this clock.
+        session.cx.now_ms = now_ms();
+    }
+}
+
+impl net::Session for RespSession {
+    /// Answers all whole requests in `input`.
+    fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
+        // The format level never falls, so the map is only asked until it allows all commands.
+        if !self.session.cx.has_newer_commands {
+            if !await_map(&self.connection.server.node) {
+                // The rest of a pipeline must not run without its `MULTI` or `SELECT`.
+                replies.buffer().extend(error(NO_MAP));
+                return Next::Close;
+            }
+            set_level(&mut self.session.cx, &self.connection.server.node.map());
+            if self.session.cx.has_newer_commands {
+                self.reader.allow_payloads(redis::REPLY_LEN_MAX.min(request_len_max()));
+            }
+        }
+        let mut rest = input;
+        let next = self.execute_commands(&mut rest, replies);
+        let Self { session, connection, .. } = self;
+        if session.is_http() {
+            // A web page may have made a browser connect, and must learn nothing.
+            replies.buffer().clear();
+        }
+        // Asking the socket costs a system call, so it is left out after a short read.
+        let may_go_on = input.len() >= PIPELINE_PART_LEN || connection.pipeline.is_late();
+        let has_more_commands = !rest.is_empty() || (may_go_on && replies.has_more_input());
+        if !has_more_commands {
+            connection.pipeline.end();
+        } else if connection.pipeline.is_grouped() {
+            // Each read costs a commit, so it should bring as much as a window takes.
+            replies.widen_reads(LARGE_REPLY_LEN);
+        }
+        replies.keep_rest(rest.len());
+        replies.extend_lines(self.reader.long_payload_len());
+        if session.is_subscribed() || session.is_monitor() || session.is_tracking() {
+            replies.limit_idle(None);
+        } else {
+            replies.limit_idle(connection.server.context.idle_timeouts.redis);
+        }
+        replies.limit_stranger(session.login.is_pending());
+        next
+    }
+
+    fn refusal(&self, refusal: Refusal) -> Option<Vec<u8>> {
+        Some(Self::refusal(refusal))
+    }
+}

@@ -1,0 +1,266 @@
+//! A window: the requests from one read of a socket that are executed together, and the replies
+//! between them that need no keys, such as `QUEUED`.
+//!
+//! Reads at its beginning are answered by permits, straight into the connection's buffer. All from the
+//! first other request on goes through the node's [`Pipeline`](node::Pipeline).
+
+use cluster::execution::batch::MEMBER_COUNT_MAX;
+use net::{LARGE_REPLY_LEN, Replies};
+use node::request_counts::Kind;
+use node::{BATCH_COUNT_MAX, Pool};
+use redis::{Call, Request};
+use resp::Arg;
+
+use super::connection::ClientConnection;
+use super::key_by_key::execute_by_key;
+use super::output::{Executed, Message, Output};
+use crate::recycle::recycle;
+use crate::request::job::Job;
+
+/// Bytes of each buffer that is kept between windows.
+const KEPT_LEN_MAX: usize = 16 * 1024;
+
+/// Most lists of arguments that are kept, and the longest one. That is 12 KiB.
+const SPARE_COUNT_MAX: usize = 32;
+const SPARE_ARG_COUNT_MAX: usize = 16;
+
+/// The memory of windows that have ended.
+static SPARE: Pool<WindowMemory> = Pool::empty();
+
+/// What a window borrows.
+#[derive(Default)]
+struct WindowMemory {
+    read_buf: Vec<u8>,
+    jobs: Vec<Job<'static>>,
+    args: Vec<Vec<Arg<'static>>>,
+}
+
+/// The requests and messages that are not executed yet.
+#[derive(Debug)]
+pub(super) struct Window<'a, 'c> {
+    pub(super) connection: &'c mut ClientConnection,
+    pub(super) replies: &'c mut Replies,
+    /// How often it has done something that may wait for disks or other servers.
+    pub(super) wait_count: usize,
+    jobs: Vec<Job<'a>>,
+    /// The bytes of the jobs. They are executed when they could make a value large.
+    jobs_len: usize,
+    /// The replies between the jobs.
+    texts: Vec<u8>,
+    messages: Vec<Message<'a>>,
+    /// The kind of the last requests. A run of one kind is counted at once, which is cheaper.
+    last_kind: Kind,
+    uncounted_count: u32,
+    /// Whether it has waited for eviction already.
+    is_admitted: bool,
+    read_buf: Vec<u8>,
+    spare_args: Vec<Vec<Arg<'static>>>,
+}
+
+impl<'a, 'c> Window<'a, 'c> {
+    pub(super) fn new(connection: &'c mut ClientConnection, replies: &'c mut Replies) -> Self {
+        connection.meter.start();
+        let spare = SPARE.take();
+        Self {
+            connection,
+            replies,
+            wait_count: 0,
+            jobs: spare.jobs,
+            jobs_len: 0,
+            texts: Vec::new(),
+            messages: Vec::new(),
+            last_kind: Kind::Other,
+            uncounted_count: 0,
+            is_admitted: false,
+            read_buf: spare.read_buf,
+            spare_args: spare.args,
+        }
+    }
+
+    /// Returns memory for the arguments of a command.
+    pub(super) fn take_args(&mut self) -> Vec<Arg<'a>> {
+        self.spare_args.pop().unwrap_or_default()
+    }
+
+    /// Keeps the memory of these arguments for a later command.
+    pub(super) fn keep_args(&mut self, args: Vec<Arg<'a>>) {
+        keep_short(&mut self.spare_args, args);
+    }
+
+    /// Adds a reply that is known already.
+    pub(super) fn push_text(&mut self, text: &[u8]) {
+        if self.is_empty() {
+            self.replies.push_value(text, b"");
+            self.replies.end_reply();
+            return;
+        }
+        self.texts.extend_from_slice(text);
+        if self.texts.len() >= LARGE_REPLY_LEN {
+            self.flush();
+        }
+    }
+
+    /// Counts a command that was answered without a request.
+    pub(super) fn note_answered(&mut self, call: Call<'a>, has_failed: bool) {
+        self.connection.count_requests(Kind::Other, 1);
+        self.connection.meter.note(call.command, has_failed);
+        // While jobs wait, its time is charged with theirs.
+        if self.is_empty() {
+            self.connection.meter.charge(Some(&call));
+        }
+        self.keep_args(call.args);
+    }
+
+    /// Adds a message. It is published when the requests before it have ended.
+    pub(super) fn push_message(&mut self, call: Call<'a>, is_silent: bool) {
+        self.connection.count_requests(Kind::Other, 1);
+        self.messages.push(Message {
+            call,
+            is_silent,
+            job_count: self.jobs.len(),
+            text_end: self.texts.len(),
+        });
+    }
+
+    fn is_empty(&self) -> bool {
+        self.jobs.is_empty() && self.messages.is_empty()
+    }
+
+    /// Adds a request, and executes the queued ones if there are enough.
+    pub(super) fn push(&mut self, request: Request<'a>, is_silent: bool) {
+        let kind = kind_of(&request);
+        if kind != self.last_kind {
+            self.flush_counts();
+            self.last_kind = kind;
+        }
+        self.uncounted_count += 1;
+        if self.connection.server.node.may_await_admission(request.database()) {
+            self.await_admission(&request);
+        }
+        self.jobs_len += request.byte_len();
+        let mut job = self.connection.job_of(request);
+        job.text_end = self.texts.len();
+        job.is_silent = is_silent;
+        if job.may_split() {
+            self.execute_or_split(job);
+            return;
+        }
+        self.jobs.push(job);
+        let is_grouped = self.connection.pipeline.is_grouped();
+        let count_max = if is_grouped { MEMBER_COUNT_MAX } else { BATCH_COUNT_MAX };
+        if self.jobs.len() >= count_max || self.jobs_len >= LARGE_REPLY_LEN {
+            self.flush();
+        }
+    }
+
+    /// Lets a write to a cache wait until eviction has made space (R93). Only the window's first one
+    /// does, unless the round's credit is used up.
+    #[inline(never)]
+    fn await_admission(&mut self, request: &Request<'_>) {
+        let Some(database) = request.growing_database() else { return };
+        let node = &self.connection.server.node;
+        let is_first = !std::mem::replace(&mut self.is_admitted, true);
+        let must_wait = node.overdraws_credit(request.byte_len())
+            || is_first && node.admission_wait(database).is_some();
+        if !must_wait {
+            return;
+        }
+        self.flush();
+        self.replies.flush_all();
+        self.connection.server.node.await_admission(database);
+        self.connection.pipeline.resume();
+        self.wait_count += 1;
+    }
+
+    /// Adds the last requests to the server's counters.
+    fn flush_counts(&mut self) {
+        if self.uncounted_count > 0 {
+            self.connection.count_requests(self.last_kind, self.uncounted_count);
+            self.uncounted_count = 0;
+        }
+    }
+
+    /// Executes `MGET`, `DEL` or their like atomically, or key by key if a transaction cannot take it.
+    fn execute_or_split(&mut self, job: Job<'a>) {
+        let request = job.request.clone();
+        let is_silent = job.is_silent;
+        self.jobs.push(job);
+        if self.execute_jobs() == Executed::AllButLast {
+            execute_by_key(self.connection, self.replies, &request, is_silent);
+        }
+    }
+
+    /// Executes whatever is queued, and replies.
+    pub(super) fn flush(&mut self) {
+        self.flush_counts();
+        if !self.is_empty() {
+            self.execute_jobs();
+        }
+    }
+
+    /// Executes the queued requests, and replies. The last one may have to be split by key instead.
+    fn execute_jobs(&mut self) -> Executed {
+        self.flush_counts();
+        let ClientConnection { server, pipeline, meter, .. } = self.connection;
+        if !self.messages.is_empty() {
+            pipeline.note_effect();
+        }
+        let mut output = Output::begin(server, meter, self.replies, &self.texts, &self.messages);
+        let read_count = output.answer_first_reads(&mut self.jobs, &mut self.read_buf);
+        let (_, rest) = self.jobs.split_at_mut(read_count);
+        if !rest.is_empty() {
+            pipeline.run(rest, &mut output);
+        }
+        let executed = output.finish();
+
+        // The jobs ran together, so the one that is probably the slowest stands for all.
+        let first_long = self.jobs.iter().find(|job| job.route.may_run_long);
+        let slowest = first_long.or(self.jobs.get(read_count)).or(self.jobs.first());
+        meter.charge(
+            slowest.map(|job| job.request.call()).or(self.messages.first().map(|it| &it.call)),
+        );
+        self.messages.clear();
+
+        for job in &mut self.jobs {
+            keep_short(&mut self.spare_args, job.request.take_args());
+        }
+        self.jobs.clear();
+        self.jobs_len = 0;
+        self.texts.clear();
+        self.wait_count += 1;
+        executed
+    }
+
+    /// Executes what is left, and gives its memory back.
+    pub(super) fn finish(mut self) {
+        self.flush();
+        let Self { connection, jobs, read_buf, mut spare_args, .. } = self;
+        connection.meter.charge(None);
+        spare_args.truncate(SPARE_COUNT_MAX);
+        SPARE.put(WindowMemory {
+            read_buf: if read_buf.capacity() > KEPT_LEN_MAX { Vec::new() } else { read_buf },
+            jobs: recycle(jobs),
+            args: spare_args,
+        });
+    }
+}
+
+/// Keeps the memory of a list of arguments, unless it is long.
+fn keep_short(spare: &mut Vec<Vec<Arg<'static>>>, args: Vec<Arg<'_>>) {
+    if args.capacity() <= SPARE_ARG_COUNT_MAX {
+        spare.push(recycle(args));
+    }
+}
+
+/// Returns the kind as which a request is counted.
+fn kind_of(request: &Request<'_>) -> Kind {
+    if !request.is_simple() {
+        Kind::Other
+    } else if !request.is_write() {
+        Kind::Get
+    } else if request.is_delete() {
+        Kind::Delete
+    } else {
+        Kind::Put
+    }
+}

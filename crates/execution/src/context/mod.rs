@@ -1,0 +1,23 @@
+//! What all connections of a server share. `kvserver` fills it in from its flags.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `server_context` | all of it, in one struct |
+//! | `facts` | what does not change while the server runs |
+//! | `idle_timeouts` | how long connections may be idle |
+//! | `memory` | the last reading of the memory |
+//! | `process_usage` | what the process uses of the machine |
+//! | `key_count_cache` | the last counts of keys |
+//! | `shared_rounds` | the state of eviction |
+//!
+//! **Owns** these values.
+//!
+//! **May call** no other folder.
+
+pub(crate) mod facts;
+pub(crate) mod idle_timeouts;
+pub(crate) mod key_count_cache;
+pub(crate) mod memory;
+pub(crate) mod process_usage;
+pub(crate) mod server_context;
+pub(crate) mod shared_rounds;

@@ -1,0 +1,71 @@
+//! What the thread `evict` shares with the threads that answer other servers.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use bitcask::Store;
+use crossbeam_channel::{Receiver, Sender, bounded};
+use eviction::Settings;
+
+/// How long the feed for clients' caches stays on without a client. Applications restart in less.
+const TRACKING_UNUSED_MAX: Duration = Duration::from_secs(300);
+
+/// The state of the rounds of eviction.
+#[derive(Debug)]
+pub struct SharedRounds {
+    begun_at: Instant,
+    /// The settings by which all slots are measured; `None` while they are not.
+    measured: Mutex<Option<Arc<Settings>>>,
+    tracking_used_at: Mutex<Instant>,
+    wake: Sender<()>,
+    pub(crate) woken: Receiver<()>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl SharedRounds {
+    /// Returns the state of a server whose store has just been opened.
+    #[must_use]
+    pub fn new(store: &Store) -> Self {
+        let (wake, woken) = bounded(1);
+        let begun_at = Instant::now();
+        let tracking_used_at = Mutex::new(begun_at);
+        let rounds = Self { begun_at, measured: Mutex::default(), tracking_used_at, wake, woken };
+        rounds.advance_use_time(store);
+        rounds
+    }
+
+    /// Has the thread read the settings now.
+    pub(crate) fn wake(&self) {
+        // If the channel is full, the thread is being woken already.
+        self.wake.try_send(()).unwrap_or_default();
+    }
+
+    /// Sets the settings by which slots are measured, and returns the old ones.
+    pub(crate) fn replace_measured_settings(
+        &self,
+        new: Option<Arc<Settings>>,
+    ) -> Option<Arc<Settings>> {
+        std::mem::replace(&mut lock(&self.measured), new)
+    }
+
+    pub(crate) fn measured_settings(&self) -> Option<Arc<Settings>> {
+        lock(&self.measured).clone()
+    }
+
+    pub(crate) fn advance_use_time(&self, store: &Store) {
+        store
+            .set_use_time(u32::try_from(self.begun_at.elapsed().as_secs() + 1).unwrap_or(u32::MAX));
+    }
+
+    /// Returns whether a client of this server has lately tracked keys, or may soon come back.
+    pub(crate) fn is_tracking_used(&self, redis: &redis::Shared) -> bool {
+        let mut used_at = lock(&self.tracking_used_at);
+        if redis.take_tracking_use() {
+            *used_at = Instant::now();
+        }
+        used_at.elapsed() < TRACKING_UNUSED_MAX
+    }
+}

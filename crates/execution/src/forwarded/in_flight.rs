@@ -1,0 +1,66 @@
+//! The requests of one read of a link, from when the node has them until they are answered.
+
+use std::sync::Arc;
+
+use cluster::router::{self, Access};
+use cluster::{ForwardingCapabilities, Reply, Time};
+use net::Replies;
+use node::Outcomes;
+
+use crate::wire::link_reply::LinkReply;
+use crate::wire::reply_codes::read_outcome;
+
+/// What is needed for a request's reply.
+#[derive(Debug)]
+pub(super) enum Expected {
+    /// The next outcome of the batch.
+    Outcome { access: Access, repeated_reply: Option<&'static [u8]> },
+    /// It needs no keys, or is invalid, and this is its reply.
+    Answered(Vec<u8>),
+    /// This server cannot answer it now.
+    NotReady,
+}
+
+/// Requests that have arrived together.
+#[derive(Debug)]
+pub(super) struct InFlight {
+    /// Each with what its sender understands in the reply.
+    pub(super) requests: Vec<(Expected, ForwardingCapabilities)>,
+    pub(super) batch: Arc<Outcomes>,
+    pub(super) since: Time,
+}
+
+impl InFlight {
+    /// Sends the replies in the order of the requests. Returns whether any must be tried again.
+    pub(super) fn reply(&self, replies: &mut Replies) -> bool {
+        let mut outcomes = Vec::new();
+        outcomes.resize_with(self.requests.len(), || None);
+        self.batch.take(|index, outcome| {
+            if let Some(place) = outcomes.get_mut(index) {
+                *place = Some(outcome);
+            }
+        });
+        let mut outcomes = outcomes.into_iter();
+        let mut has_refusal = false;
+        for (expected, capabilities) in &self.requests {
+            let outcome;
+            let reply = match expected {
+                Expected::Outcome { access, repeated_reply } => {
+                    outcome = match outcomes.next().flatten() {
+                        Some(outcome) => read_outcome(outcome, *access),
+                        // It has not come in time.
+                        None => router::TryOutcome::Replied(Reply::Unknown),
+                    };
+                    LinkReply::of(*repeated_reply, &outcome)
+                }
+                Expected::Answered(reply) => LinkReply::ForClient(reply),
+                Expected::NotReady => LinkReply::Again,
+            };
+            has_refusal |= reply == LinkReply::Again;
+            let rest = reply.write_head(*capabilities, replies.buffer());
+            replies.push_value(rest, b"");
+            replies.end_reply();
+        }
+        has_refusal
+    }
+}

@@ -1,0 +1,13 @@
+//! The links on which other servers forward their clients' requests.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `session` | reads the requests, and gives them to the node |
+//! | `in_flight` | replies in the order of the requests |
+//!
+//! **Owns** these links.
+//!
+//! **May call** `request/`, `servers/`, `cache/`, `wire/` and `context/`.
+
+mod in_flight;
+pub(crate) mod session;

@@ -1,0 +1,243 @@
+//! A link on which another server's forwarded requests arrive. They are executed here or not at all.
+//!
+//! `wire/` has their form. A [`Broadcast`] arrives on such a link
+//! too.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::{ForwardingCapabilities, Version};
+use net::{Next, Replies};
+use node::{Attempt, Broadcast, Node, Outcomes};
+use redis::{CallContext, Failure, Request};
+use resp::{Arg, Limits, RequestReader};
+
+use super::in_flight::{Expected, InFlight};
+use crate::cache;
+use crate::context::server_context::ServerContext;
+use crate::request::job::Job;
+use crate::request::level::present_context;
+use crate::servers::answers::{PeerAnswer, answer_question};
+use crate::wire::errors::error;
+use crate::wire::link_requests::Tag;
+
+/// Most arguments and bytes of a request: far more than those of the largest transaction.
+const ARG_COUNT_MAX: usize = 1 << 30;
+const REQUEST_LEN_MAX: usize = 1 << 30;
+
+/// How long a write may wait for copies that make no progress until the other server is told that the
+/// outcome is unknown: longer than a failover takes. Other clients' requests wait behind it.
+const OUTCOME_MAX: Duration = Duration::from_secs(2);
+
+/// The first pause before a waiting link looks for more requests, a fraction of a sync, and the
+/// longest before it checks its time limit.
+const INPUT_CHECK_MIN: Duration = Duration::from_micros(500);
+const CHECK_MAX: Duration = Duration::from_millis(250);
+
+/// Most reads whose requests are in flight together. That bounds the memory of their replies.
+const IN_FLIGHT_COUNT_MAX: usize = 8;
+
+/// How long a link waits for outcomes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Until {
+    AllAnswered,
+    MoreInput,
+}
+
+/// A request that has arrived.
+struct Arrival<'a> {
+    incoming: Incoming<'a>,
+    /// What its sender understands in the reply.
+    capabilities: ForwardingCapabilities,
+}
+
+/// What is left to do for a request.
+#[expect(clippy::large_enum_variant, reason = "most are jobs, and a box would allocate for each")]
+enum Incoming<'a> {
+    /// The node must execute it.
+    Job(Job<'a>, Attempt),
+    /// It needs no keys, or is invalid, and this is its reply.
+    Answered(Vec<u8>),
+    /// This server cannot answer it now.
+    NotReady,
+}
+
+impl<'a> Arrival<'a> {
+    fn job(&self) -> Option<(&Job<'a>, Attempt)> {
+        if let Incoming::Job(job, attempt) = &self.incoming { Some((job, *attempt)) } else { None }
+    }
+}
+
+impl Incoming<'_> {
+    fn into_expected(self) -> Expected {
+        match self {
+            Self::Job(job, _) => Expected::Outcome {
+                access: job.route.access,
+                repeated_reply: job.request.repeated_reply(),
+            },
+            Self::Answered(reply) => Expected::Answered(reply),
+            Self::NotReady => Expected::NotReady,
+        }
+    }
+}
+
+/// A link of another server.
+#[derive(Debug)]
+pub struct ForwardedSession {
+    context: Arc<ServerContext>,
+    node: Arc<Node>,
+    reader: RequestReader,
+    in_flight: VecDeque<InFlight>,
+    spare_batch: Option<Arc<Outcomes>>,
+    /// Whether a request of the round that is arriving was postponed or refused.
+    is_cut: bool,
+}
+
+impl ForwardedSession {
+    /// Returns the session of a link that has just been opened.
+    pub fn new(context: &Arc<ServerContext>, node: &Arc<Node>, replies: &mut Replies) -> Self {
+        replies.frame_by_session();
+        replies.limit_idle(None);
+        replies.limit_lines(REQUEST_LEN_MAX);
+        // Other servers' clients depend on it.
+        replies.exempt_input();
+        // The other server waits for this before it sends what clients wrote.
+        replies.buffer().extend_from_slice(b"+OK\r\n");
+        // The client's own server has checked the lengths, perhaps with other limits.
+        // This one's hold for each command.
+        let arg_len_max = bitcask::Config::VALUE_LEN_CEILING;
+        let mut reader = RequestReader::new(Limits { arg_count_max: ARG_COUNT_MAX, arg_len_max });
+        reader.allow_payloads(REQUEST_LEN_MAX);
+        Self {
+            context: Arc::clone(context),
+            node: Arc::clone(node),
+            reader,
+            in_flight: VecDeque::new(),
+            spare_batch: None,
+            is_cut: false,
+        }
+    }
+
+    /// Returns what commands need to know of this server; `None` before the first map, which has the
+    /// format level (R48).
+    fn call_context(&self) -> Option<CallContext> {
+        if self.node.map().version() == Version(0) {
+            return None;
+        }
+        Some(present_context(self.context.call_context, &self.node))
+    }
+
+    /// Takes one request, and answers it at once if it needs no keys.
+    fn accept<'a>(&self, mut args: Vec<Arg<'a>>, cx: Option<CallContext>) -> Arrival<'a> {
+        if let Some(tag) = args.first().and_then(|first| Tag::read(first)) {
+            args.remove(0);
+            let incoming = self.accept_command(tag, args, cx);
+            return Arrival { incoming, capabilities: tag.capabilities };
+        }
+        let reply = match Broadcast::read(&args) {
+            Some(Broadcast { has_gap, hints, words }) => {
+                let answer = self.context.redis.hear(has_gap, hints, words);
+                let about_cache = || cache::questions::answer(&self.context, &self.node, words);
+                self.node.hear_feed(words).or_else(about_cache).unwrap_or(answer)
+            }
+            None => error("ERR a server has sent a request without a tag"),
+        };
+        Arrival { incoming: Incoming::Answered(reply), capabilities: ForwardingCapabilities::NONE }
+    }
+
+    fn accept_command<'a>(
+        &self,
+        tag: Tag,
+        args: Vec<Arg<'a>>,
+        cx: Option<CallContext>,
+    ) -> Incoming<'a> {
+        match answer_question(&self.context, &self.node, &args) {
+            Some(PeerAnswer::Given(answer)) => return Incoming::Answered(answer),
+            Some(PeerAnswer::NotReady) => return Incoming::NotReady,
+            None => {}
+        }
+        let Some(cx) = cx else { return Incoming::NotReady };
+        match Request::from_forwarded(args, cx.with_protocol(tag.protocol)) {
+            Ok((request, is_update)) => Incoming::Job(
+                Job::new(&self.node, None, request),
+                Attempt { is_update, ..tag.attempt },
+            ),
+            Err(Failure(text)) => Incoming::Answered(error(&text)),
+        }
+    }
+
+    /// Gives the jobs to the node together.
+    fn execute(&mut self, arrivals: Vec<Arrival<'_>>) {
+        let jobs = arrivals.iter().filter_map(Arrival::job);
+        let tries: Vec<_> =
+            jobs.enumerate().map(|(at, (job, attempt))| (at, job, attempt)).collect();
+        let mut batch = self.spare_batch.take().unwrap_or_default();
+        // In a cluster, request ids keep the order of each connection, so any number will do.
+        let connection_number = 0;
+        Outcomes::renew(&mut batch, tries.len(), connection_number);
+        self.node.try_here(tries.iter().copied(), &batch, &mut self.is_cut);
+        let requests =
+            arrivals.into_iter().map(|it| (it.incoming.into_expected(), it.capabilities));
+        let since = self.node.now();
+        self.in_flight.push_back(InFlight { requests: requests.collect(), batch, since });
+    }
+
+    /// Waits for the requests in flight and answers them, the oldest first.
+    fn answer(&mut self, until: Until, replies: &mut Replies) {
+        let mut pause = if until == Until::MoreInput { INPUT_CHECK_MIN } else { CHECK_MAX };
+        while let Some(oldest) = self.in_flight.front() {
+            if !oldest.batch.wait(pause) && !self.node.has_timed_out(oldest.since, OUTCOME_MAX) {
+                if until == Until::MoreInput && replies.has_more_input() {
+                    return;
+                }
+                pause = (pause + pause / 2).min(CHECK_MAX);
+                continue;
+            }
+            // The rest of a round may arrive later, and must not overtake a refused request (R30).
+            self.is_cut |= oldest.reply(replies);
+            self.spare_batch = self.in_flight.pop_front().map(|answered| answered.batch);
+            if self.in_flight.front().is_some_and(|next| !next.batch.wait(Duration::ZERO)) {
+                replies.flush_all();
+            }
+        }
+    }
+}
+
+impl net::Session for ForwardedSession {
+    /// Executes all whole requests in `input` together.
+    fn handle(&mut self, mut input: &[u8], replies: &mut Replies) -> Next {
+        let cx = self.call_context();
+        let mut arrivals = Vec::new();
+        let next = loop {
+            let mut args = Vec::new();
+            match self.reader.read(input, &mut args) {
+                Ok(Some(len)) => {
+                    input = input.get(len..).unwrap_or_default();
+                    arrivals.push(self.accept(args, cx));
+                }
+                Ok(None) => break Next::Continue,
+                Err(error) => {
+                    // No error is sent, because the other server would give it to some client.
+                    log::warn!("closed a connection on which a server forwarded commands: {error}");
+                    break Next::Close;
+                }
+            }
+        };
+        let jobs = || arrivals.iter().filter_map(Arrival::job);
+        if jobs().next().is_some_and(|(_, attempt)| !attempt.is_first) {
+            // Only the outcomes of its round's beginning tell whether it would overtake (R30).
+            self.answer(Until::AllAnswered, replies);
+        }
+        // Scripts and collections may wait for the locks of groups (R66). Plain writes wait only
+        // for a sync, which those behind them could not share anyway.
+        let may_wait_for_locks = jobs().any(|(job, _)| job.route.may_run_long);
+        let may_read_on = (may_wait_for_locks || !self.in_flight.is_empty())
+            && self.in_flight.len() + 1 < IN_FLIGHT_COUNT_MAX
+            && next == Next::Continue;
+        self.execute(arrivals);
+        self.answer(if may_read_on { Until::MoreInput } else { Until::AllAnswered }, replies);
+        replies.keep_rest(input.len());
+        next
+    }
+}

@@ -1,0 +1,54 @@
+//! The path of a request in both protocols, from the bytes of a connection to its reply.
+//!
+//! This crate is internal to `kvserver`, and promises nothing: any release may change all of it.
+//!
+//! ```text
+//! a Redis client ──▶ clients/ ───┐
+//! another server ──▶ forwarded/ ─┴─▶ request/ ─▶ the crate `node` ─▶ a run of the crate `redis`
+//! a line client ───▶ lines/ ───────────────────▶ the crate `node`
+//! ```
+//!
+//! | where | what it does |
+//! |---|---|
+//! | `clients/`, `lines/` | the connections of Redis clients, and of the line protocol |
+//! | `forwarded/` | the links on which other servers forward requests |
+//! | `request/` | chooses the way of a Redis request, and runs the request on records |
+//! | `servers/` | what `SCAN`, `INFO` and their like ask of all servers |
+//! | `wire/` | the bytes of errors, and of forwarded requests and their replies |
+//! | `cache/` | the rounds of eviction |
+//! | `context/` | the state that all connections share |
+//! | `subscribers` | delivers keyspace events and invalidations to clients |
+//! | `field_remover` | removes the expired fields of hashes, by requests like a client's |
+//!
+//! `docs/internals/request-paths.md` follows four requests through these files.
+
+#![doc(hidden)]
+
+mod cache;
+mod clients;
+mod context;
+mod field_remover;
+mod forwarded;
+mod lines;
+mod recycle;
+mod request;
+mod servers;
+mod subscribers;
+mod wire;
+
+pub use cache::rounds::Evictor;
+pub use clients::session::{Port, RespSession};
+pub use context::facts::ServerFacts;
+pub use context::idle_timeouts::IdleTimeouts;
+pub use context::key_count_cache::KeyCountCache;
+pub use context::memory::{MemoryFigures, MemoryGauge};
+pub use context::server_context::ServerContext;
+pub use context::shared_rounds::SharedRounds;
+pub use field_remover::FieldRemover;
+pub use forwarded::session::ForwardedSession;
+pub use lines::info;
+pub use lines::session::LineSession;
+pub use request::budget::BudgetName;
+pub use servers::handle::exchange_of;
+pub use servers::key_counts::report_key_counts;
+pub use subscribers::EventSubscribers;

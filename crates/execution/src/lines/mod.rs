@@ -1,0 +1,27 @@
+//! The front end for Ringcask's own protocol of lines. Its clients route their requests themselves.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `session` | a connection: finds requests, and keeps their order |
+//! | `requests` | gives reads and writes to the node, and encodes their replies |
+//! | `read_replies`, `scan`, `backups` | replies to reads by a permit, to `scan` and to `backup` |
+//! | `info` | the reply to `info` |
+//! | `pulls` | sends the keys of a backup that a client pulls |
+//! | `multi_key` | finds `txn` and `snapshot`, which the node executes |
+//! | `permissions` | what each request needs, and `auth` |
+//! | `unsettled_keys` | lets a connection see its own writes |
+//!
+//! **Owns** the connections of these clients, and the order and wording of their replies.
+//!
+//! **May call** the crates `protocol` and `node`, and `context/`.
+
+mod backups;
+pub mod info;
+mod multi_key;
+mod permissions;
+mod pulls;
+mod read_replies;
+mod requests;
+mod scan;
+pub(crate) mod session;
+mod unsettled_keys;

@@ -1,0 +1,604 @@
+//! The connection of a client that sends lines.
+//!
+//! A client's requests are executed in order. The state machine gets all requests of one read of the socket under one lock. A read of a
+//! key that this connection has written waits for the outcome of that write, so that clients see their own writes.
+
+use std::borrow::Cow;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use access::{Login, Need};
+use bitcask::Found;
+use cluster::Time;
+use hashring::Token;
+use net::{LARGE_REPLY_LEN, Next, Peer, Replies, refuse_http};
+use node::{
+    BATCH_COUNT_MAX, KeyRead, MultiKey, Node, OperationOutcome, Outcomes, Pipeline, engine_slot,
+};
+use node::{copies, request_counts};
+use protocol::{Condition, Error, Framer, Range, Reply, Request, With, write_ranges};
+
+use super::backups::Backup;
+use super::info;
+use super::requests::{ClientRequest, ClientRequests, Kind, answer};
+use super::scan::{Scanner, Source};
+use super::unsettled_keys::UnsettledKeys;
+use super::{backups, multi_key, permissions, read_replies};
+use crate::context::server_context::ServerContext;
+use crate::recycle::recycle;
+
+/// Bytes of values that may wait in a connection for the outcomes of earlier writes. A read that would exceed this
+/// waits for them.
+const WAITING_VALUES_LEN_MAX: usize = 256 * 1024;
+
+/// Buffer for reading values that a connection keeps.
+const RECORD_LEN_KEPT: usize = 16 * 1024;
+
+/// The request for the newest map; `ecs rebuild` uses it.
+const MAP_REQUEST: &[u8] = b"map";
+
+/// The request to ignore the ECS's groups below a generation; `ecs rebuild` uses it.
+const PROMISE_REQUEST: &[u8] = b"promise ";
+
+/// A step of a cluster's backup.
+const CUT_REQUEST: &[u8] = b"cut ";
+
+/// Begins the request for a step of `kvclient cluster verify`.
+const VERIFY_REQUEST: &[u8] = b"verify ";
+
+/// The request for this server's view of the others; operators use it while the ECS is down.
+const MEMBERS_REQUEST: &[u8] = b"members";
+
+/// The request for this server's copies; an operator uses it to recover slots that lost all members.
+const COPIES_REQUEST: &[u8] = b"copies";
+
+/// The request for the number of keys in each database; the ECS's page shows them.
+const KEY_COUNTS_REQUEST: &[u8] = b"keycounts";
+
+/// What a browser is told.
+const NOT_HTTP: &str = "this port is for clients of Ringcask and Redis, not for browsers";
+
+/// Reads that follow each other. Their keys are looked up together.
+type Reads<'a> = Vec<(Kind, Token, Cow<'a, [u8]>)>;
+
+/// A client's connection.
+#[derive(Debug)]
+pub struct LineSession {
+    context: Arc<ServerContext>,
+    node: Arc<Node>,
+    /// Selects the connection's counters.
+    number: u64,
+    login: Login,
+    /// The server's address that this client connected to.
+    local_address: SocketAddr,
+    scanner: Scanner,
+    backup: Backup,
+    unsettled_writes: UnsettledKeys,
+    unsettled_reads: UnsettledKeys,
+    /// The last batch, which is reused when it is answered.
+    batch: Arc<Outcomes>,
+    /// A buffer for reading values.
+    record: Vec<u8>,
+    /// Bytes of values in replies that wait for earlier outcomes.
+    waiting_values_len: usize,
+    /// Whether a put of this read of the socket has waited for eviction.
+    has_waited: bool,
+    /// Runs the multi-key requests of one read of the socket, which share its time limit.
+    pipeline: Option<Box<Pipeline>>,
+    /// Memory for the operations of the next read.
+    spare_requests: ClientRequests<'static>,
+    spare_reads: Reads<'static>,
+}
+
+impl LineSession {
+    /// Returns the session of a new connection, with its `number` on this server.
+    pub fn new(
+        context: &Arc<ServerContext>,
+        node: &Arc<Node>,
+        number: u64,
+        peer: &Peer,
+        replies: &mut Replies,
+    ) -> Self {
+        let login = context.security.login(peer.remote);
+        replies.limit_stranger(login.is_pending());
+        replies.mark_client();
+        Self {
+            context: Arc::clone(context),
+            node: Arc::clone(node),
+            number,
+            login,
+            local_address: peer.local,
+            scanner: Scanner::default(),
+            backup: Backup::None,
+            unsettled_writes: UnsettledKeys::default(),
+            unsettled_reads: UnsettledKeys::default(),
+            batch: Arc::default(),
+            record: Vec::new(),
+            waiting_values_len: 0,
+            has_waited: false,
+            pipeline: None,
+            spare_requests: ClientRequests::default(),
+            spare_reads: Vec::new(),
+        }
+    }
+}
+
+impl net::Session for LineSession {
+    /// Answers whole lines.
+    fn handle(&mut self, lines: &[u8], replies: &mut Replies) -> Next {
+        self.login.refresh();
+        let context = Arc::clone(&self.context);
+        let mut framer = Framer::new(context.limits.line_len_max());
+        let mut requests = std::mem::take(&mut self.spare_requests).into_empty();
+        let mut reads = recycle(std::mem::take(&mut self.spare_reads));
+        for line in framer.lines(lines) {
+            let next = match line {
+                Ok(line) => self.answer(line, &context, &mut reads, &mut requests, replies),
+                Err(error) => {
+                    self.read_all(&mut reads, &mut requests, replies);
+                    self.submit(&mut requests, replies);
+                    error.encode_into(context.dialect, replies.buffer());
+                    Next::Close
+                }
+            };
+            if next == Next::Close {
+                return next;
+            }
+            replies.end_reply();
+        }
+        self.read_all(&mut reads, &mut requests, replies);
+        self.submit(&mut requests, replies);
+        self.pipeline = None;
+        self.has_waited = false;
+        self.spare_reads = recycle(reads);
+        self.spare_requests = requests.into_empty();
+        replies.limit_stranger(self.login.is_pending());
+        Next::Continue
+    }
+}
+
+impl LineSession {
+    /// Answers one line, or collects its request.
+    fn answer<'a>(
+        &mut self,
+        line: &'a [u8],
+        context: &ServerContext,
+        reads: &mut Reads<'a>,
+        requests: &mut ClientRequests<'a>,
+        replies: &mut Replies,
+    ) -> Next {
+        let request = Request::parse(line, context.dialect, &context.limits);
+        let is_read = matches!(request, Ok(Request::Get { .. } | Request::Read { .. }));
+        if !is_read || reads.len() >= BATCH_COUNT_MAX {
+            self.read_all(reads, requests, replies);
+        }
+        let commands = [
+            (MAP_REQUEST, Node::write_map as fn(&Node, &mut Vec<u8>)),
+            (COPIES_REQUEST, Node::write_copies),
+            (MEMBERS_REQUEST, Node::write_members),
+            (KEY_COUNTS_REQUEST, Node::write_key_counts),
+        ];
+        // Without a cluster these requests are unknown.
+        let commands = if self.node.cluster().is_some() { &commands[..] } else { &[] };
+        if let Some((_, show)) = commands.iter().find(|(name, _)| line.eq_ignore_ascii_case(name)) {
+            self.submit(requests, replies);
+            match self.login.check(Need::Login) {
+                Ok(()) => show(&self.node, replies.buffer()),
+                Err(denial) => {
+                    permissions::error(denial).encode_into(context.dialect, replies.buffer())
+                }
+            }
+            return Next::Continue;
+        }
+        if line.starts_with(CUT_REQUEST)
+            || line.starts_with(VERIFY_REQUEST)
+            || !commands.is_empty() && line.starts_with(PROMISE_REQUEST)
+        {
+            self.submit(requests, replies);
+            match self.administer(line, replies) {
+                Ok(reply) => replies.push_value(reply.as_bytes(), b"\r\n"),
+                Err(why) => permissions::error(why).encode_into(context.dialect, replies.buffer()),
+            }
+            return Next::Continue;
+        }
+        if let Ok(request) = &request
+            && let Some(refusal) = permissions::refusal(&self.login, request, context.dialect)
+        {
+            self.read_all(reads, requests, replies);
+            self.submit(requests, replies);
+            refusal.encode_into(context.dialect, replies.buffer());
+            return Next::Continue;
+        }
+        match request {
+            Ok(Request::Get { key }) => reads.push((Kind::Get, Token::of_key(&key), key)),
+            Ok(Request::Read { key }) => reads.push((Kind::Read, Token::of_key(&key), key)),
+            Ok(Request::Put { key, value }) => {
+                let with =
+                    With { id: None, condition: None, ttl_ms: None, key, value: Some(value) };
+                self.write(with, requests, replies);
+            }
+            Ok(Request::Delete { key }) => {
+                let with = With { id: None, condition: None, ttl_ms: None, key, value: None };
+                self.write(with, requests, replies);
+            }
+            Ok(Request::With(with)) => self.write(with, requests, replies),
+            other => {
+                self.submit(requests, replies);
+                return self.answer_rest(line, other, context, replies);
+            }
+        }
+        Next::Continue
+    }
+
+    /// Answers a line that is no read or write of one key.
+    fn answer_rest(
+        &mut self,
+        line: &[u8],
+        other: Result<Request<'_>, Error<'_>>,
+        context: &ServerContext,
+        replies: &mut Replies,
+    ) -> Next {
+        if let Some(next) =
+            permissions::answer_auth(&mut self.login, line, context.dialect, replies)
+        {
+            return next;
+        }
+        let multi_key = multi_key::accept(line, context, &self.login);
+        let is_invalid = other.is_err() && !matches!(multi_key, Some(Ok(_)));
+        if is_invalid && refuse_http(line, NOT_HTTP, replies.buffer()) {
+            return Next::Close;
+        }
+        context.counts.add(self.number, request_counts::Kind::Other);
+        match multi_key {
+            Some(Ok(request)) => self.answer_multi_key(request, replies),
+            Some(Err(refusal)) => replies.buffer().extend(refusal),
+            None => return self.answer_other(other, replies),
+        }
+        Next::Continue
+    }
+
+    /// Executes `txn` or `snapshot` after all earlier requests, and before all later ones.
+    fn answer_multi_key(&mut self, request: MultiKey<'_>, replies: &mut Replies) {
+        replies.wait_completed();
+        let new = || Box::new(Pipeline::new(&self.node, self.number));
+        request.answer(&self.node, self.pipeline.get_or_insert_with(new), replies);
+    }
+
+    /// Executes the request `cut <step>`, `verify <step>` or `promise <generation>`, and returns its reply.
+    fn administer(&mut self, line: &[u8], replies: &mut Replies) -> Result<String, String> {
+        if let Some(step) = line.strip_prefix(CUT_REQUEST) {
+            self.backup.check(step, &self.login).map_err(|denial| denial.to_string())?;
+            let json = self.backup.step(step, &self.node, &self.context, replies)?;
+            return Ok(format!("cut_success {json}"));
+        }
+        if let Some(step) = line.strip_prefix(VERIFY_REQUEST) {
+            self.login.check(Need::Admin).map_err(|denial| denial.to_string())?;
+            let report = match step {
+                b"start" => self.node.begin_verifying(),
+                b"status" => self.node.verify_report(),
+                _ => return Err("usage: verify start|status".into()),
+            };
+            let json = serde_json::to_string(&report).map_err(|error| error.to_string())?;
+            return Ok(format!("verify_success {json}"));
+        }
+        let generation = line.strip_prefix(PROMISE_REQUEST).unwrap_or_default();
+        let need = if self.login.is_cluster() { Need::Login } else { Need::Admin };
+        self.login.check(need).map_err(|denial| denial.to_string())?;
+        let generation = str::from_utf8(generation).ok().and_then(|it| it.parse::<u32>().ok());
+        let generation = generation.ok_or("usage: promise <generation>")?;
+        let how = if self.node.promise(generation.into()) { "stored" } else { "unstored" };
+        Ok(format!("promise_success {how}"))
+    }
+
+    /// Answers the reads, or adds them to the requests for the state machine.
+    fn read_all<'a>(
+        &mut self,
+        reads: &mut Reads<'a>,
+        requests: &mut ClientRequests<'a>,
+        replies: &mut Replies,
+    ) {
+        if reads.is_empty() {
+            return;
+        }
+        let keys = reads.iter().map(|(_, token, key)| (self.node.slot_of(*token), &**key));
+        let begun_at = self.node.begin_reads(keys);
+        for read in reads.drain(..) {
+            // The connection must free its memory soon, and nobody would get the values.
+            if replies.is_dead() {
+                break;
+            }
+            self.read(read, begun_at, requests, replies);
+            replies.end_reply();
+        }
+    }
+
+    fn read<'a>(
+        &mut self,
+        (kind, token, key): (Kind, Token, Cow<'a, [u8]>),
+        begun_at: Time,
+        requests: &mut ClientRequests<'a>,
+        replies: &mut Replies,
+    ) {
+        self.context.counts.add(self.number, request_counts::Kind::Get);
+        self.node.note_request(&key);
+        let read = KeyRead { slot: self.node.slot_of(token), key: &key, begun_at };
+        // There is no earlier request whose outcome it would have to wait for.
+        if requests.is_empty() && replies.is_idle() && self.read_by_permit(kind, read, replies) {
+            return;
+        }
+        if self.node.must_ask_primary(read) || self.node.has_paged_string(read.slot, &key) {
+            self.submit(requests, replies);
+            return self.read_by_snapshot(kind, &key, replies);
+        }
+        if requests.write_tokens.contains(&token) {
+            self.submit(requests, replies);
+        }
+        let is_large = self.claim_for_value(token, &key, requests, replies);
+        self.unsettled_writes.wait_for(token, replies);
+        requests.read_tokens.push(token);
+        let request = ClientRequest::read(kind, self.node.slot_of(token), key);
+        self.gather(request, requests, replies);
+        if is_large {
+            // Submit it now, because its memory must not be held until later writes are answered.
+            self.submit(requests, replies);
+        }
+    }
+
+    /// Answers a read that needs the primary or pages, after all earlier requests. A refusal would
+    /// not do: plain clients ask the same replica again.
+    fn read_by_snapshot(&mut self, kind: Kind, key: &[u8], replies: &mut Replies) {
+        replies.wait_completed();
+        let new = || Box::new(Pipeline::new(&self.node, self.number));
+        let pipeline = self.pipeline.get_or_insert_with(new);
+        if let Some(reply) = self.node.get_by_snapshot(key, pipeline, replies) {
+            let outcome = OperationOutcome::Replied(reply);
+            answer(&self.node, (kind, key, None), &outcome, self.context.dialect, replies.buffer());
+        }
+    }
+
+    /// Answers a read without the state machine, if the state machine has permitted that.
+    fn read_by_permit(&mut self, kind: Kind, read: KeyRead<'_>, replies: &mut Replies) -> bool {
+        let (key, dialect) = (read.key, self.context.dialect);
+        let mut has_pages = false;
+        let answer = |found: Option<Found<'_>>| match found {
+            Some(head) if names::is_paged_string(head.value) => has_pages = true,
+            found => read_replies::answer(kind == Kind::Read, key, found, dialect, replies),
+        };
+        // A large value must wait for memory first.
+        let len_max = LARGE_REPLY_LEN - 1;
+        let is_answered = self.node.read_by_permit(read, &mut self.record, len_max, answer);
+        if self.record.capacity() > RECORD_LEN_KEPT {
+            self.record = Vec::new();
+        }
+        is_answered && !has_pages
+    }
+
+    /// Limits the values that wait in memory for the outcome of earlier writes, and claims memory for a large value. Returns whether
+    /// the value is large.
+    fn claim_for_value(
+        &mut self,
+        token: Token,
+        key: &[u8],
+        requests: &mut ClientRequests<'_>,
+        replies: &mut Replies,
+    ) -> bool {
+        let len = self.node.record_len(self.node.slot_of(token), key);
+        if requests.is_empty() && replies.is_settled() {
+            self.waiting_values_len = 0;
+        } else {
+            self.limit_waiting_values(len, requests, replies);
+        }
+        let is_large = len >= LARGE_REPLY_LEN;
+        if is_large && !replies.try_claim(len) {
+            self.submit(requests, replies);
+            replies.claim(len);
+        }
+        is_large
+    }
+
+    /// Counts a value of `len` bytes that waits for its reply. If there are too many bytes, waits for the earlier replies.
+    fn limit_waiting_values(
+        &mut self,
+        len: usize,
+        requests: &mut ClientRequests<'_>,
+        replies: &mut Replies,
+    ) {
+        if self.waiting_values_len.saturating_add(len) > WAITING_VALUES_LEN_MAX {
+            self.submit(requests, replies);
+            replies.end_reply();
+            replies.wait_completed();
+            self.waiting_values_len = 0;
+        }
+        self.waiting_values_len = self.waiting_values_len.saturating_add(len);
+    }
+
+    fn write<'a>(
+        &mut self,
+        with: With<'a>,
+        requests: &mut ClientRequests<'a>,
+        replies: &mut Replies,
+    ) {
+        let With { id, condition, ttl_ms, key, value } = with;
+        let token = Token::of_key(&key);
+        let kind = if value.is_some() { Kind::Put } else { Kind::Delete };
+        let counted =
+            if value.is_some() { request_counts::Kind::Put } else { request_counts::Kind::Delete };
+        self.context.counts.add(self.number, counted);
+        self.node.note_request(&key);
+        if value.as_ref().is_some_and(|it| !self.is_admitted(&key, it.len(), requests, replies)) {
+            return;
+        }
+        let has_echo = self.context.dialect == protocol::Dialect::Toronto;
+        let mut old = None;
+        match &value {
+            Some(value) if has_echo => self.limit_waiting_values(value.len(), requests, replies),
+            None if has_echo => old = self.old_value(token, &key, requests, replies),
+            Some(_) | None => {}
+        }
+        let condition = condition.map(|condition| match condition {
+            Condition::Absent => cluster::Condition::Absent,
+            Condition::Version(version) => cluster::Condition::Version(cluster::Lsn(version)),
+        });
+        // An earlier read must not see it.
+        if requests.read_tokens.contains(&token) {
+            self.submit(requests, replies);
+        }
+        self.unsettled_reads.wait_for(token, replies);
+        requests.write_tokens.push(token);
+        let slot = self.node.slot_of(token);
+        let request = ClientRequest { kind, slot, key, value, ttl_ms, condition, request: id, old };
+        self.gather(request, requests, replies);
+    }
+
+    /// Lets a put wait until eviction has made space, or refuses it at the limit of data (R93).
+    #[inline]
+    fn is_admitted(
+        &mut self,
+        key: &[u8],
+        value_len: usize,
+        requests: &mut ClientRequests<'_>,
+        replies: &mut Replies,
+    ) -> bool {
+        if self.node.may_await_admission(0)
+            && (self.node.overdraws_credit(key.len() + value_len)
+                || !std::mem::replace(&mut self.has_waited, true)
+                    && self.node.admission_wait(0).is_some())
+        {
+            self.submit(requests, replies);
+            self.node.await_admission(0);
+        }
+        if !self.node.refused_databases().has(0) {
+            return true;
+        }
+        self.submit(requests, replies);
+        let outcome = OperationOutcome::Replied(cluster::Reply::Refused(cluster::Refusal::Full));
+        answer(
+            &self.node,
+            (Kind::Put, key, None),
+            &outcome,
+            self.context.dialect,
+            replies.buffer(),
+        );
+        false
+    }
+
+    /// Returns the value that a delete will probably remove, as far as it is visible here.
+    fn old_value(
+        &mut self,
+        token: Token,
+        key: &[u8],
+        requests: &mut ClientRequests<'_>,
+        replies: &mut Replies,
+    ) -> Option<Vec<u8>> {
+        self.submit(requests, replies);
+        self.unsettled_writes.wait_for(token, replies);
+        let (mut buf, slot) = (Vec::new(), self.node.slot_of(token));
+        let slot = engine_slot(slot);
+        let found = self.context.store.get(slot, key, &mut buf).ok()??;
+        if names::is_paged_string(found.value) {
+            // An edit may come between two pages, but the value is only a guess anyway.
+            return copies::read_paged_string(&self.context.store, slot, found.value).ok()?;
+        }
+        (!names::is_head(found.value)).then(|| found.value.to_vec())
+    }
+
+    fn gather<'a>(
+        &mut self,
+        request: ClientRequest<'a>,
+        requests: &mut ClientRequests<'a>,
+        replies: &mut Replies,
+    ) {
+        requests.push(request);
+        if requests.is_full() {
+            self.submit(requests, replies);
+        }
+    }
+
+    /// Gives the collected requests to the node, and replies. If outcomes are missing, the thread that brings the last one replies.
+    fn submit(&mut self, requests: &mut ClientRequests<'_>, replies: &mut Replies) {
+        if requests.is_empty() {
+            return;
+        }
+        let is_answered = requests.submit(
+            (&self.node, self.context.dialect),
+            (&mut self.batch, self.number),
+            replies,
+        );
+        if !is_answered {
+            self.unsettled_writes.note(&requests.write_tokens, replies);
+            self.unsettled_reads.note(&requests.read_tokens, replies);
+            if !requests.write_tokens.is_empty() && self.node.is_throttled() {
+                replies.wait_completed();
+            }
+        }
+        requests.clear();
+    }
+
+    /// Returns which server serves which keys. A standalone server serves all, at the address that this client connected to.
+    fn ranges(&self, has_members: bool) -> String {
+        if self.node.cluster().is_some() {
+            return self.node.ranges(has_members).to_string();
+        }
+        let server = self.context.facts.advertise.unwrap_or(self.local_address);
+        write_ranges(&[Range { arc: hashring::Arc::WHOLE, server }])
+    }
+
+    /// Answers all requests except reads and writes of one key.
+    fn answer_other(
+        &mut self,
+        request: Result<Request<'_>, Error<'_>>,
+        replies: &mut Replies,
+    ) -> Next {
+        let context = Arc::clone(&self.context);
+        let reply = match request {
+            Ok(Request::Keyrange) => Reply::Keyrange { ranges: self.ranges(false).into() },
+            Ok(Request::KeyrangeRead) => Reply::KeyrangeRead { ranges: self.ranges(true).into() },
+            Ok(Request::Info) => Reply::Info { pairs: info::pairs(&context, self.node.metrics()) },
+            Ok(Request::Scan { cursor, count }) => {
+                replies.wait_completed();
+                let source = Source {
+                    store: &context.store,
+                    epoch: self.node.epoch(),
+                    dialect: context.dialect,
+                    node: &self.node,
+                    number: self.number,
+                    login: &self.login,
+                };
+                self.scanner.scan(&source, cursor, count, replies);
+                self.node.wait_synced();
+                return Next::Continue;
+            }
+            Ok(Request::Backup { path }) => {
+                // The backup would wait for it for ever.
+                self.backup = Backup::None;
+                replies.wait_completed();
+                backups::back_up(&self.node, &context, &path)
+                    .encode_into(context.dialect, replies.buffer());
+                return Next::Continue;
+            }
+            Ok(Request::Forget { client }) => {
+                self.node.forget(client);
+                Reply::Forgotten
+            }
+            Ok(Request::Ecs) => match self.node.ecs_address() {
+                Some(address) => Reply::EcsSuccess { address: address.into() },
+                None => Reply::EcsError { reason: "no cluster".into() },
+            },
+            Ok(Request::Ping) => Reply::Pong,
+            Ok(Request::Quit) => return Next::Close,
+            Ok(
+                Request::Put { .. }
+                | Request::Get { .. }
+                | Request::Delete { .. }
+                | Request::Read { .. }
+                | Request::With(_),
+            ) => unreachable!("answered by the caller"),
+            Err(error) => {
+                error.encode_into(context.dialect, replies.buffer());
+                return if error.is_fatal() { Next::Close } else { Next::Continue };
+            }
+        };
+        reply.encode_into(context.dialect, replies.buffer());
+        Next::Continue
+    }
+}

@@ -1,0 +1,519 @@
+//! A request of a Redis client as the node sees it: something to route, and an update to run.
+
+use std::fmt;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bitcask::Found;
+use cluster::execution::batch::{BatchMember, BatchTime};
+use cluster::execution::{Budget, Choice, Exit, Nature, Profile, Way};
+use cluster::feed::Classes;
+use cluster::router::{self, Access, Grouping, Route};
+use cluster::txn::{KEY_COUNT_MAX, Plan};
+use cluster::{Compute, Extent, Records, SlotId, Update};
+use eviction::Databases;
+use names::{cached_token_of, token_of};
+use net::LARGE_REPLY_LEN;
+use node::front_end::{BatchRequest, LocalRequest, RoutedRequest, ScriptSettings};
+use node::{Attempt, KeyRead, Node, OperationOutcome, Program, Task, wall_clock};
+use redis::host::Servers;
+use redis::memory_limits::request_len_max;
+use redis::run::RunSettings;
+use redis::{Notices, PresentValue, Request, RunTime, Tally};
+
+use super::budget::{STRING_READ, budget};
+use super::run_time;
+use crate::wire::link_requests::write_request;
+use crate::wire::reply_codes::read_outcome;
+
+/// Length of most replies to writes of strings, such as numbers. A [`cluster::Reply`] has room for so many.
+const SHORT_REPLY_LEN: usize = 16;
+
+/// Length of most replies that have one element, such as a job. To grow a buffer takes as long as
+/// three allocations.
+const ELEMENT_REPLY_LEN: usize = 512;
+
+/// How long a reply is kept for a retry: four times as long as a router waits at most (R47).
+const REPLY_KEPT_MS: u64 = 120_000;
+
+/// The servers of the cluster, for a run on any thread.
+pub(crate) type SharedServers = Arc<dyn Servers + Send + Sync>;
+
+/// Tells any thread whether a client has gone.
+#[derive(Clone)]
+pub(crate) struct EndWatch(pub(crate) Arc<dyn Fn() -> bool + Send + Sync>);
+
+impl fmt::Debug for EndWatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("EndWatch")
+    }
+}
+
+/// A request on its way.
+#[derive(Debug)]
+pub(crate) struct Job<'a> {
+    pub(crate) request: Request<'a>,
+    pub(crate) route: Route,
+    is_retry: bool,
+    pub(crate) choice: Choice,
+    /// Whether a plain `SET` need not read the value that it replaces.
+    may_put_blindly: bool,
+    /// The other servers, if the request may ask them (R88).
+    servers: Option<SharedServers>,
+    /// The events that its runs announce.
+    event_classes: Classes,
+    /// The databases that take no more data (R93).
+    refused: Databases,
+    /// The time that its batch has fixed, and when. Any other run takes its own.
+    fixed_time: Option<RunTime>,
+    locked_at: Option<Instant>,
+    /// Where the replies end, in its window's `texts`, that come before its own.
+    pub(crate) text_end: usize,
+    /// Whether the client wants no reply.
+    pub(crate) is_silent: bool,
+    /// The blocked client on whose behalf this job runs.
+    pub(crate) blocked_client: Option<EndWatch>,
+}
+
+/// Returns the reply of a run without its tally, which becomes part of the caller's.
+#[inline]
+pub(crate) fn without_tally(reply: &[u8]) -> &[u8] {
+    let (tally, reply) = Tally::split_off(reply);
+    tally.note();
+    reply
+}
+
+/// Returns what decides the way of a request.
+fn profile_of(request: &Request<'_>, slot: SlotId, shape: u64, node: &Node) -> Profile {
+    let nature = if request.is_for_primary() {
+        Nature::Internal
+    } else if request.is_write() || request.has_watched_keys() {
+        Nature::Write
+    } else {
+        Nature::Read
+    };
+    if request.is_simple() {
+        return Profile {
+            nature,
+            slot,
+            needs_batch: false,
+            has_script: false,
+            expected_exit: None,
+        };
+    }
+    // Predict whether a short write would have to leave.
+    let has_script = request.has_script();
+    let expected_exit = if request.has_listing() {
+        Some(Exit::Listing)
+    } else if has_script {
+        node.last_exit_of(shape)
+    } else {
+        None
+    };
+    // `needs_batch` makes the first check too. Here it saves a standalone server finding the keys.
+    let needs_batch =
+        !node.is_standalone() && node.needs_batch(request.keys(), request.may_be_forwarded());
+    Profile { nature, slot, needs_batch, has_script, expected_exit }
+}
+
+impl<'a> Job<'a> {
+    /// Chooses the way of a request. Only the requests of this server's own clients get `servers`.
+    pub(crate) fn new(node: &Node, servers: Option<&SharedServers>, request: Request<'a>) -> Self {
+        // Find the slot.
+        let key = request.key();
+        // A request that clears a slot names the slot instead of a key.
+        let token = match request.cleared_position().and_then(SlotId::new) {
+            Some(slot) => slot.first_token(),
+            // The keys of strings are too many to repeat soon.
+            None if request.is_simple() => token_of(key),
+            None => cached_token_of(key),
+        };
+        // Choose the way. Scripts, transactions, and commands for collections or several keys
+        // may run long.
+        let may_run_long = !request.is_simple();
+        let slot = node.slot_of(token);
+        let shape = request.shape();
+        let choice = node.choose_way(profile_of(&request, slot, shape, node), budget());
+        let access = if request.is_write() {
+            Access::Write
+        } else if may_run_long || choice.way != Way::Read {
+            Access::Inspect
+        } else {
+            Access::Read
+        };
+        let route = Route {
+            slot,
+            key: if request.has_one_key() { Some(Route::hash_of(token)) } else { None },
+            shape,
+            access,
+            may_run_long,
+            way: choice.fallback,
+        };
+        // Note what its runs need of the node.
+        node.note_request(key);
+        let refused = node.refused_databases();
+        let needs_run = refused.has(request.database()) || request.noloop_client().is_some();
+        Self {
+            request,
+            route,
+            refused,
+            is_retry: false,
+            choice,
+            may_put_blindly: !needs_run && node.allows_blind_puts(slot),
+            servers: if may_run_long { servers.cloned() } else { None },
+            event_classes: node.event_classes(),
+            fixed_time: None,
+            locked_at: None,
+            text_end: 0,
+            is_silent: false,
+            blocked_client: None,
+        }
+    }
+
+    /// Returns a copy that has its own arguments, and has not been tried.
+    fn to_owned(&self) -> Job<'static> {
+        let Self { route, choice, may_put_blindly, text_end, is_silent, .. } = *self;
+        Job {
+            request: self.request.to_owned(),
+            route,
+            is_retry: false,
+            choice,
+            may_put_blindly,
+            servers: self.servers.clone(),
+            event_classes: self.event_classes,
+            refused: self.refused,
+            fixed_time: None,
+            locked_at: None,
+            text_end,
+            is_silent,
+            blocked_client: self.blocked_client.clone(),
+        }
+    }
+
+    /// Returns the time of a run that begins at `now_us`. What it shows is later than `shown_us`.
+    fn take_time(&self, now_us: u64, shown_us: impl FnOnce() -> u64) -> RunTime {
+        let count = self.request.shown_time_count();
+        if count > 0 {
+            run_time::pass(shown_us());
+        }
+        run_time::take(now_us, count)
+    }
+
+    /// Returns whether it needs a transaction, and could also be executed key by key.
+    pub(crate) fn may_split(&self) -> bool {
+        self.choice.fallback == Way::Batch && self.request.split().is_some()
+    }
+
+    /// Appends the reply to a read, if this server has a permit and the value has at most `len_max`
+    /// bytes. Returns whether it has. Of a string in pages it reads what needs no claim of memory.
+    pub(crate) fn read_by_permit(
+        &self,
+        node: &Node,
+        read: KeyRead<'_>,
+        len_max: usize,
+        buf: &mut Vec<u8>,
+        out: &mut Vec<u8>,
+    ) -> bool {
+        // The index alone knows whether a key exists.
+        if self.request.is_blind() {
+            let Some(has_value) = node.contains_by_permit(read) else { return false };
+            let current = if has_value { Some(PresentValue::UNSEEN) } else { None };
+            self.request.read(current, out);
+            return true;
+        }
+
+        // Read the record, and reply from it unless it is the head of a paged value.
+        let extent =
+            if self.request.needs_only_outline() { Extent::Outline } else { Extent::Whole };
+        let mut paged_len = None;
+        let answer = |found: Option<Found<'_>>| {
+            let current =
+                |Found { value, expires_at_ms, .. }| PresentValue { value, expires_at_ms };
+            if !self.request.read(found.map(current), out) {
+                paged_len = found.map(|head| self.request.paged_read_len(head.value));
+            }
+        };
+        let is_permitted =
+            self.reading(|| node.read_extent_by_permit(read, extent, buf, len_max, answer));
+
+        // A short reply from a paged value is put together here too.
+        match paged_len {
+            None => is_permitted,
+            Some(len) => len < LARGE_REPLY_LEN && self.read_pages(node, buf, out),
+        }
+    }
+
+    /// Returns a reply with the hits and misses of its run. An older server would not take them off.
+    #[inline]
+    fn with_tally(&self, mut reply: Vec<u8>, tally: Tally) -> Vec<u8> {
+        if self.request.call().has_newer_commands() {
+            tally.put_before(&mut reply);
+        } else {
+            tally.count();
+        }
+        reply
+    }
+
+    /// Calls `read`, whose reads count as uses of their keys if those of the request do (R94).
+    #[inline]
+    fn reading<T>(&self, read: impl FnOnce() -> T) -> T {
+        bitcask::counting_uses(self.request.is_use(), read)
+    }
+
+    /// Appends the reply to a read of a string in pages, if this server may answer it now.
+    #[cold]
+    fn read_pages(&self, node: &Node, buf: &mut Vec<u8>, out: &mut Vec<u8>) -> bool {
+        let Ok(reply) = node.run_as_read(self, Attempt::default(), buf) else { return false };
+        out.extend_from_slice(without_tally(&reply));
+        true
+    }
+}
+
+impl LocalRequest for Job<'_> {
+    fn route(&self) -> Route {
+        self.route
+    }
+
+    fn key(&self) -> &[u8] {
+        self.request.key()
+    }
+
+    fn plan(&self) -> Plan {
+        let is_blind = self.request.is_blind() || self.request.as_put().is_some();
+        let outline_keys = if is_blind { Vec::new() } else { self.request.outline_keys() };
+        Plan {
+            keys: self.request.valid_keys().map(Into::into).collect(),
+            is_blind,
+            outline_keys: outline_keys.into_iter().map(Into::into).collect(),
+            is_write: self.request.is_write(),
+            ..Plan::default()
+        }
+    }
+
+    fn visit_read_keys(&self, visit: &mut dyn FnMut(&[u8])) {
+        if self.request.is_blind() {
+            return;
+        }
+        if self.request.is_simple() {
+            visit(self.request.key());
+        } else {
+            self.request.visit_keys(visit);
+        }
+    }
+
+    fn is_plain_command(&self) -> bool {
+        self.request.is_plain_command()
+    }
+
+    fn needs_only_outline(&self) -> bool {
+        self.request.needs_only_outline()
+    }
+
+    fn outline_keys(&self) -> Vec<&[u8]> {
+        self.request.outline_keys()
+    }
+
+    fn paged_read_len(&self, value: &[u8]) -> usize {
+        self.request.paged_read_len(value)
+    }
+
+    fn task(&self, attempt: Attempt) -> Task<'_> {
+        let key = self.key();
+        let Attempt { request, is_retry, .. } = attempt;
+        match self.request.as_put() {
+            Some((value, expires_at_ms)) if self.may_put_blindly => {
+                match expires_at_ms.and_then(|_| self.request.as_timed_put()) {
+                    Some((_, ttl_ms)) => attempt.timed_put(key, value, ttl_ms),
+                    None => attempt.put(key, value, expires_at_ms),
+                }
+            }
+            _ => Task::Run { key, program: self, request, is_retry },
+        }
+    }
+
+    fn read(&self, node: &Node) -> Option<Vec<u8>> {
+        // The node has prefetched the key, and checked the length of its value.
+        let begun_at = node.begin_reads(std::iter::empty());
+        let read = KeyRead { slot: self.route.slot, key: self.key(), begun_at };
+        let mut reply = Vec::new();
+        let (is_answered, tally) =
+            Tally::of(|| self.read_by_permit(node, read, usize::MAX, &mut Vec::new(), &mut reply));
+        if is_answered { Some(self.with_tally(reply, tally)) } else { None }
+    }
+
+    fn with_read<T>(&self, run: impl FnOnce(&dyn Compute) -> T) -> Option<T> {
+        if self.choice.way == Way::Read { self.request.run_at_once(|| run(self)) } else { None }
+    }
+}
+
+impl RoutedRequest for Job<'_> {
+    fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>) {
+        let mut args = Vec::with_capacity(self.request.call().args.len());
+        self.request.to_forwarded(attempt.is_update, &mut args);
+        write_request(self.request.call().protocol(), attempt, &args, out);
+    }
+
+    fn understand(&self, outcome: OperationOutcome) -> router::TryOutcome {
+        read_outcome(outcome, self.route.access)
+    }
+
+    fn set_time(&mut self, now_ms: u64) {
+        self.request.set_time(now_ms);
+    }
+}
+
+impl BatchRequest for Job<'_> {
+    /// A long `MGET` goes key by key instead, which needs little memory.
+    fn batch_budget(&self) -> Budget {
+        Budget { has_read_limit: self.may_split(), memory_len: request_len_max(), ..*budget() }
+    }
+
+    fn fix_time(&mut self, time: BatchTime) {
+        self.fixed_time = Some(self.take_time(time.now_us, || time.shown_us));
+        self.locked_at = Some(Instant::now());
+    }
+
+    fn run_in_batch(&self, scripts: &ScriptSettings, records: &mut dyn Records) -> Vec<u8> {
+        let ScriptSettings { seed, long_limit, is_long, ref on_long } = *scripts;
+        let run = || self.run(self.route.slot, self.key(), records);
+        if is_long {
+            self.request.run_apart(Some(long_limit), seed, run)
+        } else {
+            self.request.run_until_long(long_limit, seed, Rc::clone(on_long), run)
+        }
+    }
+
+    fn suspend_run<T>(wait: impl FnOnce() -> T) -> T {
+        redis::suspend_scripts(wait)
+    }
+
+    fn grouping(&self) -> Grouping {
+        let request = &self.request;
+        let may_join = self.choice.may_share
+            && request.byte_len() < LARGE_REPLY_LEN
+            && (request.arg_count() <= KEY_COUNT_MAX
+                || request.keys().nth(KEY_COUNT_MAX).is_none());
+        match may_join {
+            true if request.is_edit() => Grouping::Edit,
+            true => Grouping::Allowed,
+            false => Grouping::Never,
+        }
+    }
+
+    fn group_budget(&self) -> Budget {
+        *budget()
+    }
+
+    fn visit_planned_keys<'s>(&'s self, mut visit: impl FnMut(&'s [u8])) {
+        self.request.visit_keys(|key| {
+            if self.request.is_valid_key(key) {
+                visit(key);
+            }
+        });
+    }
+
+    fn to_member(&self) -> Box<dyn BatchMember + Send> {
+        Box::new(GroupedJob { job: self.to_owned(), seed: fastrand::u64(..) })
+    }
+}
+
+impl Program for Job<'_> {
+    fn to_update(&self, is_retry: bool) -> Update {
+        Update(Arc::new(Job { is_retry, ..self.to_owned() }))
+    }
+}
+
+impl Compute for Job<'_> {
+    fn byte_len(&self) -> usize {
+        self.request.byte_len()
+    }
+
+    fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        let is_short = self.route.access == Access::Write && !self.may_run_long();
+        let mut reply =
+            Vec::with_capacity(if is_short { SHORT_REPLY_LEN } else { ELEMENT_REPLY_LEN });
+        // Fix the time of the run.
+        let present = || self.take_time(wall_clock::now_us(), || records.shown_us());
+        let time = self.fixed_time.unwrap_or_else(present);
+        if self.may_run_long()
+            && let count @ 1.. = self.request.shown_time_count()
+        {
+            records.note_shown_time(time.shown_us + count as u64 - 1);
+        }
+        // In a batch, the votes find the values that have expired during the run.
+        let must_check_expiry = self.fixed_time.is_none() && !self.request.is_simple();
+        let noloop_client = self.request.noloop_client().map_or(String::new(), |id| id.to_string());
+        let settings = RunSettings {
+            time,
+            expiry_clock: if must_check_expiry { Some(wall_clock::now_ms) } else { None },
+            deletable_until_ms: wall_clock::merge_ms,
+            event_classes: self.event_classes,
+            refused: self.refused,
+            noloop_client: noloop_client.as_bytes(),
+            servers: self.servers.as_deref(),
+            locked_at: self.locked_at,
+        };
+        let (notices, tally) =
+            Tally::of(|| self.reading(|| self.request.run_on(records, &settings, &mut reply)));
+        // Its messages and hints travel with the reply, because the client's server sends them.
+        self.with_tally(notices.around(reply), tally)
+    }
+
+    fn budget(&self) -> &Budget {
+        let is_string_read = self.route.access != Access::Write && !self.may_run_long();
+        if is_string_read { &STRING_READ } else { budget() }
+    }
+
+    fn may_run_long(&self) -> bool {
+        self.route.may_run_long
+    }
+
+    fn is_retry(&self) -> bool {
+        self.is_retry
+    }
+
+    fn reply_until_ms(&self) -> Option<u64> {
+        if self.request.repeated_reply().is_some() {
+            // The reply follows from the command, so it need not be kept.
+            return None;
+        }
+        Some(self.request.now_ms() + REPLY_KEPT_MS)
+    }
+
+    fn code_of(&self, reply: &[u8]) -> Option<i64> {
+        let reply = Notices::without_hints(Tally::split_off(reply).1);
+        resp::parse_integer(reply.strip_prefix(b":")?.strip_suffix(b"\r\n")?)
+    }
+
+    fn reply_of(&self, code: i64) -> Vec<u8> {
+        format!(":{code}\r\n").into_bytes()
+    }
+}
+
+/// A copy of a request, for the thread that leads its [group](cluster::execution::batch).
+#[derive(Debug)]
+struct GroupedJob {
+    job: Job<'static>,
+    /// All runs of the request draw the same random numbers (R60).
+    seed: u64,
+}
+
+impl BatchMember for GroupedJob {
+    fn byte_len(&self) -> usize {
+        self.job.byte_len()
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.job.blocked_client.as_ref().is_some_and(|EndWatch(has_ended)| has_ended())
+    }
+
+    fn fix_time(&mut self, time: BatchTime) {
+        self.job.fix_time(time);
+    }
+
+    fn run(&self, records: &mut dyn Records) -> Vec<u8> {
+        let job = &self.job;
+        job.request.run_apart(None, self.seed, || job.run(job.route.slot, job.key(), records))
+    }
+}

@@ -1,0 +1,27 @@
+//! Tells Redis's commands what the cluster's format level allows (R48).
+
+use cluster::{Feature, Map};
+use node::{Node, wall_clock};
+use redis::CallContext;
+
+/// Sets the features of `cx` by the map.
+pub(crate) fn set_level(cx: &mut CallContext, map: &Map) {
+    cx.has_collections = map.has_collections();
+    cx.has_large_requests = map.allows(Feature::LargeRequests);
+    cx.has_redis_74_commands = map.allows(Feature::Redis74Commands);
+    cx.has_peer_questions = map.allows(Feature::PeerQuestions);
+    cx.has_paged_strings = map.allows(Feature::PagedStrings);
+    cx.has_list_buffers = map.allows(Feature::ListBuffers);
+    cx.has_newer_commands = map.allows(Feature::NewerCommands);
+    cx.has_redis_74_replies = map.allows(Feature::Redis74Replies);
+    if cx.has_redis_74_replies {
+        cx.allow_longer_keys();
+    }
+}
+
+/// Returns the context for a request that arrives now and belongs to no client of this server.
+pub(crate) fn present_context(mut cx: CallContext, node: &Node) -> CallContext {
+    cx.now_ms = wall_clock::now_ms();
+    set_level(&mut cx, &node.map());
+    cx
+}

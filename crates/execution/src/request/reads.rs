@@ -1,0 +1,64 @@
+//! Executes reads for the server's own use, beside the requests of any connection.
+
+use std::sync::Arc;
+
+use cluster::{Refusal, Reply};
+use node::front_end::AnyWay;
+use node::{BATCH_COUNT_MAX, Client, Node, Pipeline};
+use redis::Request;
+
+use super::job::Job;
+use super::level::present_context;
+use crate::context::server_context::ServerContext;
+use crate::wire::errors::{CHANGING, refusal_text};
+
+/// The replies to reads, in their order.
+struct Collected(Vec<redis::Outcome<Vec<u8>>>);
+
+impl<R> Client<R> for Collected {
+    fn reply(&mut self, _: &R, reply: Reply, _: bool) {
+        self.0.push(match reply {
+            Reply::Updated { reply, .. } => match reply.strip_prefix(b"-") {
+                Some(text) => Err(String::from_utf8_lossy(text).trim_end().to_owned().into()),
+                None => Ok(redis::Tally::split_off(&reply).1.to_vec()),
+            },
+            Reply::Refused(Refusal::Broken) => Err(refusal_text(Refusal::Broken).into()),
+            _ => Err(CHANGING.into()),
+        });
+    }
+
+    fn hold(&mut self, _: u64) {}
+
+    fn claim(&mut self, _: usize) -> bool {
+        true
+    }
+}
+
+/// Returns the present value of a key, for this server's own use.
+pub(crate) fn peek(
+    context: &ServerContext,
+    node: &Arc<Node>,
+    database: u8,
+    key: &[u8],
+) -> redis::Outcome<Option<Vec<u8>>> {
+    let cx = present_context(context.call_context, node);
+    // It only selects links and counters, so clients may have the same.
+    let connection_number = 0;
+    let reads = &mut [Job::new(node, None, Request::peek(database, key, cx))];
+    redis::peeked_value(&read_apart(node, connection_number, reads).pop().ok_or(CHANGING)??)
+}
+
+/// Executes reads whose short replies no client gets, and returns these in their order.
+pub(crate) fn read_apart(
+    node: &Arc<Node>,
+    connection_number: u64,
+    reads: &mut [impl AnyWay],
+) -> Vec<redis::Outcome<Vec<u8>>> {
+    let mut answers = Collected(Vec::new());
+    // A new pipeline has its own time limit: the client's commands go on if a script cannot be spread.
+    let mut pipeline = Pipeline::new(node, connection_number);
+    for round in reads.chunks_mut(BATCH_COUNT_MAX) {
+        pipeline.run(round, &mut answers);
+    }
+    answers.0
+}

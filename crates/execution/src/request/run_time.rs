@@ -1,0 +1,60 @@
+//! Gives runs their times. What `TIME` shows rises strictly at a server, because scripts make
+//! unique names of it. Expiry follows the clock, also when that is set back.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use node::wall_clock;
+use redis::RunTime;
+
+/// `TIME` waits for a clock that is set back by up to a minute. It follows a larger correction, or
+/// a clock that was hours ahead would leave it standing for hours.
+const SETBACK_US_MAX: u64 = 60_000_000;
+
+/// The first microsecond that no run has had.
+static UNUSED_US: AtomicU64 = AtomicU64::new(0);
+
+/// Returns the time of a run that begins at `now_us`, and reserves `count` microseconds for it.
+pub(crate) fn take(now_us: u64, count: usize) -> RunTime {
+    let mut shown_us = now_us;
+    if count > 0 {
+        _ = UNUSED_US.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |unused_us| {
+            shown_us = first_us(unused_us, now_us, wall_clock::now_us);
+            Some(shown_us.saturating_add(count as u64))
+        });
+    }
+    RunTime { now_ms: now_us / 1000, shown_us }
+}
+
+/// Makes later runs show a later time than one that another server has shown (R89).
+pub(crate) fn pass(shown_us: u64) {
+    if shown_us > 0 {
+        UNUSED_US.fetch_max(shown_us.saturating_add(1), Ordering::Relaxed);
+    }
+}
+
+/// Returns a run's first microsecond. `clock` tells a correction from a thread that was paused.
+fn first_us(unused_us: u64, now_us: u64, clock: impl FnOnce() -> u64) -> u64 {
+    if now_us >= unused_us || unused_us.saturating_sub(clock()) > SETBACK_US_MAX {
+        now_us
+    } else {
+        unused_us
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_goes_back_only_with_a_clock_that_is_set_back_by_over_a_minute() {
+        let unused_us = SETBACK_US_MAX + 1;
+        for (now_us, clock_us, expected_us) in [
+            (unused_us + 1, unused_us + 1, unused_us + 1),
+            (1, 1, unused_us),
+            (0, 0, 0),
+            (0, unused_us, unused_us),
+        ] {
+            assert_eq!(first_us(unused_us, now_us, || clock_us), expected_us, "{now_us}");
+        }
+    }
+}

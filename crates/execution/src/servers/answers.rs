@@ -1,0 +1,90 @@
+//! This server's answers to the [questions](super::questions) of other servers.
+//!
+//! | question | answer |
+//! |---|---|
+//! | `scan <cursor> <count> [database]` | an array: the next cursor, and keys |
+//! | `dbsize [database]` | how many keys the server is the primary of |
+//! | `slotsizes [database]` | from format level 6 on: the [counts](super::exact_count) of single slots |
+//! | `emptyslots [database]` | from format level 6 on: the slots that a [scan](super::scans) may skip |
+//! | `script\|load <source>` | `OK` |
+//!
+//! Database 0 is not named, so that older servers understand the question.
+
+use cluster::txn::Wire as _;
+use cluster::{SlotId, SlotSet};
+use node::{Listed, Node};
+use resp::{Arg, Protocol, Writer, parse_integer};
+
+use crate::context::server_context::ServerContext;
+
+/// The answer to `slotsizes`: the counted slots, and the counts of those that may have keys.
+pub(super) type SlotCounts = (SlotSet, Vec<(SlotId, u64)>);
+
+/// This server's answer to a question.
+pub(crate) enum PeerAnswer {
+    Given(Vec<u8>),
+    /// It is not the slot's primary, or may not read it now.
+    NotReady,
+}
+
+/// Returns this server's answer, if the words are a question.
+pub(crate) fn answer_question(
+    context: &ServerContext,
+    node: &Node,
+    words: &[Arg<'_>],
+) -> Option<PeerAnswer> {
+    let mut answer = Vec::new();
+    let mut out = Writer::new(&mut answer, Protocol::Resp2);
+    match (&**words.first()?, words) {
+        // Older servers need one sum, so all slots of this primary must be counted.
+        (b"dbsize", [_, rest @ ..]) => {
+            let mut uncounted = node.map().slots_led_by(node.identity().0);
+            let counts = node.slot_key_counts(database_in(rest)?);
+            uncounted.remove_all(&counts.slots);
+            if uncounted.count() > 0 {
+                return Some(PeerAnswer::NotReady);
+            }
+            let sum: usize = counts.found.iter().map(|(_, count)| count).sum();
+            out.integer(sum.try_into().ok()?);
+        }
+        (b"slotsizes", [_, rest @ ..]) => {
+            out.bulk(encode_counts(node.slot_key_counts(database_in(rest)?)));
+        }
+        (b"emptyslots", [_, rest @ ..]) => {
+            out.bulk(node.empty_slots(database_in(rest)?).to_bytes())
+        }
+        (b"script|load", [_, source]) => {
+            context.redis.load_script(source);
+            out.simple("OK");
+        }
+        // The cursor of the next page comes first.
+        (b"scan", [_, cursor, count, rest @ ..]) => {
+            let cursor = number(cursor)?;
+            let count = number(count)?;
+            let Some((keys, next)) = node.key_page(database_in(rest)?, cursor, count) else {
+                return Some(PeerAnswer::NotReady);
+            };
+            out.array(keys.len() + 1);
+            out.bulk(next.to_string());
+            for key in &keys {
+                out.bulk(key);
+            }
+        }
+        _ => return None,
+    }
+    Some(PeerAnswer::Given(answer))
+}
+
+fn database_in(rest: &[Arg<'_>]) -> Option<u8> {
+    rest.first().map_or(Some(0), |word| number(word))
+}
+
+pub(super) fn number<T: TryFrom<i64>>(text: &[u8]) -> Option<T> {
+    parse_integer(text)?.try_into().ok()
+}
+
+fn encode_counts(Listed { slots, found }: Listed<usize>) -> Vec<u8> {
+    let counts: SlotCounts =
+        (slots, found.into_iter().map(|(slot, count)| (slot, count as u64)).collect());
+    counts.to_bytes()
+}

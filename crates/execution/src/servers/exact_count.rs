@@ -1,0 +1,52 @@
+//! Counts the keys of the whole cluster for `DBSIZE` and the flushes (R77).
+//!
+//! While slots change their primaries, no set of servers has each slot exactly once. So primaries
+//! answer slot by slot, and are asked until each slot has a count. An answer is one string, with
+//! the set of the counted slots, and the counts of those that may have keys.
+
+use std::time::Instant;
+
+use cluster::router::Router;
+use cluster::{Epoch, Feature};
+
+use super::answers::SlotCounts;
+use super::compat::counts_by_server::count_by_server;
+use super::handle::ServerHandle;
+use super::questions::{about, ask, read_binary};
+use crate::wire::errors::CHANGING;
+
+/// Returns how many keys a database has.
+pub(crate) fn count(server: &ServerHandle, database: u8) -> redis::Outcome<usize> {
+    let node = &server.node;
+    if node.cluster().is_some() && node.map().allows(Feature::CountsBySlot) {
+        count_by_slot(server, database)
+    } else {
+        count_by_server(server, database)
+    }
+}
+
+fn count_by_slot(server: &ServerHandle, database: u8) -> redis::Outcome<usize> {
+    let node = &server.node;
+    let map = node.map();
+    // A slot that never had an epoch was never written (R17).
+    let mut uncounted = map.slots_like(|slot| map.slot(slot).epoch > Epoch(0));
+    let mut sum = 0;
+    let mut retrying_since = None;
+    loop {
+        let primaries = node.map().primaries_of(&uncounted);
+        let words = about(database, b"slotsizes", &[]);
+        for answer in ask(server, primaries.into_values(), &words) {
+            let (slots, counts): SlotCounts = read_binary(&answer?)?;
+            let new = counts.into_iter().filter(|(slot, _)| uncounted.contains(*slot));
+            sum = new.map(|(_, count)| count).fold(sum, u64::saturating_add);
+            uncounted.remove_all(&slots);
+        }
+        if uncounted.count() == 0 {
+            return Ok(sum.try_into().unwrap_or(usize::MAX));
+        }
+        if retrying_since.get_or_insert_with(Instant::now).elapsed() >= Router::RETRY_MAX {
+            return Err(CHANGING.into());
+        }
+        std::thread::sleep(Router::RETRY_PAUSE);
+    }
+}

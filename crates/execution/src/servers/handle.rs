@@ -1,0 +1,56 @@
+//! A connection's handle to its server.
+
+use std::sync::Arc;
+
+use node::Node;
+use redis::{Exchange, Request};
+
+use crate::context::server_context::ServerContext;
+
+/// The node and the subscribers, as one connection sees them. Its scripts use them on any thread
+/// (R88).
+#[derive(Debug)]
+pub(crate) struct ServerHandle {
+    pub(crate) context: Arc<ServerContext>,
+    pub(crate) node: Arc<Node>,
+    /// Selects the connection's counters and links.
+    pub(crate) number: u64,
+    pub(crate) exchange: Exchange,
+}
+
+impl ServerHandle {
+    pub(crate) fn new(context: &Arc<ServerContext>, node: &Arc<Node>, number: u64) -> Self {
+        let exchange = exchange_of(context, node);
+        Self { context: Arc::clone(context), node: Arc::clone(node), number, exchange }
+    }
+
+    /// Tells this server's caching clients of a write, before its client gets the reply (R95).
+    /// Returns what must follow that reply.
+    #[inline]
+    pub(crate) fn invalidate_written(&self, request: &Request<'_>) -> Vec<u8> {
+        let redis = &self.context.redis;
+        if !redis.has_tracking_clients() {
+            return Vec::new();
+        }
+        redis.invalidate_written(request, &|name| self.node.version_by_permit(name))
+    }
+}
+
+/// Returns a way to the subscribers of all servers.
+pub fn exchange_of(context: &ServerContext, node: &Arc<Node>) -> Exchange {
+    Exchange::new(&context.redis, Peers(Arc::clone(node)))
+}
+
+/// The other servers of a node.
+#[derive(Debug)]
+struct Peers(Arc<Node>);
+
+impl redis::Peers for Peers {
+    fn broadcast(&self, words: &[&[u8]], have_messages: bool) -> Vec<Vec<u8>> {
+        self.0.broadcast(words, have_messages)
+    }
+
+    fn hint(&self, name: &[u8]) {
+        self.0.hint(name);
+    }
+}

@@ -1,0 +1,173 @@
+//! Implements what Redis's commands need from the servers: [`Servers`], [`Status`] and [`Caches`].
+
+use cluster::feed::Classes;
+use cluster::{Feature, ServerId};
+use names::token_of;
+use node::request_counts::Kind;
+use redis::cache::HotKey;
+use redis::host::{Caches, HostPort, MemoryUsage, Servers, Status};
+use redis::{Exchange, Facts, Failure, KeyPage, Member, Request};
+
+use super::handle::ServerHandle;
+use super::{exact_count, key_counts, questions, scans};
+use crate::cache;
+use crate::context::process_usage::{peak_resident_len, processor_times, resident_len};
+use crate::context::server_context::ServerContext;
+use crate::request::job::Job;
+use crate::request::reads::read_apart;
+use crate::wire::errors::error;
+
+const _: () = assert!(node::CURSOR_END == redis::CURSOR_END);
+
+impl Servers for ServerHandle {
+    fn status(&self) -> &dyn Status {
+        self
+    }
+
+    fn caches(&self) -> &dyn Caches {
+        self
+    }
+
+    fn is_cluster(&self) -> bool {
+        self.node.cluster().is_some()
+    }
+
+    fn exchange(&self) -> &Exchange {
+        &self.exchange
+    }
+
+    fn slot_of(&self, key: &[u8]) -> u16 {
+        self.node.slot_of(token_of(key)).index()
+    }
+
+    fn keys_from(&self, database: u8, cursor: u64, count: usize) -> redis::Outcome<KeyPage> {
+        scans::page(self, database, cursor, count)
+    }
+
+    fn key_count(&self, database: u8) -> redis::Outcome<usize> {
+        exact_count::count(self, database)
+    }
+
+    fn clearable_slot_count(&self, database: u8) -> Option<u16> {
+        let map = self.node.map();
+        let is_known = database == 0 || map.allows(Feature::DatabaseClearings);
+        if is_known && map.has_transactions() { Some(map.slot_count()) } else { None }
+    }
+
+    fn read(&self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>> {
+        let job_of = |request| Job::new(&self.node, None, request);
+        let mut reads: Vec<_> = requests.into_iter().map(job_of).collect();
+        let replies = read_apart(&self.node, self.number, &mut reads).into_iter();
+        replies.map(|reply| reply.unwrap_or_else(|Failure(text)| error(&text))).collect()
+    }
+
+    fn spread_script(&self, source: &[u8]) {
+        let slots = self.node.live_primaries().into_values();
+        questions::ask(self, slots, &[b"script|load"[..].into(), source.into()]);
+    }
+}
+
+impl Status for ServerHandle {
+    fn facts(&self) -> Facts {
+        let ServerContext { facts, counts, .. } = &*self.context;
+        let (id, run_id) = self.node.identity();
+        Facts {
+            id: id.0,
+            run_id,
+            is_cluster: self.is_cluster(),
+            port: facts.address.port(),
+            uptime_s: facts.started_at.elapsed().as_secs(),
+            connection_count_max: facts.connection_count_max,
+            refused_count: facts.connections.read().refused,
+            request_count: Kind::ALL.iter().map(|(kind, _)| counts.total(*kind)).sum(),
+        }
+    }
+
+    fn memory(&self) -> MemoryUsage {
+        MemoryUsage {
+            len: resident_len().unwrap_or_default(),
+            peak_len: peak_resident_len().unwrap_or_default(),
+            len_max: self.context.memory.read().limit_len,
+            system_len: self.context.facts.machine_memory_len,
+        }
+    }
+
+    fn processor_times(&self) -> Option<redis::ProcessorTimes> {
+        processor_times()
+    }
+
+    fn is_disk_writable(&self) -> bool {
+        let store = &self.context.store;
+        !store.is_full() && store.poison_cause().is_none()
+    }
+
+    fn is_syncing_each_write(&self) -> bool {
+        self.context.facts.sync == bitcask::SyncPolicy::Always
+    }
+
+    fn recent_key_counts(&self) -> Vec<bitcask::KeyCounts> {
+        key_counts::recent(&self.context, &self.node)
+    }
+
+    fn peer_count(&self) -> usize {
+        self.node.map().servers().len().saturating_sub(1)
+    }
+
+    fn members(&self) -> Vec<Member> {
+        let map = self.node.map();
+        let member = |id: ServerId| {
+            Some(Member { id: id.0, address: map.servers().get(&id)?.address.parse().ok()? })
+        };
+        self.node.live_primaries().into_keys().filter_map(member).collect()
+    }
+
+    fn name_of(&self, member: &Member) -> Option<HostPort> {
+        let map = self.node.map();
+        let id = ServerId(member.id);
+        // A standalone server's map has no names.
+        let is_own = id == self.node.identity().0;
+        let names = if is_own { &self.context.facts.names } else { &map.servers().get(&id)?.names };
+        let endpoint = names.for_redis.as_ref().or(names.own.as_ref())?;
+        Some(HostPort { host: endpoint.host.clone(), port: endpoint.port })
+    }
+
+    fn unavailable_slots(&self) -> (usize, usize) {
+        (self.node.unavailable_count(), self.node.map().slot_count().into())
+    }
+
+    fn other_copy_count(&self) -> usize {
+        self.node.other_copy_count()
+    }
+}
+
+impl Caches for ServerHandle {
+    fn coldness(&self, name: &[u8]) -> Option<u32> {
+        cache::questions::coldness(&self.context, &self.node, name)
+    }
+
+    fn hot_keys(&self) -> Vec<HotKey> {
+        cache::questions::hot_keys(&self.context, &self.node)
+    }
+
+    fn wake_evictors(&self) {
+        cache::questions::wake_all(&self.context, &self.node);
+    }
+
+    fn begin_tracking(&self) -> redis::Outcome<()> {
+        let is_on = true;
+        self.node.switch_tracking(is_on).map_err(|error| format!("ERR {error}").into())
+    }
+
+    fn known_version(&self, name: &[u8]) -> Option<u64> {
+        self.node.version_by_permit(name)
+    }
+
+    fn has_event_letter(&self, letter: u8) -> bool {
+        self.node.notification_setting().letters.has(letter)
+    }
+
+    fn set_event_letters(&self, letters: &[u8]) -> redis::Outcome<()> {
+        let changed = self.node.change_notifications(Classes::of(letters.iter().copied()));
+        changed.map_err(|error| format!("ERR {error}").into())
+    }
+}

@@ -1,0 +1,82 @@
+//! Counts the keys of the whole cluster for `INFO keyspace`, without waiting for another server.
+//!
+//! A server that has a copy of every slot counts these. Any other adds the reports of the other
+//! primaries to its own count. So nothing is reported while all servers have all slots.
+
+use std::time::{Duration, Instant};
+
+use bitcask::KeyCounts;
+use cluster::{Feature, Map, ServerId};
+use names::DATABASE_COUNT;
+use node::Node;
+use redis::Exchange;
+use rustix::time::{ClockId, clock_gettime};
+
+use crate::context::server_context::ServerContext;
+
+/// The shortest and the longest pause between two reports.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+
+/// A count reads all keys of a slot in which some have expired. The pause is this many times as
+/// long, so reports take half a percent of one processor.
+const PAUSE_FACTOR: u32 = 200;
+
+/// Returns whether a server has a copy of every slot.
+fn has_all_slots(map: &Map, server: ServerId) -> bool {
+    map.replica_sets().iter().all(|set| map.slot(set.newest).is_member(server))
+}
+
+fn processor_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
+}
+
+fn primary_counts(node: &Node) -> Vec<KeyCounts> {
+    for_all_databases(node.own_key_counts_by_database())
+}
+
+fn for_all_databases(mut counts: Vec<KeyCounts>) -> Vec<KeyCounts> {
+    counts.resize(DATABASE_COUNT.into(), KeyCounts::default());
+    counts
+}
+
+/// Returns recent counts of all keys, by database.
+pub(crate) fn recent(context: &ServerContext, node: &Node) -> Vec<KeyCounts> {
+    if node.cluster().is_none() {
+        return for_all_databases(context.store.all_key_counts());
+    }
+    context.key_counts.get(Instant::now, || count_all(context, node))
+}
+
+fn count_all(context: &ServerContext, node: &Node) -> Vec<KeyCounts> {
+    let map = node.map();
+    if has_all_slots(&map, node.identity().0) {
+        return for_all_databases(context.store.all_key_counts());
+    }
+    let mut counts = primary_counts(node);
+    context.redis.add_reported_key_counts(&mut counts);
+    counts
+}
+
+/// Reports this primary's counts if any server needs them. Returns the pause until the next report.
+pub fn report_key_counts(context: &ServerContext, node: &Node, exchange: &Exchange) -> Duration {
+    let map = node.map();
+    if !map.allows(Feature::PeerQuestions)
+        || map.servers().keys().all(|id| has_all_slots(&map, *id))
+    {
+        context.redis.retain_key_counts(|_| false);
+        return PAUSE_MIN;
+    }
+    let (own, _) = node.identity();
+    let primaries = node.all_primaries();
+    context.redis.retain_key_counts(|id| primaries.contains_key(&ServerId(id)));
+    if !primaries.contains_key(&own) {
+        return PAUSE_MIN;
+    }
+    let begun_at = processor_time();
+    let counts = primary_counts(node);
+    let took = processor_time().saturating_sub(begun_at);
+    let pause = (took * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
+    exchange.report_key_counts(own.0, &counts);
+    pause
+}

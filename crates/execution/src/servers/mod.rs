@@ -1,0 +1,25 @@
+//! What commands such as `SCAN` and `INFO` ask of this server and of the others.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `handle` | a connection's handle to its server |
+//! | `host` | implements the traits that Redis's commands ask through |
+//! | `questions` | asks primaries |
+//! | `answers` | answers the questions of other servers |
+//! | `exact_count` | counts the keys of all servers |
+//! | `scans` | lists them |
+//! | `key_counts` | keeps `INFO keyspace` recent |
+//! | `compat/` | counts keys with older servers |
+//!
+//! **Owns** the form of these questions and answers.
+//!
+//! **May call** `request/` to execute reads, `cache/` for eviction, `wire/` and `context/`.
+
+pub(crate) mod answers;
+mod compat;
+mod exact_count;
+pub(crate) mod handle;
+mod host;
+pub(crate) mod key_counts;
+mod questions;
+mod scans;

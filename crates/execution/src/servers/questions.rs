@@ -1,0 +1,135 @@
+//! The questions that servers ask each other for commands such as `SCAN`. A question is routed like a
+//! read, to the primary of a slot.
+
+use cluster::execution::Way;
+use cluster::execution::batch::BatchTime;
+use cluster::router::{self, Access, Route};
+use cluster::txn::{Plan, Wire};
+use cluster::{Records, SlotId};
+use node::front_end::{BatchRequest, LocalRequest, RoutedRequest, ScriptSettings};
+use node::{Attempt, Node, OperationOutcome, Task};
+use redis::KeyPage;
+use resp::{Arg, Protocol, read_reply};
+
+use super::answers::{PeerAnswer, answer_question, number};
+use super::handle::ServerHandle;
+use crate::context::server_context::ServerContext;
+use crate::request::reads::read_apart;
+use crate::wire::link_requests::write_request;
+use crate::wire::reply_codes::read_outcome;
+
+const UNREADABLE: &str = "ERR another server's answer cannot be read";
+
+/// A question for the primary of a slot.
+struct Question<'a> {
+    context: &'a ServerContext,
+    slot: SlotId,
+    words: &'a [Arg<'a>],
+}
+
+/// Returns the words of a question about a database.
+pub(crate) fn about(database: u8, name: &'static [u8], numbers: &[u64]) -> Vec<Arg<'static>> {
+    let word_of = |number: u64| Arg::Owned(number.to_string().into_bytes());
+    let mut words = vec![name.into()];
+    words.extend(numbers.iter().copied().map(word_of));
+    if database > 0 {
+        words.push(word_of(database.into()));
+    }
+    words
+}
+
+impl LocalRequest for Question<'_> {
+    fn route(&self) -> Route {
+        let Self { slot, .. } = *self;
+        let way = Way::ShortWrite;
+        Route { slot, key: None, shape: 0, access: Access::Read, may_run_long: false, way }
+    }
+
+    fn key(&self) -> &[u8] {
+        b""
+    }
+
+    fn plan(&self) -> Plan {
+        Plan::default()
+    }
+
+    fn visit_read_keys(&self, _: &mut dyn FnMut(&[u8])) {}
+
+    fn task(&self, _: Attempt) -> Task<'_> {
+        unreachable!("reads without writes are no updates")
+    }
+
+    fn read(&self, node: &Node) -> Option<Vec<u8>> {
+        if !node.is_primary(node::engine_slot(self.slot)) {
+            return None;
+        }
+        match answer_question(self.context, node, self.words)? {
+            PeerAnswer::Given(answer) => Some(answer),
+            PeerAnswer::NotReady => None,
+        }
+    }
+}
+
+impl RoutedRequest for Question<'_> {
+    fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>) {
+        write_request(Protocol::Resp2, attempt, self.words, out);
+    }
+
+    fn understand(&self, outcome: OperationOutcome) -> router::TryOutcome {
+        read_outcome(outcome, Access::Read)
+    }
+
+    fn set_time(&mut self, _: u64) {}
+}
+
+impl BatchRequest for Question<'_> {
+    fn fix_time(&mut self, _: BatchTime) {}
+
+    fn run_in_batch(&self, _: &ScriptSettings, _: &mut dyn Records) -> Vec<u8> {
+        unreachable!("a question has no keys to lock")
+    }
+}
+
+/// Asks the primaries of these slots, all at once, and returns their answers in that order.
+pub(crate) fn ask(
+    server: &ServerHandle,
+    slots: impl IntoIterator<Item = SlotId>,
+    words: &[Arg<'_>],
+) -> Vec<redis::Outcome<Vec<u8>>> {
+    let question = |slot| Question { context: &server.context, slot, words };
+    read_apart(
+        &server.node,
+        server.number,
+        &mut slots.into_iter().map(question).collect::<Vec<_>>(),
+    )
+}
+
+/// Parses the answer to `scan`.
+pub(crate) fn read_key_page(answer: &[u8]) -> redis::Outcome<KeyPage> {
+    let Ok(Some((resp::Reply::Array(items), _))) = read_reply(answer) else {
+        return Err(UNREADABLE.into());
+    };
+    let [resp::Reply::Bulk(next), items @ ..] = &items[..] else {
+        return Err(UNREADABLE.into());
+    };
+    let mut keys = Vec::with_capacity(items.len());
+    for item in items {
+        let resp::Reply::Bulk(key) = item else { return Err(UNREADABLE.into()) };
+        keys.push(key.to_vec());
+    }
+    Ok(KeyPage { keys, next: number(next).ok_or(UNREADABLE)? })
+}
+
+/// Parses an answer that is one string in the servers' binary form.
+pub(crate) fn read_binary<T: Wire>(answer: &[u8]) -> redis::Outcome<T> {
+    let Ok(Some((resp::Reply::Bulk(bytes), _))) = read_reply(answer) else {
+        return Err(UNREADABLE.into());
+    };
+    Ok(T::from_bytes(bytes).ok_or(UNREADABLE)?)
+}
+
+/// Parses the answer to `dbsize`.
+pub(crate) fn read_key_count(answer: &[u8]) -> redis::Outcome<usize> {
+    let digits = answer.trim_ascii_end().strip_prefix(b":").ok_or(UNREADABLE)?;
+    Ok(number(digits).ok_or(UNREADABLE)?)
+}

@@ -1,0 +1,61 @@
+//! The node's replies in Redis's form.
+//!
+//! Clients repeat a command or its whole pipeline by themselves after `TRYAGAIN`, so that word says
+//! that nothing of the pipeline was done (R31). Everything else gets a plain `ERR`: an `INCR` that is
+//! repeated could count twice.
+
+use std::borrow::Cow;
+
+use cluster::Reply;
+use net::Replies;
+use node::failed_requests;
+pub(crate) use redis::run::refusal_text;
+use redis::{NOT_EXECUTED, RESULT_GONE, Request, Tally};
+
+/// The reply to a write whose outcome is unknown.
+pub(crate) const UNKNOWN: &str =
+    "ERR the command may or may not have been carried out, because servers or the disk failed";
+
+/// The reply to a command about all keys that some primary has not answered.
+pub(crate) const CHANGING: &str = "ERR the servers of some keys are changing";
+
+/// Returns the reply for the client, and counts it if it is a failure. `may_repeat` says that the
+/// client may send its pipeline again, as far as the router knows.
+pub(crate) fn final_reply<'r>(
+    request: &Request<'_>,
+    reply: &'r Reply,
+    may_repeat: bool,
+    replies: &Replies,
+) -> Cow<'r, [u8]> {
+    failed_requests::note(reply);
+    // What has not been read yet is a part of the pipeline too, and may be executed.
+    encode(request, reply, may_repeat && !replies.has_more_input())
+}
+
+fn encode<'r>(request: &Request<'_>, reply: &'r Reply, may_repeat: bool) -> Cow<'r, [u8]> {
+    match reply {
+        Reply::Updated { reply, .. } => {
+            let (tally, reply) = Tally::split_off(reply);
+            tally.count();
+            Cow::Borrowed(reply)
+        }
+        Reply::Stored(_) | Reply::Replaced(_) | Reply::Deleted => {
+            request.repeated_reply().map_or_else(|| error(RESULT_GONE).into(), Cow::Borrowed)
+        }
+        Reply::Unknown => error(UNKNOWN).into(),
+        Reply::Refused(refusal) => match refusal_text(*refusal).strip_prefix("TRYAGAIN ") {
+            Some(why) if !may_repeat => error(&format!("{NOT_EXECUTED}: {why}")).into(),
+            _ => error(refusal_text(*refusal)).into(),
+        },
+        Reply::Value(_) | Reply::Missing | Reply::ConditionFailed(_) | Reply::Answered { .. } => {
+            unreachable!("Redis's reads and conditions are updates: {reply:?}")
+        }
+    }
+}
+
+/// Returns an error as a reply.
+pub(crate) fn error(text: &str) -> Vec<u8> {
+    let mut reply = Vec::new();
+    resp::Writer::new(&mut reply, resp::Protocol::Resp2).error(text);
+    reply
+}

@@ -1,0 +1,112 @@
+//! A request on a link between servers: a tag, then the command's name and arguments.
+//!
+//! ```text
+//! @<RESP version>:<client>:<number>:<must be small>:<is not first>:<is retry>:<capabilities>
+//! ```
+//!
+//! Older versions send fewer fields, and ignore those that they do not know.
+
+use cluster::ForwardingCapabilities;
+use node::Attempt;
+use resp::{Arg, Protocol, Writer, push_decimal};
+
+/// More than the longest tag that this version writes.
+const TAG_LEN_MAX: usize = 64;
+
+/// What a server says about a request that it forwards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Tag {
+    /// The client's protocol.
+    pub(crate) protocol: Protocol,
+    /// Its `is_update` is not set: that follows from the command.
+    pub(crate) attempt: Attempt,
+    pub(crate) capabilities: ForwardingCapabilities,
+}
+
+/// Appends a request for another server.
+pub(crate) fn write_request(
+    protocol: Protocol,
+    attempt: Attempt,
+    args: &[Arg<'_>],
+    out: &mut Vec<u8>,
+) {
+    let tag = Tag { protocol, attempt, capabilities: ForwardingCapabilities::OWN };
+    let mut writer = Writer::new(out, Protocol::Resp2);
+    writer.array(args.len() + 1);
+    writer.bulk(tag.to_bytes());
+    for arg in args {
+        writer.bulk(arg);
+    }
+}
+
+impl Tag {
+    fn to_bytes(self) -> Vec<u8> {
+        let Self { protocol, attempt, capabilities } = self;
+        let (client, number) = attempt.request.unwrap_or_default();
+        let fields = [
+            client,
+            number,
+            u64::from(!attempt.may_be_large),
+            u64::from(!attempt.is_first),
+            u64::from(attempt.is_retry),
+            capabilities.to_bits(),
+        ];
+        let mut bytes = Vec::with_capacity(TAG_LEN_MAX);
+        bytes.extend_from_slice(if protocol == Protocol::Resp3 { b"@3" } else { b"@2" });
+        for field in fields {
+            bytes.push(b':');
+            push_decimal(&mut bytes, field);
+        }
+        bytes
+    }
+
+    /// Parses the first argument of a request.
+    pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
+        let text = str::from_utf8(bytes).ok()?.strip_prefix('@')?;
+        let mut fields = text.split(':');
+        let mut required = || fields.next()?.parse::<u64>().ok();
+        let protocol = if required()? == 3 { Protocol::Resp3 } else { Protocol::Resp2 };
+        let client = required()?;
+        let number = required()?;
+        let request = if client > 0 { Some((client, number)) } else { None };
+
+        let mut optional = || fields.next().unwrap_or("0").parse::<u64>().ok();
+        let may_be_large = optional()? == 0;
+        let is_first = optional()? == 0;
+        let is_retry = optional()? == 1;
+        let capabilities = ForwardingCapabilities::from_bits(optional()?);
+        let attempt = Attempt { is_update: false, request, is_retry, may_be_large, is_first };
+        Some(Self { protocol, attempt, capabilities })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_capabilities_follow_the_fields_that_released_versions_read() {
+        let attempt = Attempt { request: Some((7, 9)), is_first: true, ..Attempt::default() };
+        let tag =
+            Tag { protocol: Protocol::Resp3, attempt, capabilities: ForwardingCapabilities::OWN };
+        assert_eq!(tag.to_bytes(), b"@3:7:9:1:0:0:1");
+        assert_eq!(Tag::read(&tag.to_bytes()), Some(tag));
+    }
+
+    #[test]
+    fn tags_of_older_and_later_versions_are_read() {
+        for (text, has_codes) in [
+            ("@2:7:9", Some(false)),
+            ("@2:7:9:1:5", Some(false)),
+            ("@2:7:9:1:1:1", Some(false)),
+            ("@2:7:9:1:1:1:2", Some(false)),
+            ("@2:7:9:1:1:1:3:more", Some(true)),
+            ("@2:7:9:1:1:1:x", None),
+            ("@2:7", None),
+            ("get", None),
+        ] {
+            let tag = Tag::read(text.as_bytes());
+            assert_eq!(tag.map(|tag| tag.capabilities.has_refusal_codes), has_codes, "{text}");
+        }
+    }
+}

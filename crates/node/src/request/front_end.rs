@@ -1,0 +1,187 @@
+//! What a front end implements to have its requests executed anywhere in the cluster.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use cluster::execution::Budget;
+use cluster::execution::batch::{BatchMember, BatchTime};
+use cluster::router::{Grouping, Route};
+use cluster::txn::Plan;
+use cluster::{Compute, Records, Reply, Write, router};
+
+use crate::node::Node;
+use crate::request::operations::Task;
+use crate::request::outcomes::OperationOutcome;
+
+/// How a request is tried.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Attempt {
+    /// Whether it is executed in order with writes. Otherwise it is a read.
+    pub is_update: bool,
+    /// The client's id and number (R24).
+    pub request: Option<(u64, u64)>,
+    /// Whether an earlier try may have been executed, or may still be.
+    pub is_retry: bool,
+    /// Whether memory for large values is claimed.
+    pub may_be_large: bool,
+    /// Whether it is the first of those that a connection sends to this server together.
+    pub is_first: bool,
+}
+
+/// How the scripts of a batch of one run.
+pub struct ScriptSettings {
+    /// All runs of the request draw the same random numbers (R60).
+    pub seed: u64,
+    /// The processor time of a long script.
+    pub long_limit: Duration,
+    /// Whether the request has proved long before this run.
+    pub is_long: bool,
+    /// Says that it proves long during the run, so its locks must be prolonged (R61).
+    pub on_long: Rc<dyn Fn()>,
+}
+
+/// A request as this server's reads and short writes need it.
+pub trait LocalRequest {
+    /// Returns what the router must know of the request.
+    fn route(&self) -> Route;
+
+    /// Returns the first key, which is empty if there is none.
+    fn key(&self) -> &[u8];
+
+    /// Returns the declared keys, and what the request does with them.
+    fn plan(&self) -> Plan;
+
+    /// Gives each key whose value the request reads to `visit`.
+    fn visit_read_keys(&self, visit: &mut dyn FnMut(&[u8]));
+
+    /// Returns whether the request is one command for one key, and no script.
+    fn is_plain_command(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the request is a command that needs only the outline of its key's string.
+    fn needs_only_outline(&self) -> bool {
+        false
+    }
+
+    /// Returns the keys for which the outline of a long string will probably do, sorted.
+    fn outline_keys(&self) -> Vec<&[u8]> {
+        Vec::new()
+    }
+
+    /// Returns about how many bytes the request reads from pages, if its key has this value.
+    fn paged_read_len(&self, _value: &[u8]) -> usize {
+        0
+    }
+
+    /// Returns the request as an operation of the state machine.
+    fn task(&self, attempt: Attempt) -> Task<'_>;
+
+    /// Returns the reply to a read of one record, unless this server may not answer now.
+    fn read(&self, node: &Node) -> Option<Vec<u8>>;
+
+    /// Gives the request to `run`, if it may run as a read of several records now.
+    fn with_read<T>(&self, _run: impl FnOnce(&dyn Compute) -> T) -> Option<T> {
+        None
+    }
+}
+
+/// A request as its connection's router needs it.
+pub trait RoutedRequest {
+    /// Appends the request as another server expects it, in Redis's protocol.
+    fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>);
+
+    /// Returns what the outcome of a try means for the router.
+    fn understand(&self, outcome: OperationOutcome) -> router::TryOutcome;
+
+    /// Tells the request the time, because it has waited.
+    fn set_time(&mut self, now_ms: u64);
+}
+
+/// A request as a batch needs it. The defaults are those of a request that never joins a group.
+pub trait BatchRequest {
+    /// Returns the thresholds of a batch that has only this request.
+    fn batch_budget(&self) -> Budget {
+        Budget::USUAL
+    }
+
+    /// Fixes the time for the request's runs in a batch.
+    fn fix_time(&mut self, time: BatchTime);
+
+    /// Runs the request as the only one of its batch, and returns the reply.
+    fn run_in_batch(&self, scripts: &ScriptSettings, records: &mut dyn Records) -> Vec<u8>;
+
+    /// Calls `wait` in the middle of a run. Meanwhile this thread may run other requests.
+    fn suspend_run<T>(wait: impl FnOnce() -> T) -> T {
+        wait()
+    }
+
+    /// Returns whether the request may run in a group.
+    fn grouping(&self) -> Grouping {
+        Grouping::Never
+    }
+
+    /// Returns the thresholds of a group that the request leads.
+    fn group_budget(&self) -> Budget {
+        Budget::USUAL
+    }
+
+    /// Gives the keys of the request's plan to `visit`, without copying them.
+    fn visit_planned_keys<'s>(&'s self, _visit: impl FnMut(&'s [u8])) {
+        unreachable!("the request joins no group")
+    }
+
+    /// Returns a copy that another connection's thread can run.
+    fn to_member(&self) -> Box<dyn BatchMember + Send> {
+        unreachable!("the request joins no group")
+    }
+}
+
+/// A request that can take any way, at any server.
+pub trait AnyWay: LocalRequest + RoutedRequest + BatchRequest {}
+
+impl<R: LocalRequest + RoutedRequest + BatchRequest> AnyWay for R {}
+
+impl Attempt {
+    /// Returns how the router's try is made, at this position among those for the same server.
+    pub(super) fn of(tried: &router::Try, position: usize) -> Self {
+        let router::Try { is_update, request, is_retry, may_be_large, .. } = *tried;
+        Self { is_update, request, is_retry, may_be_large, is_first: position == 0 }
+    }
+
+    /// Returns the task of a put that does not depend on the present value.
+    #[must_use]
+    pub fn put<'a>(self, key: &'a [u8], value: &'a [u8], expires_at_ms: Option<u64>) -> Task<'a> {
+        Task::Put(Write { expires_at_ms, ..self.write(key, value) })
+    }
+
+    /// Returns the same with a time to live, which counts from when the value is stored.
+    #[must_use]
+    pub fn timed_put<'a>(self, key: &'a [u8], value: &'a [u8], ttl_ms: u64) -> Task<'a> {
+        Task::Timed { write: self.write(key, value), ttl_ms, is_blind: true }
+    }
+
+    fn write<'a>(self, key: &'a [u8], value: &'a [u8]) -> Write<'a> {
+        let request = self.request;
+        Write { key, value: Some(value), expires_at_ms: None, condition: None, request }
+    }
+}
+
+/// The front end of a connection.
+pub trait Client<R> {
+    /// Takes the reply to the next request. `may_repeat` says that it is a refusal after which the
+    /// client may send its whole pipeline again.
+    fn reply(&mut self, request: &R, reply: Reply, may_repeat: bool);
+
+    /// Says that the replies that follow must not be sent before this position is synced.
+    fn hold(&mut self, position: u64);
+
+    /// Waits for memory for the next reply. Returns `false` if the client is gone.
+    fn claim(&mut self, len: usize) -> bool;
+
+    /// Raises the claim for the next reply to `len`, if that needs no waiting. Returns whether it has.
+    #[doc(hidden)]
+    fn raise_claim(&mut self, _len: usize) -> bool {
+        false
+    }
+}

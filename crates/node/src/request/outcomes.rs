@@ -1,0 +1,223 @@
+//! The outcomes of operations that one connection waits for together.
+//!
+//! Any thread adds outcomes: one that steps the state machine, or one that reads another server's
+//! replies. The connection's thread waits for all of them, or leaves a function to the thread that
+//! adds the last one.
+
+use std::fmt;
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, Thread};
+use std::time::Duration;
+
+use cluster::{Refusal, Reply};
+
+use crate::simulation::{self, Signal};
+
+/// The outcome of an operation.
+#[derive(Debug)]
+pub enum OperationOutcome {
+    /// The state machine's reply.
+    Replied(Reply),
+    /// A read failed, so the state machine has no reply.
+    Failed(String),
+    /// Nothing was done, because the values have this many bytes and no memory is claimed for them.
+    Large(usize),
+    /// Another server's reply, as it came.
+    Forwarded(Vec<u8>),
+}
+
+impl OperationOutcome {
+    /// Returns the outcome of an operation that was not executed.
+    pub(crate) fn refused(refusal: Refusal) -> Self {
+        Self::Replied(Reply::Refused(refusal))
+    }
+
+    /// Returns the state machine's reply. Without one, the outcome is unknown.
+    pub(crate) fn into_reply(self) -> Reply {
+        if let Self::Replied(reply) = self { reply } else { Reply::Unknown }
+    }
+
+    /// Makes it *unknown*, or a refusal if it wrote nothing, because what it depends on may be lost.
+    pub fn give_up(&mut self) {
+        if let Self::Replied(reply) = self {
+            *reply = std::mem::replace(reply, Reply::Unknown).given_up();
+        }
+    }
+}
+
+/// Takes all outcomes, and the position that must be synced before a client learns of them.
+type Then = Box<dyn FnOnce(Vec<OperationOutcome>, Option<u64>) + Send>;
+
+/// The outcomes of some operations, by their positions.
+#[derive(Default)]
+pub struct Outcomes {
+    state: Mutex<OutcomesState>,
+    /// Whether one of its updates must run again. Later ones must not overtake it.
+    is_cut: AtomicBool,
+    /// The number of the connection whose order its operations keep.
+    connection_number: u64,
+}
+
+#[derive(Default)]
+struct OutcomesState {
+    outcomes: Vec<Option<OperationOutcome>>,
+    left_count: usize,
+    unsynced: Option<u64>,
+    waiter: Option<Thread>,
+    then: Option<Then>,
+}
+
+impl fmt::Debug for Outcomes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Batch")
+    }
+}
+
+impl Outcomes {
+    /// Returns a batch for `count` outcomes of operations that belong to no connection.
+    pub(crate) fn unordered(count: usize) -> Arc<Self> {
+        let mut batch = Arc::default();
+        Self::renew(&mut batch, count, u64::MAX);
+        batch
+    }
+
+    /// Makes `batch` an empty one for `count` outcomes of one connection. It keeps its
+    /// memory, unless others still hold it.
+    pub fn renew(batch: &mut Arc<Self>, count: usize, connection_number: u64) {
+        if Arc::get_mut(batch).is_none() {
+            *batch = Arc::default();
+        }
+        let Some(batch) = Arc::get_mut(batch) else { unreachable!("nobody else has it") };
+        *batch.is_cut.get_mut() = false;
+        batch.connection_number = connection_number;
+        let state = batch.state.get_mut().unwrap_or_else(PoisonError::into_inner);
+        state.outcomes.clear();
+        state.outcomes.shrink_to(count.max(crate::BATCH_COUNT_MAX));
+        state.outcomes.resize_with(count, || None);
+        state.left_count = count;
+        state.unsynced = None;
+    }
+
+    /// Returns the number of the connection whose order its operations keep.
+    pub(crate) fn connection_number(&self) -> u64 {
+        self.connection_number
+    }
+
+    /// Notes that one of its updates must run again. It is called under the state machine's lock.
+    pub(crate) fn cut(&self) {
+        self.is_cut.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_cut(&self) -> bool {
+        self.is_cut.load(Ordering::Relaxed)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, OutcomesState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds outcomes, each for another position. No client may learn of them before `unsynced` is synced.
+    pub(crate) fn add(
+        &self,
+        outcomes: impl IntoIterator<Item = (usize, OperationOutcome)>,
+        unsynced: Option<u64>,
+    ) {
+        let mut state = self.lock();
+        for (index, outcome) in outcomes {
+            let Some(place) = state.outcomes.get_mut(index) else {
+                unreachable!("it has a place for each")
+            };
+            *place = Some(outcome);
+            state.left_count -= 1;
+        }
+        state.unsynced = state.unsynced.max(unsynced);
+        Self::finish(state);
+    }
+
+    /// Wakes the waiting thread or calls the function, if all outcomes are there.
+    fn finish(mut state: MutexGuard<'_, OutcomesState>) {
+        if state.left_count > 0 {
+            return;
+        }
+        if let Some(waiter) = state.waiter.take() {
+            drop(state);
+            waiter.unpark();
+            simulation::signal(Signal::BatchComplete);
+        } else if let Some(then) = state.then.take() {
+            let outcomes = state.outcomes.drain(..).flatten().collect();
+            let unsynced = state.unsynced;
+            drop(state);
+            then(outcomes, unsynced);
+        }
+    }
+
+    /// Waits for all outcomes, for `limit` at most. Returns whether they are there.
+    pub fn wait(&self, limit: Duration) -> bool {
+        let mut state = self.lock();
+        if state.left_count > 0 && !limit.is_zero() {
+            state.waiter = Some(thread::current());
+            drop(state);
+            if simulation::with(|it| it.wait(Some(Signal::BatchComplete), limit)).is_none() {
+                thread::park_timeout(limit);
+            }
+            state = self.lock();
+            state.waiter = None;
+        }
+        state.left_count == 0
+    }
+
+    /// Returns the position that must be synced before a client learns of the outcomes so far.
+    #[must_use]
+    pub fn unsynced(&self) -> Option<u64> {
+        self.lock().unsynced
+    }
+
+    /// Gives the outcomes that have come since the last call to `take`, in order, with their positions.
+    pub fn take(&self, mut take: impl FnMut(usize, OperationOutcome)) {
+        let mut state = self.lock();
+        for (index, place) in state.outcomes.iter_mut().enumerate() {
+            if let Some(outcome) = place.take() {
+                take(index, outcome);
+            }
+        }
+    }
+
+    /// Has `then` called with all outcomes and their [position](Self::unsynced), now or by the thread
+    /// that adds the last one.
+    pub fn then(&self, then: Then) {
+        let mut state = self.lock();
+        state.then = Some(then);
+        Self::finish(state);
+    }
+}
+
+/// Where the outcomes of some requests go.
+#[derive(Debug)]
+pub(crate) struct ReplyTo {
+    pub(crate) batch: Arc<Outcomes>,
+    pub(crate) indexes: Range<usize>,
+}
+
+impl ReplyTo {
+    pub(crate) fn new(batch: &Arc<Outcomes>, indexes: Range<usize>) -> Self {
+        Self { batch: Arc::clone(batch), indexes }
+    }
+
+    /// Ends requests that were not sent, so another try is safe.
+    pub(crate) fn refuse(self) {
+        self.batch.add(
+            self.indexes.map(|index| (index, OperationOutcome::refused(Refusal::Stopped))),
+            None,
+        );
+    }
+
+    /// Ends requests that were sent and will get no reply. They may have been executed.
+    pub(crate) fn give_up(self) {
+        self.batch.add(
+            self.indexes.map(|index| (index, OperationOutcome::Replied(Reply::Unknown))),
+            None,
+        );
+    }
+}

@@ -1,0 +1,84 @@
+//! The events of one run, by slot. A slot's primary sends them when the changes are committed.
+
+use std::collections::BTreeMap;
+
+use hashring::SlotId;
+
+use crate::access::Records;
+use crate::events::{Classes, Events, KeyEvent};
+
+/// What an update says about its changes in one slot.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Announcement {
+    /// The classes whose events are all there.
+    pub classes: Classes,
+    /// The time of its run. It has taken values for gone that had expired by then.
+    pub now_ms: u64,
+    pub events: Events,
+}
+
+impl Announcement {
+    /// Returns the announcement of an update which only deletes what has expired.
+    pub fn of_expiry(now_ms: u64) -> Self {
+        Self { classes: Classes::ALL, now_ms, events: Events::default() }
+    }
+
+    /// Adds the announcement of a group's next member.
+    pub fn append(&mut self, later: &Self) {
+        self.classes.0 &= later.classes.0;
+        self.events.append(&later.events);
+    }
+}
+
+/// Collects the announcements of one run.
+#[derive(Debug)]
+pub struct Announcer {
+    classes: Classes,
+    now_ms: u64,
+    slots: BTreeMap<SlotId, Events>,
+}
+
+impl Announcer {
+    /// Returns an announcer for a run at this time.
+    #[must_use]
+    #[inline]
+    pub fn new(classes: Classes, now_ms: u64) -> Self {
+        Self { classes, now_ms, slots: BTreeMap::new() }
+    }
+
+    /// Returns the classes that it takes.
+    #[must_use]
+    #[inline]
+    pub fn classes(&self) -> Classes {
+        self.classes
+    }
+
+    /// Notes that the run changes a slot. That needs an announcement even if it has no events.
+    #[inline]
+    pub fn note_change(&mut self, slot: SlotId) {
+        if !self.classes.is_empty() {
+            self.slots.entry(slot).or_default();
+        }
+    }
+
+    /// Adds the event of a change.
+    pub fn push(&mut self, slot: SlotId, event: KeyEvent<'_>) {
+        if !self.classes.is_empty() {
+            self.slots.entry(slot).or_default().push(event, self.classes);
+        }
+    }
+
+    /// Announces nothing, which the primaries take for a gap.
+    pub fn give_up(&mut self) {
+        *self = Self::new(Classes::default(), self.now_ms);
+    }
+
+    /// Gives the announcements to the run's records.
+    #[inline]
+    pub fn finish(self, records: &mut dyn Records) {
+        let Self { classes, now_ms, slots } = self;
+        for (slot, events) in slots {
+            records.announce(slot, Announcement { classes, now_ms, events });
+        }
+    }
+}

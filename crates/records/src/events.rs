@@ -1,0 +1,195 @@
+//! Events, their classes and their bytes: the class's letter, then the event's name and the key's
+//! [name](names), each behind its length.
+
+use crate::varint::{put_slice, take_slice};
+
+/// A set of classes of events. Each is named by its letter in Redis's `notify-keyspace-events`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Classes(pub u64);
+
+impl Classes {
+    /// Every class.
+    pub const ALL: Self = Self(u64::MAX);
+    /// The class of `del` and `expire`.
+    pub const GENERIC: u8 = b'g';
+    /// That of `set`.
+    pub const STRING: u8 = b'$';
+    /// That of `expired`.
+    pub const EXPIRED: u8 = b'x';
+    /// That of `hexpired`.
+    pub const HASH: u8 = b'h';
+    /// That of `new`.
+    pub const NEW: u8 = b'n';
+
+    /// That of `evicted`.
+    pub const EVICTED: u8 = b'e';
+    /// That of the one event which each changed key has for clients' caches (R95). Redis has no
+    /// such letter, and no subscriber gets these events.
+    pub const CHANGED: u8 = b'T';
+
+    /// Returns the set with or without a class.
+    #[must_use]
+    #[inline]
+    pub fn with(self, letter: u8, is_in: bool) -> Self {
+        Self(if is_in { self.0 | Self::bit(letter) } else { self.0 & !Self::bit(letter) })
+    }
+
+    /// Returns the classes with these letters.
+    pub fn of(letters: impl IntoIterator<Item = u8>) -> Self {
+        Self(letters.into_iter().fold(0, |bits, letter| bits | Self::bit(letter)))
+    }
+
+    /// Letters have bits 1 to 58, and `$` has bit 0.
+    fn bit(letter: u8) -> u64 {
+        1 << (letter.saturating_sub(b'@') % 64)
+    }
+
+    /// Returns whether it has a class.
+    #[must_use]
+    #[inline]
+    pub fn has(self, letter: u8) -> bool {
+        self.0 & Self::bit(letter) != 0
+    }
+
+    /// Returns whether it has none.
+    #[must_use]
+    #[inline]
+    pub fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    pub fn covers(self, other: Self) -> bool {
+        other.0 & !self.0 == 0
+    }
+}
+
+/// Something that has happened to a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeyEvent<'a> {
+    /// The letter of its class.
+    pub class: u8,
+    /// What has happened, such as `lpush`.
+    pub what: &'a [u8],
+    /// The key's [name](names).
+    pub name: &'a [u8],
+}
+
+impl<'a> KeyEvent<'a> {
+    pub fn expired(name: &'a [u8]) -> Self {
+        Self { class: Classes::EXPIRED, what: b"expired", name }
+    }
+
+    /// Returns the event for clients' caches. `writer` names a client that wants none for its own
+    /// writes, or is empty.
+    #[must_use]
+    pub fn changed(name: &'a [u8], writer: &'a [u8]) -> Self {
+        Self { class: Classes::CHANGED, what: writer, name }
+    }
+
+    /// Returns the events of a hash whose last field has expired.
+    pub fn of_last_field(name: &'a [u8]) -> [Self; 2] {
+        [
+            Self { class: Classes::HASH, what: b"hexpired", name },
+            Self { class: Classes::GENERIC, what: b"del", name },
+        ]
+    }
+
+    /// Returns the event of a key that had no value.
+    #[must_use]
+    pub fn created(name: &'a [u8]) -> Self {
+        Self { class: Classes::NEW, what: b"new", name }
+    }
+
+    /// Returns the events of a put, or of a delete if there is no value.
+    pub fn of_write(
+        name: &'a [u8],
+        value: Option<&[u8]>,
+        expires_at_ms: Option<u64>,
+    ) -> impl Iterator<Item = Self> + use<'a> {
+        let first = match value {
+            Some(_) => Self { class: Classes::STRING, what: b"set", name },
+            None => Self { class: Classes::GENERIC, what: b"del", name },
+        };
+        let expiry = expires_at_ms.map(|_| Self { class: Classes::GENERIC, what: b"expire", name });
+        std::iter::once(first).chain(expiry).chain([Self::changed(name, b"")])
+    }
+}
+
+/// Events in their order.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Events {
+    pub bytes: Vec<u8>,
+    /// Whether some are missing. The others are then of no use, because subscribers are disconnected.
+    pub has_gap: bool,
+}
+
+impl Events {
+    /// More bytes become a gap. As messages they would be more than may wait for a subscriber.
+    pub const LEN_MAX: usize = 16 << 20;
+
+    /// Adds an event, if its class is among these.
+    pub fn push(&mut self, event: KeyEvent<'_>, classes: Classes) {
+        if !classes.has(event.class) || self.has_gap {
+            return;
+        }
+        self.bytes.reserve(event.what.len() + event.name.len() + size_of::<u32>());
+        self.bytes.push(event.class);
+        put_slice(event.what, &mut self.bytes);
+        put_slice(event.name, &mut self.bytes);
+        if self.bytes.len() > Self::LEN_MAX {
+            self.lose();
+        }
+    }
+
+    pub fn append(&mut self, later: &Self) {
+        if self.has_gap || later.has_gap || self.bytes.len() + later.bytes.len() > Self::LEN_MAX {
+            self.lose();
+        } else {
+            self.bytes.extend_from_slice(&later.bytes);
+        }
+    }
+
+    /// Replaces them with a gap.
+    pub fn lose(&mut self) {
+        *self = Self { bytes: Vec::new(), has_gap: true };
+    }
+
+    pub fn has_gap(&self) -> bool {
+        self.has_gap
+    }
+
+    /// Returns whether there is neither an event nor a gap.
+    #[must_use]
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.bytes.is_empty() && !self.has_gap
+    }
+
+    /// Returns the events.
+    pub fn iter(&self) -> impl Iterator<Item = KeyEvent<'_>> {
+        let mut rest = &self.bytes[..];
+        std::iter::from_fn(move || {
+            let class = *rest.split_off_first()?;
+            Some(KeyEvent { class, what: take_slice(&mut rest)?, name: take_slice(&mut rest)? })
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn events_past_their_limit_become_a_gap() {
+        // A class, `new` with its length, and four bytes for the length of the name.
+        let longest = vec![b'k'; Events::LEN_MAX - 9];
+        for (name, has_gap) in [(longest.clone(), false), ([&longest[..], b"k"].concat(), true)] {
+            let mut events = Events::default();
+            events.push(KeyEvent::created(&name), Classes::ALL);
+            assert_eq!(events.has_gap(), has_gap);
+            assert_eq!(events.iter().count(), usize::from(!has_gap));
+            events.append(&events.clone());
+            assert!(events.has_gap());
+        }
+    }
+}

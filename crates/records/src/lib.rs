@@ -1,0 +1,39 @@
+//! The trait through which every request reads and changes records, and the values that pass it.
+//!
+//! This crate is internal, and promises nothing. What `cluster` and `redis` re-export keeps their
+//! promises.
+//!
+//! ```text
+//! a command of `redis`, `txn` of the line protocol, a sweep
+//!                  │ Records
+//!     ┌────────────┼──────────────┐
+//!   a read    a short write    a batch         the three ways, in `cluster`
+//! ```
+//!
+//! | file | what it has |
+//! |---|---|
+//! | `access` | the trait [`Records`] |
+//! | `record` | records, and the states of a key |
+//! | `refusal` | why a request is refused |
+//! | `events`, `announcement` | keyspace events, and those of one run |
+//! | `varint` | the binary form of their lengths |
+//! | `held_time` | the time by which a thread's reads find values expired |
+
+#![doc(hidden)]
+
+#[macro_use]
+extern crate mutant;
+
+mod access;
+mod announcement;
+mod events;
+pub mod held_time;
+mod record;
+mod refusal;
+pub mod varint;
+
+pub use access::{Extent, Look, Records};
+pub use announcement::{Announcement, Announcer};
+pub use events::{Classes, Events, KeyEvent};
+pub use record::{Bytes, Current, Entry, NewState, Record};
+pub use refusal::Refusal;

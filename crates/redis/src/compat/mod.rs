@@ -1,0 +1,10 @@
+//! Released interfaces that no request of a server passes.
+//!
+//! **Owns** nothing.
+//!
+//! **May call** `blocking/`, `cache/`, `connection/`, `execution/`, `host/`, `peers/` and `pubsub/`.
+
+pub(crate) mod records;
+pub(crate) mod server;
+
+pub use crate::execution::change::PresentValue as Current;

@@ -1,0 +1,64 @@
+//! Executes one command on a keyspace, by the kind of function that its row has.
+
+use resp::Writer;
+
+use crate::call::{Call, Failure, Outcome};
+use crate::command::Run;
+use crate::execution::change::{Change, PresentValue};
+use crate::execution::keyspace::{Keyspace, REPLY_LEN_MAX, too_long};
+use crate::execution::strings::execute_on_pages;
+use crate::flag::Flag;
+use crate::types::collection::Database;
+
+/// Executes a command: appends the reply, and changes the keyspace.
+pub(crate) fn execute(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Vec<u8>) {
+    let begin = out.len();
+    // Scripts and transactions can ask for one large value a thousand times.
+    let checked = if begin > REPLY_LEN_MAX { Err(too_long()) } else { call.check_lengths() };
+    let checked = checked.and_then(|()| call.check_level());
+    let done = checked.and_then(|()| match call.command.run {
+        Run::One(_) => execute_one(call, keyspace, out),
+        Run::Keys(run) => run(call, keyspace, &mut Writer::new(out, call.cx.protocol)),
+        Run::Collections(run) => Database::with(call.collection_cx(), keyspace, |database| {
+            run(call, database, &mut Writer::new(out, call.cx.protocol))
+        }),
+        Run::Plain(run) => run(call, &mut Writer::new(out, call.cx.protocol)),
+        Run::Session(_) if call.command.query.is_some() => {
+            keyspace.query(call, &mut Writer::new(out, call.cx.protocol))
+        }
+        Run::Session(_) => {
+            Err(format!("ERR {} is not supported in scripts", call.command.name).into())
+        }
+    });
+    if let Some(log) = keyspace.event_log() {
+        log.end_command(call);
+    }
+    if let Err(Failure(text)) = done.inspect_err(|failure| keyspace.note_failure(failure)) {
+        out.truncate(begin);
+        Writer::new(out, call.cx.protocol).error(text.as_bytes());
+    }
+}
+
+fn execute_one(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Vec<u8>) -> Outcome<()> {
+    let key = &*call.cx.name(call.key());
+    if let Some((value, expires_at_ms)) = call.as_put() {
+        out.extend_from_slice(b"+OK\r\n");
+        return keyspace.put(key, Some((value.to_vec(), expires_at_ms)));
+    }
+    if call.command.is(Flag::NoValue) {
+        return keyspace.read_outline(key, &mut |current| _ = call.change(current, out));
+    }
+    if !call.command.is(Flag::Blind) {
+        let mut needs_pages = false;
+        keyspace.look_at(key, &mut |current| match call.change(current, out) {
+            Change::NeedsPages => {
+                needs_pages = true;
+                Change::Same
+            }
+            change => change,
+        })?;
+        return if needs_pages { execute_on_pages(call, keyspace, out) } else { Ok(()) };
+    }
+    let current = keyspace.has_value(key, call.cx.now_ms)?.then_some(PresentValue::UNSEEN);
+    call.change(current, out).into_written(current).map_or(Ok(()), |it| keyspace.put(key, it))
+}

@@ -1,0 +1,68 @@
+//! The values that a host gives to commands.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+/// The cursor after the last key. Cursors fit into the numbers of all clients.
+pub const CURSOR_END: u64 = 1 << 52;
+
+/// Some successive keys.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct KeyPage {
+    /// The keys.
+    pub keys: Vec<Vec<u8>>,
+    /// The cursor of the next page; zero is the end.
+    pub next: u64,
+}
+
+/// A server of the cluster that takes commands.
+#[derive(Clone, Copy, Debug)]
+pub struct Member {
+    /// Its id.
+    pub id: u128,
+    /// Its address for clients.
+    pub address: SocketAddr,
+}
+
+/// What a server says about itself.
+#[derive(Clone, Copy, Debug)]
+pub struct Facts {
+    /// Its id.
+    pub id: u128,
+    /// A number that differs for each of its runs.
+    pub run_id: u64,
+    /// Whether it was started as a part of a cluster.
+    pub is_cluster: bool,
+    /// Its port.
+    pub port: u16,
+    /// Seconds since its start.
+    pub uptime_s: u64,
+    /// Its limit of connections.
+    pub connection_count_max: usize,
+    /// The connections that it has refused.
+    pub refused_count: u64,
+    /// The requests that it has taken, in any protocol.
+    pub request_count: u64,
+}
+
+/// The processor time of all threads of a process.
+#[derive(Clone, Copy, Debug)]
+pub struct ProcessorTimes {
+    /// In the program's own code.
+    pub user: Duration,
+    /// In the kernel.
+    pub system: Duration,
+}
+
+/// A server's memory, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MemoryUsage {
+    /// What the process has now.
+    pub len: u64,
+    /// The most that the process has had.
+    pub peak_len: u64,
+    /// The server's limit; zero if there is none.
+    pub len_max: u64,
+    /// The machine's memory, if the system tells it.
+    pub system_len: Option<u64>,
+}

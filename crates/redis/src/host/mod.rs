@@ -1,0 +1,194 @@
+//! What commands need from the server that runs them, as one trait for each kind of caller.
+//!
+//! | trait | for |
+//! |---|---|
+//! | [`Connection`] | commands that run on their connection's thread: `WATCH`, `SUBSCRIBE`, `BRPOP` |
+//! | [`Servers`] | commands that ask all servers, also from inside a script: `SCAN`, `DBSIZE`, `PUBSUB` |
+//! | [`Status`] | commands that describe this server: `INFO`, `CLUSTER`, `WAIT` |
+//! | [`Caches`] | eviction, tracking and keyspace notifications |
+//!
+//! The crate `execution` implements all four. `facts` has the values that they return.
+//!
+//! **Owns** nothing.
+//!
+//! **May call** `blocking/`, `cache/`, `execution/`, `peers/` and `pubsub/` for their types.
+
+mod facts;
+
+use std::any::Any;
+use std::fmt;
+use std::time::{Duration, Instant};
+
+pub use facts::{CURSOR_END, Facts, KeyPage, Member, MemoryUsage, ProcessorTimes};
+
+pub use crate::blocking::holds::AwaitedKey;
+use crate::blocking::wait::Alarm;
+use crate::cache::HotKey;
+use crate::call::Outcome;
+use crate::execution::request::Request;
+use crate::execution::run_time::RunTime;
+pub use crate::peers::address::{HostPort, SentinelAddresses};
+use crate::pubsub::exchange::Exchange;
+use crate::pubsub::subscriptions::Outlet;
+
+/// How long a refused request is tried again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retries {
+    /// For as long as a failover may take.
+    Usual,
+    /// Only briefly: the client is blocked, and tries again by itself.
+    Brief,
+}
+
+/// One client's connection.
+pub trait Connection {
+    /// Returns the servers of the cluster.
+    fn servers(&self) -> &dyn Servers;
+
+    /// Waits until the connection's earlier requests have ended.
+    fn settle(&mut self);
+
+    /// Executes requests that have short replies, and returns the replies in the same order.
+    fn execute(&mut self, requests: Vec<Request<'_>>, retries: Retries) -> Vec<Vec<u8>>;
+
+    /// Tells the primaries what the client waits for, until the result is dropped (R90).
+    fn report_waits(&mut self, keys: Vec<AwaitedKey>) -> Box<dyn Any>;
+
+    /// Returns an outlet to the client, whose messages follow the replies so far.
+    fn outlet(&mut self) -> Box<dyn Outlet>;
+
+    /// Sends the replies so far, and calls `wait`, whose time counts for no command. Requests get
+    /// their full time limit afterwards. Returns the time of day in milliseconds.
+    fn wait(&mut self, wait: &mut dyn FnMut()) -> u64;
+
+    /// [Waits](Self::wait) until the alarm rings, at most for `limit`.
+    fn await_alarm(&mut self, alarm: &Alarm, limit: Duration) -> u64 {
+        self.wait(&mut || _ = alarm.wait(limit))
+    }
+
+    /// Returns the present time, for a `TIME` outside any request.
+    fn take_time(&mut self) -> RunTime {
+        RunTime::at_ms(self.wait(&mut || {}))
+    }
+
+    /// Returns the time by which the timeouts of blocked clients go.
+    fn now(&self) -> Instant {
+        Instant::now()
+    }
+
+    /// Returns whether the client has closed the connection. The check costs a system call.
+    fn has_client_ended(&self) -> bool;
+}
+
+/// All servers of a cluster. Any thread may ask them, also in the middle of a script (R88).
+pub trait Servers {
+    /// Returns the state of this server.
+    fn status(&self) -> &dyn Status;
+
+    /// Returns the cluster's settings and statistics for caches.
+    fn caches(&self) -> &dyn Caches;
+
+    /// Returns whether this server belongs to a cluster, or is standalone.
+    fn is_cluster(&self) -> bool;
+
+    /// Returns the way to the subscribers of all servers.
+    fn exchange(&self) -> &Exchange;
+
+    /// Returns the slot of a key. Keys of one slot change together with the least work.
+    fn slot_of(&self, key: &[u8]) -> u16;
+
+    /// Returns about `count` keys of a database from a cursor on, or whole slots.
+    ///
+    /// # Errors
+    /// The server that has these keys cannot be asked.
+    fn keys_from(&self, database: u8, cursor: u64, count: usize) -> Outcome<KeyPage>;
+
+    /// Returns how many keys a database has.
+    ///
+    /// # Errors
+    /// One of the servers cannot be asked.
+    fn key_count(&self, database: u8) -> Outcome<usize>;
+
+    /// Returns the number of slots, if all servers can clear a database's keys in a slot with one
+    /// record.
+    fn clearable_slot_count(&self, database: u8) -> Option<u16>;
+
+    /// Executes reads whose replies no client gets, and returns the replies in the same order. The
+    /// reads do not wait for any connection's earlier requests.
+    fn read(&self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>>;
+
+    /// Gives a script to the other servers, as far as they can be reached.
+    fn spread_script(&self, source: &[u8]);
+}
+
+impl fmt::Debug for dyn Servers + Send + Sync + '_ {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Servers")
+    }
+}
+
+/// What a server knows without asking another.
+pub trait Status {
+    /// Returns the server's identity and counters.
+    fn facts(&self) -> Facts;
+
+    /// Returns the server's memory.
+    fn memory(&self) -> MemoryUsage;
+
+    /// Returns the processor time that the server has used, if the system tells it.
+    fn processor_times(&self) -> Option<ProcessorTimes>;
+
+    /// Returns whether the disk has neither failed nor filled up.
+    fn is_disk_writable(&self) -> bool;
+
+    /// Returns whether each write is synced before its reply.
+    fn is_syncing_each_write(&self) -> bool;
+
+    /// Returns recent counts of all servers' keys, by database.
+    fn recent_key_counts(&self) -> Vec<bitcask::KeyCounts>;
+
+    /// Returns how many other servers the cluster has, running or not.
+    fn peer_count(&self) -> usize;
+
+    /// Returns the servers that take commands now.
+    fn members(&self) -> Vec<Member>;
+
+    /// Returns where Redis clients reach a member, if not at its IP address.
+    fn name_of(&self, member: &Member) -> Option<HostPort>;
+
+    /// Returns how many slots cannot take writes, and how many slots there are.
+    fn unavailable_slots(&self) -> (usize, usize);
+
+    /// Returns how many other servers have all of this server's acknowledged writes.
+    fn other_copy_count(&self) -> usize;
+}
+
+/// Eviction, and the feed of changes for clients' caches and keyspace notifications.
+pub trait Caches {
+    /// Returns how little a key is used at all its copies, if the key has a value (R94).
+    fn coldness(&self, name: &[u8]) -> Option<u32>;
+
+    /// Returns the keys that have most of the requests of their servers.
+    fn hot_keys(&self) -> Vec<HotKey>;
+
+    /// Makes all servers read the settings of eviction now.
+    fn wake_evictors(&self);
+
+    /// Returns once all changes of keys are announced for clients' caches (R95).
+    ///
+    /// # Errors
+    /// Not all servers confirm that.
+    fn begin_tracking(&self) -> Outcome<()>;
+
+    /// Returns a key's version, if this server knows it without asking another.
+    fn known_version(&self, name: &[u8]) -> Option<u64>;
+
+    /// Returns whether `notify-keyspace-events` has a letter.
+    fn has_event_letter(&self, letter: u8) -> bool;
+
+    /// Changes `notify-keyspace-events` for all servers.
+    ///
+    /// # Errors
+    /// The setting cannot be stored, or not all servers confirm it.
+    fn set_event_letters(&self, letters: &[u8]) -> Outcome<()>;
+}

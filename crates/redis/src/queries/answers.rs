@@ -1,0 +1,191 @@
+//! The answers that the servers have given to one request.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::ops::ControlFlow;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use resp::{Protocol, Writer};
+
+use super::inquiry::{Describe, Inquiry};
+use super::listing::{Filter, Listing};
+use crate::call::{Call, Outcome};
+use crate::commands::all_keys::{PAGE_COUNT, walk};
+use crate::execution::keyspace::Keyspace;
+use crate::memory_limits::check_request;
+
+/// Most bytes of the answers for one request: as much as a script's own memory.
+const LEN_MAX: usize = 256 << 20;
+
+/// What a key or a page takes besides its bytes.
+pub(super) const ITEM_HEAD_LEN: usize = 64;
+
+/// What a question counts besides its bytes. Each goes to all servers, so this limits their number.
+const QUESTION_HEAD_LEN: usize = 16 << 10;
+
+/// A request that has waited so long for answers may ask for no more. It keeps its locks meanwhile,
+/// and waiting does not count as the time of its scripts.
+const WAIT_MAX: Duration = Duration::from_secs(20);
+
+const TOO_MUCH: &str =
+    "ERR this request lists too many keys or channels; use one step of SCAN in each";
+
+/// A call whose reply does not depend on the request's changes.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Wording {
+    args: Vec<Vec<u8>>,
+    is_resp3: bool,
+    database: u8,
+}
+
+impl Wording {
+    pub(super) fn of(call: &Call<'_>) -> Self {
+        let args = call.args.iter().map(|arg| arg.to_vec()).collect();
+        Self { args, is_resp3: call.protocol() == Protocol::Resp3, database: call.cx.database }
+    }
+}
+
+/// The bytes and the time that the answers have taken.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct AnswerCost {
+    len: usize,
+    waited: Duration,
+}
+
+impl AnswerCost {
+    pub(super) fn take(&mut self, len: usize) -> Outcome<()> {
+        self.len += len;
+        if self.len > LEN_MAX {
+            return Err(TOO_MUCH.into());
+        }
+        check_request(self.len)
+    }
+
+    pub(super) fn take_question(&mut self, call: &Call<'_>) -> Outcome<()> {
+        if self.waited > WAIT_MAX {
+            return Err(TOO_MUCH.into());
+        }
+        let args_len = call.byte_len() + ITEM_HEAD_LEN * call.args.len();
+        self.take(QUESTION_HEAD_LEN + 2 * args_len)
+    }
+}
+
+/// The answers for one request. Few requests need any, so their memory is allocated late.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CachedAnswers(OnceLock<Arc<Mutex<Answers>>>);
+
+impl CachedAnswers {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Answers> {
+        self.0.get_or_init(Arc::default).lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The answers for one request. They have only what its user may read. Each `fetch` does
+/// nothing if its answer is known.
+#[derive(Debug, Default)]
+pub(super) struct Answers {
+    pub(super) key_counts: BTreeMap<u8, usize>,
+    pub(super) keys: BTreeMap<Filter, Vec<Vec<u8>>>,
+    pub(super) listings: BTreeMap<Filter, Listing>,
+    pub(super) replies: BTreeMap<Wording, Outcome<Vec<u8>>>,
+    /// The seed of `RANDOMKEY`, from the first run on.
+    pub(super) seed: Option<u64>,
+    footprint: AnswerCost,
+}
+
+impl Answers {
+    /// Has the run wait while `fetch` asks the servers. It does so even for a known answer, because a
+    /// run that may not wait may not list either.
+    pub(super) fn ask(
+        &mut self,
+        keyspace: &mut Keyspace<'_>,
+        fetch: impl Fn(&mut Self, &mut Inquiry<'_>) -> Outcome<()>,
+    ) -> Outcome<()> {
+        keyspace.inquire(&mut |cx| {
+            let begun_at = Instant::now();
+            let fetched = fetch(self, cx);
+            self.footprint.waited += begun_at.elapsed();
+            fetched
+        })
+    }
+
+    pub(super) fn fetch_key_count(&mut self, database: u8, cx: &mut Inquiry<'_>) -> Outcome<()> {
+        if let Entry::Vacant(entry) = self.key_counts.entry(database) {
+            entry.insert(cx.servers.key_count(database)?);
+        }
+        Ok(())
+    }
+
+    /// Fetches at least the keys of one step of a scan.
+    pub(super) fn fetch_step(
+        &mut self,
+        filter: &Filter,
+        cursor: u64,
+        count: usize,
+        call: &Call<'_>,
+        cx: &mut Inquiry<'_>,
+    ) -> Outcome<()> {
+        if self.listings.get(filter).is_some_and(|it| it.end_of_step(cursor, count).is_some()) {
+            return Ok(());
+        }
+        self.footprint.take_question(call)?;
+        let listing = self.listings.entry(filter.clone()).or_insert(Listing::new(filter.clone()));
+        listing.extend(cursor, count, call, cx, &mut self.footprint)
+    }
+
+    pub(super) fn fetch_reply(
+        &mut self,
+        describe: Describe,
+        call: &Call<'_>,
+        cx: &Inquiry<'_>,
+    ) -> Outcome<()> {
+        if self.replies.contains_key(&Wording::of(call)) {
+            return Ok(());
+        }
+        self.footprint.take_question(call)?;
+        let mut reply = Vec::new();
+        let ran = describe(call, cx, &mut Writer::new(&mut reply, call.protocol()));
+        self.footprint.take(reply.len())?;
+        self.replies.insert(Wording::of(call), ran.map(|()| reply));
+        Ok(())
+    }
+
+    pub(super) fn fetch_keys(
+        &mut self,
+        filter: &Filter,
+        call: &Call<'_>,
+        cx: &mut Inquiry<'_>,
+    ) -> Outcome<()> {
+        if self.keys.contains_key(filter) {
+            return Ok(());
+        }
+        self.footprint.take_question(call)?;
+        let mut found = Vec::new();
+        let mut taken = Ok(());
+        walk(cx, (filter.database, 0, PAGE_COUNT), |mut page, _| {
+            page.keys.retain(|key| filter.matches(key));
+            taken =
+                self.footprint.take(page.keys.iter().map(|key| ITEM_HEAD_LEN + key.len()).sum());
+            found.append(&mut page.keys);
+            if taken.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        taken?;
+        self.keys.insert(filter.clone(), found);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::call::CallContext;
+
+    #[test]
+    fn a_request_may_ask_until_it_has_waited_for_its_limit_r88() {
+        let cx = CallContext::new(protocol::Limits::default());
+        let call = Call::parse(vec![b"info"[..].into()], cx).unwrap();
+        let may_ask = |waited| AnswerCost { len: 0, waited }.take_question(&call).is_ok();
+        assert_eq!([WAIT_MAX, WAIT_MAX + Duration::from_nanos(1)].map(may_ask), [true, false]);
+    }
+}

@@ -1,0 +1,44 @@
+//! What a command about all servers works on, inside a request or outside.
+
+use access::Login;
+use resp::Writer;
+
+use crate::call::{Call, Outcome};
+use crate::connection::permissions::check_database;
+use crate::connection::session::Context;
+use crate::host::{Servers, Status};
+use crate::shared::Shared;
+
+/// A command whose reply does not depend on its request's changes.
+pub(super) type Describe = fn(&Call<'_>, &Inquiry<'_>, &mut Writer<'_>) -> Outcome<()>;
+
+/// The servers, and the user who asks them.
+pub(crate) struct Inquiry<'a> {
+    /// `None` if there are no users.
+    pub(crate) login: Option<&'a Login>,
+    pub(crate) servers: &'a dyn Servers,
+}
+
+impl Inquiry<'_> {
+    pub(crate) fn status(&self) -> &dyn Status {
+        self.servers.status()
+    }
+
+    pub(crate) fn shared(&self) -> &Shared {
+        &self.servers.exchange().shared
+    }
+
+    pub(crate) fn may_read(&self, key: &[u8]) -> bool {
+        self.login.is_none_or(|login| login.may_read(key))
+    }
+
+    pub(crate) fn check_database(&self, database: u8) -> Outcome<()> {
+        self.login.map_or(Ok(()), |login| check_database(login, database))
+    }
+}
+
+impl Context<'_> {
+    pub(crate) fn inquiry(&self) -> Inquiry<'_> {
+        Inquiry { login: Some(&self.session.login), servers: self.servers() }
+    }
+}

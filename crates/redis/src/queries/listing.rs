@@ -1,0 +1,183 @@
+//! The keys that a request has fetched for `SCAN`, cut into parts from which its steps are made.
+//!
+//! Cursors are those of a plain `SCAN`, so a client can pass them from one request to the next.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bitcask::SLOT_COUNT;
+
+use super::answers::{AnswerCost, ITEM_HEAD_LEN};
+use super::inquiry::Inquiry;
+use crate::call::{Call, Outcome};
+use crate::commands::all_keys::{PAGE_COUNT, keep_type};
+use crate::glob;
+use crate::host::CURSOR_END;
+
+/// A scan that passes the end of its listing gets this many times as much. So a scan of a million
+/// keys waits some twenty times, and one that stops early has fetched little more than it used.
+const GROWTH: usize = 2;
+
+/// Most keys of a part, and so about the most by which a step exceeds its `COUNT`. Scripts pass a
+/// step's keys to `unpack`, which takes fewer than 8,000.
+pub(super) const PART_KEY_COUNT_MAX: usize = 2500;
+
+/// The cursors of one slot.
+const SLOT_SPAN: u64 = CURSOR_END / SLOT_COUNT as u64;
+
+/// Which keys a call wants.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Filter {
+    pub(super) database: u8,
+    pub(super) pattern: Option<Vec<u8>>,
+    pub(super) kind: Option<Vec<u8>>,
+}
+
+impl Filter {
+    pub(super) fn matches(&self, key: &[u8]) -> bool {
+        self.pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, key))
+    }
+}
+
+/// A key with its cursor, in the order of a scan.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Placed {
+    pub(super) cursor: u64,
+    pub(super) key: Vec<u8>,
+}
+
+impl Placed {
+    pub(super) fn new(database: u8, key: Vec<u8>) -> Self {
+        let token = names::token_of(&names::of_key(database, &key));
+        let cursor =
+            u64::try_from(token.0 >> (u128::BITS - CURSOR_END.ilog2())).unwrap_or_default();
+        Self { cursor, key }
+    }
+
+    /// Returns what sorts before all keys of a cursor.
+    pub(super) fn before(cursor: u64) -> Self {
+        Self { cursor, key: Vec::new() }
+    }
+}
+
+/// Successive cursors whose keys are known.
+#[derive(Clone, Copy, Debug)]
+struct Part {
+    end: u64,
+    /// Its keys, wanted or not.
+    seen_count: usize,
+}
+
+/// The known keys that pass a filter.
+#[derive(Clone, Debug)]
+pub(super) struct Listing {
+    filter: Filter,
+    pub(super) keys: BTreeSet<Placed>,
+    /// By their first cursors. They do not overlap.
+    parts: BTreeMap<u64, Part>,
+    seen_count: usize,
+}
+
+impl Listing {
+    pub(super) fn new(filter: Filter) -> Self {
+        Self { filter, keys: BTreeSet::new(), parts: BTreeMap::new(), seen_count: 0 }
+    }
+
+    fn part_at(&self, cursor: u64) -> Option<Part> {
+        let (_, part) = self.parts.range(..=cursor).next_back()?;
+        (cursor < part.end).then_some(*part)
+    }
+
+    /// Returns where a step ends that looks at `count` keys, if these are known.
+    pub(super) fn end_of_step(&self, mut cursor: u64, count: usize) -> Option<u64> {
+        let mut seen_count = 0;
+        while cursor < CURSOR_END && seen_count < count {
+            let part = self.part_at(cursor)?;
+            seen_count += part.seen_count;
+            cursor = part.end;
+        }
+        Some(cursor)
+    }
+
+    /// Fetches at least the keys of a step.
+    pub(super) fn extend(
+        &mut self,
+        mut cursor: u64,
+        count: usize,
+        call: &Call<'_>,
+        cx: &mut Inquiry<'_>,
+        footprint: &mut AnswerCost,
+    ) -> Outcome<()> {
+        let database = self.filter.database;
+        cx.check_database(database)?;
+
+        let goal = self.seen_count.saturating_add(count).max(self.seen_count * GROWTH);
+        while cursor < CURSOR_END && self.seen_count < goal {
+            // Skip what has been listed already.
+            if let Some(part) = self.part_at(cursor) {
+                cursor = part.end;
+                continue;
+            }
+
+            // List one page, up to the next known part.
+            let page =
+                cx.servers.keys_from(database, cursor, PAGE_COUNT.min(goal - self.seen_count))?;
+            let known = self.parts.range(cursor..).next().map_or(CURSOR_END, |(start, _)| *start);
+            let end = if page.next == 0 { known } else { page.next.min(known) };
+            let mut seen: Vec<_> =
+                page.keys.into_iter().map(|key| Placed::new(database, key)).collect();
+            seen.retain(|placed| placed.cursor < end);
+            seen.sort_unstable();
+
+            // Keep the keys that pass the filter, and count their memory.
+            let wanted = self.wanted_among(&seen, call, cx)?;
+            let keys_len: usize = wanted.iter().map(|key| ITEM_HEAD_LEN + key.len()).sum();
+            let old_part_count = self.parts.len();
+            self.add(cursor, end, seen, &wanted);
+            footprint.take(keys_len + ITEM_HEAD_LEN * (self.parts.len() - old_part_count))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the keys that pass the filter and that the user may read, in the same order.
+    fn wanted_among(
+        &self,
+        seen: &[Placed],
+        call: &Call<'_>,
+        cx: &mut Inquiry<'_>,
+    ) -> Outcome<Vec<Vec<u8>>> {
+        let is_wanted = |key: &&Vec<u8>| self.filter.matches(key) && cx.may_read(key);
+        let mut keys = seen.iter().map(|placed| &placed.key).filter(is_wanted).cloned().collect();
+        if let Some(kind) = &self.filter.kind {
+            keep_type(&mut keys, kind, call, |reads| cx.servers.read(reads))?;
+        }
+        Ok(keys)
+    }
+
+    /// Adds the keys between two cursors. A part begins with a slot or with a wanted key, so no cursor
+    /// shows the hash of a key that the user may not read.
+    fn add(&mut self, mut start: u64, end: u64, seen: Vec<Placed>, wanted: &[Vec<u8>]) {
+        self.seen_count += seen.len();
+        let mut wanted = wanted.iter().peekable();
+        let mut seen_count = 0;
+        let mut wanted_count = 0;
+        let mut previous = start;
+        for placed in seen {
+            let is_wanted = wanted.next_if_eq(&&placed.key).is_some();
+            let is_full = is_wanted && wanted_count >= PART_KEY_COUNT_MAX;
+            let cut = if is_full { placed.cursor } else { placed.cursor / SLOT_SPAN * SLOT_SPAN };
+            if cut > previous && seen_count > 0 {
+                self.parts.insert(start, Part { end: cut, seen_count });
+                start = cut;
+                seen_count = 0;
+                wanted_count = 0;
+            }
+            previous = placed.cursor;
+            seen_count += 1;
+            if is_wanted {
+                wanted_count += 1;
+                self.keys.insert(placed);
+            }
+        }
+        self.parts.insert(start, Part { end, seen_count });
+    }
+}

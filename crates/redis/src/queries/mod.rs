@@ -1,0 +1,25 @@
+//! `SCAN`, `KEYS`, `RANDOMKEY`, `DBSIZE`, `INFO` and `PUBSUB` inside a request (R88).
+//!
+//! A run asks the servers when it meets such a command, and waits for the answer with its locks.
+//! Only the run of a batch of one may wait, so any other leaves its way. The answers are
+//! cached for the request's later runs.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `inquiry` | the servers, as one user may ask them |
+//! | `answers`, `listing` | the answers for one request; the keys of a scan |
+//! | `view` | one run's replies: the answers with its own changes on top |
+//!
+//! **Owns** the answers for one request.
+//!
+//! **May call** `commands/`, `connection/`, `execution/` and `script/`. It reaches the server
+//! through `host/`.
+
+mod answers;
+mod inquiry;
+mod listing;
+mod view;
+
+pub(crate) use answers::CachedAnswers;
+pub(crate) use inquiry::Inquiry;
+pub(crate) use view::{Asker, ListedChange, RunView};

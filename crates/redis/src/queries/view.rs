@@ -1,0 +1,215 @@
+//! One run's replies: its request's answers, with its own changes on top.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::MutexGuard;
+
+use access::Login;
+use resp::Writer;
+
+use super::answers::{Answers, CachedAnswers, Wording};
+use super::inquiry::Describe;
+use super::listing::{Filter, PART_KEY_COUNT_MAX, Placed};
+use crate::call::{Call, Failure, Outcome, count};
+use crate::commands::all_keys::{ScanOptions, is_other_type, write_keys};
+use crate::execution::dispatch::execute;
+use crate::execution::keyspace::Keyspace;
+use crate::host::CURSOR_END;
+use crate::script::check_time;
+use crate::table;
+
+/// A key that the run has written.
+#[derive(Debug)]
+pub(crate) struct ListedChange {
+    pub(crate) name: Vec<u8>,
+    /// Whether it had a value before the run.
+    pub(crate) was_live: bool,
+    pub(crate) is_live: bool,
+}
+
+/// What the run has changed in one database.
+#[derive(Debug, Default)]
+struct OwnKeys {
+    /// The keys that it has written, and what each adds to the number of keys.
+    written: BTreeMap<Vec<u8>, i64>,
+    added_count: i64,
+    /// Those that have a value, and that the user may read.
+    live: BTreeSet<Placed>,
+}
+
+/// A request that may ask the servers.
+#[derive(Clone, Copy)]
+pub(crate) struct Asker<'a> {
+    /// `None` if there are no users.
+    pub(crate) login: Option<&'a Login>,
+    pub(crate) answers: &'a CachedAnswers,
+}
+
+/// The answers, as one run sees them.
+#[derive(Debug)]
+pub(crate) struct RunView<'a> {
+    login: Option<&'a Login>,
+    answers: MutexGuard<'a, Answers>,
+    databases: BTreeMap<u8, OwnKeys>,
+    random: fastrand::Rng,
+}
+
+impl<'a> RunView<'a> {
+    pub(crate) fn new(asker: Asker<'a>) -> Self {
+        let mut answers = asker.answers.lock();
+        let random =
+            fastrand::Rng::with_seed(*answers.seed.get_or_insert_with(|| fastrand::u64(..)));
+        Self { login: asker.login, answers, databases: BTreeMap::new(), random }
+    }
+
+    pub(crate) fn note_change(&mut self, change: &ListedChange) {
+        let Some((database, key)) = names::key_in(&change.name) else { return };
+        let own = self.databases.entry(database).or_default();
+        let added = i64::from(change.is_live) - i64::from(change.was_live);
+        let earlier = own.written.insert(key.to_vec(), added);
+        own.added_count += added - earlier.unwrap_or(0);
+        if change.is_live && self.login.is_none_or(|login| login.may_read(key)) {
+            own.live.insert(Placed::new(database, key.to_vec()));
+        } else if earlier.is_some() {
+            own.live.remove(&Placed::new(database, key.to_vec()));
+        }
+    }
+
+    /// `DBSIZE`.
+    pub(crate) fn dbsize(
+        &mut self,
+        call: &Call<'_>,
+        keyspace: &mut Keyspace<'_>,
+        out: &mut Writer<'_>,
+    ) -> Outcome<()> {
+        let database = call.cx.database;
+        self.answers.ask(keyspace, |answers, cx| answers.fetch_key_count(database, cx))?;
+        let stored_count = self.answers.key_counts.get(&database).copied();
+        let own = self.databases.entry(database).or_default();
+        // The run may have deleted keys that are newer than the count.
+        out.integer((count(stored_count.unwrap_or(0)) + own.added_count).max(0));
+        Ok(())
+    }
+
+    /// `KEYS`.
+    pub(crate) fn keys(
+        &mut self,
+        call: &Call<'_>,
+        keyspace: &mut Keyspace<'_>,
+        out: &mut Writer<'_>,
+    ) -> Outcome<()> {
+        let database = call.cx.database;
+        let filter = Filter { database, pattern: Some(call.arg(1).to_vec()), kind: None };
+        self.answers.ask(keyspace, |answers, cx| answers.fetch_keys(&filter, call, cx))?;
+        let Some(stored) = self.answers.keys.get(&filter) else { unreachable!("it was fetched") };
+        let own = self.databases.entry(database).or_default();
+        let mut found = matching(own.live.iter(), &filter)?;
+        found.extend(stored.iter().filter(|key| !own.written.contains_key(*key)));
+        write_keys(&found, out);
+        Ok(())
+    }
+
+    /// `SCAN`.
+    pub(crate) fn scan(
+        &mut self,
+        call: &Call<'_>,
+        keyspace: &mut Keyspace<'_>,
+        out: &mut Writer<'_>,
+    ) -> Outcome<()> {
+        let ScanOptions { cursor, count, pattern, kind } = ScanOptions::parse(call)?;
+        let database = call.cx.database;
+        let filter =
+            Filter { database, pattern: pattern.map(Vec::from), kind: kind.map(Vec::from) };
+        let (found, end) = self.step(&filter, cursor, count, call, keyspace)?;
+        out.array(2);
+        out.bulk(if end < CURSOR_END { end } else { 0 }.to_string());
+        write_keys(&found.iter().collect::<Vec<_>>(), out);
+        Ok(())
+    }
+
+    /// `RANDOMKEY`. Each run of a request draws the same numbers, so that it finds the same keys.
+    pub(crate) fn randomkey(
+        &mut self,
+        call: &Call<'_>,
+        keyspace: &mut Keyspace<'_>,
+        out: &mut Writer<'_>,
+    ) -> Outcome<()> {
+        let filter = Filter { database: call.cx.database, pattern: None, kind: None };
+        for mut cursor in [self.random.u64(..CURSOR_END), 0] {
+            while cursor < CURSOR_END {
+                let found;
+                (found, cursor) = self.step(&filter, cursor, 1, call, keyspace)?;
+                if let Some(key) = self.random.choice(found) {
+                    out.bulk(key);
+                    return Ok(());
+                }
+            }
+        }
+        out.null();
+        Ok(())
+    }
+
+    /// Returns the keys of one step of a scan, and where it ends.
+    fn step(
+        &mut self,
+        filter: &Filter,
+        cursor: u64,
+        count: usize,
+        call: &Call<'_>,
+        keyspace: &mut Keyspace<'_>,
+    ) -> Outcome<(Vec<Vec<u8>>, u64)> {
+        self.answers
+            .ask(keyspace, |answers, cx| answers.fetch_step(filter, cursor, count, call, cx))?;
+        let listing = self.answers.listings.get(filter);
+        let end = listing.and_then(|listing| listing.end_of_step(cursor, count));
+        let (Some(listing), Some(mut end)) = (listing, end) else { unreachable!("it was fetched") };
+        let own = self.databases.entry(filter.database).or_default();
+        let until = |end| Placed::before(cursor)..Placed::before(end);
+        // The listing's parts do not count the keys that the run has made.
+        if let Some(placed) = own.live.range(until(end)).nth(count.max(PART_KEY_COUNT_MAX)) {
+            end = placed.cursor.max(cursor + 1);
+        }
+        let mut found = matching(own.live.range(until(end)), filter)?;
+        if let Some(kind) = &filter.kind {
+            let command = table::find(b"type").ok_or(Failure::SYNTAX)?;
+            found.retain(|key| {
+                let mut reply = Vec::new();
+                execute(&Call::of(command, [key.as_slice()], call.cx), keyspace, &mut reply);
+                !is_other_type(&reply, kind)
+            });
+        }
+        let stored = listing.keys.range(until(end)).map(|placed| &placed.key);
+        found.extend(stored.filter(|key| !own.written.contains_key(*key)));
+        Ok((found.into_iter().cloned().collect(), end))
+    }
+
+    /// Writes the reply that a call has outside of a request.
+    pub(crate) fn reply(
+        &mut self,
+        describe: Describe,
+        call: &Call<'_>,
+        keyspace: &mut Keyspace<'_>,
+        out: &mut Writer<'_>,
+    ) -> Outcome<()> {
+        self.answers.ask(keyspace, |answers, cx| answers.fetch_reply(describe, call, cx))?;
+        let Some(reply) = self.answers.replies.get(&Wording::of(call)) else {
+            unreachable!("it was fetched")
+        };
+        out.raw(reply.as_ref().map_err(Failure::clone)?);
+        Ok(())
+    }
+}
+
+/// Returns the keys that match a filter's pattern, unless a script's time ends before.
+fn matching<'k>(
+    keys: impl Iterator<Item = &'k Placed>,
+    filter: &Filter,
+) -> Outcome<Vec<&'k Vec<u8>>> {
+    let mut found = Vec::new();
+    for Placed { key, .. } in keys {
+        check_time()?;
+        if filter.matches(key) {
+            found.push(key);
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,90 @@
+//! The state that all Redis connections of a server share.
+
+use std::sync::Arc;
+
+use crate::blocking::wait::BlockedClients;
+use crate::cache::EvictionStats;
+use crate::connection::clients::Clients;
+use crate::connection::monitors::Monitors;
+use crate::connection::stats::Stats;
+use crate::functions::KnownCatalog;
+use crate::memory_limits::ClientBudget;
+use crate::peers::key_counts::ReportedCounts;
+use crate::peers::receivers::RecentReceivers;
+use crate::peers::sentinel::Sentinel;
+use crate::pubsub::subscriptions::Registry;
+use crate::script::cache::ScriptCache;
+use crate::tracking;
+
+/// How a server presents itself to clients.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct Appearance {
+    /// Whether it calls itself a Redis Cluster.
+    pub is_cluster_mode: bool,
+    /// The names under which Sentinel clients find the master.
+    pub sentinel_names: Vec<String>,
+    /// Whether it has a port that is only a Sentinel. Its other ports then are none.
+    pub has_sentinel_port: bool,
+    /// Its clients get the ids above this one.
+    pub client_id_base: i64,
+}
+
+impl Appearance {
+    /// Returns `cluster` or `standalone`, for `INFO` and `HELLO`.
+    pub(crate) fn mode(&self) -> &'static str {
+        if self.is_cluster_mode { "cluster" } else { "standalone" }
+    }
+}
+
+/// The state that all of a server's Redis connections share.
+#[derive(Debug, Default)]
+pub struct Shared {
+    pub(crate) appearance: Appearance,
+    pub(crate) sentinel: Sentinel,
+    pub(crate) key_counts: ReportedCounts,
+    pub(crate) clients: Arc<Clients>,
+    pub(crate) monitors: Arc<Monitors>,
+    pub(crate) scripts: ScriptCache,
+    pub(crate) stats: Stats,
+    pub(crate) subscriptions: Arc<Registry>,
+    pub(crate) recent_receivers: RecentReceivers,
+    pub(crate) blocked: BlockedClients,
+    pub(crate) client_budget: Arc<ClientBudget>,
+    /// What the last round of eviction has found.
+    #[doc(hidden)]
+    pub cache: EvictionStats,
+    pub(crate) functions: KnownCatalog,
+    pub(crate) tracking: Arc<tracking::registry::Registry>,
+}
+
+impl Shared {
+    /// Keeps a script that a client has loaded at another server, if there is space.
+    pub fn load_script(&self, source: &[u8]) {
+        self.scripts.add(source);
+    }
+}
+
+#[doc(hidden)]
+impl Shared {
+    /// Returns the state of a server that has no clients yet.
+    #[must_use]
+    pub fn new(appearance: Appearance) -> Self {
+        Self { appearance, ..Self::default() }
+    }
+
+    /// Limits what connections hold between their commands to `clients_len` bytes, and the known
+    /// scripts to `scripts_len`.
+    #[must_use]
+    pub fn with_memory(self, clients_len: usize, scripts_len: usize) -> Self {
+        let client_budget = Arc::new(ClientBudget::new(clients_len));
+        let tracking = Arc::new(tracking::registry::Registry::within(clients_len));
+        Self { client_budget, tracking, scripts: ScriptCache::within(scripts_len), ..self }
+    }
+
+    /// Returns the bytes that are counted for transactions, watched keys and subscriptions.
+    #[must_use]
+    pub fn client_held_len(&self) -> usize {
+        self.client_budget.held_len()
+    }
+}
