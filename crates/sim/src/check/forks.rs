@@ -152,8 +152,12 @@ impl World {
             let older = host.disk.records(slot, Lsn(record.lsn.0 - 1), term_start);
             older.iter().any(|held| held.key == record.key)
         };
+        // The commit point of an unverified primary rises before its comparison has ended.
+        let may_lack =
+            record.lsn > host.seen.commit(slot) || self.forks.comparing.contains(&(node, slot));
         !record.is_request_only()
-            && (host.seen.commit(slot).0 + 1..term_start.0).contains(&record.lsn.0)
+            && may_lack
+            && record.lsn < term_start
             && record.lsn >= host.disk.tombstone_floor(slot)
             && host.disk.newest_of(slot, &record.key) > Some(term_start)
             && !had_it()
@@ -169,7 +173,9 @@ impl World {
 
     /// Looks at a step that has changed a server's copy, before the usual checks do.
     pub(super) fn watch_history(&mut self, node: usize, slot: SlotId) {
-        let was_comparing = self.forks.comparing.remove(&(node, slot));
+        let has_compared_in_vain =
+            self.forks.comparing.contains(&(node, slot)) && !self.has_all_committed(node, slot);
+        self.forks.comparing.remove(&(node, slot));
         let host = &self.servers[node];
         let Some(machine) = host.machine.as_ref() else { return };
         let listed = machine.map().slot(slot).clone();
@@ -180,13 +186,12 @@ impl World {
         let has_pending = !host.disk.pending(slot).is_empty();
         let Some(fork) = self.forks.by_slot.get(&slot) else {
             let has_just_begun = host.seen.commit(slot) < listed.term.lsn(0);
-            // An unverified primary begins to serve when its comparison ends.
-            let may_begin = has_just_begun || was_comparing;
             let is_old = if machine.is_unverified(slot) {
                 self.forks.comparing.insert((node, slot));
                 has_just_begun && self.has_old_replica(slot, &listed)
             } else {
-                may_begin && !self.has_all_committed(node, slot)
+                // An unverified primary begins to serve when its comparison ends.
+                has_compared_in_vain || has_just_begun && !self.has_all_committed(node, slot)
             };
             if is_old {
                 self.begin_fork(node, slot, &listed);
