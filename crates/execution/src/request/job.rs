@@ -401,6 +401,10 @@ impl BatchRequest for Job<'_> {
         }
     }
 
+    fn is_edit(&self) -> bool {
+        self.request.is_edit()
+    }
+
     fn group_budget(&self) -> Budget {
         *budget()
     }

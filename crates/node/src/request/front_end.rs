@@ -121,6 +121,11 @@ pub trait BatchRequest {
         Grouping::Never
     }
 
+    /// Returns whether the request changes a part of a string. It is quicker than `grouping`.
+    fn is_edit(&self) -> bool {
+        false
+    }
+
     /// Returns the thresholds of a group that the request leads.
     fn group_budget(&self) -> Budget {
         Budget::USUAL

@@ -9,7 +9,7 @@ use cluster::execution::batch::{
     Batch, ConnectionMembers, Footprint, Group, GroupId, Lead, Registry,
 };
 use cluster::execution::{Budget, CallKind};
-use cluster::router::{Candidates, Grouped, Grouping, Rest};
+use cluster::router::{Candidates, Grouped, Rest};
 use cluster::txn::Plan;
 use smallvec::SmallVec;
 
@@ -61,7 +61,7 @@ impl Node {
         !self.knows_of_full_disk()
             && (!self.requests.routing.is_standalone
                 || self.disk.holds_replies()
-                || requests.iter().filter(|it| it.grouping() == Grouping::Edit).count() > 1)
+                || requests.iter().filter(|it| it.is_edit()).count() > 1)
     }
 
     /// Executes candidates in a group, unless they are quicker without one. In that case it
