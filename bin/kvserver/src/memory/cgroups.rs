@@ -2,6 +2,7 @@
 //!
 //! `/proc/self/cgroup` names the group, and `/proc/self/mountinfo` says where its hierarchy is. In a
 //! container the mount shows only a part of the hierarchy. The limits of all visible parents apply too.
+//! Version 1 also tells the lowest limit of the hidden ones, such as that of a task of containers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -46,7 +47,13 @@ fn group_folder(groups: &str, mount: &str) -> Option<(PathBuf, PathBuf)> {
 fn lowest_between(top: &Path, folder: &Path) -> Option<u64> {
     let folders = folder.ancestors().take_while(|folder| folder.starts_with(top));
     let files = folders.flat_map(|folder| LIMIT_FILES.map(|name| folder.join(name)));
-    files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()
+    let limits = files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok());
+    limits.chain(hierarchical_limit(folder)).min()
+}
+
+fn hierarchical_limit(folder: &Path) -> Option<u64> {
+    let figures = fs::read_to_string(folder.join("memory.stat")).ok()?;
+    figures.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit ")?.parse().ok())
 }
 
 #[cfg(test)]
@@ -60,6 +67,7 @@ mod tests {
             ("v1/memory.limit_in_bytes", "9223372036854771712"),
             ("v1/a/memory.limit_in_bytes", "100"),
             ("v1/a/b/memory.limit_in_bytes", "200"),
+            ("v1/task/c/memory.stat", "rss 1\nhierarchical_memory_limit 150\ntotal_rss 1"),
             ("v2/a/memory.max", "400"),
             ("v2/a/b/memory.max", "max"),
             ("v2/a/c/memory.high", "300"),
@@ -72,6 +80,7 @@ mod tests {
         for (groups, shown, folder, file_system, expected) in [
             ("5:cpu:/x\n4:memory:/a/b\n0::/", "/", "v1", "cgroup cgroup rw,memory", Some(100)),
             ("4:memory:/a/b", "/a/b", "v1/a/b", "cgroup cgroup rw,memory", Some(200)),
+            ("4:memory:/task/c", "/task/c", "v1/task/c", "cgroup cgroup rw,memory", Some(150)),
             ("4:memory:/a/b", "/", "v1", "cgroup cgroup rw,cpu", None),
             ("0::/a/b", "/", "v2", "cgroup2 cgroup2 rw", Some(400)),
             ("0::/a/c", "/", "v2", "cgroup2 cgroup2 rw", Some(300)),
