@@ -145,6 +145,6 @@ pub use self::{
     damage::ledger::{DamageCounts, Finding, RecordName},
     disk::ReadOnlyDisk,
     disk::{SyncObserver, observe_syncs},
-    keydir::{CACHED_LEN_MAX, Sampled, Usage, UsageSums},
+    keydir::{CACHED_LEN_MAX, HeadSummary, Sampled, Usage, UsageSums},
     store::{FileInfo, Listed, MemoryPressure, counting_uses},
 };

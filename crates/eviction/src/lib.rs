@@ -13,18 +13,21 @@
 //! | `report` | what a server tells the others about its data, disk and memory |
 //! | `planner` | decides how much this server evicts, and what becomes of writes |
 //! | `victims` | decides how many keys are sampled, and which of them go |
+//! | `coldest` | lets a primary keep its keys while others have colder ones |
 
 #[macro_use]
 extern crate mutant;
 
+mod coldest;
 mod planner;
 mod policy;
 mod report;
 mod settings;
 mod victims;
 
+pub use coldest::ColdKeys;
 pub use planner::{Admissions, Plan, Planner, Task};
 pub use policy::Policy;
-pub use report::{Amount, Amounts, Holdings, Report, Space, Tightness};
+pub use report::{Amount, Amounts, Holdings, Report, Space, Tightness, digest_of};
 pub use settings::{Databases, LEASE, Pool, Rule, Settings, parse_len};
 pub use victims::{Candidate, SampleProgress};

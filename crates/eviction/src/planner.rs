@@ -3,12 +3,17 @@
 //! All primaries see about the same totals, and each takes the share of a pool's excess that its
 //! keys have. A report may lack the evictions of the last moment, but then so does the share that
 //! the others leave to its server. So together they never take more than the excess.
+//!
+//! A report counts only if it is of the slots that this server's map gives its sender. So no slot
+//! counts twice, and while primaries change, the totals can only be too low.
 
 use std::collections::BTreeMap;
 
+use crate::coldest::ColdKeys;
 use crate::policy::Policy;
 use crate::report::{Amount, Amounts, MILLION, Report, Tightness, share};
 use crate::settings::{Databases, Pool, Settings};
+use crate::victims::Candidate;
 
 /// Writes are slowed down when a pool exceeds its limit by this part, and by [`LAG_LEN_MIN`].
 const LAG_PART: u64 = 10;
@@ -19,10 +24,13 @@ const LAG_LEN_MIN: u64 = 64 << 20;
 /// Until their next rounds, all servers together let caches have this part of the fullest disk's free space.
 const CREDIT_PART: u64 = 4;
 
+/// A server waits for so many rounds at most, if the others have colder keys and evict none.
+const WAITED_COUNT_MAX: u32 = 10;
+
 /// What becomes of writes that add data, by their databases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Admissions {
-    /// They are refused, because the limit is reached and nothing can be evicted.
+    /// They are refused, because the limit is reached and eviction cannot make room.
     pub refused: Databases,
     /// They wait for a moment, because eviction is behind.
     pub slowed: Databases,
@@ -45,6 +53,9 @@ pub struct Task {
     pub pool: Pool,
     /// The bytes to free.
     pub len: u64,
+    /// The bytes that all servers must free for the pool's limit. Zero if a disk or a memory is short,
+    /// which leaves no time to compare keys.
+    pub excess_len: u64,
     /// What the policy may evict from this server's slots.
     pub evictable: Amount,
 }
@@ -85,9 +96,22 @@ impl Plan {
 #[derive(Debug, Default)]
 pub struct Planner {
     reports: BTreeMap<u128, Report>,
+    /// The [digest](crate::digest_of) of each primary's slots, by this server's map.
+    digests: BTreeMap<u128, u64>,
+    own_id: u128,
+    /// What this round has left.
+    coldest: ColdKeys,
+    /// The evictions of all servers, and the rounds with tasks since that count has last changed.
+    evicted_count: u64,
+    waited_count: u32,
 }
 
 impl Planner {
+    /// Tells the [digest](crate::digest_of) of each primary's slots.
+    pub fn note_slots(&mut self, digests: BTreeMap<u128, u64>) {
+        self.digests = digests;
+    }
+
     /// Returns the plan of a round, in which this server has made the report `own`, and has got
     /// those of `others`. `primaries` are the servers that lead any slot now.
     pub fn step(
@@ -101,10 +125,14 @@ impl Planner {
         // A silent primary still has its data. But the others cannot learn that it has space again.
         self.reports.retain(|server, _| primaries.contains(server));
         for old in self.reports.values_mut() {
-            *old =
-                Report { surplus_ppm: 0, disk: Tightness::Roomy, memory: Tightness::Roomy, ..*old };
+            old.surplus_ppm = 0;
+            old.disk = Tightness::Roomy;
+            old.memory = Tightness::Roomy;
+            old.coldest = None;
         }
+        self.own_id = own.server;
         self.reports.extend(others.into_iter().chain([own]).map(|report| (report.server, report)));
+        let Some(own) = self.reports.get(&self.own_id) else { unreachable!("it was just added") };
 
         let is_known = |id| self.reports.get(id).is_some_and(|it| it.revision >= settings.revision);
         let mut plan = Plan {
@@ -119,17 +147,52 @@ impl Planner {
         let part_count = CREDIT_PART * self.reports.len() as u64;
         plan.admissions.credit_len = free_len.unwrap_or(u64::MAX) / part_count;
         for pool in settings.pools() {
-            self.plan_pool(pool, &own, &mut plan);
+            self.plan_pool(pool, own, &mut plan);
         }
         if now_ms < settings.paused_until_ms {
             plan.pause();
         }
+
+        let is_stuck = !plan.tasks.is_empty() && plan.evicted_count == self.evicted_count;
+        self.waited_count = if is_stuck { self.waited_count.saturating_add(1) } else { 0 };
+        self.evicted_count = plan.evicted_count;
+        self.coldest = ColdKeys::default();
         plan
+    }
+
+    /// Returns the keys of a sample that go now. It leaves out those that need not, because other
+    /// primaries have colder ones.
+    pub fn choose(&mut self, task: &Task, sample: &[Candidate], now_ms: u64) -> Vec<Candidate> {
+        let mut victims = task.choose(sample, now_ms);
+        let policy = task.pool.rule.policy;
+        let has_order = policy.goes_by_use() || policy == Policy::VolatileTtl;
+        let has_keys = |it: &&Report| it.primary.evictable(task.pool).key_count > 0;
+        let others = self.counted_reports().filter(|it| it.server != self.own_id).filter(has_keys);
+        let others: Vec<_> = others.filter_map(|report| report.coldest.as_ref()).collect();
+        if has_order && task.excess_len > 0 && self.waited_count <= WAITED_COUNT_MAX {
+            victims.retain(|victim| ColdKeys::is_needed(&others, task, victim, now_ms));
+        }
+        if has_order && self.reports.len() > 1 {
+            self.coldest.note(task.pool, sample, &victims, now_ms);
+        }
+        victims
+    }
+
+    /// Returns the coldest keys that this round's [choices](Self::choose) have left.
+    #[must_use]
+    pub fn coldest(&self) -> &ColdKeys {
+        &self.coldest
+    }
+
+    fn counted_reports(&self) -> impl Iterator<Item = &Report> {
+        self.reports.values().filter(|report| {
+            report.slots_digest.is_none_or(|it| self.digests.get(&report.server) == Some(&it))
+        })
     }
 
     fn totals(&self) -> Amounts {
         Amounts(std::array::from_fn(|database| {
-            self.reports.values().filter_map(|report| report.primary.0.get(database)).copied().sum()
+            self.counted_reports().filter_map(|it| it.primary.0.get(database)).copied().sum()
         }))
     }
 
@@ -139,10 +202,11 @@ impl Planner {
         let excess_len = if len_max == 0 { 0 } else { len.saturating_sub(len_max) };
         let all = plan.totals.evictable(pool);
         let admissions = &mut plan.admissions;
+        // Eviction cannot make room if the keys that it must keep are over the limit.
+        if excess_len > all.len {
+            admissions.refused.0 |= pool.databases.0;
+        }
         if all.key_count == 0 {
-            if excess_len > 0 {
-                admissions.refused.0 |= pool.databases.0;
-            }
             // An empty cache can fill a small memory before the next round sees its keys.
             if pool.rule.policy != Policy::Noeviction && own.memory == Tightness::Roomy {
                 admissions.watched.0 |= pool.databases.0;
@@ -161,102 +225,14 @@ impl Planner {
         let evictable = own.primary.evictable(pool);
         let for_limit_len = share(excess_len, evictable.key_count, all.key_count);
         let surplus_ppm = self.reports.values().map(|it| it.surplus_ppm).max().unwrap_or(0);
-        let len = for_limit_len.max(share(evictable.len, surplus_ppm, MILLION));
+        let for_space_len = share(evictable.len, surplus_ppm, MILLION);
+        let len = for_limit_len.max(for_space_len);
         if len > 0 {
-            plan.tasks.push(Task { pool, len, evictable });
+            let excess_len = if for_space_len > 0 { 0 } else { excess_len };
+            plan.tasks.push(Task { pool, len, excess_len, evictable });
         }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{Holdings, Rule, Space};
-
-    /// Database 0 is protected, and all others have this rule.
-    fn settings(len_max: u64, policy: Policy) -> Settings {
-        let databases = [(0, Rule::default())].into();
-        Settings { cluster: Rule { len_max, policy }, databases, ..Settings::default() }
-    }
-
-    /// Returns keys of 100 bytes in databases 0 and 1. None expires.
-    fn amounts(key_counts: [u64; 2]) -> Amounts {
-        let mut amounts = Amounts::default();
-        for (amount, count) in amounts.0.iter_mut().zip(key_counts) {
-            *amount = [count, 0, 100 * count, 0].into();
-        }
-        amounts
-    }
-
-    fn report(server: u128, key_counts: [u64; 2]) -> Report {
-        Report { server, primary: amounts(key_counts), ..Report::default() }
-    }
-
-    fn lens(plan: &Plan) -> Vec<u64> {
-        plan.tasks.iter().map(|task| task.len).collect()
-    }
-
-    #[test]
-    fn each_primary_takes_its_share_of_the_excess_and_a_pool_without_victims_is_refused_r93() {
-        for (len_max, policy, evicted, refused) in [
-            (4000, Policy::AllkeysLru, &[][..], 0),
-            (0, Policy::AllkeysLru, &[], 0),
-            (3600, Policy::AllkeysLru, &[100], 0),
-            (3600, Policy::VolatileLru, &[], 0xfffe),
-            (3600, Policy::Noeviction, &[], 0xfffe),
-        ] {
-            let (own, other) = (report(1, [500, 10]), report(2, [500, 30]));
-            let settings = settings(len_max, policy);
-            let plan = Planner::default().step(0, &settings, own, vec![other], &[1, 2]);
-            assert_eq!(
-                (&*lens(&plan), plan.admissions.refused.0),
-                (evicted, refused),
-                "{policy:?}"
-            );
-        }
-    }
-
-    #[test]
-    fn an_empty_cache_is_watched_and_a_protected_database_is_not_r93() {
-        let settings = settings(0, Policy::AllkeysLru);
-        let plan = Planner::default().step(0, &settings, report(1, [5, 0]), vec![], &[1]);
-        assert_eq!(plan.admissions.watched.0, 0xfffe);
-    }
-
-    #[test]
-    fn a_silent_server_counts_while_it_is_a_primary_and_a_pause_evicts_nothing_r93() {
-        let mut settings = settings(3600, Policy::AllkeysLru);
-        let own = report(1, [0, 10]);
-        let other = Report { surplus_ppm: MILLION / 2, ..report(2, [0, 30]) };
-        let mut planner = Planner::default();
-        assert!(!planner.step(0, &settings, own, vec![], &[1, 2]).is_complete);
-        assert_eq!(lens(&planner.step(0, &settings, own, vec![other], &[1, 2])), [500]);
-        assert_eq!(lens(&planner.step(0, &settings, own, vec![], &[1, 2])), [100]);
-        settings.paused_until_ms = 1;
-        assert_eq!(lens(&planner.step(0, &settings, own, vec![], &[1, 2])), [0_u64; 0]);
-        assert_eq!(lens(&planner.step(1, &settings, own, vec![], &[1, 2])), [100]);
-        assert_eq!(lens(&planner.step(1, &settings, own, vec![], &[1])), [0_u64; 0]);
-    }
-
-    #[test]
-    fn caches_get_a_part_of_the_disk_that_other_data_leaves_r93() {
-        let settings = settings(0, Policy::AllkeysLru);
-        for (key_counts, used_len, evicted, disk) in [
-            ([0, 60], 6000, &[][..], Tightness::Roomy),
-            ([0, 80], 8000, &[2000], Tightness::Hurried),
-            ([50, 40], 9400, &[1000], Tightness::Crowded),
-        ] {
-            let held = amounts(key_counts);
-            let disk_space = Some(Space { len_max: 10_000, used_len });
-            let holdings =
-                Holdings { primary: held, held, disk: disk_space, ..Holdings::default() };
-            let own = Report::new(1, &settings, &holdings);
-            assert_eq!(Report::from_bytes(&own.to_bytes()), Some(own));
-            let plan = Planner::default().step(0, &settings, own, vec![], &[1]);
-            assert_eq!((&*lens(&plan), own.disk), (evicted, disk));
-            assert_eq!(plan.admissions.stopped.has(1), disk == Tightness::Crowded);
-            assert!(!plan.admissions.stopped.has(0));
-            assert_eq!(plan.admissions.credit_len, (10_000 - used_len) / CREDIT_PART);
-        }
-    }
-}
+mod tests;

@@ -12,6 +12,7 @@ use bitcask::Usage;
 use names::DATABASE_COUNT;
 use serde::{Deserialize, Serialize};
 
+use crate::coldest::ColdKeys;
 use crate::policy::Reach;
 use crate::settings::{Databases, Pool, Settings};
 
@@ -39,23 +40,32 @@ pub struct Amount {
     pub len: u64,
     /// The bytes of memory for both.
     pub memory_len: u64,
+    /// The part of `len` that the keys with a time to live have.
+    pub expiring_len: u64,
+    /// Their part of `memory_len`.
+    pub expiring_memory_len: u64,
 }
 
+/// Keys that expire count as average ones.
 impl From<[u64; 4]> for Amount {
     fn from([key_count, expiring_count, len, memory_len]: [u64; 4]) -> Self {
-        Self { key_count, expiring_count, len, memory_len }
+        let [expiring_len, expiring_memory_len] =
+            [len, memory_len].map(|len| share(len, expiring_count, key_count));
+        Self { key_count, expiring_count, len, memory_len, expiring_len, expiring_memory_len }
     }
 }
 
 impl From<Amount> for [u64; 4] {
-    fn from(Amount { key_count, expiring_count, len, memory_len }: Amount) -> Self {
+    fn from(Amount { key_count, expiring_count, len, memory_len, .. }: Amount) -> Self {
         [key_count, expiring_count, len, memory_len]
     }
 }
 
 impl From<Usage> for Amount {
-    fn from(Usage { key_count, expiring_count, len, memory_len }: Usage) -> Self {
-        Self { key_count, expiring_count, len, memory_len }
+    fn from(usage: Usage) -> Self {
+        let Usage { key_count, expiring_count, len, memory_len, expiring_len, expiring_memory_len } =
+            usage;
+        Self { key_count, expiring_count, len, memory_len, expiring_len, expiring_memory_len }
     }
 }
 
@@ -66,6 +76,8 @@ impl std::iter::Sum for Amount {
             expiring_count: sum.expiring_count.saturating_add(more.expiring_count),
             len: sum.len.saturating_add(more.len),
             memory_len: sum.memory_len.saturating_add(more.memory_len),
+            expiring_len: sum.expiring_len.saturating_add(more.expiring_len),
+            expiring_memory_len: sum.expiring_memory_len.saturating_add(more.expiring_memory_len),
         })
     }
 }
@@ -89,17 +101,16 @@ impl Amounts {
         (0..).zip(self.0).filter(|(it, _)| databases.has(*it)).map(|(_, amount)| amount).sum()
     }
 
-    /// Returns what a pool's policy may evict. Keys that expire count as average ones.
+    /// Returns what a pool's policy may evict.
     #[must_use]
     pub fn evictable(&self, pool: Pool) -> Amount {
         let all = self.of(pool.databases);
-        let expiring = |len| share(len, all.expiring_count, all.key_count);
         match pool.rule.policy.reach() {
             Reach::None => Amount::default(),
             Reach::Expiring => Amount {
                 key_count: all.expiring_count,
-                len: expiring(all.len),
-                memory_len: expiring(all.memory_len),
+                len: all.expiring_len,
+                memory_len: all.expiring_memory_len,
                 ..all
             },
             Reach::All => all,
@@ -165,7 +176,7 @@ pub struct Holdings {
 }
 
 /// What a server tells the others.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Report {
     /// Its id.
@@ -186,6 +197,20 @@ pub struct Report {
     pub crowded_memory_len: u64,
     /// The keys that it has evicted since its start.
     pub evicted_count: u64,
+    /// The [digest](digest_of) of the slots in `primary`. Version 0.1.13 sends none of the last three.
+    pub slots_digest: Option<u64>,
+    /// The coldest keys that its last round has left.
+    pub coldest: Option<ColdKeys>,
+    /// The last two fields of each [`Amount`] in `primary`, for which its released form has no place.
+    pub expiring_lens: Vec<[u64; 2]>,
+}
+
+/// Returns a number by which two servers can tell whether they mean the same slots, in rising order.
+pub fn digest_of(slots: impl Iterator<Item = u16>) -> u64 {
+    // FNV-1a, which is the same in every build.
+    slots.fold(0xcbf2_9ce4_8422_2325, |hash, slot| {
+        (hash ^ u64::from(slot)).wrapping_mul(0x0100_0000_01b3)
+    })
 }
 
 impl Report {
@@ -215,6 +240,9 @@ impl Report {
             memory,
             crowded_memory_len,
             evicted_count,
+            slots_digest: None,
+            coldest: None,
+            expiring_lens: primary.0.map(|it| [it.expiring_len, it.expiring_memory_len]).into(),
         }
     }
 
@@ -228,6 +256,10 @@ impl Report {
     /// Returns the report in these bytes.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        serde_json::from_slice(bytes).ok()
+        let mut report: Self = serde_json::from_slice(bytes).ok()?;
+        for (amount, lens) in report.primary.0.iter_mut().zip(&report.expiring_lens) {
+            [amount.expiring_len, amount.expiring_memory_len] = *lens;
+        }
+        Some(report)
     }
 }

@@ -64,6 +64,9 @@ pub struct Settings {
     pub databases: BTreeMap<u8, Rule>,
     /// Nothing is evicted before this time, in milliseconds since 1970.
     pub paused_until_ms: u64,
+    /// Whether a change has protected keys, and nobody has waited out the [`LEASE`] since.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_lease_open: bool,
 }
 
 impl Settings {

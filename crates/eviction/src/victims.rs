@@ -51,16 +51,19 @@ impl Candidate {
     }
 
     /// Returns how soon the key goes: the greatest is the first.
-    fn rank(&self, policy: Policy, now_ms: u64) -> (bool, u64, u64) {
-        let Sampled { lsn, lives_until_ms, coldness, .. } = self.key;
+    pub(crate) fn rank(&self, policy: Policy, now_ms: u64) -> (bool, u64) {
+        let Sampled { lives_until_ms, coldness, .. } = self.key;
         let by_policy = match policy {
             Policy::VolatileTtl => u64::MAX - lives_until_ms,
             _ if policy.goes_by_use() => coldness.into(),
             _ => 0,
         };
-        // Among equals the order of the sample must not decide, or whole slots would be emptied.
-        let scattered = (lsn.0 ^ u64::from(self.slot) << 20).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        (lives_until_ms <= now_ms, by_policy, scattered)
+        (lives_until_ms <= now_ms, by_policy)
+    }
+
+    /// Orders keys of equal rank. If the order of the sample did, whole slots would be emptied.
+    fn lot(&self) -> u64 {
+        (self.key.lsn.0 ^ u64::from(self.slot) << 20).wrapping_mul(0x9e37_79b9_7f4a_7c15)
     }
 }
 
@@ -103,7 +106,7 @@ impl Task {
         let count_max = usize::try_from(count_max).unwrap_or(usize::MAX);
         let policy = self.pool.rule.policy;
         let mut ranked: Vec<_> =
-            sample.iter().map(|it| (Reverse(it.rank(policy, now_ms)), it)).collect();
+            sample.iter().map(|it| (Reverse((it.rank(policy, now_ms), it.lot())), it)).collect();
         if count_max < ranked.len() {
             ranked.select_nth_unstable_by_key(count_max, |(rank, _)| *rank);
             ranked.truncate(count_max);
@@ -139,7 +142,12 @@ mod tests {
     fn a_slot_with_half_of_all_keys_gives_half_of_a_sample_wherever_it_comes_r94() {
         let rule = Rule { len_max: 0, policy: Policy::AllkeysLru };
         let pool = Pool { databases: Databases(1), rule };
-        let task = Task { pool, len: 1, evictable: [400_000, 0, 40_000_000, 20_000_000].into() };
+        let task = Task {
+            pool,
+            len: 1,
+            excess_len: 0,
+            evictable: [400_000, 0, 40_000_000, 20_000_000].into(),
+        };
         for large_slot in [0, 1234, 4000] {
             let mut progress = SampleProgress::default();
             for slot in 0..=4000 {
@@ -174,7 +182,7 @@ mod tests {
             (Policy::VolatileTtl, 1000, &[0, 1, 2, 7]),
         ] {
             let pool = Pool { databases: Databases(1), rule: Rule { len_max: 0, policy } };
-            let task = Task { pool, len, evictable: Amount::default() };
+            let task = Task { pool, len, excess_len: 0, evictable: Amount::default() };
             let victims = task.choose(&sample, 50);
             assert_eq!(task.is_behind_after(&victims), len == 1000);
             assert_eq!(victims.iter().map(|it| it.slot).collect::<Vec<_>>(), expected);

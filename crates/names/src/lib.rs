@@ -15,6 +15,7 @@
 
 mod cut;
 mod field_expiry;
+mod head_summary;
 mod paged_string;
 mod token_cache;
 
@@ -32,6 +33,7 @@ pub use field_expiry::{Deadlines, FieldExpiry};
 #[doc(hidden)]
 pub use self::{
     cut::{Cut, Subtree},
+    head_summary::summarize_head,
     paged_string::{PagedString, ReadPage, StringLayout},
     token_cache::cached_token_of,
 };

@@ -1,5 +1,7 @@
 //! Limits of data, eviction and flushes of single databases, at whole servers (R93, R94).
 
+mod figures;
+
 use std::ops::Range;
 use std::slice;
 

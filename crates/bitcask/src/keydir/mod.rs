@@ -44,7 +44,7 @@ pub use record_cache::CACHED_LEN_MAX;
 pub(crate) use request_table::RequestTable;
 pub(crate) use slot_index::Holding;
 pub(crate) use table::{ENTRY_LEN, INDEX_ENTRY_LEN, Published, Table};
-pub use table::{Sampled, Usage};
+pub use table::{HeadSummary, Sampled, Usage};
 use totals::{KeptKeyCounts, KeptTotals};
 use usage_sums::KeptUsage;
 pub(crate) use usage_sums::Measuring;

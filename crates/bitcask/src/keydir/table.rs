@@ -26,6 +26,7 @@ mod counts;
 mod index;
 mod ledger;
 mod order;
+mod usage;
 mod uses;
 
 use foldhash::fast::RandomState;
@@ -45,10 +46,11 @@ use crate::reserved::Space;
 use crate::rules::{clearings, newest_wins, tombstones};
 use counts::Counts;
 use index::Index;
+pub use ledger::HeadSummary;
 use ledger::Ledger;
-pub use ledger::Usage;
 use order::Order;
 use smallvec::SmallVec;
+pub use usage::Usage;
 pub use uses::Sampled;
 
 /// Bytes of an entry before its key.

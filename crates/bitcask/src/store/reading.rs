@@ -277,7 +277,9 @@ impl Store {
         if let Some((_, value)) = locked.table.cached_value(hash, key) {
             return measure(value);
         }
-        match self.read_file(locked, hash, key, CACHED_LEN_MAX, &mut Vec::new()) {
+        let buf = &mut Vec::new();
+        match crate::counting_uses(false, || self.read_file(locked, hash, key, CACHED_LEN_MAX, buf))
+        {
             Ok(found) => found.map_or(0, |found| measure(found.value)),
             Err(Error::Limit { len, .. }) => to_usize(len),
             // Damage shows when the value is needed.

@@ -3,13 +3,16 @@
 
 use std::cell::Cell;
 
-use crate::keydir::{Measuring, Sampled, SlotGuard, Usage, UsageSums};
+use crate::keydir::{HeadSummary, Measuring, Sampled, SlotGuard, Usage, UsageSums};
 use crate::reserved::{ANCHOR, PREFIX, Space};
 use crate::slot_id::SlotId;
 use crate::store::Store;
 
 /// Seconds between two passes over all stamps. A count wraps around first, after 256 minutes.
 const AGEING_EVERY_S: u32 = 3600;
+
+/// Returns what a value says, if it is the head of a collection with an anchor.
+type Summarize = fn(&[u8]) -> Option<HeadSummary>;
 
 thread_local! {
     static ARE_READS_USES: Cell<bool> = const { Cell::new(true) };
@@ -56,14 +59,16 @@ impl Store {
     }
 
     /// Brings the [usage](Self::usage) up to date, for which it reads the anchors of new
-    /// collections. The databases with a bit in `counted_databases` count uses from now on.
-    pub fn measure(&self, counted_databases: u32) {
+    /// collections and the heads of changed ones. `summarize` parses a value that may be a head. The
+    /// databases with a bit in `counted_databases` count uses from now on.
+    pub fn measure(&self, counted_databases: u32, summarize: Summarize) {
         let is_memory_short = self.engine.memory_pressure.wants_memory();
         let measuring = Measuring { counted_databases, is_memory_short };
-        self.engine.keydir.measure_changed(measuring, |slot| self.measure_slot(slot, measuring));
+        let measure = |slot| self.measure_slot(slot, measuring, summarize);
+        self.engine.keydir.measure_changed(measuring, measure);
     }
 
-    fn measure_slot(&self, slot: SlotId, measuring: Measuring) {
+    fn measure_slot(&self, slot: SlotId, measuring: Measuring, summarize: Summarize) {
         let keydir = &self.engine.keydir;
         let Ok((_, mut locked)) = keydir.lock_living(slot) else { return };
         // The tombstone of an evicted key takes another place than its value had.
@@ -74,13 +79,18 @@ impl Store {
         table.count_uses_of(measuring.counted_databases, keydir.use_time_s());
         let new_anchors = table.open_ledger();
         drop(locked);
+
+        // The readers of a damaged record report that. Its repair lists it again.
+        let value_of = |key: &[u8]| self.record(slot, key).ok().flatten()?.value;
         for id in new_anchors {
-            let anchor = [&PREFIX[..], &[ANCHOR], &id.to_be_bytes()].concat();
-            // The readers of a damaged collection report that. Its repair lists the anchor again.
-            let record = self.record(slot, &anchor).ok().flatten();
-            if let Some(owner) = record.and_then(|record| record.value) {
+            if let Some(owner) = value_of(&[&PREFIX[..], &[ANCHOR], &id.to_be_bytes()].concat()) {
                 keydir.lock(slot).unmarked_table().note_owner(id, &owner);
             }
+        }
+        let owners = keydir.lock(slot).unmarked_table().take_changed_owners();
+        for key in owners {
+            let head = value_of(&key).as_deref().and_then(summarize);
+            keydir.lock(slot).unmarked_table().note_head(keydir.hash(&key), &key, head);
         }
     }
 
@@ -108,7 +118,7 @@ impl Store {
     }
 
     /// Returns up to `count` random keys of a slot that have a value, which may have expired.
-    /// `is_wanted` gets a key's database, and whether its value expires.
+    /// `is_wanted` gets a key's database, and whether it has a time to live.
     pub fn sample(
         &self,
         slot: SlotId,
@@ -117,9 +127,12 @@ impl Store {
         is_wanted: impl Fn(u8, bool) -> bool,
     ) -> Vec<Sampled> {
         let keydir = &self.engine.keydir;
-        let locked = keydir.lock(slot);
-        let mut sample = Vec::with_capacity(count.min(locked.table.value_count()));
-        sample.extend(locked.table.sample(count, random, keydir.use_time_s(), is_wanted));
-        sample
+        keydir.lock(slot).table.sample(
+            count,
+            random,
+            keydir.use_time_s(),
+            keydir.hasher(),
+            is_wanted,
+        )
     }
 }

@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bitcask::reserved::{ANCHOR, DATABASE, PREFIX};
-use bitcask::{Lsn, SimWorld, SlotId, Store, Usage, Write};
+use bitcask::reserved::{ANCHOR, DATABASE, PAGE, PREFIX};
+use bitcask::{HeadSummary, Lsn, SimWorld, SlotId, Store, Usage, Write};
 
 use crate::small::{config, disk};
 
@@ -18,6 +18,16 @@ fn store_with_slots() -> (Store, [SlotId; 3]) {
 
 fn key_in(database: u8, key: u8) -> Vec<u8> {
     if database == 0 { vec![key] } else { [&PREFIX[..], &[DATABASE, database, key]].concat() }
+}
+
+/// A head has one byte of its id, its count of pages, and 1 if only its fields have deadlines.
+fn summarize(value: &[u8]) -> Option<HeadSummary> {
+    let &[id, page_count, only_fields] = value else { return None };
+    Some(HeadSummary {
+        id: u128::from_be_bytes([id; 16]),
+        page_count: page_count.into(),
+        has_only_field_deadlines: only_fields == 1,
+    })
 }
 
 #[test]
@@ -46,7 +56,7 @@ fn the_sums_follow_writes_dropped_slots_new_selections_and_pauses() {
                 stored.insert(name);
             }
         }
-        store.measure(0);
+        store.measure(0, summarize);
         let sums = store.usage(selected.index().into(), |slot| slot == selected);
         for database in 0..3 {
             let counted = |sums: &[Usage]| sums.get(database).map_or(0, |sum| sum.key_count);
@@ -61,13 +71,14 @@ fn the_sums_follow_writes_dropped_slots_new_selections_and_pauses() {
 #[test]
 fn a_collection_counts_once_it_is_measured_even_if_a_report_came_between() {
     let (store, [slot, ..]) = store_with_slots();
-    store.measure(0);
+    store.measure(0, summarize);
     let anchor = [&PREFIX[..], &[ANCHOR], &[7; 16]].concat();
-    let writes = [Write::put(slot, Lsn(1), b"k", b"v"), Write::put(slot, Lsn(2), &anchor, b"k")];
+    let writes =
+        [Write::put(slot, Lsn(1), b"k", &[7, 0, 0]), Write::put(slot, Lsn(2), &anchor, b"k")];
     store.publish(store.append(&writes).unwrap());
     let len_of = |key| u64::from(store.entry(slot, key).unwrap().record_len);
     assert_eq!(store.usage(1, |_| true).all[0].len, len_of(b"k"));
-    store.measure(0);
+    store.measure(0, summarize);
     assert_eq!(store.usage(1, |_| true).all[0].len, len_of(b"k") + len_of(&anchor));
 }
 
@@ -77,7 +88,7 @@ fn a_round_visits_only_the_changed_slots_unless_the_settings_have_changed_r98() 
     // Each measured slot is added up again, so this counts the visits of both steps.
     let visit_count = |counted_databases| {
         let count = Cell::new(0);
-        store.measure(counted_databases);
+        store.measure(counted_databases, summarize);
         store.usage(1, |_| {
             count.set(count.get() + 1);
             true
@@ -90,4 +101,38 @@ fn a_round_visits_only_the_changed_slots_unless_the_settings_have_changed_r98() 
     assert_eq!([visit_count(1), visit_count(1)], [4096, 0]);
     store.hurry_for_memory(true);
     assert_eq!([visit_count(1), visit_count(1)], [4096, 0]);
+}
+
+#[test]
+fn only_the_pages_that_a_head_has_count_and_they_expire_with_its_key_r93() {
+    let (store, [slot, ..]) = store_with_slots();
+    let lsn = Cell::new(0);
+    let put = |key: &[u8], value: &[u8], expires_at_ms| {
+        let write = Write { expires_at_ms, ..Write::put(slot, Lsn(lsn.get() + 1), key, value) };
+        lsn.set(lsn.get() + 1);
+        store.publish(store.append(&[write]).unwrap());
+    };
+    for id in [7, 8] {
+        put(&[&PREFIX[..], &[ANCHOR], &[id; 16]].concat(), b"k", None);
+        for page in 1..=99 {
+            put(&[&PREFIX[..], &[PAGE], &[id; 16], &[page]].concat(), &[0; 960], None);
+        }
+    }
+    let never = Some(u64::MAX / 2);
+    for (head, expires_at_ms, kilobytes, expiring_kilobytes) in [
+        (&[7, 99, 0][..], None, 100, 0),
+        (&[8, 99, 0], never, 100, 100),
+        (&[8, 99, 1], never, 100, 0),
+        (&[8, 9, 0], never, 10, 10),
+        (b"a string", None, 0, 0),
+    ] {
+        put(b"k", head, expires_at_ms);
+        store.measure(0, summarize);
+        let usage = store.usage(1, |_| true).all[0];
+        let lens = [usage.len, usage.expiring_len].map(|len| (len + 5_000) / 10_000 * 10);
+        assert_eq!(lens, [kilobytes, expiring_kilobytes], "{head:?}");
+        assert_eq!(usage.expiring_count, u64::from(expiring_kilobytes > 0), "{head:?}");
+        let sample = store.sample(slot, 1, 0, |_, expires| expires);
+        assert_eq!(sample.len() as u64, usage.expiring_count, "{head:?}");
+    }
 }

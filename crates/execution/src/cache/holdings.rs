@@ -1,8 +1,10 @@
 //! Measures what this server's databases take, and how full its disk and its memory are.
 
+use std::collections::BTreeMap;
+
 use bitcask::Usage;
 use cluster::{Map, ServerId, SlotId, SlotSet};
-use eviction::{Amounts, Holdings, Report, Settings, Space};
+use eviction::{Amounts, Holdings, Report, Settings, Space, digest_of};
 use node::Node;
 
 use crate::context::server_context::ServerContext;
@@ -12,16 +14,33 @@ pub(super) fn primary_slots(map: &Map, id: ServerId) -> SlotSet {
     map.slots_like(|slot| map.slot(slot).primary_id() == Some(id))
 }
 
+/// Returns the digest of each primary's slots.
+pub(super) fn digests(map: &Map) -> BTreeMap<u128, u64> {
+    let mut slots_of = BTreeMap::<u128, Vec<u16>>::new();
+    for slot in map.slots_like(|_| true).iter() {
+        if let Some(ServerId(primary)) = map.slot(slot).primary_id() {
+            slots_of.entry(primary).or_default().push(slot.index());
+        }
+    }
+    slots_of.into_iter().map(|(id, slots)| (id, digest_of(slots.into_iter()))).collect()
+}
+
 /// Returns the engine's usage of each database in the planner's form.
 pub(super) fn amounts(databases: &[Usage]) -> Amounts {
     Amounts(std::array::from_fn(|index| databases.get(index).copied().unwrap_or_default().into()))
 }
 
 /// Returns this server's report. It reads no file.
-pub(super) fn report(context: &ServerContext, node: &Node, settings: &Settings) -> Report {
-    let map = node.map();
+pub(super) fn report(
+    context: &ServerContext,
+    node: &Node,
+    map: &Map,
+    settings: &Settings,
+) -> Report {
+    // These come first. Totals that still have an evicted key must not meet a list that lacks it.
+    let coldest = Some(context.rounds.coldest());
     let (id, _) = node.identity();
-    let slots = primary_slots(&map, id);
+    let slots = primary_slots(map, id);
     let is_primary =
         |slot: bitcask::SlotId| SlotId::new(slot.index()).is_some_and(|slot| slots.contains(slot));
     let usage = context.store.usage(map.version().0, is_primary);
@@ -36,9 +55,7 @@ pub(super) fn report(context: &ServerContext, node: &Node, settings: &Settings) 
     let memory =
         Space { len_max: context.memory.read().keys_len_max, used_len: context.store.keys_len() };
     let evicted_count = node.evicted_count();
-    Report::new(
-        id.0,
-        settings,
-        &Holdings { primary, held, disk, memory: Some(memory), evicted_count },
-    )
+    let holdings = Holdings { primary, held, disk, memory: Some(memory), evicted_count };
+    let slots_digest = Some(digest_of(slots.iter().map(SlotId::index)));
+    Report { slots_digest, coldest, ..Report::new(id.0, settings, &holdings) }
 }

@@ -42,7 +42,7 @@ fn ask(node: &Arc<Node>, words: &[&[u8]]) -> Vec<Vec<u8>> {
 pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) -> Option<Vec<u8>> {
     let text = match (&**words.first()?, words) {
         (REPORT, [_]) => match context.rounds.measured_settings() {
-            Some(settings) => holdings::report(context, node, &settings).to_bytes(),
+            Some(settings) => holdings::report(context, node, &node.map(), &settings).to_bytes(),
             None => {
                 context.rounds.wake();
                 Vec::new()

@@ -146,24 +146,30 @@ impl Rounds {
     fn round(&mut self, settings: &Arc<Settings>, until_ms: u64) -> Duration {
         let context = Arc::clone(&self.context);
         let node = Arc::clone(&self.node);
-        context.store.measure(settings.counted_databases().0);
+        context.store.measure(settings.counted_databases().0, names::summarize_head);
         let before = context.rounds.replace_measured_settings(Some(Arc::clone(settings)));
         let others = questions::ask_reports(&node);
-        let own = holdings::report(&context, &node, settings);
-        let primaries: Vec<_> = node.all_primaries().into_keys().map(|id| id.0).collect();
+        let map = node.map();
+        let own = holdings::report(&context, &node, &map, settings);
+        let disk = own.disk;
+        let digests = holdings::digests(&map);
+        let primaries: Vec<_> = digests.keys().copied().collect();
+        self.planner.note_slots(digests);
         let mut plan = self.planner.step(wall_clock::now_ms(), settings, own, others, &primaries);
         if (plan.needs_eviction() || self.is_moving) && self.has_unfinished_move(&plan) {
             plan.pause();
         }
-        self.apply(&plan, own.disk);
+        self.apply(&plan, disk);
         context.redis.cache.post(settings, Some(&plan), self.is_moving);
 
+        // Evict, and then tell the other servers what is left.
         let mut is_behind = false;
         for task in &plan.tasks {
-            let victims =
-                task.choose(&sampling::sample(&context, &node, task), wall_clock::merge_ms());
+            let sample = sampling::sample(&context, &node, task);
+            let victims = self.planner.choose(task, &sample, wall_clock::merge_ms());
             is_behind |= node.evict(&victims, until_ms) && task.is_behind_after(&victims);
         }
+        context.rounds.set_coldest(self.planner.coldest().clone());
         if is_behind {
             Duration::ZERO
         } else if !plan.is_complete && before.is_none_or(|it| it.revision != settings.revision) {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bitcask::Store;
 use crossbeam_channel::{Receiver, Sender, bounded};
-use eviction::Settings;
+use eviction::{ColdKeys, Settings};
 
 /// How long the feed for clients' caches stays on without a client. Applications restart in less.
 const TRACKING_UNUSED_MAX: Duration = Duration::from_secs(300);
@@ -16,6 +16,8 @@ pub struct SharedRounds {
     begun_at: Instant,
     /// The settings by which all slots are measured; `None` while they are not.
     measured: Mutex<Option<Arc<Settings>>>,
+    /// The coldest keys that the last round has left.
+    coldest: Mutex<ColdKeys>,
     tracking_used_at: Mutex<Instant>,
     wake: Sender<()>,
     pub(crate) woken: Receiver<()>,
@@ -32,7 +34,14 @@ impl SharedRounds {
         let (wake, woken) = bounded(1);
         let begun_at = Instant::now();
         let tracking_used_at = Mutex::new(begun_at);
-        let rounds = Self { begun_at, measured: Mutex::default(), tracking_used_at, wake, woken };
+        let rounds = Self {
+            begun_at,
+            measured: Mutex::default(),
+            coldest: Mutex::default(),
+            tracking_used_at,
+            wake,
+            woken,
+        };
         rounds.advance_use_time(store);
         rounds
     }
@@ -53,6 +62,14 @@ impl SharedRounds {
 
     pub(crate) fn measured_settings(&self) -> Option<Arc<Settings>> {
         lock(&self.measured).clone()
+    }
+
+    pub(crate) fn coldest(&self) -> ColdKeys {
+        lock(&self.coldest).clone()
+    }
+
+    pub(crate) fn set_coldest(&self, coldest: ColdKeys) {
+        *lock(&self.coldest) = coldest;
     }
 
     pub(crate) fn advance_use_time(&self, store: &Store) {

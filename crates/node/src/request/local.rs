@@ -146,7 +146,8 @@ impl Node {
         let mut skipped: BTreeSet<_> = request.outline_keys().into_iter().map(Vec::from).collect();
         self.visit_keys(request, |slot, key| {
             if self.record_len(slot, key) > CACHED_LEN_MAX && skipped.insert(key.to_vec()) {
-                drop(self.store.get(engine_slot(slot), key, buf));
+                // The run decides whether its reads are uses (R94).
+                bitcask::counting_uses(false, || drop(self.store.get(engine_slot(slot), key, buf)));
             }
         });
     }

@@ -35,6 +35,7 @@ pub(crate) fn change(cx: &mut Context<'_>, change: impl Fn(&mut Settings)) -> Ou
             return Ok(Some((old, new)));
         }
         new.revision += 1;
+        new.is_lease_open |= new.protects_more_than(&old, call_cx.now_ms);
         let pair = [EVICTION_KEY, &new.to_stored()];
         let is_written = system_keys::write_if(cx.connection, call_cx, stored.as_deref(), &[pair])?;
         Ok(is_written.then_some((old, new)))
@@ -43,14 +44,20 @@ pub(crate) fn change(cx: &mut Context<'_>, change: impl Fn(&mut Settings)) -> Ou
         cx.servers().caches().wake_evictors();
     }
     let stats = &cx.session.shared.cache;
-    let must_outlast_leases = new.protects_more_than(&old, call_cx.now_ms);
+    // A repetition waits too, if the change before it has not yet.
     cx.connection.wait(&mut || {
-        if must_outlast_leases {
+        if new.is_lease_open {
             thread::sleep(LEASE);
         }
         if new != old {
             stats.await_revision(new.revision);
         }
     });
+    if new.is_lease_open {
+        let stored = new.to_stored();
+        let pair = [EVICTION_KEY, &Settings { is_lease_open: false, ..new }.to_stored()];
+        // If this fails, the next change only waits again.
+        drop(system_keys::write_if(cx.connection, call_cx, Some(&stored), &[pair]));
+    }
     Ok(())
 }

@@ -1,8 +1,13 @@
-//! What each database takes in a slot, with the pages of its collections (R93).
+//! What each database takes in a slot, with the live pages of its collections (R93).
 //!
-//! A page's name tells its collection, and only the value of the collection's anchor tells the key.
-//! The keydir reads no file, so it lists new anchors, and the store reports their owners. Pages count
-//! from then until their owner is deleted, although a sweep removes them later.
+//! A page's name tells its collection. Only the value of the collection's anchor tells its *owner*,
+//! the key, and only the owner's head tells whether the pages are still in use. The keydir reads no
+//! file. So it lists what has changed, and the store reads that for it:
+//!
+//! ```text
+//! a new anchor ─▶ note_owner ─▶ a changed owner ─▶ note_head ─▶ the pages that the head has count
+//!                 a write of the owner, or of a page ─▲
+//! ```
 //!
 //! A table has a ledger only from when somebody asks for one, so other servers pay nothing.
 
@@ -11,72 +16,49 @@ use std::hash::BuildHasher as _;
 use foldhash::HashMap;
 use foldhash::quality::FixedState;
 
+use super::Table;
 use super::counts::id_in;
-use super::{ENTRY_LEN, INDEX_ENTRY_LEN, Table};
+use super::usage::Usage;
 use crate::keydir::entry::Entry;
+use crate::lsn::Lsn;
 use crate::reserved::{PREFIX, Space};
 
-/// Bytes of memory for a collection in both maps.
-const COLLECTION_LEN: usize = 128;
+/// Bytes of memory for a collection and its owner, with a usual key.
+const COLLECTION_LEN: usize = 256;
 
-/// What the values of a database take.
+/// What the head of a collection says.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Usage {
-    /// The keys that have a value. One that has expired counts until it is removed.
-    pub key_count: u64,
-    /// Those with a time to live.
-    pub expiring_count: u64,
-    /// The bytes of their records and pages.
-    pub len: u64,
-    /// The bytes of memory for both.
-    pub memory_len: u64,
-}
-
-impl Usage {
-    fn of(entry: &Entry, key: &[u8]) -> Self {
-        Self {
-            key_count: entry.is_users().into(),
-            expiring_count: (entry.is_users() && entry.has_expiry).into(),
-            len: entry.live_len(),
-            memory_len: (ENTRY_LEN + INDEX_ENTRY_LEN + key.len()) as u64,
-        }
-    }
-
-    pub(in crate::keydir) fn add(&mut self, other: Self) {
-        self.key_count += other.key_count;
-        self.expiring_count += other.expiring_count;
-        self.len += other.len;
-        self.memory_len += other.memory_len;
-    }
-
-    pub(in crate::keydir) fn subtract(&mut self, other: Self) {
-        self.key_count -= other.key_count;
-        self.expiring_count -= other.expiring_count;
-        self.len -= other.len;
-        self.memory_len -= other.memory_len;
-    }
-}
-
-/// The key of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Owner {
-    database: u8,
-    hash: u64,
+pub struct HeadSummary {
+    /// The id of its pages.
+    pub id: u128,
+    /// How many pages it has. Further ones with that id wait for the sweep.
+    pub page_count: u64,
+    /// Whether its fields have deadlines, and the key has none. Its record may expire all the same.
+    pub has_only_field_deadlines: bool,
 }
 
-impl Owner {
-    fn of(key: &[u8]) -> Option<Self> {
-        let Space::Database(database) = Space::of(key) else { return None };
-        Some(Self { database, hash: FixedState::default().hash_one(key) })
-    }
-}
-
-/// The pages and the anchor of one id.
+/// The stored pages and the anchor of one id.
 #[derive(Debug, Default)]
 struct Collection {
     usage: Usage,
-    owner: Option<Owner>,
+    record_count: u64,
+    /// The hash of the key in its anchor.
+    owner: Option<u64>,
+}
+
+/// A key that an anchor names.
+#[derive(Debug)]
+struct Owner {
+    key: Box<[u8]>,
+    database: u8,
+    /// The anchors that name it. A replaced collection keeps its anchor until the sweep.
+    anchor_count: u32,
+    /// The pages that count for its database.
+    pages: Usage,
+    has_only_field_deadlines: bool,
+    /// Whether it is among the changed owners.
+    has_changed: bool,
 }
 
 /// The usage of a slot's databases.
@@ -84,10 +66,14 @@ struct Collection {
 pub(super) struct Ledger {
     databases: Vec<Usage>,
     collections: HashMap<u128, Collection>,
-    /// The newest collection of each owner, by the owner's hash.
-    ids: HashMap<u64, u128>,
+    /// By the hashes of their keys.
+    owners: HashMap<u64, Owner>,
     /// The ids whose anchors were written since the store last asked.
     new_anchors: Vec<u128>,
+    /// The owners whose heads or pages were written since then.
+    changed_owners: Vec<u64>,
+    /// The newest record when the store last asked.
+    measured_upto: Lsn,
 }
 
 fn id_of(entry: &Entry, key: &[u8]) -> Option<u128> {
@@ -96,6 +82,10 @@ fn id_of(entry: &Entry, key: &[u8]) -> Option<u128> {
         Space::Anchor => Some(id_in(key)),
         Space::Database(_) | Space::Internal => None,
     }
+}
+
+fn hash_of(key: &[u8]) -> u64 {
+    FixedState::default().hash_one(key)
 }
 
 impl Ledger {
@@ -107,22 +97,40 @@ impl Ledger {
         self.databases.get_mut(index).unwrap_or_else(|| unreachable!("it was just added"))
     }
 
+    fn owner(&self, key: &[u8]) -> Option<&Owner> {
+        if self.owners.is_empty() { None } else { self.owners.get(&hash_of(key)) }
+    }
+
+    fn expires(&self, entry: &Entry, key: &[u8]) -> bool {
+        entry.has_expiry && self.owner(key).is_none_or(|owner| !owner.has_only_field_deadlines)
+    }
+
+    /// Returns what the record of a user's key takes.
+    fn usage_of_key(&self, entry: &Entry, key: &[u8]) -> Usage {
+        Usage::of(entry, key).expiring_if(self.expires(entry, key))
+    }
+
     pub(super) fn add(&mut self, entry: &Entry, key: &[u8]) {
         if entry.is_tombstone {
             return self.disown(key);
         }
-        let usage = Usage::of(entry, key);
         if let Space::Database(number) = entry.space {
-            return self.database(number).add(usage);
+            let usage = self.usage_of_key(entry, key);
+            self.database(number).add(usage);
+            if !self.owners.is_empty() {
+                self.note_change(hash_of(key));
+            }
+            return;
         }
         let Some(id) = id_of(entry, key) else { return };
         if entry.space == Space::Anchor {
             self.new_anchors.push(id);
         }
         let collection = self.collections.entry(id).or_default();
-        collection.usage.add(usage);
+        collection.usage.add(Usage::of(entry, key));
+        collection.record_count += 1;
         if let Some(owner) = collection.owner {
-            self.database(owner.database).add(usage);
+            self.note_change(owner);
         }
     }
 
@@ -130,56 +138,117 @@ impl Ledger {
         if entry.is_tombstone {
             return;
         }
-        let usage = Usage::of(entry, key);
         if let Space::Database(number) = entry.space {
+            let usage = self.usage_of_key(entry, key);
             return self.database(number).subtract(usage);
         }
         let Some(id) = id_of(entry, key) else { return };
         let Some(collection) = self.collections.get_mut(&id) else { return };
-        collection.usage.subtract(usage);
-        let is_empty = collection.usage.len == 0;
-        if let Some(owner) = collection.owner {
-            self.database(owner.database).subtract(usage);
-        }
-        if is_empty {
+        collection.usage.subtract(Usage::of(entry, key));
+        collection.record_count -= 1;
+        let Collection { record_count, owner, .. } = *collection;
+        if record_count == 0 {
             self.set_owner(id, None);
             self.collections.remove(&id);
+        } else if let Some(owner) = owner {
+            self.note_change(owner);
         }
     }
 
     /// Stops counting the pages of a key that is deleted.
     pub(super) fn disown(&mut self, key: &[u8]) {
-        if let Some(id) = self.collection_of(key) {
-            self.set_owner(id, None);
+        if !self.owners.is_empty() {
+            self.count_pages(hash_of(key), Usage::default());
         }
     }
 
-    fn collection_of(&self, key: &[u8]) -> Option<u128> {
-        if self.ids.is_empty() {
-            return None;
+    fn note_change(&mut self, hash: u64) {
+        if let Some(owner) = self.owners.get_mut(&hash)
+            && !std::mem::replace(&mut owner.has_changed, true)
+        {
+            self.changed_owners.push(hash);
         }
-        self.ids.get(&Owner::of(key)?.hash).copied()
     }
 
-    fn set_owner(&mut self, id: u128, owner: Option<Owner>) {
+    /// Counts these pages for an owner, in place of those that it had.
+    fn count_pages(&mut self, hash: u64, pages: Usage) {
+        let Some(owner) = self.owners.get_mut(&hash) else { return };
+        let old = std::mem::replace(&mut owner.pages, pages);
+        let number = owner.database;
+        self.database(number).subtract(old);
+        self.database(number).add(pages);
+    }
+
+    fn set_owner(&mut self, id: u128, key: Option<&[u8]>) {
         let Some(collection) = self.collections.get_mut(&id) else { return };
-        let usage = collection.usage;
-        if let Some(old) = std::mem::replace(&mut collection.owner, owner) {
-            self.database(old.database).subtract(usage);
-            if self.ids.get(&old.hash) == Some(&id) {
-                self.ids.remove(&old.hash);
-            }
+        let old = collection.owner.take();
+        // The anchor of a trim names no key.
+        if let Some(key) = key
+            && let Space::Database(database) = Space::of(key)
+        {
+            let hash = hash_of(key);
+            collection.owner = Some(hash);
+            let new_owner = || Owner {
+                key: key.into(),
+                database,
+                anchor_count: 0,
+                pages: Usage::default(),
+                has_only_field_deadlines: false,
+                has_changed: false,
+            };
+            self.owners.entry(hash).or_insert_with(new_owner).anchor_count += 1;
+            self.note_change(hash);
         }
-        if let Some(new) = owner {
-            self.database(new.database).add(usage);
-            self.ids.insert(new.hash, id);
+        if let Some(hash) = old
+            && let Some(owner) = self.owners.get_mut(&hash)
+        {
+            owner.anchor_count -= 1;
+            self.note_change(hash);
         }
+    }
+
+    /// Counts an owner anew. `entry` is its present record, unless it is deleted.
+    fn note_head(&mut self, key: &[u8], entry: Option<&Entry>, head: Option<HeadSummary>) {
+        let hash = hash_of(key);
+        let Some(owner) = self.owners.get(&hash) else { return };
+        let (number, is_named) = (owner.database, owner.anchor_count > 0);
+        let head = head.filter(|_| is_named && entry.is_some());
+
+        // The head tells whether its own record is that of an expiring key.
+        let usage_of_key = |it: &Self| entry.map(|entry| it.usage_of_key(entry, key));
+        let old = usage_of_key(self).unwrap_or_default();
+        if let Some(owner) = self.owners.get_mut(&hash) {
+            owner.has_only_field_deadlines = head.is_some_and(|it| it.has_only_field_deadlines);
+        }
+        let new = usage_of_key(self).unwrap_or_default();
+        self.database(number).subtract(old);
+        self.database(number).add(new);
+
+        // The pages that a trim has left to the sweep are taken to be average ones.
+        let pages = head.and_then(|head| {
+            let Collection { usage, record_count, .. } = self.collections.get(&head.id)?;
+            Some(usage.share(head.page_count.saturating_add(1), *record_count))
+        });
+        self.count_pages(hash, pages.unwrap_or_default().expiring_if(new.expiring_count > 0));
+        if !is_named {
+            self.owners.remove(&hash);
+        }
+    }
+
+    /// Returns whether a key is known to have a time to live. A record that is not measured yet may
+    /// be the head of a hash that expires with its fields.
+    pub(super) fn is_known_to_expire(&self, entry: &Entry, key: &[u8]) -> bool {
+        entry.lsn <= self.measured_upto && self.expires(entry, key)
     }
 
     /// Returns the bytes of a key's pages.
     pub(super) fn pages_len(&self, key: &[u8]) -> u64 {
-        let collection = self.collection_of(key).and_then(|id| self.collections.get(&id));
-        collection.map_or(0, |collection| collection.usage.len)
+        self.owner(key).map_or(0, |owner| owner.pages.len)
+    }
+
+    /// Returns the keys that anchors name.
+    pub(super) fn owner_keys(&self) -> impl Iterator<Item = &[u8]> {
+        self.owners.values().map(|owner| &*owner.key)
     }
 
     pub(super) fn memory_len(&self) -> usize {
@@ -190,24 +259,44 @@ impl Ledger {
 impl Table {
     /// Keeps a ledger from now on, and returns the ids whose owners it must be told.
     pub(crate) fn open_ledger(&mut self) -> Vec<u128> {
-        if self.ledger.is_none() {
+        let mut ledger = self.ledger.take().unwrap_or_else(|| {
             let mut ledger = Box::<Ledger>::default();
             for (_, placed) in self.entries() {
                 ledger.add(&placed.entry, placed.key);
             }
-            self.ledger = Some(ledger);
-        }
-        self.ledger.as_mut().map(|it| std::mem::take(&mut it.new_anchors)).unwrap_or_default()
+            ledger
+        });
+        ledger.measured_upto = self.highest;
+        std::mem::take(&mut self.ledger.insert(ledger).new_anchors)
     }
 
     pub(crate) fn close_ledger(&mut self) {
         self.ledger = None;
     }
 
-    /// Counts the pages of an id for the key in its anchor.
+    /// Notes the value of an id's anchor.
     pub(crate) fn note_owner(&mut self, id: u128, owner: &[u8]) {
         if let Some(ledger) = &mut self.ledger {
-            ledger.set_owner(id, Owner::of(owner));
+            ledger.set_owner(id, Some(owner));
+        }
+    }
+
+    /// Returns the keys whose heads the ledger must be told.
+    pub(crate) fn take_changed_owners(&mut self) -> Vec<Box<[u8]>> {
+        let Some(ledger) = &mut self.ledger else { return Vec::new() };
+        let key_of = |hash| {
+            let owner = ledger.owners.get_mut(&hash)?;
+            owner.has_changed = false;
+            Some(owner.key.clone())
+        };
+        std::mem::take(&mut ledger.changed_owners).into_iter().filter_map(key_of).collect()
+    }
+
+    /// Notes what the value of an owner says, if that is a head.
+    pub(crate) fn note_head(&mut self, hash: u64, key: &[u8], head: Option<HeadSummary>) {
+        let entry = self.find(hash, key).filter(|entry| !entry.is_tombstone);
+        if let Some(ledger) = &mut self.ledger {
+            ledger.note_head(key, entry.as_ref(), head);
         }
     }
 

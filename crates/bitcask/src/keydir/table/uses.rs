@@ -11,6 +11,9 @@
 //!
 //! A count rises and falls as in Redis with its default settings.
 
+use std::hash::BuildHasher as _;
+
+use foldhash::fast::RandomState;
 use smallvec::SmallVec;
 
 use super::{Placed, STAMP_AT, Table, read_entry};
@@ -185,15 +188,17 @@ impl Table {
     }
 
     /// Returns up to `count` random keys that have a value, and that `is_wanted` accepts by their
-    /// database and by whether they expire.
+    /// database and by whether they have a time to live.
     pub(crate) fn sample(
         &self,
         count: usize,
         random: u64,
         now_s: u32,
+        hasher: &RandomState,
         is_wanted: impl Fn(u8, bool) -> bool,
-    ) -> impl Iterator<Item = Sampled> {
-        let mut places = self.index.shuffled(random).take(count.saturating_mul(LOOKS_PER_KEY));
+    ) -> Vec<Sampled> {
+        let look_count = count.saturating_mul(LOOKS_PER_KEY);
+        let mut places = self.index.shuffled(random).take(look_count);
         // Each entry misses the processor's cache, so several are fetched together.
         let fetched = std::iter::from_fn(move || {
             let next: SmallVec<[u32; PREFETCH_COUNT]> =
@@ -203,22 +208,38 @@ impl Table {
             }
             if next.is_empty() { None } else { Some(next) }
         });
-        let sampled = fetched.flatten().filter_map(move |place| {
-            let placed = read_entry(&self.arena, place as usize)?;
-            let Space::Database(database) = placed.entry.space else { return None };
-            let lives_until_ms = placed.lives_until_ms()?;
-            if !is_wanted(database, placed.entry.has_expiry) {
-                return None;
-            }
-            let pages_len = self.ledger.as_ref().map_or(0, |it| it.pages_len(placed.key));
-            Some(Sampled {
-                key: SmallVec::from_slice(placed.key),
-                lsn: placed.entry.lsn,
-                len: placed.entry.live_len() + pages_len,
-                lives_until_ms,
-                coldness: self.coldness_of(&placed, now_s),
-            })
-        });
-        sampled.take(count)
+        let sampled_at = |at| self.sampled_at(at, now_s, &is_wanted);
+        let mut sample = Vec::with_capacity(count.min(self.value_count()));
+        sample.extend(fetched.flatten().filter_map(|at| sampled_at(at as usize)).take(count));
+
+        // The pages of a large collection hide the slot's few keys, but the ledger knows its owner.
+        if sample.len() < count && look_count < self.index.count() {
+            let keys = self.ledger.iter().flat_map(|ledger| ledger.owner_keys()).take(look_count);
+            let owners = keys.filter_map(|key| sampled_at(self.place(hasher.hash_one(key), key)?));
+            sample.extend(owners.take(count - sample.len()));
+            sample.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+            sample.dedup();
+        }
+        sample
+    }
+
+    fn sampled_at(
+        &self,
+        at: usize,
+        now_s: u32,
+        is_wanted: impl Fn(u8, bool) -> bool,
+    ) -> Option<Sampled> {
+        let placed @ Placed { entry, key, .. } = read_entry(&self.arena, at)?;
+        let Space::Database(database) = entry.space else { return None };
+        let lives_until_ms = placed.lives_until_ms()?;
+        let ledger = self.ledger.as_deref();
+        let expires = ledger.is_some_and(|ledger| ledger.is_known_to_expire(&entry, key));
+        is_wanted(database, expires).then(|| Sampled {
+            key: SmallVec::from_slice(key),
+            lsn: entry.lsn,
+            len: entry.live_len() + ledger.map_or(0, |ledger| ledger.pages_len(key)),
+            lives_until_ms,
+            coldness: self.coldness_of(&placed, now_s),
+        })
     }
 }

@@ -1,0 +1,63 @@
+//! Lets primaries compare their coldest keys, so that one with only hot keys gives up none (R94).
+//!
+//! Each primary's share of an excess is at least one key. That is too coarse if a few large values are
+//! all of the excess. So a primary tells the others of the coldest keys that it has left, and keeps
+//! a victim while colder keys elsewhere cover the whole excess.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::planner::Task;
+use crate::settings::Pool;
+use crate::victims::Candidate;
+
+/// So many keys are told for each pool. An excess of more keys is divided well enough by shares.
+const COUNT_MAX: usize = 16;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct ColdKey {
+    rank: (bool, u64),
+    len: u64,
+}
+
+/// A server's coldest keys, for each pool from which it has had to evict in its last round.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ColdKeys(BTreeMap<u32, Vec<ColdKey>>);
+
+impl ColdKeys {
+    /// Notes the coldest keys of a sample that are no victims.
+    pub(crate) fn note(
+        &mut self,
+        pool: Pool,
+        sample: &[Candidate],
+        victims: &[Candidate],
+        now_ms: u64,
+    ) {
+        let gone: BTreeSet<_> = victims.iter().map(|victim| &victim.key.key).collect();
+        let left = sample.iter().filter(|candidate| !gone.contains(&candidate.key.key));
+        let cold_key =
+            |it: &Candidate| ColdKey { rank: it.rank(pool.rule.policy, now_ms), len: it.key.len };
+        let mut keys: Vec<_> = left.map(cold_key).collect();
+        keys.sort_unstable_by_key(|key| Reverse(key.rank));
+        keys.truncate(COUNT_MAX);
+        self.0.insert(pool.databases.0, keys);
+    }
+
+    /// Returns whether a victim must go although other servers have these keys. None must while one
+    /// of them has not told its keys yet.
+    pub(crate) fn is_needed(
+        others: &[&Self],
+        task: &Task,
+        victim: &Candidate,
+        now_ms: u64,
+    ) -> bool {
+        let rank = victim.rank(task.pool.rule.policy, now_ms);
+        let colder_len = |other: &&Self| {
+            let keys = other.0.get(&task.pool.databases.0)?;
+            Some(keys.iter().filter(|key| key.rank > rank).map(|key| key.len).sum::<u64>())
+        };
+        others.iter().map(colder_len).sum::<Option<u64>>().is_some_and(|len| len < task.excess_len)
+    }
+}

@@ -1,0 +1,141 @@
+//! Plans of rounds, from given reports.
+
+use bitcask::{Lsn, Sampled};
+
+use super::*;
+use crate::{Holdings, Rule, Space};
+
+/// Database 0 is protected, and all others have this rule.
+fn settings(len_max: u64, policy: Policy) -> Settings {
+    let databases = [(0, Rule::default())].into();
+    Settings { cluster: Rule { len_max, policy }, databases, ..Settings::default() }
+}
+
+/// Returns keys of 100 bytes in databases 0 and 1. None expires.
+fn amounts(key_counts: [u64; 2]) -> Amounts {
+    let mut amounts = Amounts::default();
+    for (amount, count) in amounts.0.iter_mut().zip(key_counts) {
+        *amount = [count, 0, 100 * count, 0].into();
+    }
+    amounts
+}
+
+fn report(server: u128, key_counts: [u64; 2]) -> Report {
+    Report { server, primary: amounts(key_counts), ..Report::default() }
+}
+
+fn lens(plan: &Plan) -> Vec<u64> {
+    plan.tasks.iter().map(|task| task.len).collect()
+}
+
+#[test]
+fn each_primary_takes_its_share_of_the_excess_and_a_pool_without_victims_is_refused_r93() {
+    for (len_max, policy, evicted, refused) in [
+        (4000, Policy::AllkeysLru, &[][..], 0),
+        (0, Policy::AllkeysLru, &[], 0),
+        (3600, Policy::AllkeysLru, &[100], 0),
+        (3600, Policy::VolatileLru, &[], 0xfffe),
+        (3600, Policy::Noeviction, &[], 0xfffe),
+    ] {
+        let (own, other) = (report(1, [500, 10]), report(2, [500, 30]));
+        let settings = settings(len_max, policy);
+        let plan = Planner::default().step(0, &settings, own, vec![other], &[1, 2]);
+        assert_eq!((&*lens(&plan), plan.admissions.refused.0), (evicted, refused), "{policy:?}");
+    }
+}
+
+#[test]
+fn an_empty_cache_is_watched_and_a_protected_database_is_not_r93() {
+    let settings = settings(0, Policy::AllkeysLru);
+    let plan = Planner::default().step(0, &settings, report(1, [5, 0]), vec![], &[1]);
+    assert_eq!(plan.admissions.watched.0, 0xfffe);
+}
+
+#[test]
+fn a_silent_server_counts_while_it_is_a_primary_and_a_pause_evicts_nothing_r93() {
+    let mut settings = settings(3600, Policy::AllkeysLru);
+    let own = report(1, [0, 10]);
+    let other = Report { surplus_ppm: MILLION / 2, ..report(2, [0, 30]) };
+    let mut planner = Planner::default();
+    assert!(!planner.step(0, &settings, own.clone(), vec![], &[1, 2]).is_complete);
+    assert_eq!(lens(&planner.step(0, &settings, own.clone(), vec![other], &[1, 2])), [500]);
+    assert_eq!(lens(&planner.step(0, &settings, own.clone(), vec![], &[1, 2])), [100]);
+    settings.paused_until_ms = 1;
+    assert_eq!(lens(&planner.step(0, &settings, own.clone(), vec![], &[1, 2])), [0_u64; 0]);
+    assert_eq!(lens(&planner.step(1, &settings, own.clone(), vec![], &[1, 2])), [100]);
+    assert_eq!(lens(&planner.step(1, &settings, own, vec![], &[1])), [0_u64; 0]);
+}
+
+#[test]
+fn caches_get_a_part_of_the_disk_that_other_data_leaves_r93() {
+    let settings = settings(0, Policy::AllkeysLru);
+    for (key_counts, used_len, evicted, disk) in [
+        ([0, 60], 6000, &[][..], Tightness::Roomy),
+        ([0, 80], 8000, &[2000], Tightness::Hurried),
+        ([50, 40], 9400, &[1000], Tightness::Crowded),
+    ] {
+        let held = amounts(key_counts);
+        let disk_space = Some(Space { len_max: 10_000, used_len });
+        let holdings = Holdings { primary: held, held, disk: disk_space, ..Holdings::default() };
+        let own = Report::new(1, &settings, &holdings);
+        assert_eq!(Report::from_bytes(&own.to_bytes()), Some(own.clone()));
+        let plan = Planner::default().step(0, &settings, own.clone(), vec![], &[1]);
+        assert_eq!((&*lens(&plan), own.disk), (evicted, disk));
+        assert_eq!(plan.admissions.stopped.has(1), disk == Tightness::Crowded);
+        assert!(!plan.admissions.stopped.has(0));
+        assert_eq!(plan.admissions.credit_len, (10_000 - used_len) / CREDIT_PART);
+    }
+}
+
+#[test]
+fn a_report_of_other_slots_than_the_map_has_is_not_added_r93() {
+    let settings = settings(3600, Policy::AllkeysLru);
+    let of_slots =
+        |server, digest| Report { slots_digest: Some(digest), ..report(server, [0, 20]) };
+    let mut planner = Planner::default();
+    planner.note_slots([(1, 10), (2, 20)].into());
+    let mut step = |others| lens(&planner.step(0, &settings, of_slots(1, 10), others, &[1, 2]));
+    assert_eq!(step(vec![of_slots(2, 21)]), [0_u64; 0]);
+    assert_eq!(step(vec![]), [0_u64; 0]);
+    assert_eq!(step(vec![of_slots(2, 20)]), [200]);
+}
+
+#[test]
+fn expiring_keys_count_with_their_own_size_and_writes_stop_if_the_others_are_too_large_r93() {
+    for (expiring_len, is_refused) in [(399, true), (400, false)] {
+        let mut primary = amounts([0, 40]);
+        primary.0[1] = Amount { expiring_count: 1, expiring_len, ..primary.0[1] };
+        let settings = settings(3600, Policy::VolatileLru);
+        let sent = Report::new(1, &settings, &Holdings { primary, ..Holdings::default() });
+        let own = Report::from_bytes(&sent.to_bytes()).unwrap();
+        let plan = Planner::default().step(0, &settings, own, vec![], &[1]);
+        assert_eq!((&*lens(&plan), plan.admissions.refused.has(1)), (&[400][..], is_refused));
+    }
+}
+
+#[test]
+fn the_report_of_version_0_1_13_is_read_r93() {
+    let amounts = ["[4,1,400,80]"; 16].join(",");
+    let old = Report::from_bytes(format!(r#"{{"server":2,"primary":[{amounts}]}}"#).as_bytes());
+    assert_eq!(old.map(|it| (it.primary.0[0].expiring_len, it.slots_digest)), Some((100, None)));
+}
+
+#[test]
+fn a_primary_keeps_hot_keys_while_another_has_colder_ones_but_not_for_ever_r94() {
+    let settings = settings(150, Policy::AllkeysLru);
+    let round = |planner: &mut Planner, [own, other]: [u128; 2], coldness, told: ColdKeys| {
+        let others = vec![Report { coldest: Some(told), ..report(other, [0, 1]) }];
+        let plan = planner.step(0, &settings, report(own, [0, 1]), others, &[1, 2]);
+        let key =
+            Sampled { key: vec![1].into(), lsn: Lsn(1), len: 100, lives_until_ms: 1, coldness };
+        planner.choose(&plan.tasks[0], &[Candidate { slot: 0, key }], 0).len()
+    };
+    let [hot, cold] = &mut [Planner::default(), Planner::default()];
+    assert_eq!(round(cold, [2, 1], 9, ColdKeys::default()), 0);
+    let told = cold.coldest().clone();
+    for _ in 0..WAITED_COUNT_MAX {
+        assert_eq!(round(hot, [1, 2], 0, told.clone()), 0);
+    }
+    assert_eq!(round(cold, [2, 1], 9, hot.coldest().clone()), 1);
+    assert_eq!(round(hot, [1, 2], 0, told), 1);
+}

@@ -1,0 +1,20 @@
+//! What eviction must know of the head of a collection (R93). `redis/types/tree/head.rs` describes
+//! its bytes.
+
+use bitcask::HeadSummary;
+use bitcask::reserved::PREFIX;
+
+use crate::cut::take_number;
+use crate::{FieldExpiry, PagesId};
+
+/// Returns the summary of a value, if that is the head of a collection with an anchor.
+#[must_use]
+pub fn summarize_head(value: &[u8]) -> Option<HeadSummary> {
+    let PagesId(id) = PagesId::in_head(value)?;
+    let rest = &mut value.get(PREFIX.len() + 1 + size_of::<PagesId>()..)?;
+    let _last_page = take_number(rest)?;
+    let page_count = take_number(rest)?;
+    let fields = FieldExpiry::in_head(value);
+    let has_only_field_deadlines = fields.is_some_and(|fields| fields.key_ms.is_none());
+    Some(HeadSummary { id, page_count, has_only_field_deadlines })
+}
