@@ -202,8 +202,10 @@ impl Planner {
         let excess_len = if len_max == 0 { 0 } else { len.saturating_sub(len_max) };
         let all = plan.totals.evictable(pool);
         let admissions = &mut plan.admissions;
-        // Eviction cannot make room if the keys that it must keep are over the limit.
-        if excess_len > all.len {
+        // Eviction cannot make room if the keys that it must keep are over the limit. A server of
+        // version 0.1.13 does not tell their size.
+        let has_sizes = self.counted_reports().all(|report| !report.expiring_lens.is_empty());
+        if excess_len > all.len && (has_sizes || all.key_count == 0) {
             admissions.refused.0 |= pool.databases.0;
         }
         if all.key_count == 0 {

@@ -123,7 +123,7 @@ fn a_volatile_policy_keeps_hashes_of_which_only_the_fields_expire_r93() {
 fn a_busy_expiring_key_does_not_turn_the_limit_off_r93() {
     let server = Server::start(&["--sync", "never"]);
     let client = &mut client_of(&server, 0);
-    limit(client, "3mb", "volatile-lru");
+    limit(client, "2500kb", "volatile-lru");
     let is_done = AtomicBool::new(false);
     thread::scope(|scope| {
         scope.spawn(|| {
