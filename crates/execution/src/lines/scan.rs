@@ -186,12 +186,7 @@ impl Scanner {
         replies: &mut Replies,
     ) -> Result<(Option<String>, u32), ScanEnd> {
         let epoch = source.epoch;
-        let mut at = match cursor {
-            Some(text) => {
-                Cursor::parse(text).ok_or_else(|| "this is no cursor of a scan".to_owned())?
-            }
-            None => Cursor::beginning(SlotId::new(0).ok_or_else(|| "no slots".to_owned())?, epoch),
-        };
+        let mut at = first_cursor(cursor, source)?;
         match source.own_slot(at.slot.index()) {
             Some(slot) if slot == at.slot && source.login.may_read(&at.key) => {}
             Some(slot) => at = Cursor::beginning(slot, epoch),
@@ -281,6 +276,14 @@ impl Scanner {
         }
         *at = Cursor::beginning(at.slot, source.epoch);
         begin_slot(source, at.slot)
+    }
+}
+
+/// Returns the cursor that a client has sent, or that of the first slot.
+fn first_cursor(text: Option<&[u8]>, source: &Source<'_>) -> Result<Cursor, String> {
+    match text {
+        Some(text) => Cursor::parse(text).ok_or_else(|| "this is no cursor of a scan".to_owned()),
+        None => Ok(Cursor::beginning(SlotId::new(0).ok_or("no slots")?, source.epoch)),
     }
 }
 
