@@ -127,7 +127,9 @@ impl Server {
     /// before old ones, so the pending records of an unfinished copy prove nothing.
     fn whole_upto(&self, slot: SlotId, storage: &dyn Storage) -> Lsn {
         let Some(replica) = self.replica(slot) else { return Lsn(0) };
-        let may_have_holes = self.lineage.maybe_unfinished.contains(slot)
+        // After a second restart the stored map lists it as a member, but it still has no commit point.
+        let may_have_holes = (self.lineage.maybe_unfinished.contains(slot)
+            || replica.commit_point() == Lsn(0))
             && !mutant!("an image of an unfinished copy taken for whole");
         if may_have_holes { replica.last_committed(storage) } else { replica.log_end(storage) }
     }
