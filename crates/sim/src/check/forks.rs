@@ -16,7 +16,7 @@
 //! | the good history has won, unless an operator has discarded it | the end |
 //!
 //! One loss is excused at the end: no good copy had stored a commit point for any of the records
-//! that the old one lacks, so they could not be told from leftovers.
+//! that the old one lacks and the good one still has, so they could not be told from leftovers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -124,7 +124,13 @@ impl World {
                 self.forks.removals.insert(slot, (epoch, member));
             }
             if let Change::Report { slot, report: CopyReport::Behind, .. } = *change {
-                let commit = self.servers[node].disk.commit_point(slot);
+                let disk = &self.servers[node].disk;
+                let mut commit = disk.commit_point(slot);
+                // The start of a term names no record, and merges may have dropped those before it.
+                if commit.counter() == 0 {
+                    let held = disk.records(slot, Lsn(0), commit);
+                    commit = held.iter().map(|record| record.lsn).max().unwrap_or_default();
+                }
                 self.forks.reported_behind.entry((node, slot)).or_insert(commit);
             }
         }
@@ -316,9 +322,19 @@ impl World {
         why: &str,
     ) -> Option<String> {
         let fork = self.forks.by_slot.get(&slot);
+        // Damage can take the last record of all members, while an absent copy still has it.
+        let is_primary_damaged = || {
+            let primary = self.servers.iter().position(|it| Some(it.id) == new.primary_id());
+            primary.is_some_and(|node| !self.has_all_committed(node, slot))
+        };
         for mark in &new.marks.copies {
             let is_explained = match mark.state {
-                CopyState::Ahead => self.forks.has_lost_records || self.ecs.has_recovered,
+                CopyState::Ahead => {
+                    self.forks.has_lost_records
+                        || self.ecs.has_recovered
+                        || old.marks.state_of(mark.server) == Some(CopyState::Ahead)
+                        || is_primary_damaged()
+                }
                 CopyState::Differs => fork.is_some() || self.ecs.has_recovered,
                 _ => true,
             };

@@ -20,8 +20,10 @@ impl World {
     /// Takes servers that never come back off the ring, where the cluster has not done so by itself.
     pub fn operate(&mut self) {
         let is_gone = |id: &ServerId| {
-            let is_lost =
-                |host: &&crate::hosts::node::Host| host.id == *id && host.state == State::Lost;
+            // A server that had just left for good may have been asked onto the ring again.
+            let is_lost = |host: &&crate::hosts::node::Host| {
+                host.id == *id && matches!(host.state, State::Lost | State::Out)
+            };
             self.servers.iter().find(is_lost).is_some()
         };
         let gone: Vec<ServerId> =
