@@ -408,6 +408,15 @@ impl World {
         if truth.is_committed(record) || self.is_made_by_comparison(slot, record) {
             return true;
         }
+        // An old image may have a leftover. If it is unverified too, its comparison brings the record
+        // that has overridden the leftover, before it serves (R81).
+        let machine = self.servers[node].machine.as_ref();
+        if self.forks.has_lost_records
+            && machine.is_some_and(|machine| machine.is_unverified(slot))
+            && truth.newest(&record.key) > Some(record.lsn)
+        {
+            return true;
+        }
         let floor = self.servers[node].disk.tombstone_floor(slot);
         truth.is_uncovered_tombstone(record, floor, self.now / MS)
     }
