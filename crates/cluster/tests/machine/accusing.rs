@@ -72,6 +72,14 @@ fn a_backup_that_is_silent_or_does_not_hear_its_primary_is_to_be_removed_r15() {
 }
 
 #[test]
+fn a_server_that_has_just_started_waits_a_full_grace_for_its_primary_r15() {
+    assert_caught(&["no grace after a restart"], || {
+        let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
+        accused_after(&mut host, Duration::from_secs(5), |_| {}).unwrap() >= Config::default().grace
+    });
+}
+
+#[test]
 fn a_backup_is_not_removed_before_what_the_primary_before_granted_is_over_r21() {
     let grace = Config::default().grace;
     assert_caught(&["grants of the primary before forgotten"], || {

@@ -15,9 +15,9 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("sent before it is synced", 9),
     ("a snapshot without term and vote", 7),
     ("a snapshot of the coordinator's map", 2),
-    ("a server turns back to an older leader", 12),
+    ("a server turns back to an older leader", 22),
     ("a follower announces that it leads", 1),
-    ("an empty folder takes a lost node's id", 17),
+    ("an empty folder takes a lost node's id", 69),
     ("an old group followed", 39),
     ("the old leader kept after a promise", 39),
 ];

@@ -9,7 +9,7 @@ use sim::run;
 /// Defects that whole clusters find, each with its seed from `simulate --images mutants`.
 const FOUND_BY: &[(&str, u64)] = &[
     ("an outdated member stays", 1),
-    ("an image of an unfinished copy taken for whole", 3_871_395_003_044_158_880),
+    ("an image of an unfinished copy taken for whole", 3_457_336_176_841_235_073),
     ("a restarted only member serves at once", 266),
     ("absent copies not checked", 22),
     ("a copy with new writes gives way", 22),

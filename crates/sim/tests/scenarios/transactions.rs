@@ -45,7 +45,7 @@ const FOUND_BY_LISTS: &[(&str, &str, u64)] = &[
     ("a page changed without its head", "R52", 1),
     ("pending pages overlooked", "R52", 1),
     ("a page newer than its head refused", "R52", 143),
-    ("a group appended record by record", "R52", 25),
+    ("a group appended record by record", "R52", 6),
     ("a group sent record by record", "R52", 30),
     ("pages read without a second look", "R53", 3),
     ("a page from a copy with another head", "R53", 1),
