@@ -137,6 +137,15 @@ pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Optio
         }
         _ => return None,
     }
+    // Now that the primary is known to be old, the pending records of the others count too (R101).
+    if marks.has_two_histories() && !slot.marks.has_two_histories() {
+        let was_checked = |mark: &&mut Mark| {
+            mark.state == CopyState::Absent && mark.is_whole() && mark.checked_in > Epoch(0)
+        };
+        for mark in marks.copies.iter_mut().filter(was_checked) {
+            mark.state = CopyState::Unchecked;
+        }
+    }
     Some(next)
 }
 

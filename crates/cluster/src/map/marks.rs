@@ -121,6 +121,11 @@ impl Marks {
         self.copies.iter().any(Mark::is_dispute)
     }
 
+    /// Returns whether some copy has committed records that the primary's history lacks.
+    pub(crate) fn has_two_histories(&self) -> bool {
+        self.copies.iter().any(|mark| mark.state == CopyState::Ahead)
+    }
+
     /// Returns whether a server's copy is known or suspected to differ from the primary's.
     pub(crate) fn is_in_doubt(&self, server: ServerId) -> bool {
         self.state_of(server).is_some_and(|state| state != CopyState::Absent)
@@ -132,11 +137,10 @@ impl Marks {
     /// no new copy (R102). Only the copies that it had may catch up with its writes, and not even
     /// those while it has two histories.
     pub(crate) fn allows_learner(&self, server: ServerId) -> bool {
-        let has_two_histories = self.copies.iter().any(|it| it.state == CopyState::Ahead);
         match self.state_of(server) {
             Some(CopyState::Unchecked) => mutant!("an unchecked copy learns"),
             Some(CopyState::Ahead | CopyState::Wrong) => false,
-            Some(CopyState::Absent | CopyState::Differs) => !has_two_histories,
+            Some(CopyState::Absent | CopyState::Differs) => !self.has_two_histories(),
             None => !self.is_disputed() || mutant!("a disputed slot gets new copies"),
         }
     }
@@ -146,10 +150,14 @@ impl Marks {
     pub(crate) fn is_of_other_history(&self, server: ServerId, commit: Lsn) -> bool {
         // A mark says nothing here: its server may have been a learner in the replaced history.
         let is_replaced = commit < self.replaced_in.lsn(0);
-        let is_beyond_log = |mark: &Mark| commit > mark.log_end && commit < mark.checked_in.lsn(0);
         let is_unmarked = self.of(server).is_none();
-        (is_replaced || is_unmarked && self.copies.iter().any(is_beyond_log))
+        (is_replaced || is_unmarked && self.is_beyond_checked_log(commit))
             && !mutant!("a copy of another history continued")
+    }
+
+    /// Returns whether an lsn is older than a restarted primary's term, and beyond the end of its log.
+    pub(crate) fn is_beyond_checked_log(&self, lsn: Lsn) -> bool {
+        self.copies.iter().any(|mark| lsn > mark.log_end && lsn < mark.checked_in.lsn(0))
     }
 
     /// Gives a server's copy a state, and keeps what else its mark says.

@@ -127,7 +127,7 @@ impl Server {
     /// recovered.
     #[must_use]
     pub fn new(config: Config, identity: Identity, map: Map, storage: &dyn Storage) -> Self {
-        let lineage = Lineage::new(&map, identity.server);
+        let lineage = Lineage::new(&map, identity.server, storage);
         let mut server = Self {
             identity,
             config,

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use cluster::{
-    Action, Change, CopyState, Epoch, Event, FromEcs, Lsn, Mark, Marks, Slot, SlotMessage, State,
-    Storage as _,
+    Action, Change, CopyReport, CopyState, Epoch, Event, FromEcs, Lsn, Mark, Marks, Slot,
+    SlotMessage, State, Storage as _,
 };
 use hashring::Ring;
 
-use crate::host::{B, C, Host, ME, held, slot};
+use crate::host::{B, C, Host, ME, held, record, slot};
 use crate::repairs::{assert_holds_unless_planted, replica, restarted};
 
 /// Returns a slot of `B` and `C`, in which this server's copy has a mark.
@@ -121,4 +121,89 @@ fn a_wrong_copy_stays_until_its_files_are_set_aside_r103() {
     host.wait(Duration::from_millis(20));
     assert!(host.storage.is_empty(slot(0)));
     assert!(matches!(host.asked()[..], [Change::Report { .. }]));
+}
+
+/// Returns a former replica that is committed up to 1.2, and has since copied 1.4 from `B`.
+fn catching_up() -> Host {
+    let (mut host, _) = replica(held(1, B, &[ME], None));
+    host.change(vec![], vec![(slot(0), Slot { term: Epoch(2), ..held(2, B, &[], Some(ME)) })]);
+    let link = host.greet(B);
+    let open = SlotMessage::Open { commit: Epoch(2).lsn(0), is_learner: true, above: Lsn(0) };
+    host.tell(link, 2, open);
+    let records = vec![record(1, 4, "c", 9)];
+    host.tell(link, 2, SlotMessage::Chunk { records, upto: Epoch(1).lsn(4) });
+    host.wait(Duration::from_millis(20));
+    assert!(host.storage.newest(slot(0), b"c").is_some());
+    host
+}
+
+/// Returns `listed` in the term of its epoch, with a mark that its primary has had checked.
+fn checked(listed: Slot, mark: Mark) -> Slot {
+    let mark = Mark { checked_in: listed.epoch, log_end: Epoch(1).lsn(2), ..mark };
+    Slot { term: listed.epoch, marks: Marks { copies: vec![mark], ..Marks::NONE }, ..listed }
+}
+
+fn is_serving(host: &Host) -> bool {
+    host.machine.slot_status(host.now, slot(0)).can_write
+}
+
+#[test]
+fn an_image_of_a_server_that_was_catching_up_waits_for_the_good_copy_and_gives_way_r101() {
+    assert_holds_unless_planted("an unfinished image serves", || {
+        let mut host = catching_up();
+        let alone = checked(held(5, ME, &[], None), Mark::new(B, CopyState::Unchecked));
+        host.restart_as_image(vec![(slot(0), alone.clone())]);
+        wait_with_ecs(&mut host, 30);
+        let has_waited = !is_serving(&host);
+        let mut disputed = Slot { epoch: Epoch(6), ..alone };
+        disputed.marks.copies[0].state = CopyState::Ahead;
+        host.change(vec![], vec![(slot(0), disputed)]);
+        wait_with_ecs(&mut host, 1);
+        has_waited && host.asked().iter().any(|change| matches!(change, Change::GiveWay { .. }))
+    });
+}
+
+#[test]
+fn an_unfinished_image_that_has_adopted_a_member_s_log_names_the_end_of_that_log_r101() {
+    assert_holds_unless_planted("adopted records leave a copy unfinished", || {
+        let mut host = catching_up();
+        let marks = Marks { copies: vec![Mark::new(C, CopyState::Absent)], ..Marks::NONE };
+        let listed = Slot { term: Epoch(5), marks, ..held(5, ME, &[B], None) };
+        host.restart_as_image(vec![(slot(0), listed)]);
+        host.wait(Duration::from_millis(20));
+        host.connect_all();
+        let link = host.out(B);
+        host.echo(link);
+        let records = vec![record(1, 3, "d", 9), record(1, 4, "c", 9)];
+        let state = State { commit: Epoch(1).lsn(2), records, is_last: true, ..State::default() };
+        host.tell(link, 5, SlotMessage::State(state));
+        host.wait(Duration::from_millis(20));
+        host.ack(link);
+        host.wait(Duration::from_millis(20));
+        let log_end = Epoch(1).lsn(4);
+        host.asked().contains(&Change::AskForChecks { slot: slot(0), epoch: Epoch(5), log_end })
+    });
+}
+
+#[test]
+fn a_marked_copy_that_has_copied_records_beyond_the_primary_s_log_is_ahead_r101() {
+    let mut host = catching_up();
+    let mark = Mark { learned_in: Epoch(2), ..Mark::new(ME, CopyState::Unchecked) };
+    host.change(vec![], vec![(slot(0), checked(held(5, C, &[], None), mark))]);
+    wait_with_ecs(&mut host, 1);
+    let report = CopyReport::AheadWithHoles;
+    assert!(host.asked().contains(&Change::Report { slot: slot(0), epoch: Epoch(5), report }));
+}
+
+#[test]
+fn a_learner_drops_what_it_has_copied_beyond_a_restarted_primary_s_log_r101() {
+    assert_holds_unless_planted("copied records of a lost history kept", || {
+        let mut host = catching_up();
+        let listed = checked(held(5, C, &[], Some(ME)), Mark::new(B, CopyState::Unchecked));
+        host.change(vec![], vec![(slot(0), listed)]);
+        let link = host.greet(C);
+        let open = SlotMessage::Open { commit: Epoch(5).lsn(0), is_learner: true, above: Lsn(0) };
+        host.tell(link, 5, open);
+        host.storage.newest(slot(0), b"c").is_none()
+    });
 }

@@ -16,6 +16,9 @@ impl Node {
                 "after its start this server serves no slot alone until the others are back, or for {} ms",
                 grace.as_millis()
             ),
+            Notice::Unfinished(count) => log::error!(
+                "this server's folder is an old image, from before it had finished copying {count} slots. It does not serve them until their other servers are back, or until `cluster leave` names those"
+            ),
             Notice::Ahead(count) => log::warn!(
                 "this server has acknowledged writes in {count} slots that their primaries lack, and keeps its copies"
             ),

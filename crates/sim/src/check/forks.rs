@@ -276,7 +276,8 @@ impl World {
         crate::tell!(self, "FORK of slot {} at s{}, which {lost}", slot.index(), node + 1);
     }
 
-    /// Returns the lsn of the first committed record that a slot's members lack, beyond their logs.
+    /// Returns the lsn of the first committed record that a slot's members lack: beyond their logs,
+    /// or else within them.
     fn first_lost(&self, slot: SlotId, listed: &Slot) -> Lsn {
         let nodes = 0..self.servers.len();
         let members: Vec<usize> =
@@ -289,8 +290,10 @@ impl World {
         // Merges may have dropped the last records of a log.
         let is_lost =
             |record: &&Record| !members.iter().any(|it| self.really_has(*it, slot, record));
-        let mut later = self.truth[usize::from(slot.index())].committed_above(log_end);
-        later.find(is_lost).map(|record| record.lsn).unwrap_or_default()
+        let truth = &self.truth[usize::from(slot.index())];
+        let beyond = truth.committed_above(log_end).find(is_lost);
+        let within = || truth.newest_records().filter(is_lost).min_by_key(|record| record.lsn);
+        beyond.or_else(within).map(|record| record.lsn).unwrap_or_default()
     }
 
     /// Looks at the marks in a decision of the ECS.

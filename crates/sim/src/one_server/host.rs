@@ -11,6 +11,7 @@ use cluster::{
 };
 
 use super::fake::Fake;
+use crate::hosts::disk::{Crash, Disk as _};
 
 /// The machine under test.
 pub const ME: ServerId = ServerId(1);
@@ -131,8 +132,21 @@ impl Host {
 
     /// Starts the machine again on its storage and its map, with default settings.
     pub fn restart(&mut self) {
+        let version = self.machine.map().version();
+        self.restart_with(Delta { from: version, to: version, ..Delta::default() });
+    }
+
+    /// Restarts the machine as on an old image: the ECS answers its registration with these slots.
+    pub fn restart_as_image(&mut self, slots: Vec<(SlotId, Slot)>) {
+        let position = self.storage.appended();
+        self.storage.inner.synced(position);
+        self.storage.inner.crash(Crash::Kill);
+        let delta = self.delta(vec![], slots);
+        self.restart_with(delta);
+    }
+
+    fn restart_with(&mut self, delta: Delta) {
         let map = self.machine.map().clone();
-        let delta = Delta { from: map.version(), to: map.version(), ..Delta::default() };
         self.machine = Server::new(Config::default(), identity(), map, &self.storage);
         self.actions.clear();
         self.step(Event::EcsConnected);

@@ -12,6 +12,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("an image of an unfinished copy taken for whole", 3_457_336_176_841_235_073),
     ("a restarted only member serves at once", 266),
     ("absent copies not checked", 22),
+    ("a floor proves a lost record", 2_020_846_884_461_157_014),
     ("a copy with new writes gives way", 22),
     ("a difference not reported", 1),
     ("a wrong copy dropped before it is set aside", 1),

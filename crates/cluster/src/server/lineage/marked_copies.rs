@@ -16,7 +16,7 @@ use crate::map::marks::{CopyState, Mark};
 use crate::message::{Change, CopyReport};
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
-use crate::types::SlotId;
+use crate::types::{Lsn, SlotId};
 
 /// How often differing replicas are compared again. Clients may have overwritten what differed.
 const COMPARE_EVERY: Duration = Duration::from_secs(5);
@@ -122,8 +122,20 @@ impl Server {
     /// primary's log.
     fn is_ahead(&self, slot: SlotId, storage: &dyn Storage) -> bool {
         let Some(mark) = self.map.slot(slot).marks.of(self.me()) else { return false };
+        let Some(replica) = self.replica(slot) else { return false };
         mark.state == CopyState::Unchecked
-            && self.replica(slot).is_some_and(|it| it.last_committed(storage) > mark.log_end)
+            && replica.last_committed(storage).max(replica.last_copied(storage)) > mark.log_end
+    }
+
+    /// Returns whether this learner has copied records that a restarted primary's log had lost. Its
+    /// report does not name copied records, so the primary would never overwrite them (R20).
+    pub(crate) fn has_copied_lost_records(&self, slot: SlotId, storage: &dyn Storage) -> bool {
+        let marks = &self.map.slot(slot).marks;
+        let Some(replica) = self.replica(slot) else { return false };
+        !marks.copies.is_empty()
+            && !replica.has_learned_from(self.map.slot(slot).primary)
+            && marks.is_beyond_checked_log(replica.last_copied(storage))
+            && !mutant!("copied records of a lost history kept")
     }
 
     /// Returns the report on this server's unchecked copy.
@@ -133,11 +145,12 @@ impl Server {
         pending: PendingRecords,
         storage: &dyn Storage,
     ) -> Option<CopyReport> {
-        let mark = self.map.slot(slot).marks.of(self.me())?;
+        let marks = &self.map.slot(slot).marks;
+        let mark = marks.of(self.me())?;
         let is_whole = mark.is_whole() && !self.is_unverified(slot);
-        let has_lost_writes = pending == PendingRecords::MayBeCommitted
-            && is_whole
-            && self.replica(slot)?.pending.last() > Some(mark.log_end);
+        let is_primary_old = pending == PendingRecords::MayBeCommitted || marks.has_two_histories();
+        let has_lost_writes =
+            is_primary_old && is_whole && self.replica(slot)?.pending.last() > Some(mark.log_end);
         Some(match self.is_ahead(slot, storage) || has_lost_writes {
             true if is_whole => CopyReport::Ahead,
             true => CopyReport::AheadWithHoles,
@@ -148,19 +161,29 @@ impl Server {
     /// Returns whether this server is a slot's primary, and must leave it to another history: an
     /// operator has said so, or a whole copy has all that this one has, and more.
     pub(super) fn must_give_way(&self, slot: SlotId, storage: &dyn Storage) -> bool {
-        let Some(replica) = self.replica(slot).filter(|it| it.primary().is_some()) else {
+        if self.primary(slot).is_none() {
             return false;
-        };
+        }
         let covers_this_copy = |mark: &Mark| {
-            let has_written = || {
-                replica.last_committed(storage) > mark.log_end
-                    || replica.pending.last() > Some(mark.log_end)
-            };
             mark.state == CopyState::Ahead
                 && mark.is_whole()
-                && (!has_written() || mutant!("a copy with new writes gives way"))
+                && (!self.has_written_beyond(slot, mark.log_end, storage)
+                    || mutant!("a copy with new writes gives way"))
         };
         self.is_wrong(slot) || self.map.slot(slot).marks.copies.iter().any(covers_this_copy)
+    }
+
+    /// Returns whether this primary's history has gone on since its log ended at `log_end`.
+    fn has_written_beyond(&self, slot: SlotId, log_end: Lsn, storage: &dyn Storage) -> bool {
+        let Some(replica) = self.replica(slot) else { return false };
+        // An unfinished copy has not served. Its records came from another primary.
+        if self.lineage.unfinished.contains(slot) {
+            return false;
+        }
+        // A last record of which only the floor tells may have been left out of `log_end`.
+        replica.last_committed(storage).0 > log_end.0 + 1
+            || replica.last_stored(storage) > log_end
+            || replica.pending.last() > Some(log_end)
     }
 
     /// Notes the result of comparing a verified replica with its primary.

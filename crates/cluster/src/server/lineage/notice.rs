@@ -13,6 +13,9 @@ pub enum Notice {
     /// This server serves some slots only when their other servers are back, or after this time
     /// (R100).
     Waiting(Duration),
+    /// This server's folder is from before it had finished copying so many slots. It does not serve
+    /// them until their other servers are back, or are told to leave (R101).
+    Unfinished(usize),
     /// In so many slots this server has committed records that the primary lacks (R101).
     Ahead(usize),
     /// This server gives so many slots to a server with a better history (R101, R103).

@@ -13,7 +13,7 @@ use super::notice::Notice;
 use crate::event::Action;
 use crate::map::listed::Standing;
 use crate::map::marks::{CopyState, Mark};
-use crate::message::Change;
+use crate::message::{Change, Listing};
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::types::{Lsn, ServerId, SlotId, Time};
@@ -49,7 +49,7 @@ impl Server {
         }
         // The ECS agrees with the folder, so the usual rules for new members apply.
         if !is_member && self.membership.can_request_changes() {
-            self.lineage.maybe_unfinished.remove(slot);
+            self.lineage.end_doubt(slot);
         }
         let Some(replica) = self.replica_mut(slot) else { return };
         match replica.confirmation {
@@ -65,13 +65,21 @@ impl Server {
     /// Notes that a copy belongs to the slot's present history: its primary has accepted it, or it
     /// is the primary's and may serve.
     pub(crate) fn confirm_copy(&mut self, slot: SlotId) {
-        self.lineage.maybe_unfinished.remove(slot);
+        self.lineage.end_doubt(slot);
         if let Some(replica) = self.replica_mut(slot) {
             replica.confirmation = Confirmation::Given;
             // The start of a term replaces this commit point, and damage may have taken its record.
             if replica.commit_point().counter() > 0 {
                 replica.named_committed = replica.named_committed.max(replica.commit_point());
             }
+        }
+    }
+
+    /// Notes that this primary has adopted all records of a member with this commit point. If the
+    /// member's copy was ever finished, they fill the holes of this one.
+    pub(crate) fn note_adopted(&mut self, slot: SlotId, commit: Lsn) {
+        if commit > Lsn(0) && !mutant!("adopted records leave a copy unfinished") {
+            self.lineage.unfinished.remove(slot);
         }
     }
 
@@ -162,7 +170,7 @@ impl Server {
     }
 
     /// Returns whether this primary must not serve yet, because a copy that the slot has lost may
-    /// be better than its own.
+    /// be better than its own. An unfinished copy is known to be worse, so it waits without a limit.
     fn awaits_absent_copies(&self, slot: SlotId, now: Time, storage: &dyn Storage) -> bool {
         // A server that an operator has told to leave may never come back.
         let may_return = |mark: &Mark| {
@@ -170,10 +178,13 @@ impl Server {
             mark.state == CopyState::Unchecked
                 && server.is_some_and(|server| server.standing != Standing::Leaving)
         };
+        let has_absent_copy = self.map.slot(slot).marks.copies.iter().any(may_return);
+        if self.lineage.unfinished.contains(slot) && !mutant!("an unfinished image serves") {
+            return has_absent_copy || self.must_give_way(slot, storage);
+        }
         let is_alone = self.other_members(slot).next().is_none();
-        let is_awaited = is_alone && self.map.slot(slot).marks.copies.iter().any(may_return);
         self.is_in_rejoin_grace(slot, now)
-            && (is_awaited || self.must_give_way(slot, storage))
+            && (is_alone && has_absent_copy || self.must_give_way(slot, storage))
             && !mutant!("a restarted only member serves at once")
     }
 
@@ -187,12 +198,13 @@ impl Server {
         if self.is_outdated(slot, cx.storage) {
             return false;
         }
-        // Pending records count also if the copy may be unfinished: the server may just have been
-        // promoted without hearing of it, and then nobody is ahead.
-        // A promoted learner has stored a commit point, though (R20).
-        let is_unfinished =
-            self.lineage.maybe_unfinished.contains(slot) && replica.commit_point() == Lsn(0);
-        let mut log_end = if is_unfinished { Lsn(0) } else { replica.log_end(cx.storage) };
+        // Pending records count also if the copy only may be unfinished: the server may just have
+        // been promoted without hearing of it, and then nobody is ahead.
+        let mut log_end = if self.lineage.unfinished.contains(slot) {
+            replica.last_committed(cx.storage)
+        } else {
+            replica.log_end(cx.storage)
+        };
         if self.is_unverified(slot) && self.other_members(slot).next().is_some() {
             // The comparison will bring what the other members have.
             log_end = log_end.max(self.known_committed(slot, cx.storage));
@@ -204,9 +216,21 @@ impl Server {
     /// Returns whether a primary may trust its unverified copy, which it has compared with the other
     /// members'. All of these may have lost their last records, whatever their commit points say. So
     /// absent copies are checked again, against the last record that is there.
-    pub(crate) fn may_trust_unverified(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
+    pub(crate) fn may_trust_unverified(
+        &mut self,
+        slot: SlotId,
+        source: &Listing,
+        cx: &mut Context<'_>,
+    ) -> bool {
         let Some(replica) = self.replica(slot) else { return false };
-        self.has_asked_for_checks(slot, replica.last_record(cx.storage), cx.now)
+        let mut log_end = replica.last_record(cx.storage);
+        // A floor outlasts the loss of the records below it. So if nothing else is left of the last
+        // record, a copy that has it is ahead.
+        let is_unproven = source.is_unverified && log_end > replica.last_stored(cx.storage);
+        if is_unproven && !mutant!("a floor proves a lost record") {
+            log_end = Lsn(log_end.0 - 1);
+        }
+        self.has_asked_for_checks(slot, log_end, cx.now)
     }
 
     /// Returns whether the map has this primary's `log_end` for all absent copies. Otherwise requests
@@ -229,12 +253,17 @@ impl Server {
         if self.lineage.report_wait_at.take_if(|at| *at <= cx.now).is_none() {
             return;
         }
-        let is_waiting = |slot: SlotId| {
-            self.is_in_rejoin_grace(slot, cx.now)
-                && self.other_members(slot).all(|id| self.is_missed(id, cx.now))
+        let is_waiting = |slot: &SlotId| {
+            self.is_in_rejoin_grace(*slot, cx.now)
+                && self.other_members(*slot).all(|id| self.is_missed(id, cx.now))
         };
-        if self.all_slots().any(is_waiting) {
+        let waiting: Vec<SlotId> = self.all_slots().filter(is_waiting).collect();
+        if !waiting.is_empty() {
             cx.actions.push(Action::Notice(Notice::Waiting(self.lineage.rejoin_grace())));
+        }
+        let unfinished = waiting.iter().filter(|slot| self.lineage.unfinished.contains(**slot));
+        if let count @ 1.. = unfinished.count() {
+            cx.actions.push(Action::Notice(Notice::Unfinished(count)));
         }
     }
 }

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use crate::map::Map;
 use crate::map::feature::Feature;
+use crate::map::marks::Mark;
 use crate::map::slot_set::SlotSet;
 use crate::message::Change;
 use crate::server::server_machine::Server;
-use crate::types::{Epoch, ServerId, SlotId, Time};
+use crate::storage::Storage;
+use crate::types::{Epoch, Lsn, ServerId, SlotId, Time};
 
 /// How long to wait before a change that the ECS has not made is requested again.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
@@ -24,6 +26,9 @@ pub(crate) struct Lineage {
     /// The slots whose copies may have holes, because the map in this server's folder did not list it
     /// as a member. The folder may be an image from before the server had caught up.
     pub(super) maybe_unfinished: SlotSet,
+    /// Those of these slots whose copies cannot have been promoted: a learner stores its primary's
+    /// commit point first (R20). If the ECS lists this server as a member, its folder is an old image.
+    pub(super) unfinished: SlotSet,
     /// The slots that may need a request to the ECS, or a step of a discard.
     pub(super) due: SlotSet,
     /// The last request about each slot: the epoch that it named, and its time.
@@ -51,9 +56,23 @@ pub(super) struct Verdict {
 
 impl Lineage {
     /// Returns the state of a server that has just started, with the map from its folder.
-    pub(crate) fn new(map: &Map, me: ServerId) -> Self {
-        let others = map.slots().filter(|(_, listed)| !listed.is_member(me));
-        Self { maybe_unfinished: others.map(|(slot, _)| slot).collect(), ..Self::default() }
+    pub(crate) fn new(map: &Map, me: ServerId, storage: &dyn Storage) -> Self {
+        let mut lineage = Self::default();
+        for (slot, listed) in map.slots().filter(|(_, listed)| !listed.is_member(me)) {
+            lineage.maybe_unfinished.insert(slot);
+            let commit = storage.commit_point(slot);
+            let is_former_member = listed.marks.of(me).is_some_and(Mark::is_whole);
+            if commit == Lsn(0) || commit < listed.term.lsn(0) && !is_former_member {
+                lineage.unfinished.insert(slot);
+            }
+        }
+        lineage
+    }
+
+    /// Notes that the map in this server's folder no longer casts doubt on a copy.
+    pub(super) fn end_doubt(&mut self, slot: SlotId) {
+        self.maybe_unfinished.remove(slot);
+        self.unfinished.remove(slot);
     }
 
     /// Returns how long absent servers may take to return.

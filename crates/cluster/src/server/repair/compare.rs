@@ -380,7 +380,7 @@ impl Server {
         }
         let is_primary = self.primary(slot).is_some();
         if (listing.is_unverified || is_unverified && is_primary)
-            && !self.may_trust_unverified(slot, cx)
+            && !self.may_trust_unverified(slot, listing, cx)
         {
             return Next::Postpone;
         }

@@ -223,6 +223,9 @@ impl Server {
             self.send_slot(from, at, SlotMessage::Open { commit, is_learner, above }, cx);
             return;
         }
+        if must_adopt {
+            self.note_adopted(slot, state.commit);
+        }
         let Some(follower) = self.follower_mut(slot, from) else { return };
         if follower.owes == 0 {
             follower.owes_since = None;

@@ -193,13 +193,25 @@ impl Replica {
 
     /// Returns the lsn of the newest record up to the commit point of which the storage has a trace.
     pub(crate) fn last_record(&self, storage: &dyn Storage) -> Lsn {
-        let published = storage.highest_published(self.slot);
-        let requests = storage.requests(self.slot, published).into_iter().map(|entry| entry.lsn);
         // Tombstones may be gone. The floor lies at most one above the last record (see `floors`).
         let floor = storage.tombstone_floor(self.slot);
-        let below_floor = if floor.counter() > 1 { Lsn(floor.0 - 1) } else { Lsn(0) };
-        let known = requests.chain([published, below_floor]);
-        known.filter(|lsn| *lsn <= self.commit).max().unwrap_or_default()
+        let is_trace = floor.counter() > 1 && floor.0 - 1 <= self.commit.0;
+        self.last_stored(storage).max(if is_trace { Lsn(floor.0 - 1) } else { Lsn(0) })
+    }
+
+    /// Returns the lsn of the newest record or request up to the commit point that is still stored.
+    pub(crate) fn last_stored(&self, storage: &dyn Storage) -> Lsn {
+        let published = storage.highest_published(self.slot);
+        let requests = storage.requests(self.slot, published).into_iter().map(|entry| entry.lsn);
+        requests.chain([published]).filter(|lsn| *lsn <= self.commit).max().unwrap_or_default()
+    }
+
+    /// Returns the lsn of the newest record or request above the commit point that was copied to this
+    /// learner, or zero. Only committed ones are copied.
+    pub(crate) fn last_copied(&self, storage: &dyn Storage) -> Lsn {
+        let requests = storage.requests(self.slot, self.commit).into_iter().map(|entry| entry.lsn);
+        let copied = requests.chain([storage.highest_published(self.slot)]);
+        copied.filter(|lsn| *lsn > self.commit).max().unwrap_or_default()
     }
 
     /// Describes the stored copy, if it has data or had some before.

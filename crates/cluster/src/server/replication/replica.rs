@@ -259,6 +259,11 @@ impl Replica {
         self.held_from.is_some()
     }
 
+    /// Returns whether the last primary that has sent this server a copy is `primary`.
+    pub(crate) fn has_learned_from(&self, primary: Option<(ServerId, Incarnation)>) -> bool {
+        self.held_from == primary
+    }
+
     pub(super) fn is_learner(&self) -> bool {
         self.as_follower().is_some_and(|role| role.is_learner)
     }

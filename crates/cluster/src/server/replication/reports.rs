@@ -66,9 +66,10 @@ impl Server {
             if self.keeps_damaged_copies() { Unreadable::Named } else { Unreadable::Fails };
         let primary = self.map.slot(at.slot).primary;
         let is_disputed = self.map.slot(at.slot).marks.is_disputed();
+        let is_foreign = is_learner && self.has_copied_lost_records(at.slot, cx.storage);
         let Some(replica) = self.replica_mut(at.slot) else { return };
         let from = if above > Lsn(0) { above } else { commit.min(replica.commit) };
-        if is_learner && !is_disputed && replica.is_mostly_pending(cx.storage) {
+        if is_learner && !is_disputed && (is_foreign || replica.is_mostly_pending(cx.storage)) {
             replica.begin_anew(cx.storage);
         }
         let part = if is_learner {
@@ -96,7 +97,7 @@ impl Server {
             }
         };
         // A primary cannot continue a copy that another one began (R5).
-        if is_learner && replica.held_from != primary {
+        if is_learner && !replica.has_learned_from(primary) {
             replica.held_from = primary;
             replica.held = replica.commit;
         }

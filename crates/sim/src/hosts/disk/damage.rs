@@ -125,11 +125,15 @@ impl SimStorage {
         }
     }
 
-    /// Returns whether a key [misses](Self::misses) a record, or a tombstone above the floor is hidden.
+    /// Returns whether a key [misses](Self::misses) a record, or a tombstone above the floor is hidden,
+    /// or a client's last request.
     pub fn has_lost(&self, slot: SlotId, record: &Record) -> bool {
         let Some(s) = self.get(slot).filter(|s| s.damage.hides(record)) else { return false };
+        if record.is_request_only() {
+            return !self.holds_request(s, record, |_| true);
+        }
         let is_held = s.held.keys().any(|(lsn, key)| *key == record.key && *lsn >= record.lsn);
-        let is_needed = !record.is_request_only() && record.lsn >= self.tombstone_floor(slot);
+        let is_needed = record.lsn >= self.tombstone_floor(slot);
         self.misses(slot, record) || is_needed && !is_held
     }
 
