@@ -222,6 +222,10 @@ pub trait Storage {
     fn has_unnamed_damage(&self) -> bool {
         false
     }
+    /// Returns whether those may be the newest records, because the log has lost its end (R99).
+    fn has_damaged_end(&self) -> bool {
+        false
+    }
     /// Notes that all slots have been compared with other copies, so no such record is missing.
     /// Durable later, and after all earlier repairs and floors.
     fn note_compared(&mut self) {}

@@ -151,6 +151,15 @@ impl Store {
         self.engine.replace(&Head { kind: Kind::Lost, ..head }, value)
     }
 
+    /// Returns whether the store has unnamed damage in a file that was growing, or a file that has
+    /// lost its end. Other servers may then have lost the same records, because they are the newest.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_damaged_end(&self) -> bool {
+        let damage = &self.engine.damage;
+        damage.has_unnamed.load(Ordering::Acquire) && damage.has_marker.load(Ordering::Acquire)
+    }
+
     /// Notes that the store lacks no record that nobody can name, because it was compared with
     /// another copy. The files with unnamed damage may go.
     pub fn note_compared(&self) {

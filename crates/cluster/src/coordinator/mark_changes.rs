@@ -160,7 +160,8 @@ pub(super) fn successors(slot: &Slot) -> Vec<ServerId> {
         CopyState::Absent | CopyState::Unchecked | CopyState::Wrong => false,
     };
     let mut fit: Vec<&Mark> = slot.marks.copies.iter().filter(is_fit).collect();
-    fit.sort_by_key(|mark| Reverse((slot.is_member(mark.server), mark.is_whole())));
+    // A copy that has parted from the primary later shares more of its history.
+    fit.sort_by_key(|mark| (Reverse((slot.is_member(mark.server), mark.is_whole())), mark.log_end));
     fit.into_iter().map(|mark| mark.server).collect()
 }
 

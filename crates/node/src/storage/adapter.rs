@@ -830,6 +830,10 @@ impl Storage for NodeStorage {
         self.write_at_once(|store| store.note_lost(&write(slot, record)))
     }
 
+    fn has_damaged_end(&self) -> bool {
+        self.store.has_damaged_end()
+    }
+
     fn has_unnamed_damage(&self) -> bool {
         // A standalone server has nothing to compare with, and serves what it has.
         !self.stage.borrow().is_standalone && self.store.damage_counts().has_unnamed

@@ -183,6 +183,7 @@ impl World {
             let lost = disk.records(slot, Lsn(first.0 - 1), Lsn(u64::MAX));
             for record in lost.into_iter().cloned().collect::<Vec<_>>() {
                 disk.hide(slot, &record);
+                disk.has_damaged_end = true;
             }
         }
         self.forks.has_lost_records = true;

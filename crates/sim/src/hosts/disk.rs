@@ -203,6 +203,8 @@ pub struct SimStorage {
     failed: bool,
     /// Whether a start has missed records, and the copies were not compared since.
     has_unnamed_damage: bool,
+    /// Whether that damage is a cut.
+    pub has_damaged_end: bool,
     /// The writes under way in the whole cluster, for the next merge.
     pub renewals: Renewals,
     now_ms: u64,
@@ -228,6 +230,7 @@ impl SimStorage {
             reserve: None,
             failed: false,
             has_unnamed_damage: false,
+            has_damaged_end: false,
             renewals: Renewals::default(),
             now_ms: 0,
             step: Step::default(),
@@ -804,6 +807,10 @@ impl Storage for SimStorage {
 
     fn note_lost(&mut self, slot: SlotId, record: &Record) -> Result<(), Refused> {
         self.add_lost(slot, record)
+    }
+
+    fn has_damaged_end(&self) -> bool {
+        self.has_damaged_end
     }
 
     fn has_unnamed_damage(&self) -> bool {

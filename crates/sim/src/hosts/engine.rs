@@ -691,6 +691,10 @@ impl Storage for EngineStorage {
         self.adapter_mut().note_lost(slot, record)
     }
 
+    fn has_damaged_end(&self) -> bool {
+        self.adapter().has_damaged_end()
+    }
+
     fn has_unnamed_damage(&self) -> bool {
         self.adapter().has_unnamed_damage()
     }

@@ -257,6 +257,10 @@ impl Storage for Watch<'_> {
         self.disk.note_lost(slot, record)
     }
 
+    fn has_damaged_end(&self) -> bool {
+        self.disk.has_damaged_end()
+    }
+
     fn has_unnamed_damage(&self) -> bool {
         self.disk.has_unnamed_damage()
     }

@@ -184,6 +184,10 @@ impl Storage for Fake {
         self.inner.note_lost(slot, record)
     }
 
+    fn has_damaged_end(&self) -> bool {
+        self.inner.has_damaged_end()
+    }
+
     fn has_unnamed_damage(&self) -> bool {
         self.inner.has_unnamed_damage()
     }

@@ -24,7 +24,8 @@ const SEED_COUNT: u64 = 100;
 #[test]
 fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
     let mut sum = Report::default();
-    for seed in 1..=40 {
+    // In seed 307 two copies are ahead, of different points.
+    for seed in (1..=40).chain([307]) {
         let report = run::run(&Plan::with_images(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         sum.add(&report);

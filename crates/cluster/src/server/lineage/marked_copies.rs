@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::notice::Notice;
 use super::state::Verdict;
 use crate::event::Action;
-use crate::map::marks::{CopyState, Mark};
+use crate::map::marks::CopyState;
 use crate::message::{Change, CopyReport};
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
@@ -60,7 +60,10 @@ impl Server {
         let mut wrong = Vec::new();
         for slot in due {
             if let Some(change) = self.wanted_change(slot, pending, cx.storage) {
-                if self.ask_once(slot, change, cx.now) {
+                // The successor waits for no leases, so no replica may still serve reads (R21).
+                let is_early =
+                    matches!(change, Change::GiveWay { .. }) && !self.stop_all_reads(slot, cx);
+                if !is_early && self.ask_once(slot, change, cx.now) {
                     findings.count(change, self.is_wrong(slot));
                 }
             } else if self.is_wrong(slot) {
@@ -164,13 +167,14 @@ impl Server {
         if self.primary(slot).is_none() {
             return false;
         }
-        let covers_this_copy = |mark: &Mark| {
-            mark.state == CopyState::Ahead
-                && mark.is_whole()
-                && (!self.has_written_beyond(slot, mark.log_end, storage)
-                    || mutant!("a copy with new writes gives way"))
-        };
-        self.is_wrong(slot) || self.map.slot(slot).marks.copies.iter().any(covers_this_copy)
+        // The ECS chooses among the copies that are ahead, so each of them must cover this one.
+        let marks = self.map.slot(slot).marks.copies.iter();
+        let ahead = marks.filter(|mark| mark.state == CopyState::Ahead && mark.is_whole());
+        let is_covered = ahead.map(|mark| mark.log_end).min().is_some_and(|log_end| {
+            !self.has_written_beyond(slot, log_end, storage)
+                || mutant!("a copy with new writes gives way")
+        });
+        self.is_wrong(slot) || is_covered
     }
 
     /// Returns whether this primary's history has gone on since its log ended at `log_end`.

@@ -224,9 +224,11 @@ impl Server {
     ) -> bool {
         let Some(replica) = self.replica(slot) else { return false };
         let mut log_end = replica.last_record(cx.storage);
-        // A floor outlasts the loss of the records below it. So if nothing else is left of the last
+        // A floor outlasts a cut of the records below it. So if nothing else is left of the last
         // record, a copy that has it is ahead.
-        let is_unproven = source.is_unverified && log_end > replica.last_stored(cx.storage);
+        let is_unproven = source.is_unverified
+            && cx.storage.has_damaged_end()
+            && log_end > replica.last_stored(cx.storage);
         if is_unproven && !mutant!("a floor proves a lost record") {
             log_end = Lsn(log_end.0 - 1);
         }

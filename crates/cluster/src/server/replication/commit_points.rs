@@ -125,6 +125,19 @@ impl Server {
         commit >= replica.epoch.lsn(0) && self.send_slot(id, replica.slot_epoch(), body, cx)
     }
 
+    /// Tells all replicas of a slot to serve no more reads. Returns whether none does any longer.
+    pub(crate) fn stop_all_reads(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
+        // A primary that has not served has allowed no reads.
+        let primary = self.primary(slot).filter(|primary| primary.phase != Phase::Reconciling);
+        let members = primary.into_iter().flat_map(|primary| primary.followers.members());
+        let readers = members.filter(|(_, follower)| !follower.may_be_removed());
+        let readers: Vec<ServerId> = readers.map(|(id, _)| *id).collect();
+        for id in &readers {
+            self.tell_to_stop_reads(slot, *id, cx);
+        }
+        readers.is_empty()
+    }
+
     /// Tells a replica to serve no more reads, unless it was told before. It must confirm that
     /// before it is removed (R21).
     pub(crate) fn tell_to_stop_reads(&mut self, slot: SlotId, id: ServerId, cx: &mut Context<'_>) {

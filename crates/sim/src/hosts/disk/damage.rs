@@ -242,6 +242,7 @@ impl SimStorage {
     /// Forgets the hidden records. From now on the checks demand them of this server again.
     pub(super) fn end_unnamed_damage(&mut self) {
         self.has_unnamed_damage = false;
+        self.has_damaged_end = false;
         // The engine makes all that durable before it removes the damaged file.
         self.undos.clear();
         self.slots.iter_mut().flatten().for_each(|s| s.damage.hidden.clear());
