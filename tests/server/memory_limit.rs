@@ -11,7 +11,7 @@ const MIB: usize = 1 << 20;
 
 /// What clients store.
 #[derive(Clone, Copy, Debug)]
-enum Load {
+pub(crate) enum Load {
     SmallKeys,
     LongKeys,
     /// Hashes that are too large for their heads, so that each has pages.
@@ -51,7 +51,7 @@ impl Load {
 }
 
 /// Stores keys until some are refused with `OOM`. Returns how many were stored.
-fn fill(server: &Server, load: Load) -> usize {
+pub(crate) fn fill(server: &Server, load: Load) -> usize {
     let mut client = Resp::connect(server.address());
     let mut key_count = 0;
     let mut numbers = 0..;
@@ -66,16 +66,16 @@ fn fill(server: &Server, load: Load) -> usize {
     }
 }
 
-fn info(server: &Server, name: &str) -> usize {
+pub(crate) fn info(server: &Server, name: &str) -> usize {
     usize::try_from(figure(&server.ask("info"), name)).unwrap()
 }
 
-fn is_full(server: &Server) -> bool {
+pub(crate) fn is_full(server: &Server) -> bool {
     server.ask("info").contains(" memory_full yes")
 }
 
 /// Returns the most memory that the process has had.
-fn peak_len(server: &Server) -> usize {
+pub(crate) fn peak_len(server: &Server) -> usize {
     status_len(server, "VmHWM:")
 }
 
@@ -208,7 +208,7 @@ fn elastic_scaling_relieves_servers_whose_memory_is_full_r79() {
 }
 
 /// Returns a new connection, or `None` if the server refuses it.
-fn try_connect(server: &Server) -> Option<Resp> {
+pub(crate) fn try_connect(server: &Server) -> Option<Resp> {
     let mut client = Resp::connect(server.address());
     // A refusal that comes before the request may reset the connection, or be in the line protocol.
     client.try_send_bytes(b"*1\r\n$4\r\nPING\r\n").ok()?;

@@ -9,5 +9,5 @@ mod life;
 mod line_collections;
 pub(crate) mod line_transactions;
 mod memory;
-mod memory_limit;
+pub(crate) mod memory_limit;
 mod streams;

@@ -28,6 +28,7 @@ pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswer
     for (id, facts) in facts.iter().filter(|(_, it)| it.memory.is_some_and(|it| it.is_full)) {
         status.note_full_memory(*id, facts.has_full_disk);
     }
+    status.note_unknown_causes(|id| facts.get(&id).is_some_and(|it| it.has_full_disk));
     let expiry = host.open_ports.security.certificate().map(|terms| terms.expires_at_s());
     status.hints.extend(certificate_warning("the ECS", expiry));
     status.hints.extend(host.open_ports.warning());

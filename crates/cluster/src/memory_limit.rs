@@ -36,6 +36,12 @@ const TIGHT_PERCENT: u64 = 90;
 /// New connections are taken until the process has so many hundredths of the limit.
 const CONNECTIONS_PERCENT: u64 = 96;
 
+/// Keys and connections together leave so many hundredths of the room to requests.
+const REQUESTS_PERCENT: u64 = 10;
+
+/// Connections may take so many hundredths of the room, so that some is left for keys.
+const ALLOWANCES_PERCENT: u64 = 50;
+
 /// Growth of the process by less than this part of the limit is noise.
 const NOISE_PART: u64 = 128;
 
@@ -56,6 +62,8 @@ pub struct Reading {
     pub cache_len: u64,
     /// The size of the process.
     pub process_len: u64,
+    /// The allowances of the connections that the program's own memory does not cover.
+    pub connections_len: u64,
 }
 
 /// What the server may use until the next reading, in bytes.
@@ -69,8 +77,10 @@ pub struct Allowance {
     pub cache_len_max: u64,
     /// What one request may read, change and reply together.
     pub request_len_max: u64,
-    /// What new connections may take together.
+    /// By how much the process may grow for new connections.
     pub connections_len_max: u64,
+    /// The allowances that further connections may get together.
+    pub allowances_len_max: u64,
     /// How much keys may grow before the next reading could decide otherwise.
     pub margin_len: u64,
 }
@@ -113,13 +123,19 @@ impl MemoryLimit {
         if mutant!("the size of the process ignored") {
             reading.process_len = 0;
         }
-        let Reading { program_len, keys_len, process_len, .. } = reading;
+        let Reading { program_len, keys_len, process_len, connections_len, .. } = reading;
         self.note_process(reading);
         let room_len = self.len_max.saturating_sub(program_len);
-        let mut keys_len_max = percent(room_len, KEYS_PERCENT);
+        // Keys and connections each get what the other leaves.
+        let shared_len = percent(room_len, 100 - REQUESTS_PERCENT).saturating_sub(connections_len);
+        let fitting_len = shared_len / (WASTE_PART + 1) * WASTE_PART;
+        let mut keys_len_max = percent(room_len, KEYS_PERCENT).min(fitting_len);
+        let allowances_len_max = (shared_len.saturating_sub(keys_len + keys_len / WASTE_PART))
+            .min(percent(room_len, ALLOWANCES_PERCENT).saturating_sub(connections_len));
         let mut cache_len_max = keys_len_max.saturating_sub(keys_len).min(self.cache_len_max);
         let taken_len = keys_len + cache_len_max;
-        let mut spare_len = room_len.saturating_sub(taken_len + taken_len / WASTE_PART);
+        let mut spare_len =
+            room_len.saturating_sub(taken_len + taken_len / WASTE_PART + connections_len);
         if let Some(peak) = self.peak {
             keys_len_max = keys_len_max.min(peak.keys_len);
             cache_len_max = 0;
@@ -138,6 +154,7 @@ impl MemoryLimit {
             request_len_max: (spare_len / REQUEST_PART).max(REQUEST_LEN_MIN),
             connections_len_max: percent(self.len_max, CONNECTIONS_PERCENT)
                 .saturating_sub(process_len),
+            allowances_len_max,
             margin_len: (keys_len_max.saturating_sub(taken_len))
                 .min(tight_len.saturating_sub(process_len))
                 .max(self.len_max / NOISE_PART),
@@ -163,7 +180,10 @@ impl MemoryLimit {
     fn pressure(&self, reading: Reading, keys_len_max: u64) -> MemoryPressure {
         let share_len = keys_len_max / SHARE_PART;
         let resume_len = if self.is_full { keys_len_max / RESUME_PART } else { 0 };
-        if reading.process_len >= self.len_max || reading.keys_len > keys_len_max + 2 * share_len {
+        // An emptied process at its limit has memory that it can use again.
+        let is_at_limit =
+            reading.process_len >= self.len_max && reading.keys_len >= self.fitted_len / 2;
+        if is_at_limit || reading.keys_len > keys_len_max + 2 * share_len {
             MemoryPressure::NoCopies
         } else if reading.keys_len > keys_len_max + share_len {
             MemoryPressure::NoDrains
@@ -191,8 +211,8 @@ mod tests {
         limit.step(Reading {
             program_len: 24 * MIB,
             keys_len,
-            cache_len: 0,
             process_len: process_mib * MIB,
+            ..Reading::default()
         })
     }
 
@@ -219,6 +239,22 @@ mod tests {
     }
 
     #[test]
+    fn keys_and_connections_each_get_what_the_other_leaves_r78() {
+        for (keys_mib, connections_mib, keys_max_mib, allowances_mib) in
+            [(0, 0, 600, 500), (600, 0, 600, 100), (600, 100, 600, 0), (0, 500, 300, 0)]
+        {
+            let it = limit().step(Reading {
+                program_len: 24 * MIB,
+                keys_len: keys_mib * MIB,
+                connections_len: connections_mib * MIB,
+                ..Reading::default()
+            });
+            let found = (it.keys_len_max / MIB, it.allowances_len_max / MIB);
+            assert_eq!(found, (keys_max_mib, allowances_mib), "{keys_mib} {connections_mib}");
+        }
+    }
+
+    #[test]
     fn near_its_limit_a_process_takes_only_keys_for_which_it_does_not_grow_r78() {
         let mut limit = limit();
         for (what, keys_mib, process_mib, is_full) in [
@@ -232,7 +268,9 @@ mod tests {
             ("that was a request, which has ended", 300, 925, false),
             ("it grows without keys", 300, 940, false),
             ("memory is given back", 300, 500, false),
-            ("at the limit", 0, 1024, true),
+            ("at the limit", 300, 1024, true),
+            ("emptied at the limit", 0, 1024, false),
+            ("it grows beyond the limit", 10, 1033, true),
         ] {
             let it = step(&mut limit, keys_mib, process_mib);
             assert_eq!(it.pressure != MemoryPressure::None, is_full, "{what}");

@@ -419,6 +419,10 @@ pub const CACHE_MUTANTS: &[(&str, &str)] = &[
     ("caches miss the records that were pending", "R95"),
 ];
 
+/// Every defect of the limit of data that can be planted. The tests of `sim::limits` find them.
+const LIMIT_MUTANTS: &[(&str, &str)] =
+    &[("reports of different maps added", "R93"), ("no write refused over the limit", "R93")];
+
 /// Every defect of expiry and of lists of keys that can be planted, with the rule that it breaks.
 #[doc(hidden)]
 pub const EXPIRY_MUTANTS: &[(&str, &str)] = &[
@@ -484,6 +488,7 @@ impl Planted {
             EXECUTION_MUTANTS,
             FEED_MUTANTS,
             CACHE_MUTANTS,
+            LIMIT_MUTANTS,
             MEMORY_MUTANTS,
             STANDALONE_MUTANTS,
         ];

@@ -27,6 +27,9 @@ const CREDIT_PART: u64 = 4;
 /// A server waits for so many rounds at most, if the others have colder keys and evict none.
 const WAITED_COUNT_MAX: u32 = 10;
 
+/// For so long a refusal outlasts the figures that it came from, while the new ones are in doubt.
+const DOUBT_MAX_MS: u64 = 2000;
+
 /// What becomes of writes that add data, by their databases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Admissions {
@@ -104,6 +107,16 @@ pub struct Planner {
     /// The evictions of all servers, and the rounds with tasks since that count has last changed.
     evicted_count: u64,
     waited_count: u32,
+    last_certain: CertainRefusal,
+}
+
+/// The refusals of the last round in which each primary's report has counted.
+#[derive(Debug, Default)]
+struct CertainRefusal {
+    refused: Databases,
+    at_ms: u64,
+    /// That of the settings.
+    revision: u64,
 }
 
 impl Planner {
@@ -149,6 +162,16 @@ impl Planner {
         for pool in settings.pools() {
             self.plan_pool(pool, own, &mut plan);
         }
+        // A sum without some slots is too low, and would let writes pass at each change of the map.
+        let counts = |id: &u128| self.counted_reports().any(|report| report.server == *id);
+        let revision = settings.revision;
+        let last = &self.last_certain;
+        if primaries.iter().all(counts) {
+            let refused = plan.admissions.refused;
+            self.last_certain = CertainRefusal { refused, at_ms: now_ms, revision };
+        } else if last.revision == revision && now_ms.abs_diff(last.at_ms) < DOUBT_MAX_MS {
+            plan.admissions.refused.0 |= last.refused.0;
+        }
         if now_ms < settings.paused_until_ms {
             plan.pause();
         }
@@ -187,6 +210,7 @@ impl Planner {
     fn counted_reports(&self) -> impl Iterator<Item = &Report> {
         self.reports.values().filter(|report| {
             report.slots_digest.is_none_or(|it| self.digests.get(&report.server) == Some(&it))
+                || mutant!("reports of different maps added")
         })
     }
 
@@ -205,7 +229,10 @@ impl Planner {
         // Eviction cannot make room if the keys that it must keep are over the limit. A server of
         // version 0.1.13 does not tell their size.
         let has_sizes = self.counted_reports().all(|report| !report.expiring_lens.is_empty());
-        if excess_len > all.len && (has_sizes || all.key_count == 0) {
+        if excess_len > all.len
+            && (has_sizes || all.key_count == 0)
+            && !mutant!("no write refused over the limit")
+        {
             admissions.refused.0 |= pool.databases.0;
         }
         if all.key_count == 0 {

@@ -95,6 +95,12 @@ pub(crate) fn share(whole: u64, part: u64, all: u64) -> u64 {
 pub struct Amounts(pub [Amount; DATABASE_COUNT as usize]);
 
 impl Amounts {
+    /// Returns the engine's usage of each database in this form.
+    #[must_use]
+    pub fn of_usage(databases: &[Usage]) -> Self {
+        Self(std::array::from_fn(|index| databases.get(index).copied().unwrap_or_default().into()))
+    }
+
     /// Returns what some databases take together.
     #[must_use]
     pub fn of(&self, databases: Databases) -> Amount {

@@ -2,11 +2,11 @@
 
 use std::cmp::Reverse;
 
-use bitcask::Sampled;
+use bitcask::{Sampled, SlotId, Store};
 
 use crate::planner::Task;
 use crate::policy::{Policy, Reach};
-use crate::report::share;
+use crate::report::{Amounts, share};
 
 /// So many keys are sampled for each that goes. It is Redis's `maxmemory-samples`.
 const SAMPLE_FACTOR: u64 = 5;
@@ -96,6 +96,31 @@ impl Task {
             0 => 0,
             lacking_count => lacking_count.max(count_min).min(key_count),
         }
+    }
+
+    /// Returns a sample of the keys that the task may evict. The `slots` come in random order, each
+    /// with a random number. It reads no file.
+    pub fn sample(
+        &self,
+        store: &Store,
+        slots: impl Iterator<Item = (SlotId, u64)>,
+    ) -> Vec<Candidate> {
+        let mut progress = SampleProgress::default();
+        let mut sample = Vec::new();
+        for (slot, random) in slots {
+            let key_count =
+                store.with_usage_in(slot, Amounts::of_usage).evictable(self.pool).key_count;
+            let count =
+                self.slot_sample_count(key_count, progress).try_into().unwrap_or(usize::MAX);
+            if count > 0 {
+                let is_wanted = |database, has_expiry| self.takes(database, has_expiry);
+                let keys = store.sample(slot, count, random, is_wanted);
+                sample.extend(keys.into_iter().map(|key| Candidate { slot: slot.index(), key }));
+            }
+            progress.passed_count += key_count;
+            progress.taken_count = sample.len() as u64;
+        }
+        sample
     }
 
     /// Returns the keys of a sample that go now, slot by slot. They may free less than the task

@@ -236,8 +236,12 @@ impl Loop<'_> {
         }
         if self.replies.is_exempt {
             self.claim.exempt();
-        } else if len > 0 && self.input.is_large() && self.claim.end_turn() {
-            self.give_back();
+        } else if len > 0 && self.input.is_large() {
+            if self.claim.end_turn() {
+                self.input.shrink();
+            }
+            // The answered requests no longer need their memory for parsing.
+            self.claim.shrink_to(self.input.extra_len());
         }
         let extra_len = self.replies.wanted_read_len.saturating_sub(START_LEN);
         if extra_len > self.input.extra_len() && self.claim.grow_if_plentiful(extra_len) {
@@ -279,8 +283,10 @@ impl Loop<'_> {
             receive_timeout = Some(QUIET_AFTER.min(receive_timeout.unwrap_or(QUIET_AFTER)));
         }
         // Only a begun line fills the buffer, so the request time-out always limits this wait.
-        if self.input.wanted_len() > self.input.extra_len() {
-            match self.claim.grow_to(self.input.wanted_len(), self.request_due_at) {
+        let parsed_len = if self.input.is_large() { self.replies.parsed_len } else { 0 };
+        let wanted_len = self.input.wanted_len().max(self.input.extra_len()) + parsed_len;
+        if wanted_len > self.input.extra_len() {
+            match self.claim.grow_to(wanted_len, self.request_due_at) {
                 Grant::Granted => {}
                 Grant::Late => return Ok(Read::Starved),
                 Grant::Over => return Ok(Read::End),

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
-/// Counts since the start, shared by all threads. Each changes only a few times in a connection's life.
+/// Counts since the start, shared by all threads. Most change only a few times in a connection's life.
 #[derive(Debug, Default)]
 pub struct Counters {
     pub(crate) open: AtomicU64,
@@ -15,6 +15,10 @@ pub struct Counters {
     pub(crate) input_held: AtomicU64,
     pub(crate) input_waiting: AtomicU64,
     pub(crate) unsent_reply_len: AtomicU64,
+    /// How many connections have a part in `unsent_reply_len`.
+    pub(crate) unsent_count: AtomicU64,
+    /// The quotas of all connections. It changes with each read of a socket.
+    pub(crate) quota_len: AtomicUsize,
     pub(crate) claimed_reply_len: AtomicU64,
     pub(crate) reply_waiting: AtomicU64,
     pub(crate) accept_turns: AtomicU64,

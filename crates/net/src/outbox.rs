@@ -40,6 +40,7 @@ use tls::Socket;
 use crate::config::{Config, STACK_LEN};
 use crate::counters::{Counters, count};
 use crate::pause::{Pause, TooSlow, next_wait, wait_for};
+use crate::push_backlog::Push;
 use crate::read_ahead::{READ_AHEAD_AFTER, ReadAhead};
 use crate::reply_budget::{ReplyAccount, ReplyBudget, ReplyClaim};
 use crate::send::{self, send_all, send_ready};
@@ -119,14 +120,14 @@ enum Ready {
         _room: Option<ReplyClaim>,
     },
     /// A push, which many connections may share.
-    Pushed(Arc<[u8]>),
+    Pushed(Push),
 }
 
 impl Ready {
     fn bytes(&self) -> &[u8] {
         match self {
             Self::Own { bytes, .. } => bytes,
-            Self::Pushed(bytes) => bytes,
+            Self::Pushed(push) => &push.message,
         }
     }
 }
@@ -148,7 +149,10 @@ impl Pusher {
         let why = match len > PUSHED_LEN_MAX {
             true => TooSlow::TooManyPushes { limit: PUSHED_LEN_MAX },
             false if has_paused && outbox.account.holds_up_others(len) => TooSlow::OthersWait,
-            false => return outbox.add_pushed(&mut state, Ready::Pushed(message)),
+            false => match outbox.account.count_push(message, len) {
+                Some(push) => return outbox.add_pushed(&mut state, Ready::Pushed(push)),
+                None => TooSlow::OthersWait,
+            },
         };
         drop(state);
         outbox.fail(&why.report(&outbox.socket));
@@ -210,6 +214,10 @@ impl Outbox {
             state: Mutex::default(),
             less: Condvar::new(),
         })
+    }
+
+    pub(crate) fn counters(&self) -> Arc<Counters> {
+        Arc::clone(&self.counters)
     }
 
     /// Returns whether everything was sent. Only the connection's thread may rely on this, because only it adds places.

@@ -11,6 +11,7 @@ use crate::outbox::{Outbox, Pusher, Ticket};
 use crate::read_ahead::ReadAhead;
 use crate::refusal::Refusal;
 use crate::reply_budget::ReplyClaim;
+use crate::reply_quota::{ReplyQuota, SMALL_REPLY_LEN};
 use crate::sender::Sender;
 
 /// Collected bytes from which on they are sent before the batch ends. This limits the memory of a batch.
@@ -43,12 +44,15 @@ pub struct Replies {
     pub(crate) is_exempt: bool,
     /// Memory claimed for a large reply that is not queued yet.
     room: Option<ReplyClaim>,
+    quota: ReplyQuota,
     buffered: Vec<u8>,
     len_max: usize,
     awaited_max: usize,
     line_len_max: usize,
     /// How much longer the unfinished request may get.
     extra_len: usize,
+    /// See [`Self::claim_for_parsing`].
+    pub(crate) parsed_len: usize,
     idle_timeout: Option<Duration>,
     /// Whether the peer has yet to log in.
     is_stranger: bool,
@@ -69,6 +73,7 @@ impl Replies {
         config: &Config,
     ) -> Self {
         Self {
+            quota: ReplyQuota::new(outbox.counters(), config.reply_budget_len),
             outbox,
             sender,
             ahead,
@@ -83,6 +88,7 @@ impl Replies {
             awaited_max: config.ticket_count_max,
             line_len_max: config.line_len_max,
             extra_len: 0,
+            parsed_len: 0,
             idle_timeout: config.idle_timeout,
             is_stranger: false,
             is_unframed: false,
@@ -146,6 +152,12 @@ impl Replies {
     /// Lets lines be longer than that by `extra_len`, from the next read on.
     pub fn extend_lines(&mut self, extra_len: usize) {
         self.extra_len = extra_len;
+    }
+
+    /// Says that the unfinished request will need `len` bytes besides its own. If it is a long one,
+    /// they count as input, and it is read on when they are free.
+    pub fn claim_for_parsing(&mut self, len: usize) {
+        self.parsed_len = len;
     }
 
     /// Says that the peer is a client and no server. A client's requests are read while its replies
@@ -218,7 +230,20 @@ impl Replies {
         self.is_exempt = true;
     }
 
-    /// Claims memory for a reply of `len` bytes, at least [`LARGE_REPLY_LEN`](crate::LARGE_REPLY_LEN), if it need not
+    /// Returns how many bytes the replies of the next round may have without a claim. The quota holds
+    /// until the replies so far are sent, or the connection waits for a claim.
+    #[inline]
+    pub fn quota_len(&mut self) -> usize {
+        self.quota.take()
+    }
+
+    /// Gives back a claim that no reply has used.
+    #[inline]
+    pub fn end_claim(&mut self) {
+        self.room = None;
+    }
+
+    /// Claims memory for a reply of `len` bytes, if it need not
     /// wait. If this returns `false`, free any large buffer and call [`claim`](Self::claim), which waits.
     ///
     /// A claim is for one reply: the next large one that is pushed or reserved. Collected replies are sent first.
@@ -237,6 +262,8 @@ impl Replies {
     pub fn claim(&mut self, len: usize) -> bool {
         let has_room = self.try_claim(len);
         if !has_room {
+            self.quota.give_back();
+            self.rest();
             self.room = self.outbox.claim(len, &mut self.ahead);
         }
         self.room.is_some()
@@ -330,10 +357,15 @@ impl Replies {
         self.buffered.capacity() > BUFFER_LEN_KEPT
     }
 
-    /// Sends the collected replies and the sender's queued lines, and gives back a claim that was not used.
+    /// Sends the collected replies and the sender's queued lines, and gives back the quota and a claim that was not used.
     pub fn flush_all(&mut self) {
         self.flush();
         self.room = None;
+        self.quota.give_back();
+        let capacity = self.buffered.capacity();
+        if capacity > SMALL_REPLY_LEN && capacity > self.quota.kept_len_max() {
+            self.rest();
+        }
         if self.is_sent_to {
             self.sender.flush();
         }

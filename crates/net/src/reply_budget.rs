@@ -9,6 +9,8 @@
 //!   has at most [`ORDINARY_LEN`] bytes of them. They are still sent, but a client that has more and has
 //!   read nothing for the write time-out is disconnected.
 //!
+//! Smaller replies have a quota (module `reply_quota`), which shares the second limit.
+//!
 //! ```text
 //!   claim ──▶ fits, and nobody waits ──▶ granted ──▶ reply sent, or connection closed: given back
 //!               └─ else: the connection sends all it has ──▶ waits in the queue ──▶ granted
@@ -30,6 +32,8 @@ use tls::Socket;
 use crate::counters::Counters;
 use crate::counters::count;
 use crate::pause::{TooSlow, wait_for};
+use crate::push_backlog::{Push, PushBacklog};
+use crate::reply_quota::SMALL_REPLY_LEN;
 
 /// Length of a value from which on a reply needs a claim.
 pub const LARGE_REPLY_LEN: usize = 256 * 1024;
@@ -56,6 +60,7 @@ pub(crate) struct ReplyBudget {
     len_max: usize,
     counters: Arc<Counters>,
     claims: Mutex<ReplyClaims>,
+    pushes: Arc<PushBacklog>,
 }
 
 #[derive(Debug, Default)]
@@ -93,7 +98,7 @@ pub(crate) struct ReplyClaim {
 impl ReplyBudget {
     /// Returns the limits of a listener without connections.
     pub(crate) fn new(len_max: usize, counters: Arc<Counters>) -> Arc<Self> {
-        Arc::new(Self { len_max, counters, claims: Mutex::default() })
+        Arc::new(Self { len_max, counters, claims: Mutex::default(), pushes: Arc::default() })
     }
 
     /// Returns the limit. It is lower while the process is short of memory.
@@ -165,6 +170,7 @@ impl ReplyClaim {
         let claims = &mut *self.reply_budget.lock();
         let Some(own) = claims.granted.get_mut(&self.number) else { return false };
         let others_len = claims.granted_len - own.len;
+        let len = len.max(own.len);
         if others_len > 0 && others_len.saturating_add(len) > self.reply_budget.len_max() {
             return false;
         }
@@ -244,6 +250,12 @@ impl ReplyAccount {
     pub(crate) fn note(&self, before: usize, after: usize) {
         let counted = |len: usize| if len > ORDINARY_LEN { len as u64 } else { 0 };
         let (before, after) = (counted(before), counted(after));
+        let unsent_count = &self.reply_budget.counters.unsent_count;
+        match (before, after) {
+            (0, 1..) => unsent_count.fetch_add(1, Relaxed),
+            (1.., 0) => unsent_count.fetch_sub(1, Relaxed),
+            _ => 0,
+        };
         if before < after {
             self.reply_budget.counters.unsent_reply_len.fetch_add(after - before, Relaxed);
         } else if after < before {
@@ -257,6 +269,22 @@ impl ReplyAccount {
         let is_over_limit = self.reply_budget.counters.unsent_reply_len.load(Relaxed)
             > self.reply_budget.len_max() as u64;
         if is_over_limit { len_max.min(ORDINARY_LEN) } else { len_max }
+    }
+
+    /// Counts a message for a connection that has `len` unsent bytes. Returns `None` if all
+    /// subscribers' messages have used up the free memory, and this one is among those far behind.
+    pub(crate) fn count_push(&self, message: Arc<[u8]>, len: usize) -> Option<Push> {
+        if len + message.len() <= SMALL_REPLY_LEN {
+            return Some(Push::uncounted(message));
+        }
+        let ReplyBudget { counters, pushes, .. } = &*self.reply_budget;
+        let holder_count = counters.unsent_count.load(Relaxed).max(1);
+        let average_len = counters.unsent_reply_len.load(Relaxed) / holder_count;
+        let is_far_behind = len > ORDINARY_LEN && len as u64 >= average_len / 2;
+        if is_far_behind && pushes.byte_len() > counters.buffer_cap.apply(usize::MAX) {
+            return None;
+        }
+        Some(pushes.count(message))
     }
 
     /// Returns whether this connection's `len` unsent bytes hold up other connections.

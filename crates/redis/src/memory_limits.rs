@@ -3,12 +3,13 @@
 //! | what | is limited by |
 //! |---|---|
 //! | a run: what it reads, changes and replies, and Lua's heap | [`request_len_max`] |
-//! | queued commands, watched keys, subscriptions and names of connections | one budget for all connections |
+//! | queued commands, watched keys, subscriptions, blocked commands and names of connections | one budget for all connections |
+//! | a flush, and reading or changing the functions | a [`MemoryTurn`] |
 //!
-//! Nothing waits for this memory, because a client may hold it for ever. What does not fit gets `OOM`.
+//! Nothing waits for the first two, because a client may hold it for ever. What does not fit gets `OOM`.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::call::{Failure, Outcome};
 
@@ -39,6 +40,17 @@ pub fn request_len_max() -> usize {
 /// Checks that a request may count `len` bytes.
 pub(crate) fn check_request(len: usize) -> Outcome<()> {
     if len > request_len_max() { Err(NO_MEMORY.into()) } else { Ok(()) }
+}
+
+/// Lets one connection at a time do work of megabytes that gains nothing from running in parallel.
+#[derive(Debug, Default)]
+pub(crate) struct MemoryTurn(Mutex<()>);
+
+impl MemoryTurn {
+    /// Waits for the turn, which lasts until the result is dropped.
+    pub(crate) fn take(&self) -> MutexGuard<'_, ()> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// The memory that all connections hold from one command to the next.

@@ -8,7 +8,7 @@ use crate::connection::clients::Clients;
 use crate::connection::monitors::Monitors;
 use crate::connection::stats::Stats;
 use crate::functions::KnownCatalog;
-use crate::memory_limits::ClientBudget;
+use crate::memory_limits::{ClientBudget, MemoryTurn};
 use crate::peers::key_counts::ReportedCounts;
 use crate::peers::receivers::RecentReceivers;
 use crate::peers::sentinel::Sentinel;
@@ -51,6 +51,7 @@ pub struct Shared {
     pub(crate) recent_receivers: RecentReceivers,
     pub(crate) blocked: BlockedClients,
     pub(crate) client_budget: Arc<ClientBudget>,
+    pub(crate) flush_turn: MemoryTurn,
     /// What the last round of eviction has found.
     #[doc(hidden)]
     pub cache: EvictionStats,

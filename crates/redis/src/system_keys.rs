@@ -36,7 +36,8 @@ pub(crate) static PEEK: Command =
         .with_all(&[Flag::AnyType, Flag::NoTouch]);
 
 /// `exchange <old value> key value …` sets the keys if the first has the old value, which is empty
-/// for none. It works on a full disk, because the change may be the one that frees it.
+/// for none. It works on a full disk, because the change may be the one that frees it. Only
+/// libraries cannot grow there.
 pub(crate) static EXCHANGE: Command =
     command("exchange", -4, &[Write], (2, -1, 2), Keys(exchange), Origin::INTERNAL, "");
 
@@ -56,7 +57,15 @@ fn exchange(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) 
     })?;
     if is_unchanged {
         for [key, value] in call.args_from(2).as_chunks().0 {
-            keyspace.put(&call.cx.name(key), Some((value.to_vec(), None)))?;
+            let name = call.cx.name(key);
+            let mut old_len = 0;
+            keyspace.look_at(&name, &mut |current| {
+                old_len = current.map_or(0, |current| current.value.len());
+                Change::Value { value: value.to_vec(), expires_at_ms: None }
+            })?;
+            if **key == *LIBRARIES_KEY && value.len() > old_len {
+                keyspace.guard.drains.note_addition();
+            }
         }
     }
     out.integer(is_unchanged.into());

@@ -13,6 +13,9 @@ const LINE_LEN_MAX: usize = 64 * 1024;
 /// Numbers below this are read digit by digit. Longer ones need more checks.
 const SHORT_NUMBER_MAX: usize = 1_000_000;
 
+/// Between two requests a reader keeps the memory for so many arguments.
+const KEPT_COUNT_MAX: usize = 1024;
+
 /// CR LF.
 const LINE_END_LEN: usize = 2;
 
@@ -116,6 +119,12 @@ impl RequestReader {
         self.payload_len
     }
 
+    /// Returns how many arguments of the unfinished request have arrived, and how many it has in all.
+    #[must_use]
+    pub fn unfinished_counts(&self) -> (usize, usize) {
+        (self.found.len(), self.found.len() + self.left_count.unwrap_or(0))
+    }
+
     /// Checks the length of the next argument.
     fn check_len(&mut self, len: usize, input: &[u8]) -> Result<(), ProtocolError> {
         if len <= self.limits.arg_len_max {
@@ -164,6 +173,7 @@ impl RequestReader {
         }
         let found = self.found.drain(..);
         args.extend(found.map(|range| Cow::Borrowed(input.get(range).unwrap_or_default())));
+        self.found.shrink_to(KEPT_COUNT_MAX);
         self.left_count = None;
         self.payload_len = 0;
         Ok(Some(std::mem::take(&mut self.offset)))

@@ -10,6 +10,7 @@
 //! | `check/` | what must hold at each step, and of the clients' histories |
 //! | `report`, `measure`, `trace`, `words` | what comes out |
 //! | `standalone/` | a whole standalone server, whose threads take turns |
+//! | `limits/` | the rounds of eviction on a real engine, among servers whose maps lag |
 //! | `swim/` | gossip alone, among up to thousands of servers |
 //! | `one_server/` | one server, whose peers and ECS a test plays by hand |
 //! | `pool` | runs seeds on all processors |
@@ -39,6 +40,8 @@ pub mod workloads;
 pub mod faults;
 #[cfg(feature = "simulator")]
 pub mod hosts;
+#[cfg(all(test, feature = "simulator"))]
+mod limits;
 #[cfg(feature = "simulator")]
 pub mod measure;
 #[cfg(feature = "simulator")]

@@ -4,8 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Instant;
 
+use bitcask::{Lsn, SlotId};
 use harness::resp::Resp;
-use harness::{Server, eventually};
+use harness::{Server, eventually, records};
 
 use super::{client_of, cluster_of, count_existing, everywhere, for_all, info_number, store};
 
@@ -160,14 +161,22 @@ fn hot_values_stay_in_a_cluster_with_room_for_ten_r94() {
 
 #[test]
 fn a_look_at_a_record_that_is_not_cached_is_no_use_r94() {
-    let server = Server::start(&["--sync", "never", "--cache-bytes", "0"]);
+    let mut server = Server::start(&["--sync", "never"]);
+    store(&mut client_of(&server, 0), "SET k# <value> EX 1000", 0..13);
+    // The cache is empty after a start, and each look has a key of its own.
+    server.kill();
+    server.start_again();
     let client = &mut client_of(&server, 0);
-    store(client, "SET k# <value>", 0..1);
-    await_idle_time(client, "k0", 2);
-    for looks in ["EXISTS k0", "TTL k0", "TYPE k0", "GET k0"] {
-        client.last_of(if looks == "GET k0" { "CLIENT NO-TOUCH on" } else { "PING" });
-        client.last_of(&format!("SET other v,{looks},SET other v,MULTI,{looks},EXEC"));
-        assert!(client.number("OBJECT IDLETIME k0") >= Some(2), "{looks}");
+    await_idle_time(client, "k12", 2);
+    let mut numbers = 0..;
+    for look in ["EXISTS", "TTL", "TYPE", "GET"] {
+        client.last_of(if look == "GET" { "CLIENT NO-TOUCH on" } else { "PING" });
+        for form in ["#", "SET other v,#", "MULTI,#,#,EXEC"] {
+            let key = format!("k{}", numbers.next().unwrap());
+            let requests = form.replace('#', &format!("{look} {key}"));
+            client.last_of(&requests);
+            assert!(client.number(&format!("OBJECT IDLETIME {key}")) >= Some(2), "{requests}");
+        }
     }
 }
 
@@ -185,4 +194,102 @@ fn a_repeated_change_that_protects_keys_waits_like_the_first_r93() {
         limit(second, "1mb", "noeviction");
         assert!(begun_at.elapsed().as_secs() >= 1);
     });
+}
+
+/// The times to live order these keys, so that no round waits for idle times.
+#[test]
+fn a_primary_that_has_only_values_worth_keeping_gives_up_none_r94() {
+    let cluster = cluster_of(4);
+    let client = &mut client_of(&cluster.servers[0], 0);
+    let value = "<value>".repeat(200);
+    limit(client, "2100000", "volatile-ttl");
+    store(client, &format!("SET hot# {value} EX 9000"), 0..8);
+    for number in 0..15 {
+        store(client, &format!("SET cold# {value} EX 1000"), number..number + 1);
+        eventually("a key goes", || client.number("DBSIZE") <= Some(10));
+        assert_eq!(count_existing(client, "hot#", 0..8), 8);
+    }
+}
+
+#[test]
+fn a_policy_that_is_set_during_a_pause_evicts_nothing_r93() {
+    let cluster = cluster_of(3);
+    let client = &mut client_of(&cluster.servers[0], 0);
+    store(client, "SET k# <value>", 0..500);
+    assert_eq!(client.last_of("CACHE PAUSE 60000"), "+OK");
+    let other = &mut client_of(&cluster.servers[1], 0);
+    limit(other, "100kb", "allkeys-lru");
+    await_rounds(other);
+    assert_eq!(client.number("DBSIZE"), Some(500));
+}
+
+/// Adds up the values in a copy of a server's folder, if that can be opened.
+fn recount(server: &Server) -> Option<u64> {
+    let copy = harness::folder();
+    records::copy_files(server.dir(), copy.path()).ok()?;
+    let store = records::open(copy.path()).ok()?;
+    let mut len = 0;
+    for slot in (0..4096).filter_map(SlotId::new) {
+        let listed = store.list(slot, Lsn(0), usize::MAX);
+        let entries = listed.iter().filter_map(|it| store.entry(slot, &it.key));
+        len +=
+            entries.filter(|it| !it.is_tombstone).map(|it| u64::from(it.record_len)).sum::<u64>();
+    }
+    Some(len)
+}
+
+#[test]
+fn used_memory_equals_a_recount_after_random_commands_of_all_types_r93() {
+    let requests = [
+        "SET @ <value>",
+        "SET @ v EX 1000",
+        "APPEND @ <value>",
+        "SETRANGE @ 90000 x",
+        "PFADD @ #",
+        "RPUSH @ <value>",
+        "LPOP @ 3",
+        "LTRIM @ 0 5",
+        "HSET @ f# <value>",
+        "HDEL @ f#",
+        "HEXPIRE @ 1000 FIELDS 1 f#",
+        "SADD @ #<value>",
+        "SPOP @ 3",
+        "ZADD @ # #<value>",
+        "ZREMRANGEBYRANK @ 2 -1",
+        "XADD @ * f <value>",
+        "XTRIM @ MAXLEN 2",
+        "RENAME @ {a}0",
+        "COPY @ {a}1 REPLACE",
+        "SUNIONSTORE {a}2 @",
+        "DEL @",
+        "EXPIRE @ 1000",
+        "MOVE @ 1",
+    ];
+    let mut server = Server::start(&["--sync", "never"]);
+    let client = &mut client_of(&server, 0);
+    limit(client, "1gb", "allkeys-lru");
+    let mut rng = fastrand::Rng::with_seed(93);
+    for _ in 0..600 {
+        let request = rng.choice(requests).unwrap().replace('@', &format!("{{a}}{}", rng.u8(..60)));
+        // A key may have another type, and the error is as good as any reply.
+        for_all(client, &request, 0..rng.usize(1..40));
+    }
+    await_rounds(client);
+    let early_len = info_number(client, "used_memory");
+
+    // The files have dead pages too, until those are swept.
+    let settings_len_max = 300;
+    let mut used_len = 0;
+    eventually("both counts agree", || {
+        used_len = info_number(client, "used_memory");
+        recount(&server).is_some_and(|len| len.abs_diff(used_len) < settings_len_max)
+    });
+    assert!(
+        used_len > 200_000 && early_len.abs_diff(used_len) < used_len / 50,
+        "{early_len} {used_len}"
+    );
+    server.kill();
+    server.start_again();
+    let client = &mut client_of(&server, 0);
+    eventually("a new ledger has the same", || info_number(client, "used_memory") == used_len);
 }

@@ -190,7 +190,11 @@ pub(super) fn verdict(status: &Status) -> String {
         } else if server.is_stopping {
             line += &format!("; but {address}, which has copies, is stopping");
         } else if server.is_full {
-            let what = if server.is_memory_full { "memory" } else { "disk" };
+            let what = match server {
+                ServerStatus { is_memory_full: true, .. } => "memory",
+                ServerStatus { is_cause_unknown: true, .. } => "memory or the disk",
+                _ => "disk",
+            };
             line += &format!("; but puts are refused, because the {what} of {address} is full");
         }
     }

@@ -6,6 +6,7 @@
 //! | `sizes` | sizes caches and buffers from the limit |
 //! | `allocator` | sets up glibc for a small limit |
 //! | `watch` | the thread that takes readings, and applies what follows from them |
+//! | `recent_maximum` | hides a burst from eviction |
 //!
 //! **Owns** the limit.
 //!
@@ -13,6 +14,7 @@
 
 mod allocator;
 mod cgroups;
+mod recent_maximum;
 mod sizes;
 mod system;
 mod watch;

@@ -22,8 +22,11 @@ pub(crate) const THREAD_STACK_LEN: usize = 2 << 20;
 /// The pages that a server uses without keys and requests: its code, the slots and the map.
 const PROGRAM_LEN: u64 = 32 << 20;
 
-/// About the pages that a new connection uses.
-const CONNECTION_LEN: u64 = 64 << 10;
+/// A connection's allowance: the pages of its stack, its input, and its small replies.
+pub(super) const CONNECTION_LEN: u64 = 96 << 10;
+
+/// [`PROGRAM_LEN`] has the allowances of so many connections.
+pub(super) const OWN_CONNECTION_COUNT: u64 = 128;
 
 /// This part of a limit is left to the kernel, which counts sockets and page tables too.
 const KERNEL_PART: u64 = 16;

@@ -16,8 +16,9 @@ use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use execution::{MemoryFigures, MemoryGauge};
 use net::Counters;
 
+use super::recent_maximum::RecentMaximum;
 use super::sizes::{Sizes, to_usize};
-use super::system::Limit;
+use super::system::{CONNECTION_LEN, Limit, OWN_CONNECTION_COUNT};
 
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
@@ -62,6 +63,7 @@ impl MemoryWatch {
             listeners,
             gauge: Arc::clone(gauge),
             has_warned: false,
+            highest: RecentMaximum::default(),
         };
         let first = watcher.take_reading();
         let (stop, stopped) = bounded(0);
@@ -113,12 +115,15 @@ struct Watcher {
     listeners: Vec<Arc<Counters>>,
     gauge: Arc<MemoryGauge>,
     has_warned: bool,
+    highest: RecentMaximum,
 }
 
 impl Watcher {
     fn take_reading(&mut self) -> LastReading {
         let appended_len = self.store.appended().0;
+        let open_count: u64 = self.listeners.iter().map(|it| it.read().open).sum();
         let reading = Reading {
+            connections_len: open_count.saturating_sub(OWN_CONNECTION_COUNT) * CONNECTION_LEN,
             keys_len: self.store.keys_len(),
             cache_len: self.store.cache_len(),
             ..self.limit.read()
@@ -128,20 +133,28 @@ impl Watcher {
             limit_len: self.limit.len,
             keys_len: reading.keys_len,
             keys_len_max: allowance.keys_len_max,
+            lasting_keys_len_max: self.highest.note(Instant::now(), allowance.keys_len_max),
             is_full: allowance.pressure != MemoryPressure::None,
         };
         self.log_change(figures, reading.process_len);
         self.gauge.set(figures);
-        self.apply(&allowance);
+        self.apply(&allowance, open_count);
         LastReading { taken_at: Instant::now(), appended_len, margin_len: allowance.margin_len }
     }
 
-    fn apply(&self, allowance: &Allowance) {
+    fn apply(&self, allowance: &Allowance, open_count: u64) {
         self.store.set_memory_pressure(allowance.pressure);
         redis::memory_limits::limit_requests(to_usize(allowance.request_len_max));
         let buffer_len = to_usize(allowance.request_len_max / BUFFER_PART);
+        let own_count = OWN_CONNECTION_COUNT.saturating_sub(open_count);
+        let counted_count = own_count + allowance.allowances_len_max / CONNECTION_LEN;
         let fitting_count = allowance.connections_len_max / self.limit.connection_len();
-        let new_count = to_usize(fitting_count.div_ceil(CONNECTIONS_PART));
+        let mut fitting_count = fitting_count.div_ceil(CONNECTIONS_PART);
+        if !self.limit.counts_mappings() {
+            // A process near its limit may hold memory that it has freed, and must stay reachable.
+            fitting_count = fitting_count.max(own_count / CONNECTIONS_PART);
+        }
+        let new_count = to_usize(fitting_count.min(counted_count));
         for listener in &self.listeners {
             listener.limit_memory(buffer_len, new_count / self.listeners.len());
         }

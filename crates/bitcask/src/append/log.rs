@@ -21,7 +21,7 @@
 use std::hint;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::thread;
 
@@ -63,6 +63,8 @@ pub(crate) struct Log {
     tail: Mutex<Tail>,
     /// Less than the reserve was free. It changes under the lock, but every put reads it without.
     is_full: AtomicBool,
+    /// The records that were appended since the opening. It changes under the lock of `tail`.
+    record_count: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -122,7 +124,15 @@ impl LogContext<'_> {
 impl Log {
     pub(crate) fn new() -> Self {
         let tail = Tail { unchecked_len: SPACE_CHECK_LEN, ..Tail::default() };
-        Self { tail: Mutex::new(tail), is_full: AtomicBool::new(false) }
+        Self {
+            tail: Mutex::new(tail),
+            is_full: AtomicBool::new(false),
+            record_count: AtomicU64::new(0),
+        }
+    }
+
+    pub(crate) fn record_count(&self) -> u64 {
+        self.record_count.load(Ordering::Relaxed)
     }
 
     /// Takes the append lock. Its holder is a microsecond or two in one system call, which is less than a thread
@@ -163,6 +173,8 @@ impl Log {
             }
             return Err(undo_write(active, error, context));
         }
+        let new_count = footer.record_count - active.footer.record_count;
+        self.record_count.store(self.record_count() + new_count, Ordering::Relaxed);
         active.footer = footer;
         active.marked_upto = mark.unwrap_or(active.marked_upto);
         active.file.set_data_end(footer.data_end);

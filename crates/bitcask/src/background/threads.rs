@@ -28,6 +28,9 @@ const NOTE_EVERY: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Time between two checks for that sync.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// For each record above the stored commit points, the keys must have so much memory. After a crash
+/// such a record is pending, and takes about a quarter of that (R78).
+const UNKEPT_RECORD_LEN: u64 = 2048;
 
 /// The running threads; dropping it ends them.
 #[derive(Debug)]
@@ -51,23 +54,26 @@ impl Drop for Threads {
     }
 }
 
-/// Starts the threads that the settings ask for.
-pub(crate) fn start(engine: &Arc<Engine>) -> Result<Threads> {
+/// Starts the threads that the settings ask for. The store's keys may take `keys_len_max` bytes.
+pub(crate) fn start(engine: &Arc<Engine>, keys_len_max: u64) -> Result<Threads> {
     let mut threads = Threads { engine: Arc::downgrade(engine), handles: Vec::new() };
     if !engine.config.has_background {
         return Ok(threads);
     }
-    let spawn = |name: &str, work: fn(&Engine)| {
+    let spawn = |name: &str, work: Box<dyn FnOnce(&Engine) + Send>| {
         let engine = Arc::clone(engine);
         let built = thread::Builder::new().name(name.to_owned()).spawn(move || work(&engine));
         built.context(START_THREAD, || folder_path(&threads.engine))
     };
-    let mut handles =
-        vec![spawn("bitcask-merge", run_merges)?, spawn("bitcask-commit", run_commit_points)?];
+    let keep = move |engine: &Engine| run_commit_points(engine, keys_len_max / UNKEPT_RECORD_LEN);
+    let mut handles = vec![
+        spawn("bitcask-merge", Box::new(run_merges))?,
+        spawn("bitcask-commit", Box::new(keep))?,
+    ];
     match engine.config.sync {
         SyncPolicy::Always => {}
         SyncPolicy::Interval(_) | SyncPolicy::Never => {
-            handles.push(spawn("bitcask-sync", run_syncs)?);
+            handles.push(spawn("bitcask-sync", Box::new(run_syncs))?);
         }
     }
     threads.handles = handles;
@@ -108,22 +114,32 @@ fn run_syncs(engine: &Engine) {
     }
 }
 
-/// Writes commit points to the manifest, and updates the sync note, until the store is closed.
-fn run_commit_points(engine: &Engine) {
+/// Pauses for `limit`, or until `is_over` holds.
+fn pause_until(engine: &Engine, limit: Duration, is_over: impl Fn() -> bool) {
+    let mut waited = Duration::ZERO;
+    while waited < limit && !is_over() && !engine.is_stopping() {
+        engine.background.pause(LOOK_EVERY);
+        waited += LOOK_EVERY;
+    }
+}
+
+/// Writes commit points to the manifest, and updates the sync note, until the store is closed. It
+/// waits for nothing once `unkept_count_max` records were appended since the last points.
+fn run_commit_points(engine: &Engine, unkept_count_max: u64) {
+    let mut kept_count = 0;
     while !engine.is_stopping() {
         engine.write_sync_note(Flush::Begin);
         if !engine.background.wait_for_commit_points(NOTE_EVERY) {
             continue;
         }
-        engine.background.pause(KEEP_EVERY);
+        let count_max = unkept_count_max.saturating_add(kept_count);
+        let is_due = || engine.log.record_count() > count_max;
+        pause_until(engine, KEEP_EVERY, is_due);
+        kept_count = engine.log.record_count();
         let points = commit_point_writer::risen(engine);
         let upto = engine.durability.appended();
         if engine.config.sync != SyncPolicy::Always {
-            let mut waited = Duration::ZERO;
-            while engine.durability.durable() < upto && waited < PATIENCE && !engine.is_stopping() {
-                engine.background.pause(LOOK_EVERY);
-                waited += LOOK_EVERY;
-            }
+            pause_until(engine, PATIENCE, || engine.durability.durable() >= upto || is_due());
         }
         let has_ended = engine.is_stopping() || engine.health.check().is_err();
         // Closing the store keeps its points itself. A failed sync poisons the store, which every later write is told;

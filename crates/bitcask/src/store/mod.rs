@@ -149,7 +149,7 @@ impl Store {
             _lock: lock,
         });
         let recovery = open::run(&engine, keys_len_max)?;
-        let threads = Arc::new(threads::start(&engine)?);
+        let threads = Arc::new(threads::start(&engine, keys_len_max)?);
         Ok((Self { engine, _threads: threads }, recovery))
     }
 

@@ -139,6 +139,9 @@ pub struct ServerStatus {
     /// Whether its memory is full. The host fills this in.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_memory_full: bool,
+    /// Whether it is full, and has not yet been asked why. The host fills this in.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cause_unknown: bool,
     /// Its newest incarnation.
     pub incarnation: Incarnation,
     /// The slots that the ring gives it: its share.
@@ -169,6 +172,21 @@ impl Status {
         if !has_full_disk {
             let wrong_hint = hint_of_full_disk(server);
             self.hints.retain(|hint| *hint != wrong_hint);
+        }
+    }
+
+    /// Takes back the blame of the disk for the full servers that have named no cause yet. A server
+    /// reports at once that it is full, but the host asks for its figures only now and then.
+    #[doc(hidden)]
+    pub fn note_unknown_causes(&mut self, has_full_disk: impl Fn(ServerId) -> bool) {
+        for server in self.servers.iter_mut().filter(|it| it.is_full && !it.is_memory_full) {
+            server.is_cause_unknown = !has_full_disk(server.id);
+            let hint = hint_of_full_disk(server);
+            if let Some(hint) =
+                self.hints.iter_mut().find(|it| **it == hint && server.is_cause_unknown)
+            {
+                hint.insert_str(0, "the memory or ");
+            }
         }
     }
 }
@@ -437,6 +455,7 @@ impl Coordinator {
                 lacks_records: false,
                 is_full: self.is_full(*id),
                 is_memory_full: false,
+                is_cause_unknown: false,
                 incarnation: known.incarnation,
                 owned: owned.remove(id).unwrap_or_default(),
                 primary: held.primary,

@@ -144,7 +144,8 @@ impl Try {
 pub enum TryOutcome {
     /// The reply. A try that was never sent is refused; one whose connection broke is unknown.
     Replied(Reply),
-    /// Nothing was done, because the values have this many bytes.
+    /// Nothing was done, because the values have this many bytes. The next try has its round to
+    /// itself. With zero bytes that is all it needs.
     Large(usize),
 }
 

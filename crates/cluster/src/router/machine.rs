@@ -512,7 +512,7 @@ impl Router {
                 is_update: is_update && place != Place::Replica,
                 request: routed.request.map(RequestId::into),
                 is_retry: routed.is_lost,
-                may_be_large: routed.claimed_len.is_some(),
+                may_be_large: routed.claimed_len.is_some_and(|len| len > 0),
                 claimed_len: routed.claimed_len.unwrap_or(0),
                 ignores_waits: self.occupied_since.is_some_and(|at| now.since(at) >= HOLD_MAX)
                     && !mutant!("a hold without a limit"),

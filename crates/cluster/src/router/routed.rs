@@ -134,9 +134,8 @@ impl Routed {
         match outcome {
             TryOutcome::Large(len) => {
                 // A transaction finds the pages that it needs one by one, and may need more again.
-                let may_claim =
-                    self.claimed_len.is_none_or(|claimed| was_coordinated && len > claimed);
-                if !may_claim {
+                // A request that was only put off to the next round may have grown since.
+                if self.claimed_len.is_some_and(|claimed| len <= claimed) {
                     return NextRound::AfterPause;
                 }
                 self.state = RouteState::Large(len);

@@ -139,3 +139,15 @@ fn a_primary_keeps_hot_keys_while_another_has_colder_ones_but_not_for_ever_r94()
     assert_eq!(round(cold, [2, 1], 9, hot.coldest().clone()), 1);
     assert_eq!(round(hot, [1, 2], 0, told), 1);
 }
+
+#[test]
+fn a_refusal_lasts_for_two_seconds_while_a_primary_has_not_reported_r93() {
+    let settings = settings(3600, Policy::Noeviction);
+    let mut planner = Planner::default();
+    let own = report(1, [0, 10]);
+    planner.step(0, &settings, own.clone(), vec![report(2, [0, 30])], &[1, 2]);
+    for (now_ms, refused) in [(1999, 0xfffe), (2000, 0)] {
+        let plan = planner.step(now_ms, &settings, own.clone(), vec![], &[1, 3]);
+        assert_eq!(plan.admissions.refused.0, refused);
+    }
+}

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use bitcask::Usage;
 use cluster::{Map, ServerId, SlotId, SlotSet};
 use eviction::{Amounts, Holdings, Report, Settings, Space, digest_of};
 use node::Node;
@@ -25,11 +24,6 @@ pub(super) fn digests(map: &Map) -> BTreeMap<u128, u64> {
     slots_of.into_iter().map(|(id, slots)| (id, digest_of(slots.into_iter()))).collect()
 }
 
-/// Returns the engine's usage of each database in the planner's form.
-pub(super) fn amounts(databases: &[Usage]) -> Amounts {
-    Amounts(std::array::from_fn(|index| databases.get(index).copied().unwrap_or_default().into()))
-}
-
 /// Returns this server's report. It reads no file.
 pub(super) fn report(
     context: &ServerContext,
@@ -44,16 +38,18 @@ pub(super) fn report(
     let is_primary =
         |slot: bitcask::SlotId| SlotId::new(slot.index()).is_some_and(|slot| slots.contains(slot));
     let usage = context.store.usage(map.version().0, is_primary);
-    let primary = amounts(&usage.selected);
+    let primary = Amounts::of_usage(&usage.selected);
     // Copies that are still being made count too, because they take the same space.
-    let held = amounts(&usage.all);
+    let held = Amounts::of_usage(&usage.all);
     let files_len = context.store.stats().disk_len;
     let disk = context
         .store
         .room()
         .map(|free_len| Space { len_max: files_len + free_len, used_len: files_len });
-    let memory =
-        Space { len_max: context.memory.read().keys_len_max, used_len: context.store.keys_len() };
+    let memory = Space {
+        len_max: context.memory.read().lasting_keys_len_max,
+        used_len: context.store.keys_len(),
+    };
     let evicted_count = node.evicted_count();
     let holdings = Holdings { primary, held, disk, memory: Some(memory), evicted_count };
     let slots_digest = Some(digest_of(slots.iter().map(SlotId::index)));

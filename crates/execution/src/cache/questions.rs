@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `eviction-report` | the server's report, or nothing while it makes no rounds. It then begins |
 //! | `eviction-changed` | nothing. The server reads the settings now |
+//! | `eviction-paused <time 8>` | nothing. The server evicts no key before that time, in milliseconds |
 //! | `coldness { <slot 2> <length 2> <name> } …` | four bytes for each: its coldness there, or all ones |
 //! | `hot-key` | nothing, or the share 1, the length of the server's address 1, that, and a name |
 //! | `tracking-used` | `1` if a client has lately tracked keys there |
@@ -21,6 +22,7 @@ use crate::context::server_context::ServerContext;
 
 const REPORT: &[u8] = b"eviction-report";
 const CHANGED: &[u8] = b"eviction-changed";
+const PAUSED: &[u8] = b"eviction-paused";
 const COLDNESS: &[u8] = b"coldness";
 const HOT_KEY: &[u8] = b"hot-key";
 const TRACKING_USED: &[u8] = b"tracking-used";
@@ -52,6 +54,10 @@ pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) ->
             context.rounds.wake();
             Vec::new()
         }
+        (PAUSED, [_, time]) => {
+            context.rounds.pause_until(u64::from_be_bytes(*time.first_chunk()?));
+            Vec::new()
+        }
         (COLDNESS, [_, names]) => coldness_of_all(context, names)?,
         (HOT_KEY, [_]) => {
             own_hot_key(context, node).map_or_else(Vec::new, |hot| encode_hot_key(&hot))
@@ -74,6 +80,12 @@ pub(super) fn ask_reports(node: &Arc<Node>) -> Vec<Report> {
 pub(crate) fn wake_all(context: &ServerContext, node: &Arc<Node>) {
     ask(node, &[CHANGED]);
     context.rounds.wake();
+}
+
+/// Has all servers evict nothing before `until_ms`.
+pub(crate) fn pause_all(context: &ServerContext, node: &Arc<Node>, until_ms: u64) {
+    context.rounds.pause_until(until_ms);
+    ask(node, &[PAUSED, &until_ms.to_be_bytes()]);
 }
 
 pub(super) fn is_tracking_used_elsewhere(node: &Arc<Node>) -> bool {

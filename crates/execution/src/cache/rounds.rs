@@ -156,11 +156,13 @@ impl Rounds {
         let primaries: Vec<_> = digests.keys().copied().collect();
         self.planner.note_slots(digests);
         let mut plan = self.planner.step(wall_clock::now_ms(), settings, own, others, &primaries);
-        if (plan.needs_eviction() || self.is_moving) && self.has_unfinished_move(&plan) {
+        let is_paused = context.rounds.is_paused(wall_clock::now_ms());
+        if (plan.needs_eviction() || self.is_moving) && self.has_unfinished_move(&plan) || is_paused
+        {
             plan.pause();
         }
         self.apply(&plan, disk);
-        context.redis.cache.post(settings, Some(&plan), self.is_moving);
+        context.redis.cache.post(settings, Some(&plan), self.is_moving || is_paused);
 
         // Evict, and then tell the other servers what is left.
         let mut is_behind = false;

@@ -75,6 +75,10 @@ impl<F: FnMut(&[u8], &mut Replies) -> ControlFlow<()>> Client<Job<'_>> for Colle
         self.is_synced &= self.server.node.await_sync(position);
     }
 
+    fn quota_len(&mut self) -> usize {
+        self.replies.quota_len()
+    }
+
     fn claim(&mut self, len: usize) -> bool {
         self.replies.claim(len)
     }

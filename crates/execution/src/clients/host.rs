@@ -41,6 +41,17 @@ impl Connection for Window<'_, '_> {
         all
     }
 
+    fn try_claim(&mut self, len: usize) -> bool {
+        self.flush();
+        len <= self.replies.quota_len() || self.replies.raise_claim(len)
+    }
+
+    fn claim(&mut self, len: usize) -> bool {
+        self.flush();
+        self.wait_count += 1;
+        self.replies.claim(len)
+    }
+
     fn report_waits(&mut self, keys: Vec<AwaitedKey>) -> Box<dyn Any> {
         let node = &self.connection.server.node;
         let wait_for = |AwaitedKey { name, condition }| ClientWait {

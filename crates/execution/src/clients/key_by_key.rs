@@ -12,16 +12,13 @@ use super::collector::collect;
 use super::connection::ClientConnection;
 use crate::wire::errors::error;
 
-/// Bytes of the reply to `MGET` that are held back, so that a failure can replace all of it.
-const HELD_LEN_MAX: usize = 1 << 20;
-
 /// Redis's code for a key of another type. The sentence after it may come from another server.
 const WRONG_TYPE_CODE: &[u8] = b"-WRONGTYPE ";
 
 /// The reply to a command, put together from those for its keys.
 #[derive(Default)]
 struct Merged {
-    /// What is held back of an array.
+    /// What is held back of an array, within the quota, so that a failure can replace all of it.
     held: Vec<u8>,
     /// Whether a part of the array has been sent.
     has_begun: bool,
@@ -39,7 +36,7 @@ impl Merged {
     fn add(&mut self, part: &[u8], replies: &mut Replies) -> ControlFlow<()> {
         // To `MGET` a collection is a missing value.
         let part = if part.starts_with(WRONG_TYPE_CODE) { &self.null } else { part };
-        let is_long = part.len() >= LARGE_REPLY_LEN || self.held.len() >= HELD_LEN_MAX;
+        let is_long = part.len() >= LARGE_REPLY_LEN || self.held.len() >= replies.quota_len();
         match read_reply(part) {
             // Deletes behind a failure count too: the error says whether there were any.
             Ok(Some((Reply::Integer(count), _))) => self.sum += count,

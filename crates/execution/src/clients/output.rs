@@ -9,8 +9,8 @@ use cluster::execution::Way;
 use cluster::execution::read::Unanswered;
 use cluster::router::Access;
 use cluster::{Refusal, Reply};
-use net::{LARGE_REPLY_LEN, Replies};
-use node::front_end::LocalRequest as _;
+use net::{Replies, SMALL_REPLY_LEN};
+use node::front_end::{LocalRequest as _, Quota};
 use node::{Attempt, Client, KeyRead, Node, failed_requests};
 use redis::{Call, Exchange, Meter, Tally};
 use resp::{Protocol, Writer};
@@ -178,6 +178,8 @@ impl<'w> Output<'w> {
         }
         let keys = jobs.iter().take(count).map(|job| (job.route.slot, job.key()));
         let begun_at = self.node.begin_reads(keys);
+        // Each reply is sent before the next read, unless it is short. So each has the whole quota.
+        let quota = Quota { round_len: self.replies.quota_len(), ..Quota::default() };
         for (index, job) in jobs.iter_mut().take(count).enumerate() {
             self.send_texts_up_to(job.text_end);
 
@@ -187,9 +189,10 @@ impl<'w> Output<'w> {
             let (is_answered, tally) = Tally::of(|| {
                 if job.route.access == Access::Read {
                     let read = KeyRead { slot: job.route.slot, key: job.key(), begun_at };
-                    job.read_by_permit(self.node, read, LARGE_REPLY_LEN - 1, buf, out)
+                    job.read_by_permit(self.node, read, quota.large_len() - 1, buf, out)
                 } else {
-                    let ran = self.node.run_as_read(job, Attempt::default(), buf);
+                    let ran =
+                        self.node.run_as_read(job, Attempt { quota, ..Attempt::default() }, buf);
                     if let Err(Unanswered::Left(_)) = ran {
                         job.route.way = Way::Batch;
                     }
@@ -278,10 +281,10 @@ impl Client<Job<'_>> for Output<'_> {
         };
         let reply = self.exchange.open(reply, await_sync);
         self.meter.note(job.request.call().command, reply.starts_with(b"-"));
-        // Holding a large reply would copy it, so this thread waits for the sync instead.
-        if reply.len() >= LARGE_REPLY_LEN
-            && let Some(position) = unsynced
-            && self.node.await_sync(position)
+        // No quota covers held replies, so this thread waits for the sync of any but a small amount.
+        if let Some(held) = &self.held
+            && held.bytes.len() + reply.len() >= SMALL_REPLY_LEN
+            && self.node.await_sync(held.position)
         {
             self.release();
         }
@@ -311,6 +314,10 @@ impl Client<Job<'_>> for Output<'_> {
     fn hold(&mut self, position: u64) {
         let held = self.held.get_or_insert_default();
         held.position = held.position.max(position);
+    }
+
+    fn quota_len(&mut self) -> usize {
+        self.replies.quota_len()
     }
 
     fn claim(&mut self, len: usize) -> bool {

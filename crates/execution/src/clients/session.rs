@@ -9,7 +9,7 @@ use cluster::router::Router;
 use net::{LARGE_REPLY_LEN, Next, Peer, Refusal, Replies};
 use node::Node;
 use node::wall_clock::now_ms;
-use redis::memory_limits::request_len_max;
+use redis::memory_limits::{NO_MEMORY, request_len_max};
 use redis::{Accepted, Endpoints, NO_LOGIN, TOO_MANY_CLIENTS};
 use resp::{Arg, Limits, RequestReader};
 
@@ -21,6 +21,12 @@ use crate::wire::errors::error;
 
 /// Most arguments of a request.
 const ARG_COUNT_MAX: usize = 1024 * 1024;
+
+/// What an argument takes besides its bytes: its place in the input, and in two lists.
+const ARG_LEN: usize = 64;
+
+/// So many arguments fit into a connection's allowance.
+const UNCLAIMED_ARG_COUNT_MAX: usize = 512;
 
 /// A read of so many bytes may be a part of a pipeline. Clients write a shorter one in one piece.
 const PIPELINE_PART_LEN: usize = 4096;
@@ -87,6 +93,7 @@ impl RespSession {
     /// Takes all whole commands from the front of `input`, executes them, and replies.
     fn execute_commands(&mut self, input: &mut &[u8], replies: &mut Replies) -> Next {
         let Self { session, reader, connection, text } = self;
+        replies.claim_for_parsing(0);
         let mut window = Window::new(connection, replies);
         session.cx.now_ms = now_ms();
         session.login.refresh();
@@ -99,7 +106,7 @@ impl RespSession {
                 Ok(Some(len)) => *input = input.get(len..).unwrap_or_default(),
                 Ok(None) => {
                     window.keep_args(args);
-                    break Next::Continue;
+                    break claim_for_arguments(reader, &mut window);
                 }
                 Err(why) => {
                     window.push_text(&error(&format!("ERR {why}")));
@@ -134,6 +141,21 @@ impl RespSession {
     }
 }
 
+/// Claims the memory that the arguments of an unfinished request will take (R78). Refuses a request
+/// for which there is never enough.
+fn claim_for_arguments(reader: &RequestReader, window: &mut Window<'_, '_>) -> Next {
+    let (found_count, count) = reader.unfinished_counts();
+    if count * ARG_LEN > request_len_max() {
+        window.push_text(&error(NO_MEMORY));
+        return Next::Close;
+    }
+    if count > UNCLAIMED_ARG_COUNT_MAX {
+        // A count that is only announced claims nothing. The buffer doubles at most with each read.
+        window.replies.claim_for_parsing(count.min(2 * found_count) * ARG_LEN);
+    }
+    Next::Continue
+}
+
 /// Returns whether a server has a map, and so knows the format level (R48).
 fn has_map(node: &Node) -> bool {
     node.map().version().0 > 0
@@ -163,6 +185,9 @@ fn accept<'a>(
     let has_failed = text.starts_with(b"-");
     if !session.is_silent() && !text.is_empty() {
         window.push_text(text);
+    }
+    if may_have_waited {
+        window.replies.end_claim();
     }
     text.clear();
     text.shrink_to(KEPT_TEXT_LEN_MAX);

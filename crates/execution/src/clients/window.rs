@@ -5,7 +5,7 @@
 //! first other request on goes through the node's [`Pipeline`](node::Pipeline).
 
 use cluster::execution::batch::MEMBER_COUNT_MAX;
-use net::{LARGE_REPLY_LEN, Replies};
+use net::{LARGE_REPLY_LEN, Replies, SMALL_REPLY_LEN};
 use node::request_counts::Kind;
 use node::{BATCH_COUNT_MAX, Pool};
 use redis::{Call, Request};
@@ -95,7 +95,7 @@ impl<'a, 'c> Window<'a, 'c> {
             return;
         }
         self.texts.extend_from_slice(text);
-        if self.texts.len() >= LARGE_REPLY_LEN {
+        if self.texts.len() >= SMALL_REPLY_LEN {
             self.flush();
         }
     }

@@ -11,6 +11,8 @@ pub struct MemoryFigures {
     pub keys_len: u64,
     /// The keys at which the server is full.
     pub keys_len_max: u64,
+    /// The same without what a recent burst has taken. Eviction goes by it.
+    pub lasting_keys_len_max: u64,
     /// Whether the server refuses new data.
     pub is_full: bool,
 }

@@ -1,5 +1,6 @@
 //! What the thread `evict` shares with the threads that answer other servers.
 
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -19,6 +20,8 @@ pub struct SharedRounds {
     /// The coldest keys that the last round has left.
     coldest: Mutex<ColdKeys>,
     tracking_used_at: Mutex<Instant>,
+    /// The end of the latest pause that was announced. The stored settings may lack it.
+    paused_until_ms: AtomicU64,
     wake: Sender<()>,
     pub(crate) woken: Receiver<()>,
 }
@@ -39,11 +42,20 @@ impl SharedRounds {
             measured: Mutex::default(),
             coldest: Mutex::default(),
             tracking_used_at,
+            paused_until_ms: AtomicU64::new(0),
             wake,
             woken,
         };
         rounds.advance_use_time(store);
         rounds
+    }
+
+    pub(crate) fn pause_until(&self, until_ms: u64) {
+        self.paused_until_ms.fetch_max(until_ms, Relaxed);
+    }
+
+    pub(crate) fn is_paused(&self, now_ms: u64) -> bool {
+        now_ms < self.paused_until_ms.load(Relaxed)
     }
 
     /// Has the thread read the settings now.

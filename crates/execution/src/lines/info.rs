@@ -89,7 +89,7 @@ fn of_care(context: &ServerContext) -> [InfoPair<'static>; 9] {
 }
 
 fn of_memory(context: &ServerContext) -> [InfoPair<'static>; 5] {
-    let MemoryFigures { limit_len, keys_len, keys_len_max, is_full } = context.memory.read();
+    let MemoryFigures { limit_len, keys_len, keys_len_max, is_full, .. } = context.memory.read();
     [
         pair("max_memory_bytes", limit_len.to_string()),
         pair("key_memory_bytes", keys_len.to_string()),

@@ -359,13 +359,13 @@ impl LineSession {
     /// Answers a read without the state machine, if the state machine has permitted that.
     fn read_by_permit(&mut self, kind: Kind, read: KeyRead<'_>, replies: &mut Replies) -> bool {
         let (key, dialect) = (read.key, self.context.dialect);
+        // A large value must wait for memory first.
+        let len_max = LARGE_REPLY_LEN.min(replies.quota_len()) - 1;
         let mut has_pages = false;
         let answer = |found: Option<Found<'_>>| match found {
             Some(head) if names::is_paged_string(head.value) => has_pages = true,
             found => read_replies::answer(kind == Kind::Read, key, found, dialect, replies),
         };
-        // A large value must wait for memory first.
-        let len_max = LARGE_REPLY_LEN - 1;
         let is_answered = self.node.read_by_permit(read, &mut self.record, len_max, answer);
         if self.record.capacity() > RECORD_LEN_KEPT {
             self.record = Vec::new();
@@ -388,7 +388,7 @@ impl LineSession {
         } else {
             self.limit_waiting_values(len, requests, replies);
         }
-        let is_large = len >= LARGE_REPLY_LEN;
+        let is_large = len >= LARGE_REPLY_LEN.min(replies.quota_len());
         if is_large && !replies.try_claim(len) {
             self.submit(requests, replies);
             replies.claim(len);

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Instant;
 
 use bitcask::Found;
@@ -65,6 +66,8 @@ pub(crate) struct Job<'a> {
     event_classes: Classes,
     /// The databases that take no more data (R93).
     refused: Databases,
+    /// The longest reply of its present try as a short write (R78).
+    reply_len_max: AtomicUsize,
     /// The time that its batch has fixed, and when. Any other run takes its own.
     fixed_time: Option<RunTime>,
     locked_at: Option<Instant>,
@@ -163,6 +166,7 @@ impl<'a> Job<'a> {
             may_put_blindly: !needs_run && node.allows_blind_puts(slot),
             servers: if may_run_long { servers.cloned() } else { None },
             event_classes: node.event_classes(),
+            reply_len_max: usize::MAX.into(),
             fixed_time: None,
             locked_at: None,
             text_end: 0,
@@ -183,6 +187,7 @@ impl<'a> Job<'a> {
             servers: self.servers.clone(),
             event_classes: self.event_classes,
             refused: self.refused,
+            reply_len_max: self.reply_len_max.load(Relaxed).into(),
             fixed_time: None,
             locked_at: None,
             text_end,
@@ -240,7 +245,7 @@ impl<'a> Job<'a> {
         // A short reply from a paged value is put together here too.
         match paged_len {
             None => is_permitted,
-            Some(len) => len < LARGE_REPLY_LEN && self.read_pages(node, buf, out),
+            Some(len) => len < LARGE_REPLY_LEN && len <= len_max && self.read_pages(node, buf, out),
         }
     }
 
@@ -306,6 +311,10 @@ impl LocalRequest for Job<'_> {
         self.request.is_plain_command()
     }
 
+    fn is_use(&self) -> bool {
+        self.request.is_use()
+    }
+
     fn needs_only_outline(&self) -> bool {
         self.request.needs_only_outline()
     }
@@ -328,7 +337,12 @@ impl LocalRequest for Job<'_> {
                     None => attempt.put(key, value, expires_at_ms),
                 }
             }
-            _ => Task::Run { key, program: self, request, is_retry },
+            _ => {
+                if self.route.may_run_long {
+                    self.reply_len_max.store(attempt.quota.share_len, Relaxed);
+                }
+                Task::Run { key, program: self, request, is_retry }
+            }
         }
     }
 
@@ -372,6 +386,8 @@ impl BatchRequest for Job<'_> {
     fn fix_time(&mut self, time: BatchTime) {
         self.fixed_time = Some(self.take_time(time.now_us, || time.shown_us));
         self.locked_at = Some(Instant::now());
+        // A batch claims the memory of its reply.
+        *self.reply_len_max.get_mut() = usize::MAX;
     }
 
     fn run_in_batch(&self, scripts: &ScriptSettings, records: &mut dyn Records) -> Vec<u8> {
@@ -457,6 +473,7 @@ impl Compute for Job<'_> {
             noloop_client: noloop_client.as_bytes(),
             servers: self.servers.as_deref(),
             locked_at: self.locked_at,
+            reply_len_max: self.reply_len_max.load(Relaxed),
         };
         let (notices, tally) =
             Tally::of(|| self.reading(|| self.request.run_on(records, &settings, &mut reply)));

@@ -153,6 +153,10 @@ impl Caches for ServerHandle {
         cache::questions::wake_all(&self.context, &self.node);
     }
 
+    fn announce_pause(&self, until_ms: u64) {
+        cache::questions::pause_all(&self.context, &self.node, until_ms);
+    }
+
     fn begin_tracking(&self) -> redis::Outcome<()> {
         let is_on = true;
         self.node.switch_tracking(is_on).map_err(|error| format!("ERR {error}").into())

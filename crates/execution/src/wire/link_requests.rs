@@ -1,17 +1,18 @@
 //! A request on a link between servers: a tag, then the command's name and arguments.
 //!
 //! ```text
-//! @<RESP version>:<client>:<number>:<must be small>:<is not first>:<is retry>:<capabilities>
+//! @<RESP version>:<client>:<number>:<must be small>:<is not first>:<is retry>:<capabilities>:<quota>:<share>
 //! ```
 //!
 //! Older versions send fewer fields, and ignore those that they do not know.
 
 use cluster::ForwardingCapabilities;
 use node::Attempt;
+use node::front_end::Quota;
 use resp::{Arg, Protocol, Writer, push_decimal};
 
 /// More than the longest tag that this version writes.
-const TAG_LEN_MAX: usize = 64;
+const TAG_LEN_MAX: usize = 80;
 
 /// What a server says about a request that it forwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +40,15 @@ pub(crate) fn write_request(
     }
 }
 
+/// Returns the field for a limit in bytes, which is zero for none.
+fn limit_field(len: usize) -> u64 {
+    u32::try_from(len).unwrap_or(0).into()
+}
+
+fn limit_of(field: u64) -> usize {
+    usize::try_from(field).ok().filter(|len| *len > 0).unwrap_or(usize::MAX)
+}
+
 impl Tag {
     fn to_bytes(self) -> Vec<u8> {
         let Self { protocol, attempt, capabilities } = self;
@@ -50,6 +60,8 @@ impl Tag {
             u64::from(!attempt.is_first),
             u64::from(attempt.is_retry),
             capabilities.to_bits(),
+            limit_field(attempt.quota.round_len),
+            limit_field(attempt.quota.share_len),
         ];
         let mut bytes = Vec::with_capacity(TAG_LEN_MAX);
         bytes.extend_from_slice(if protocol == Protocol::Resp3 { b"@3" } else { b"@2" });
@@ -75,7 +87,9 @@ impl Tag {
         let is_first = optional()? == 0;
         let is_retry = optional()? == 1;
         let capabilities = ForwardingCapabilities::from_bits(optional()?);
-        let attempt = Attempt { is_update: false, request, is_retry, may_be_large, is_first };
+        let quota = Quota { round_len: limit_of(optional()?), share_len: limit_of(optional()?) };
+        let attempt =
+            Attempt { is_update: false, request, is_retry, may_be_large, is_first, quota };
         Some(Self { protocol, attempt, capabilities })
     }
 }
@@ -86,10 +100,12 @@ mod tests {
 
     #[test]
     fn the_capabilities_follow_the_fields_that_released_versions_read() {
-        let attempt = Attempt { request: Some((7, 9)), is_first: true, ..Attempt::default() };
+        let quota = Quota { round_len: 4096, ..Quota::default() };
+        let attempt =
+            Attempt { request: Some((7, 9)), is_first: true, quota, ..Attempt::default() };
         let tag =
             Tag { protocol: Protocol::Resp3, attempt, capabilities: ForwardingCapabilities::OWN };
-        assert_eq!(tag.to_bytes(), b"@3:7:9:1:0:0:1");
+        assert_eq!(tag.to_bytes(), b"@3:7:9:1:0:0:1:4096:0");
         assert_eq!(Tag::read(&tag.to_bytes()), Some(tag));
     }
 
@@ -100,7 +116,7 @@ mod tests {
             ("@2:7:9:1:5", Some(false)),
             ("@2:7:9:1:1:1", Some(false)),
             ("@2:7:9:1:1:1:2", Some(false)),
-            ("@2:7:9:1:1:1:3:more", Some(true)),
+            ("@2:7:9:1:1:1:3:5:5:more", Some(true)),
             ("@2:7:9:1:1:1:x", None),
             ("@2:7", None),
             ("get", None),

@@ -236,9 +236,9 @@ impl Shared<Address> for &Node {
 
 impl Node {
     /// Returns a batch's plan with what this server adds.
-    pub(super) fn complete_plan(&self, plan: Plan) -> Plan {
+    pub(super) fn complete_plan(&self, plan: Plan, quota_len: usize) -> Plan {
         Plan {
-            small_len_max: Some(LARGE_REPLY_LEN),
+            small_len_max: Some(LARGE_REPLY_LEN.min(quota_len)),
             own: Some(self.id),
             is_standalone: self.requests.routing.is_standalone,
             ..plan

@@ -8,10 +8,12 @@ use cluster::execution::batch::{BatchMember, BatchTime};
 use cluster::router::{Grouping, Route};
 use cluster::txn::Plan;
 use cluster::{Compute, Records, Reply, Write, router};
+use net::SMALL_REPLY_LEN;
 
 use crate::node::Node;
 use crate::request::operations::Task;
 use crate::request::outcomes::OperationOutcome;
+pub use crate::request::quota::Quota;
 
 /// How a request is tried.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,6 +28,8 @@ pub struct Attempt {
     pub may_be_large: bool,
     /// Whether it is the first of those that a connection sends to this server together.
     pub is_first: bool,
+    /// The memory that its reply may take.
+    pub quota: Quota,
 }
 
 /// How the scripts of a batch of one run.
@@ -57,6 +61,11 @@ pub trait LocalRequest {
     /// Returns whether the request is one command for one key, and no script.
     fn is_plain_command(&self) -> bool {
         false
+    }
+
+    /// Returns whether its reads count as uses of their keys (R94).
+    fn is_use(&self) -> bool {
+        true
     }
 
     /// Returns whether the request is a command that needs only the outline of its key's string.
@@ -149,9 +158,12 @@ impl<R: LocalRequest + RoutedRequest + BatchRequest> AnyWay for R {}
 
 impl Attempt {
     /// Returns how the router's try is made, at this position among those for the same server.
-    pub(super) fn of(tried: &router::Try, position: usize) -> Self {
-        let router::Try { is_update, request, is_retry, may_be_large, .. } = *tried;
-        Self { is_update, request, is_retry, may_be_large, is_first: position == 0 }
+    pub(super) fn of(tried: &router::Try, position: usize, mut quota: Quota) -> Self {
+        let router::Try { is_update, request, is_retry, claimed_len, .. } = *tried;
+        // Nothing is claimed for a small reply that has only been put off to this round.
+        let may_be_large = claimed_len >= SMALL_REPLY_LEN;
+        quota.share_len = quota.share_len.saturating_add(claimed_len);
+        Self { is_update, request, is_retry, may_be_large, is_first: position == 0, quota }
     }
 
     /// Returns the task of a put that does not depend on the present value.
@@ -180,6 +192,11 @@ pub trait Client<R> {
 
     /// Says that the replies that follow must not be sent before this position is synced.
     fn hold(&mut self, position: u64);
+
+    /// Returns the bytes that the replies of the next round may have without a claim.
+    fn quota_len(&mut self) -> usize {
+        usize::MAX
+    }
 
     /// Waits for memory for the next reply. Returns `false` if the client is gone.
     fn claim(&mut self, len: usize) -> bool;

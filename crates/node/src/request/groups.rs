@@ -94,7 +94,8 @@ impl Node {
                 mailbox.await_turn(Lead::WAIT_MAX);
             }
             let budget = requests.first().map_or(Budget::USUAL, R::group_budget);
-            let plan = self.complete_plan(Plan { request: candidates.request, ..Plan::default() });
+            let plan = Plan { request: candidates.request, ..Plan::default() };
+            let plan = self.complete_plan(plan, client.quota_len());
             self.lead_group(Batch::of_group(clock::now(), lead, plan, budget), keys, client);
         }
 

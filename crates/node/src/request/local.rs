@@ -25,6 +25,7 @@ use crate::request::front_end::{Attempt, LocalRequest};
 use crate::request::operations::{Operation, Task};
 use crate::request::ordered_reads::WaitingRead;
 use crate::request::outcomes::{OperationOutcome, Outcomes};
+use crate::request::quota::RoundReplies;
 use crate::storage::adapter::engine_slot;
 
 /// Lists of up to so many requests stay on the stack. It is a usual depth of pipelines.
@@ -48,19 +49,23 @@ impl Node {
         let mut buf = Vec::new();
         // Whether permits have answered all earlier tries of the round.
         let mut is_leading = false;
+        let mut replies = RoundReplies::default();
         for (index, request, attempt) in tries {
             if attempt.is_first {
-                // A new round has its own order.
+                // A new round has its own order, and its own quota.
+                replies = RoundReplies::default();
                 *is_cut = false;
                 is_leading = true;
             }
             if is_leading
                 && attempt.is_update
                 && request.route().access != Access::Write
+                && !replies.would_pass(attempt.quota, 0)
                 && let Some(outcome) = self.try_as_read(request, attempt, &mut buf)
             {
                 *is_cut = matches!(outcome, OperationOutcome::Replied(Reply::Refused(_)));
                 is_leading = !*is_cut;
+                replies.add_outcome(&outcome);
                 ended.push((index, outcome));
                 continue;
             }
@@ -73,12 +78,10 @@ impl Node {
                 Some(_) => self.fetch_short_values(request),
                 None => self.stored_len(request),
             };
-            if len >= LARGE_REPLY_LEN && !attempt.may_be_large {
+            if let Some(outcome) = postpone(request, attempt, len, *is_cut, &mut replies) {
                 *is_cut = true;
                 is_leading = false;
-                ended.push((index, OperationOutcome::Large(len)));
-            } else if *is_cut {
-                ended.push((index, OperationOutcome::refused(Refusal::Stopped)));
+                ended.push((index, outcome));
             } else if let Some(task) = task {
                 if len > CACHED_LEN_MAX && request.route().may_run_long {
                     self.fetch_long_values(request, &mut buf);
@@ -91,7 +94,7 @@ impl Node {
         if !updates.is_empty() {
             self.submit(updates.iter().copied(), batch);
         }
-        self.read_in_order(&reads, &mut ended, batch);
+        *is_cut |= self.read_in_order(&reads, &mut ended, batch);
         if !ended.is_empty() {
             batch.add(ended, None);
         }
@@ -150,5 +153,33 @@ impl Node {
                 bitcask::counting_uses(false, || drop(self.store.get(engine_slot(slot), key, buf)));
             }
         });
+    }
+}
+
+/// Returns the outcome of a try that must wait for a later round. Otherwise counts the `len` bytes
+/// of its values among the round's replies.
+#[inline]
+fn postpone(
+    request: &impl LocalRequest,
+    attempt: Attempt,
+    len: usize,
+    is_cut: bool,
+    replies: &mut RoundReplies,
+) -> Option<OperationOutcome> {
+    // What a long request reads says nothing about its reply, which has a share of its own.
+    let (large_len, reply_len) = if request.route().may_run_long {
+        (LARGE_REPLY_LEN, 0)
+    } else {
+        (attempt.quota.large_len(), len)
+    };
+    if len >= large_len && !attempt.may_be_large {
+        Some(OperationOutcome::Large(len))
+    } else if is_cut {
+        Some(OperationOutcome::refused(Refusal::Stopped))
+    } else if replies.would_pass(attempt.quota, reply_len) {
+        Some(OperationOutcome::Large(reply_len))
+    } else {
+        replies.add(reply_len);
+        None
     }
 }

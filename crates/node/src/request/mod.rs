@@ -12,6 +12,7 @@
 //! | `pipeline`, `client_ids`, `pool` | run a connection's router, and lend it an id and memory |
 //! | `forward` | sends tries to another server |
 //! | `local`, `ordered_reads` | execute tries here |
+//! | `quota` | limits the memory of a round's replies |
 //! | `operations`, `outcomes` | what the state machine is asked, and the outcomes |
 //! | `coordinator`, `steps` | step a batch of requests, and send its steps |
 //! | `single` | makes a batch of one request |
@@ -46,6 +47,7 @@ pub(crate) mod outcomes;
 pub(crate) mod permitted_reads;
 pub(crate) mod pipeline;
 pub(crate) mod pool;
+pub(crate) mod quota;
 #[doc(hidden)]
 pub mod read_runs;
 mod single;

@@ -446,6 +446,10 @@ impl Client<MultiKeyJob<'_>> for Receiver<'_> {
         self.is_synced &= self.node.await_sync(position);
     }
 
+    fn quota_len(&mut self) -> usize {
+        self.replies.quota_len()
+    }
+
     fn claim(&mut self, len: usize) -> bool {
         self.replies.claim(len)
     }

@@ -12,6 +12,7 @@ use crate::node::Node;
 use crate::request::front_end::{Attempt, LocalRequest};
 use crate::request::operations::{Operation, Task};
 use crate::request::outcomes::{OperationOutcome, Outcomes};
+use crate::request::quota::RoundReplies;
 
 /// How long reads wait for the state machine: far longer than it lets them wait for leases.
 const PERMIT_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -39,7 +40,24 @@ impl<R: LocalRequest> WaitingRead<'_, R> {
         self.request.route().access == Access::Inspect
     }
 
-    /// Returns its outcome, unless this server may not answer it now.
+    /// Returns its outcome, unless this server may not answer it now. A read beyond the round's quota
+    /// is put off, and those behind it are refused.
+    fn answer_within(&self, node: &Arc<Node>, round: &mut ReadRound) -> Option<OperationOutcome> {
+        if self.attempt.is_first {
+            *round = ReadRound::default();
+        }
+        if round.replies.would_pass(self.attempt.quota, 0) {
+            let is_behind = std::mem::replace(&mut round.is_cut, true);
+            let put_off = OperationOutcome::Large(0);
+            return Some(if is_behind {
+                OperationOutcome::refused(Refusal::Stopped)
+            } else {
+                put_off
+            });
+        }
+        self.answer(node).inspect(|outcome| round.replies.add_outcome(outcome))
+    }
+
     fn answer(&self, node: &Arc<Node>) -> Option<OperationOutcome> {
         if self.needs_run() {
             return node.try_as_read(self.request, self.attempt, &mut Vec::new());
@@ -68,9 +86,16 @@ impl<R: LocalRequest> WaitingRead<'_, R> {
         Operation {
             index: self.index,
             slot: self.slot(),
-            task: self.request.task(Attempt::default()),
+            task: self.request.task(Attempt { quota: self.attempt.quota, ..Attempt::default() }),
         }
     }
+}
+
+/// The reads of a round that are answered so far.
+#[derive(Default)]
+struct ReadRound {
+    replies: RoundReplies,
+    is_cut: bool,
 }
 
 /// A key that the state machine reads itself.
@@ -82,27 +107,29 @@ struct Get<'a> {
 
 impl Node {
     /// Answers reads. From the first one that has no permit on, all wait, so that none overtakes it.
-    /// An outcome goes to `ended` if it is known at once, and otherwise to `batch`.
+    /// An outcome goes to `ended` if it is known at once, and otherwise to `batch`. Returns whether
+    /// the last round has passed its quota.
     pub(super) fn read_in_order<R: LocalRequest>(
         self: &Arc<Self>,
         mut reads: &[WaitingRead<'_, R>],
         ended: &mut Vec<(usize, OperationOutcome)>,
         batch: &Arc<Outcomes>,
-    ) {
+    ) -> bool {
+        let mut round = ReadRound::default();
         while let [read, rest @ ..] = reads
-            && let Some(outcome) = read.answer(self)
+            && let Some(outcome) = read.answer_within(self, &mut round)
         {
             ended.push((read.index, outcome));
             reads = rest;
         }
-        let Some(first_slot) = reads.first().map(WaitingRead::slot) else { return };
+        let Some(first_slot) = reads.first().map(WaitingRead::slot) else { return round.is_cut };
         let refusals = self.ask_for_permits(reads);
         for (position, (read, refusal)) in reads.iter().zip(refusals).enumerate() {
             // Once a run has failed, more of them would only cost the state machine's lock.
-            let answer = if read.needs_run() && read.slot() == first_slot {
+            let answer = if read.needs_run() && read.slot() == first_slot && !round.is_cut {
                 None
             } else {
-                read.answer(self)
+                read.answer_within(self, &mut round)
             };
             if let Some(outcome) = answer.or(refusal) {
                 ended.push((read.index, outcome));
@@ -118,11 +145,12 @@ impl Node {
                 if !updates.is_empty() {
                     self.submit(updates.iter().copied(), batch);
                 }
-                return;
+                break;
             } else {
                 ended.push((read.index, OperationOutcome::refused(Refusal::Stopped)));
             }
         }
+        round.is_cut
     }
 
     /// Asks the state machine to permit these reads, and returns for each why it does not.
@@ -146,8 +174,10 @@ impl Node {
             let needs_get = if has_permit {
                 read.request.read(self).is_none()
             } else {
-                // A get would read a long string whole. Such a command runs as an update if it must wait.
-                map.slot(slot).primary_id() == Some(self.id) && !read.request.needs_only_outline()
+                // A get reads a long string whole, and counts as a use (R94). A command that must do
+                // neither runs as an update if it has to wait.
+                let may_get = read.request.is_use() && !read.request.needs_only_outline();
+                may_get && map.slot(slot).primary_id() == Some(self.id)
             };
             if needs_get {
                 let task = Task::Get(read.request.key());

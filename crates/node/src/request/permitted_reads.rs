@@ -121,7 +121,9 @@ impl Node {
         // Such a head has at most a leaf.
         let len_max = CACHED_LEN_MAX + key.len();
         let mut buf = Vec::new();
-        let found = self.store.get_up_to(engine_slot(slot), key, len_max, &mut buf);
-        matches!(found, Ok(Some(head)) if names::is_paged_string(head.value))
+        bitcask::counting_uses(false, || {
+            let found = self.store.get_up_to(engine_slot(slot), key, len_max, &mut buf);
+            matches!(found, Ok(Some(head)) if names::is_paged_string(head.value))
+        })
     }
 }

@@ -9,6 +9,7 @@ use cluster::router::{
     Candidates, Grouping, Memory, Place, Router, RouterAction, RouterEvent, RouterView, Try,
 };
 use cluster::{Map, ServerId, Time};
+use net::SMALL_REPLY_LEN;
 
 use crate::host::BorrowedMap;
 use crate::node::Node;
@@ -16,6 +17,7 @@ use crate::request::front_end::{AnyWay, Attempt, Client};
 use crate::request::groups::KeysInUse;
 use crate::request::outcomes::{Outcomes, ReplyTo};
 use crate::request::pool::Pool;
+use crate::request::quota::Quota;
 use crate::{clock, wall_clock};
 
 /// The memory of pipelines that are not running.
@@ -175,7 +177,7 @@ impl Pipeline {
                     continue;
                 }
             } else if let Some(len) = needs.claim_len {
-                if !client.claim(len) {
+                if len >= SMALL_REPLY_LEN && !client.claim(len) {
                     return;
                 }
                 map = self.step(clock::now(), [RouterEvent::Claimed]);
@@ -307,6 +309,7 @@ impl Pipeline {
     ) {
         Outcomes::renew(&mut self.batch, self.tries.len(), self.number);
         let Some(first) = self.tries.first() else { return };
+        let quota_len = client.quota_len();
         match first.way() {
             // A batch is the only try of its round, and this thread coordinates it.
             Way::Batch => {
@@ -314,19 +317,24 @@ impl Pipeline {
                     unreachable!("the request was submitted")
                 };
                 let raise_claim = &mut |len| client.raise_claim(len);
-                self.node.execute_single(request, first, &self.batch, raise_claim);
+                self.node.execute_single(request, first, quota_len, &self.batch, raise_claim);
             }
-            Way::Read | Way::ShortWrite => self.send_tries(requests, map),
+            Way::Read | Way::ShortWrite => self.send_tries(requests, map, quota_len),
         }
     }
 
     /// Forwards the tries for other servers, and then executes those for this one.
-    fn send_tries<R: AnyWay>(&mut self, requests: &[R], map: &Map) {
+    fn send_tries<R: AnyWay>(&mut self, requests: &[R], map: &Map, quota_len: usize) {
         let node = &self.node;
         let target = |tried: &Try| other_server(tried, node.id);
         // This server comes last, because this thread may sync for it. The sort is stable, so each
         // server gets its tries in the client's order.
         self.tries.sort_by_key(|tried| std::cmp::Reverse(target(tried)));
+        let server_count = self.tries.chunk_by(|a, b| target(a) == target(b)).count();
+        let needs_share =
+            |tried: &&Try| requests.get(tried.id.index).is_some_and(|it| it.route().may_run_long);
+        let quota =
+            Quota::divide(quota_len, server_count, self.tries.iter().filter(needs_share).count());
         let mut first_index = 0;
         for group in self.tries.chunk_by(|a, b| target(a) == target(b)) {
             let indexes = first_index..first_index + group.len();
@@ -335,7 +343,7 @@ impl Pipeline {
                 let Some(request) = requests.get(tried.id.index) else {
                     unreachable!("it was submitted")
                 };
-                (request, Attempt::of(tried, position))
+                (request, Attempt::of(tried, position, quota))
             });
             if let Some(to) = group.first().and_then(target) {
                 node.forward_tries(to, map, tries, ReplyTo::new(&self.batch, indexes));

@@ -92,6 +92,8 @@ impl Node {
             let mut allowance = compute.budget().read;
             if attempt.may_be_large {
                 allowance.memory_len = READ_LEN_MAX;
+            } else if compute.may_run_long() {
+                allowance.memory_len = allowance.memory_len.min(attempt.quota.round_len);
             }
             // The state machine holds a reply until its sync, so a pipeline waits for only one.
             let is_durable = &|slot| self.is_slot_synced(slot);

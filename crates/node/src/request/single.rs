@@ -55,10 +55,12 @@ impl Node {
         self: &Arc<Self>,
         request: &mut R,
         tried: &router::Try,
+        quota_len: usize,
         outcomes: &Outcomes,
         raise_claim: &mut dyn FnMut(usize) -> bool,
     ) {
-        let plan = self.complete_plan(request.plan());
+        // Plan the batch, and keep its locks for as long as it runs.
+        let plan = self.complete_plan(request.plan(), quota_len);
         let kind = CallKind::of(request.route().shape, &plan.keys);
         let budget = request.batch_budget();
         let kept_locks = self.requests.lock_keeper.add(clock::now());
@@ -69,6 +71,8 @@ impl Node {
             is_long: false,
             on_long: Rc::new(move || prolonged.set_long_from(clock::now())),
         };
+
+        // Coordinate it on this thread.
         let single = Box::new(Single { request, scripts });
         let batch = batch::Batch::of_one(single, kind, plan, tried, budget, &mut &**self);
         let mut coordinator = Coordinator::<R>::new(self, batch, kept_locks, raise_claim);

@@ -20,7 +20,12 @@ use crate::command::Wait;
 use crate::connection::permissions;
 use crate::connection::session::Session;
 use crate::host::Connection;
+use crate::memory_limits::Claim;
 use crate::shared::Shared;
+
+/// What a key takes in the queues, the reports and its primary's waits, besides its name's copies.
+const AWAITED_KEY_LEN: usize = 768;
+const NAME_COPY_COUNT: usize = 6;
 
 /// The blocked clients of a server.
 #[derive(Debug, Default)]
@@ -193,6 +198,10 @@ impl Session {
         if self.shared.blocked.lock().is_stopping {
             return self.end_wait(End::Closed, out);
         }
+        // A client may wait for ever, so nothing must wait for this memory.
+        let mut claim = Claim::default();
+        let keys_len = call.awaited_keys().map(|key| AWAITED_KEY_LEN + NAME_COPY_COUNT * key.len());
+        claim.grow(keys_len.sum(), &self.shared.client_budget)?;
         // A client that does not read its earlier replies must not hold up a queue.
         self.cx.now_ms = connection.wait(&mut || {});
         let mut call = Call { cx: self.cx, ..call.clone() };

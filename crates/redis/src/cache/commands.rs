@@ -47,7 +47,8 @@ fn reset(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     Ok(())
 }
 
-/// `CACHE PAUSE milliseconds`. It writes nothing while no policy evicts.
+/// `CACHE PAUSE milliseconds`. It writes nothing while no policy evicts. The servers then keep the
+/// pause in memory, for a policy that is set meanwhile.
 fn pause(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let time_ms = u64::try_from(call.integer(1)?).ok().filter(|ms| *ms <= PAUSE_MAX_MS);
     let time_ms = time_ms.ok_or_else(|| format!("ERR a pause has 0 to {PAUSE_MAX_MS} ms"))?;
@@ -57,6 +58,7 @@ fn pause(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
             settings.paused_until_ms = settings.paused_until_ms.max(until_ms);
         }
     })?;
+    cx.servers().caches().announce_pause(until_ms);
     out.simple("OK");
     Ok(())
 }

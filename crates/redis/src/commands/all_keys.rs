@@ -4,6 +4,7 @@
 //! the user may not read are left out.
 
 use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
 
 use bitcask::SLOT_COUNT;
 use bitcask::reserved::clearing_of;
@@ -66,6 +67,15 @@ const PAGE_COUNT_MIN: usize = 16;
 /// What a listed key takes in memory besides its bytes.
 const KEY_HEAD_LEN: usize = 32;
 
+/// What a key takes while its page is fetched, unless it is long.
+const USUAL_KEY_LEN: usize = 128;
+
+/// A key that is kept is in memory twice: in the list, and in the reply.
+const KEPT_FACTOR: usize = 2;
+
+/// Keys whose types are asked for together.
+const TYPED_COUNT_MAX: usize = 256;
+
 /// Stretches of the ring that `FLUSHALL` walks at the same time, so that several primaries have work.
 const STRETCH_COUNT: u64 = 8;
 
@@ -88,6 +98,38 @@ pub(crate) fn walk(
         }
     }
     Ok(())
+}
+
+/// Gives the pages of a database's keys to `take`, like [`walk`], and reserves their memory first.
+/// `take` returns the bytes of all keys that it has kept.
+fn walk_within_memory(
+    cx: &mut Context<'_>,
+    (database, mut cursor, count): (u8, u64, usize),
+    mut take: impl FnMut(KeyPage, usize) -> ControlFlow<usize, usize>,
+) -> Outcome<()> {
+    let mut kept_len = 0;
+    while cursor < CURSOR_END {
+        cx.reserve(KEPT_FACTOR * kept_len + count * USUAL_KEY_LEN)?;
+        let mut taken = ControlFlow::Break(kept_len);
+        walk(&mut cx.inquiry(), (database, cursor, count), |page, hidden_count| {
+            cursor = if page.next == 0 { CURSOR_END } else { page.next };
+            taken = take(page, hidden_count);
+            ControlFlow::Break(())
+        })?;
+        let (ControlFlow::Break(len) | ControlFlow::Continue(len)) = taken;
+        kept_len = len;
+        if taken.is_break() {
+            break;
+        }
+    }
+    cx.reserve(KEPT_FACTOR * kept_len)
+}
+
+/// Moves the keys that match a pattern to `found`, and returns their bytes in memory.
+fn keep_matching(keys: Vec<Vec<u8>>, pattern: Option<&[u8]>, found: &mut Vec<Vec<u8>>) -> usize {
+    let old_count = found.len();
+    found.extend(keys.into_iter().filter(|key| pattern.is_none_or(|it| glob::matches(it, key))));
+    found.iter().skip(old_count).map(|key| KEY_HEAD_LEN + key.len()).sum()
 }
 
 /// Returns `count`, or fewer if the server lacks the memory to fetch so many of the longest keys.
@@ -139,12 +181,15 @@ impl<'a> ScanOptions<'a> {
 fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let ScanOptions { cursor, count, pattern, kind } = ScanOptions::parse(call)?;
     let count = affordable_count(count, call.cx);
-    let is_wanted = |key: &Vec<u8>| pattern.is_none_or(|it| glob::matches(it, key));
-    let (mut found, mut seen_count, mut next) = (Vec::new(), 0, 0);
-    walk(&mut cx.inquiry(), (call.cx.database, cursor, count), |page, hidden_count| {
+    let (mut found, mut found_len, mut seen_count, mut next) = (Vec::new(), 0, 0, 0);
+    walk_within_memory(cx, (call.cx.database, cursor, count), |page, hidden_count| {
         (seen_count, next) = (seen_count + page.keys.len() + hidden_count, page.next);
-        found.extend(page.keys.into_iter().filter(is_wanted));
-        if seen_count >= count { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        found_len += keep_matching(page.keys, pattern, &mut found);
+        if seen_count >= count {
+            ControlFlow::Break(found_len)
+        } else {
+            ControlFlow::Continue(found_len)
+        }
     })?;
     if let Some(kind) = kind {
         keep_type(&mut found, kind, call, |reads| cx.connection.execute(reads, Retries::Usual))?;
@@ -160,11 +205,15 @@ pub(crate) fn keep_type(
     keys: &mut Vec<Vec<u8>>,
     kind: &[u8],
     call: &Call<'_>,
-    execute: impl FnOnce(Vec<Request<'_>>) -> Vec<Vec<u8>>,
+    mut execute: impl FnMut(Vec<Request<'_>>) -> Vec<Vec<u8>>,
 ) -> Outcome<()> {
     let command = table::find(b"type").ok_or(Failure::SYNTAX)?;
-    let questions = keys.iter().map(|key| Request::of(Call::of(command, [&**key], call.cx)));
-    let mut replies = execute(questions.collect()).into_iter();
+    // A request takes several times the memory of its key.
+    let ask = |keys: &[Vec<u8>]| {
+        execute(keys.iter().map(|key| Request::of(Call::of(command, [&**key], call.cx))).collect())
+    };
+    let replies: Vec<_> = keys.chunks(TYPED_COUNT_MAX).flat_map(ask).collect();
+    let mut replies = replies.into_iter();
     keys.retain(|_| replies.next().is_some_and(|reply| !is_other_type(&reply, kind)));
     Ok(())
 }
@@ -178,17 +227,12 @@ fn keys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     let mut found = Vec::new();
     let mut found_len = 0;
     let len_max = request_len_max();
-    walk(
-        &mut cx.inquiry(),
-        (call.cx.database, 0, affordable_count(PAGE_COUNT, call.cx)),
-        |page, _| {
-            for key in page.keys.into_iter().filter(|key| glob::matches(call.arg(1), key)) {
-                found_len += KEY_HEAD_LEN + key.len();
-                found.push(key);
-            }
-            if found_len > len_max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        },
-    )?;
+    let count = affordable_count(PAGE_COUNT, call.cx);
+    walk_within_memory(cx, (call.cx.database, 0, count), |page, _| {
+        found_len += keep_matching(page.keys, Some(call.arg(1)), &mut found);
+        // The keys of a command that is refused are dropped.
+        if found_len > len_max { ControlFlow::Break(0) } else { ControlFlow::Continue(found_len) }
+    })?;
     if found_len > len_max {
         return Err("OOM these keys need more memory than --max-memory leaves; use SCAN".into());
     }
@@ -230,6 +274,8 @@ fn flush(call: &Call<'_>, databases: Range<u8>, cx: &mut Context<'_>) -> Outcome
     }
     log_flush(call, cx);
     cx.invalidate_all();
+    let shared = Arc::clone(&cx.session.shared);
+    let _turn = shared.flush_turn.take();
     let mut has_deleted = false;
     let flushed = databases.into_iter().try_for_each(|database| {
         let cleared = CallContext { database, ..call.cx };

@@ -12,6 +12,7 @@ use crate::connection::clients::ClientInfo;
 use crate::connection::session::{Context, ReplyMode};
 use crate::flag::Flag::{Admin, Loading, NoScript, Stale};
 use crate::flag::Group;
+use crate::memory_limits::check_request;
 use crate::peers::requests::{CLIENT_KILL, CLIENT_LIST, CLIENT_UNBLOCK};
 use crate::shared::Shared;
 
@@ -173,6 +174,10 @@ pub(crate) fn unblock_here(shared: &Shared, args: &[Arg<'_>]) -> Outcome<bool> {
 /// `CLIENT LIST [TYPE type | ID id …]`.
 fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let args = call.args_from(1);
+    // The list is copied, written, and copied into the reply.
+    let len = 3 * cx.session.shared.clients.list_len();
+    check_request(len)?;
+    cx.reserve(len)?;
     let mut lines = list_here(&cx.session.shared, args)?;
     if call.cx.has_peer_questions {
         lines.extend(cx.servers().exchange().texts_of_peers(CLIENT_LIST, args));
@@ -252,6 +257,7 @@ fn disconnect(shared: &Shared, id: i64) {
 fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let args = call.args_from(1);
     let own_id = cx.session.registration.info.id;
+    cx.reserve(cx.session.shared.clients.list_len())?;
     let Selection { mut found, skips_own, has_target } = select(&cx.session.shared, args)?;
     found.retain(|it| it.id != own_id || !skips_own);
     for info in &found {

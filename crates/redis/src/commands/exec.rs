@@ -34,6 +34,8 @@ pub(super) struct Execution {
     has_flushed_scripts: bool,
     /// Bytes that the sources of scripts may still have: a short request can name a long script.
     free_len: usize,
+    /// Bytes of the replies that are known already.
+    answered_len: usize,
 }
 
 impl Execution {
@@ -53,6 +55,11 @@ impl Execution {
             Run::Session(_) => self.defer(call),
             Run::Plain(_) => {
                 cx.session.answer(&call, cx.connection, &mut reply);
+                if let Err(Failure(text)) = cx.reserve_reply(self.answered_len, reply.len()) {
+                    reply = Vec::new();
+                    Writer::new(&mut reply, call.cx.protocol).error(text.as_bytes());
+                }
+                self.answered_len += reply.len();
                 MultiStep::Answered(reply)
             }
             _ => match self.attach(&mut call, cx) {

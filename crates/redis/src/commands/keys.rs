@@ -32,7 +32,7 @@ pub(super) static UNLINK: Command = command("unlink", -2, &[Write, Fast], (1, -1
 
 /// `EXISTS` of one key.
 #[rustfmt::skip]
-pub(crate) static EXISTS: Command = command("exists", -2, &[ReadOnly, Fast], (1, -1, 1), One(exists), Group::Generic.since("1.0.0"), "Counts the given keys that have a value").with(Flag::Blind);
+pub(crate) static EXISTS: Command = command("exists", -2, &[ReadOnly, Fast], (1, -1, 1), One(exists), Group::Generic.since("1.0.0"), "Counts the given keys that have a value").with_all(&[Flag::Blind, Flag::NoTouch]);
 
 /// `TOUCH` of one key. It reads the value, which is what counts as a use (R94).
 #[rustfmt::skip]

@@ -22,7 +22,7 @@ use crate::flag::{Flag, Group};
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
     command("del", -2, &[Write], (1, -1, 1), Keys(del), Group::Generic.since("1.0.0"), "Deletes keys").only_writes().with_all(&[Flag::Blind, Flag::Deletes]).per_key(&keys::DEL, Merge::Sum),
-    command("exists", -2, &[ReadOnly, Fast], (1, -1, 1), Keys(exists), Group::Generic.since("1.0.0"), "Counts the given keys that have a value").with(Flag::Blind).per_key(&keys::EXISTS, Merge::Sum),
+    command("exists", -2, &[ReadOnly, Fast], (1, -1, 1), Keys(exists), Group::Generic.since("1.0.0"), "Counts the given keys that have a value").with_all(&[Flag::Blind, Flag::NoTouch]).per_key(&keys::EXISTS, Merge::Sum),
     command("mget", -2, &[ReadOnly, Fast], (1, -1, 1), Keys(mget), Group::String.since("1.0.0"), "Returns the values of keys").per_key(&strings::GET, Merge::Array),
     command("mset", -3, &[Write, DenyOom], (1, -1, 2), Keys(mset), Group::String.since("1.0.1"), "Stores several values").only_writes().with(Flag::Blind).confirms_its_change().events(|it| it.replaced("set")),
     command("msetex", -4, &[Write, DenyOom, MovableKeys], (0, 0, 0), Keys(msetex), Group::String.since("8.4.0"), "Stores several values with one time to live").only_writes().with_all(&[Flag::Newer, Flag::KeysWithValues]).more_keys(|call| counted_pairs(call).unwrap_or(0..0)).counts_its_change().events(msetex_events),

@@ -27,10 +27,10 @@ const LISTENS: &[Flag] = &[Flag::ForSubscribers];
 pub(super) static COMMANDS: &[Command] = &[
     command("psubscribe", -2, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| subscribe(call, cx, Pattern)), Group::PubSub.since("2.0.0"), "Listens to the channels that match patterns").with_all(LISTENS),
     command("publish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("2.0.0"), "Sends a message to a channel").publishes(Channel),
-    command("pubsub|channels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, &cx.inquiry(), out, Channel)), Group::PubSub.since("2.8.0"), "Lists the channels that have subscribers").query(|view, call, keyspace, out| view.reply(|call, cx, out| channels(call, cx, out, Channel), call, keyspace, out)),
-    command("pubsub|numpat", 2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numpat(call, &cx.inquiry(), out)), Group::PubSub.since("2.8.0"), "Counts the patterns that have subscribers").query(|view, call, keyspace, out| view.reply(numpat, call, keyspace, out)),
+    command("pubsub|channels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, &listing(cx)?, out, Channel)), Group::PubSub.since("2.8.0"), "Lists the channels that have subscribers").query(|view, call, keyspace, out| view.reply(|call, cx, out| channels(call, cx, out, Channel), call, keyspace, out)),
+    command("pubsub|numpat", 2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numpat(call, &listing(cx)?, out)), Group::PubSub.since("2.8.0"), "Counts the patterns that have subscribers").query(|view, call, keyspace, out| view.reply(numpat, call, keyspace, out)),
     command("pubsub|numsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, &cx.inquiry(), out, Channel)), Group::PubSub.since("2.8.0"), "Counts the subscribers of channels").query(|view, call, keyspace, out| view.reply(|call, cx, out| numsub(call, cx, out, Channel), call, keyspace, out)),
-    command("pubsub|shardchannels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, &cx.inquiry(), out, Shard)), Group::PubSub.since("7.0.0"), "Lists the shard channels that have subscribers").query(|view, call, keyspace, out| view.reply(|call, cx, out| channels(call, cx, out, Shard), call, keyspace, out)),
+    command("pubsub|shardchannels", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| channels(call, &listing(cx)?, out, Shard)), Group::PubSub.since("7.0.0"), "Lists the shard channels that have subscribers").query(|view, call, keyspace, out| view.reply(|call, cx, out| channels(call, cx, out, Shard), call, keyspace, out)),
     command("pubsub|shardnumsub", -2, &[PubSub, Loading, Stale], (0, 0, 0), Session(|call, cx, out| numsub(call, &cx.inquiry(), out, Shard)), Group::PubSub.since("7.0.0"), "Counts the subscribers of shard channels").query(|view, call, keyspace, out| view.reply(|call, cx, out| numsub(call, cx, out, Shard), call, keyspace, out)),
     command("punsubscribe", -1, &[PubSub, NoScript, Loading, Stale], (0, 0, 0), Session(|call, cx, _| unsubscribe(call, cx, Pattern)), Group::PubSub.since("2.0.0"), "Stops listening to patterns").with_all(LISTENS),
     command("spublish", 3, &[PubSub, Loading, Stale, Fast], (0, 0, 0), Keys(publish), Group::PubSub.since("7.0.0"), "Sends a message to a shard channel").publishes(Shard),
@@ -151,6 +151,12 @@ fn unsubscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()>
         names => names.iter().for_each(|name| own.remove(kind, Some(name))),
     });
     Ok(())
+}
+
+/// Reserves memory for the names of all subscriptions, and returns the servers to ask for them.
+fn listing<'c>(cx: &'c mut Context<'_>) -> Outcome<Inquiry<'c>> {
+    cx.reserve(cx.session.shared.client_held_len())?;
+    Ok(cx.inquiry())
 }
 
 /// `PUBSUB CHANNELS [pattern]`. It leaves out the channels that the user may not read.

@@ -28,6 +28,9 @@ impl fmt::Debug for Endpoints {
     }
 }
 
+/// About the bytes of a line of `CLIENT LIST`, without its names.
+const LINE_LEN: usize = 256;
+
 /// What is known of a connection.
 #[derive(Clone, Debug)]
 pub(crate) struct ClientInfo {
@@ -124,6 +127,13 @@ impl Clients {
 
     pub(crate) fn has_any(&self, is_wanted: impl Fn(&ClientInfo) -> bool) -> bool {
         self.lock().values().any(is_wanted)
+    }
+
+    /// Returns about the bytes of a [list](Self::list), and of its text.
+    pub(crate) fn list_len(&self) -> usize {
+        let names_len =
+            |info: &ClientInfo| info.name.len() + info.library.iter().map(Vec::len).sum::<usize>();
+        self.lock().values().map(|info| LINE_LEN + names_len(info)).sum()
     }
 
     pub(crate) fn list(&self) -> Vec<ClientInfo> {

@@ -3,6 +3,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `session`, `permissions` | check each command, and answer it or make a request of it |
+//! | `reply_memory` | claims the memory of the commands that a session answers |
 //! | `clients`, `activity`, `monitors`, `stats`, `hits` | what `CLIENT LIST`, `MONITOR`, `SLOWLOG` and `INFO` show |
 //!
 //! **Owns** each connection's user, database, protocol and queued transaction.
@@ -15,5 +16,6 @@ pub(crate) mod clients;
 pub(crate) mod hits;
 pub(crate) mod monitors;
 pub(crate) mod permissions;
+mod reply_memory;
 pub(crate) mod session;
 pub(crate) mod stats;

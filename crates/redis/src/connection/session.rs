@@ -53,6 +53,8 @@ pub struct Session {
     pub(crate) executing: Vec<Claim>,
     /// The memory of the names that the client has given itself and its library.
     pub(crate) names_claim: Claim,
+    /// The memory that the present command has failed to reserve.
+    pub(super) lacking_len: Option<usize>,
     /// `None` until it first subscribes.
     pub(crate) subscriptions: Option<Box<Subscriptions>>,
     pub(crate) monitoring: Option<Monitoring>,
@@ -131,6 +133,7 @@ impl Session {
             queue: Queue::default(),
             executing: Vec::new(),
             names_claim: Claim::default(),
+            lacking_len: None,
             subscriptions: None,
             monitoring: None,
             tracking: None,
@@ -308,7 +311,7 @@ impl Session {
                 Err(failure) => return Self::fail(call, failure, out),
             },
             Run::Plain(_) | Run::Session(_) => {
-                self.answer(&call, connection, out);
+                self.answer_within_memory(&call, connection, out);
                 let Some(mut request): Option<Request<'a>> = self.request.take() else {
                     return Accepted::Answered(call);
                 };
@@ -370,7 +373,10 @@ impl Session {
                 unreachable!("{} needs keys", call.command.name)
             }
         };
-        if let Err(Failure(text)) = answered {
+        // The reply to `EXEC` stands, because its transaction is done.
+        let len = if call.command.is(Flag::EndsMulti) { 0 } else { out.len() - begin };
+        let reserve = |()| Context { session: self, connection }.reserve_reply(begin, len);
+        if let Err(Failure(text)) = answered.and_then(reserve) {
             out.truncate(begin);
             Writer::new(out, Protocol::Resp2).error(text.as_bytes());
         }

@@ -19,6 +19,9 @@ use crate::table;
 pub(crate) const SLOW: Duration = Duration::from_millis(10);
 pub(crate) const SLOW_COUNT_MAX: usize = 128;
 
+/// The slow log keeps so much of a client's name, which may be as long as a value.
+const SLOW_NAME_LEN_MAX: usize = 1024;
+
 /// How many arguments of a slow command are kept, and how much of each.
 const ARG_COUNT_MAX: usize = 32;
 const ARG_LEN_MAX: usize = 128;
@@ -181,8 +184,11 @@ impl Meter {
                 .then(|| format!("... ({} more arguments)", count - shown_count).into()),
         );
         let info = self.shared.clients.get(self.client);
-        let client =
-            info.map(|info| (info.endpoints.remote.to_string(), info.name)).unwrap_or_default();
+        let client = info.map(|info| {
+            let name = info.name.get(..SLOW_NAME_LEN_MAX).unwrap_or(&info.name);
+            (info.endpoints.remote.to_string(), name.to_vec())
+        });
+        let client = client.unwrap_or_default();
         let mut log = self.shared.stats.slow_log();
         let id = self.shared.stats.slow_count.fetch_add(1, Relaxed);
         log.push_front(SlowEntry { id, at_ms: call.cx.now_ms, took, args, client });

@@ -59,6 +59,11 @@ impl DrainCheck {
         noted.set(true);
     }
 
+    /// Notes that the run adds data, although its command usually does not.
+    pub(crate) fn note_addition(&self) {
+        self.has_added.set(true);
+    }
+
     pub(crate) fn is_drain(&self) -> bool {
         self.has_drained.get() && !self.has_added.get()
     }

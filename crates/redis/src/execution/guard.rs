@@ -29,7 +29,7 @@ pub(crate) struct Guard<'r> {
     pub(crate) active: ActiveChecks<'r>,
     /// Whether a script has met a check that only its client's own server can make.
     pub(super) has_strayed: bool,
-    pub(super) drains: DrainCheck,
+    pub(crate) drains: DrainCheck,
 }
 
 /// The checks that apply to the running command.

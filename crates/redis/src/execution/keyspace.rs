@@ -166,6 +166,16 @@ impl<'a> Keyspace<'a> {
         Ok(notices)
     }
 
+    /// Returns the bytes of the messages that the run has published.
+    #[inline]
+    pub(super) fn messages_len(&self) -> usize {
+        let len_of = |notice: &Notice| match notice {
+            Notice::Ready(_) => 0,
+            Notice::Message { channel, payload, .. } => channel.len() + payload.len(),
+        };
+        self.notices.iter().map(len_of).sum()
+    }
+
     /// Returns the bytes of a key's change.
     #[inline]
     fn len_of(&self, key: &[u8]) -> usize {

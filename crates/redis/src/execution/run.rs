@@ -180,6 +180,8 @@ impl Request<'_> {
     /// is refused as a whole.
     #[inline]
     fn must_leave(&self, keyspace: &mut Keyspace<'_>, reply: &[u8]) -> Outcome<bool> {
+        // Messages travel with the reply.
+        let reply_len = reply.len() + keyspace.messages_len();
         let Keyspace { source, guard, changes, now_ms, .. } = keyspace;
         let records = &mut source.records;
         if guard.has_strayed {
@@ -188,6 +190,9 @@ impl Request<'_> {
             return if has_left { Ok(true) } else { Err(Failure::NOT_ONE_SLOT) };
         }
         if self.wants_more_time() && records.stored.exit(Exit::Time) {
+            return Ok(true);
+        }
+        if reply_len > records.settings.reply_len_max && records.stored.exit(Exit::Size) {
             return Ok(true);
         }
         check_replies(self.steps().next(), reply)?;

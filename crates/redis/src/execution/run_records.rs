@@ -33,6 +33,8 @@ pub struct RunSettings<'a> {
     pub servers: Option<&'a (dyn Servers + Send + Sync)>,
     /// When the run's batch got its locks. What was counted since then is recent enough.
     pub locked_at: Option<Instant>,
+    /// With a longer reply the run leaves its way, because no memory is claimed for that (R78).
+    pub reply_len_max: usize,
 }
 
 impl RunSettings<'_> {
@@ -48,6 +50,7 @@ impl RunSettings<'_> {
             noloop_client: b"",
             servers: None,
             locked_at: None,
+            reply_len_max: usize::MAX,
         }
     }
 }

@@ -127,8 +127,14 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     Ok(())
 }
 
+fn sources_len(catalog: &Catalog) -> usize {
+    catalog.libraries().map(|library| library.script.source.len()).sum()
+}
+
 fn dump(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let catalog = cx.session.read_catalog(cx.connection)?;
+    // The sources are in the payload, and in the reply.
+    cx.reserve(2 * sources_len(&catalog))?;
     out.bulk(rdb::write_libraries(catalog.libraries().map(|it| &*it.script.source)));
     Ok(())
 }
@@ -151,6 +157,9 @@ fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         }
     }
     let catalog = cx.session.read_catalog(cx.connection)?;
+    if has_code {
+        cx.reserve(sources_len(&catalog))?;
+    }
     let is_wanted = |library: &&Library| {
         pattern.as_ref().is_none_or(|it| glob::matches(it, &library.name.to_ascii_lowercase()))
     };

@@ -8,6 +8,7 @@ use crate::call::{Call, Outcome};
 use crate::connection::session::{Context, Session};
 use crate::flag::Flag;
 use crate::host::Connection;
+use crate::memory_limits::MemoryTurn;
 use crate::system_keys::{self, LIBRARIES_KEY, LIBRARIES_VERSION_KEY};
 
 /// Most bytes of all libraries. Each server has them in memory, and each change writes them all.
@@ -15,7 +16,11 @@ const LEN_MAX: usize = 8 << 20;
 
 /// The catalog that this server has read last.
 #[derive(Debug, Default)]
-pub(crate) struct KnownCatalog(Mutex<Arc<Catalog>>);
+pub(crate) struct KnownCatalog {
+    catalog: Mutex<Arc<Catalog>>,
+    read_turn: MemoryTurn,
+    change_turn: MemoryTurn,
+}
 
 /// How much a catalog has.
 pub(crate) struct Size {
@@ -27,12 +32,12 @@ pub(crate) struct Size {
 
 impl KnownCatalog {
     fn get(&self) -> Arc<Catalog> {
-        Arc::clone(&self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.catalog.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn set(&self, catalog: Catalog) -> Arc<Catalog> {
         let catalog = Arc::new(catalog);
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&catalog);
+        *self.catalog.lock().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&catalog);
         catalog
     }
 
@@ -61,10 +66,18 @@ impl Session {
         connection: &mut dyn Connection,
     ) -> Outcome<Arc<Catalog>> {
         self.checked_catalog = None;
-        let known = self.shared.functions.get();
-        if !self.cx.has_newer_commands
-            || system_keys::read(connection, self.cx, LIBRARIES_VERSION_KEY)? == known.version
-        {
+        let functions = &self.shared.functions;
+        if !self.cx.has_newer_commands {
+            return Ok(functions.get());
+        }
+        let version = system_keys::read(connection, self.cx, LIBRARIES_VERSION_KEY)?;
+        let present = || Some(functions.get()).filter(|known| known.version == version);
+        if let Some(known) = present() {
+            return Ok(known);
+        }
+        // Another connection may read it meanwhile.
+        let _turn = functions.read_turn.take();
+        if let Some(known) = present() {
             return Ok(known);
         }
         let stored = system_keys::read(connection, self.cx, LIBRARIES_KEY)?;
@@ -105,6 +118,8 @@ pub(super) fn change(
     cx: &mut Context<'_>,
     change: impl Fn(&mut Catalog) -> Outcome<()>,
 ) -> Outcome<()> {
+    let shared = Arc::clone(&cx.session.shared);
+    let _turn = shared.functions.change_turn.take();
     system_keys::until_written(|| {
         let old = cx.session.read_catalog(cx.connection)?;
         let mut new = Catalog::clone(&old);

@@ -51,6 +51,16 @@ pub trait Connection {
     /// Executes requests that have short replies, and returns the replies in the same order.
     fn execute(&mut self, requests: Vec<Request<'_>>, retries: Retries) -> Vec<Vec<u8>>;
 
+    /// Claims `len` bytes of memory for the present command and its reply, if they are free now.
+    fn try_claim(&mut self, _len: usize) -> bool {
+        true
+    }
+
+    /// Gives up that claim, and waits for one of `len` bytes. Returns `false` if the client is gone.
+    fn claim(&mut self, _len: usize) -> bool {
+        true
+    }
+
     /// Tells the primaries what the client waits for, until the result is dropped (R90).
     fn report_waits(&mut self, keys: Vec<AwaitedKey>) -> Box<dyn Any>;
 
@@ -173,6 +183,10 @@ pub trait Caches {
 
     /// Makes all servers read the settings of eviction now.
     fn wake_evictors(&self);
+
+    /// Has all servers evict nothing before `until_ms`, whatever the settings become. A server that
+    /// restarts forgets that.
+    fn announce_pause(&self, _until_ms: u64) {}
 
     /// Returns once all changes of keys are announced for clients' caches (R95).
     ///

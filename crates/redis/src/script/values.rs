@@ -15,6 +15,7 @@ use resp::{Protocol, Reply, Writer};
 use super::limits;
 use crate::digits::Digits;
 use crate::execution::keyspace::REPLY_LEN_MAX;
+use crate::memory_limits::request_len_max;
 
 /// How deeply tables may contain each other in a reply.
 const DEPTH_MAX: usize = 32;
@@ -64,10 +65,14 @@ pub(super) fn set_to_lua(lua: &Lua, items: &[Reply<'_>]) -> mlua::Result<Value> 
     lua.create_table_from([("set", table)]).map(Value::Table)
 }
 
-/// Fails if a reply, with those before it in its transaction, would be too long.
+/// Fails if a reply, with those before it in its transaction, would be too long, or would need more
+/// memory than a request may have.
 pub(super) fn check_reply_len(len: usize) -> mlua::Result<()> {
     if len > REPLY_LEN_MAX {
         return Err(mlua::Error::runtime(format!("a reply has at most {REPLY_LEN_MAX} bytes")));
+    }
+    if len > request_len_max() {
+        return Err(mlua::Error::MemoryError(String::new()));
     }
     Ok(())
 }

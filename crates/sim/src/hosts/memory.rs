@@ -52,6 +52,7 @@ impl Memory {
             keys_len,
             cache_len: self.cache_len,
             process_len: self.process_len,
+            ..Reading::default()
         };
         let allowance = self.machine.step(reading);
         // The cache fills gradually.

@@ -1,0 +1,39 @@
+//! The highest limit for keys in the last seconds.
+//!
+//! A burst of requests or connections lowers that limit for a moment. Writes to caches then wait.
+//! Eviction goes by this figure instead, because evicted keys do not come back when the burst ends.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+/// A lower limit counts after this time. Writes to a full cache wait twice as long before they fail.
+const WINDOW: Duration = Duration::from_secs(15);
+
+/// The figures that may still become the highest, the oldest and highest first.
+#[derive(Debug, Default)]
+pub(super) struct RecentMaximum(VecDeque<(Instant, u64)>);
+
+impl RecentMaximum {
+    /// Adds a figure, and returns the highest of the window.
+    pub(super) fn note(&mut self, now: Instant, figure: u64) -> u64 {
+        self.0.retain(|(at, older)| *older > figure && now.duration_since(*at) < WINDOW);
+        self.0.push_back((now, figure));
+        self.0.front().map_or(figure, |(_, highest)| *highest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lower_limit_counts_only_when_it_has_lasted_and_a_higher_one_at_once_r93() {
+        let mut highest = RecentMaximum::default();
+        let start = Instant::now();
+        for (seconds, figure, expected) in
+            [(0, 100, 100), (1, 60, 100), (14, 50, 100), (15, 50, 60), (16, 50, 50), (17, 90, 90)]
+        {
+            assert_eq!(highest.note(start + Duration::from_secs(seconds), figure), expected);
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Limits the memory of ordinary replies, whose sizes are not known before their requests run.
+//!
+//! A connection takes a *quota* before it executes requests, and gives it back when their replies are
+//! sent. The replies of one round may have so many bytes, and any more need a claim (module
+//! `reply_budget`). Nobody waits for a quota: when little memory is free, quotas get smaller, down to
+//! [`SMALL_REPLY_LEN`], which was counted when the connection was admitted.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use crate::counters::Counters;
+
+/// Bytes of replies that a connection may always have.
+pub const SMALL_REPLY_LEN: usize = 32 << 10;
+
+/// The quota while memory is ample. Few rounds have more, and those gain little from their size.
+const QUOTA_LEN_MAX: usize = 1 << 20;
+
+/// A quota takes this part of the free memory, so that some is left for those who come later.
+const FREE_PART: usize = 8;
+
+/// The quota of one connection.
+#[derive(Debug)]
+pub(crate) struct ReplyQuota {
+    counters: Arc<Counters>,
+    /// The limit of all quotas and unsent replies together.
+    len_max: usize,
+    /// What is counted for this connection. It is zero without a quota, and for the smallest.
+    taken_len: usize,
+}
+
+impl ReplyQuota {
+    pub(crate) fn new(counters: Arc<Counters>, len_max: usize) -> Self {
+        Self { counters, len_max, taken_len: 0 }
+    }
+
+    /// Returns the quota. If the connection has none, it takes one.
+    #[inline]
+    pub(crate) fn take(&mut self) -> usize {
+        if self.taken_len == 0 {
+            let unsent_len = self.counters.unsent_reply_len.load(Relaxed);
+            let len_max = (self.counters.buffer_cap.apply(self.len_max))
+                .saturating_sub(usize::try_from(unsent_len).unwrap_or(usize::MAX));
+            let part_of = |all_len| QUOTA_LEN_MAX.min(len_max.saturating_sub(all_len) / FREE_PART);
+            let grown = |all_len| match part_of(all_len) {
+                0..=SMALL_REPLY_LEN => None,
+                len => Some(all_len + len),
+            };
+            let before = self.counters.quota_len.fetch_update(Relaxed, Relaxed, grown);
+            self.taken_len = before.map_or(0, part_of);
+        }
+        self.taken_len.max(SMALL_REPLY_LEN)
+    }
+
+    #[inline]
+    pub(crate) fn give_back(&mut self) {
+        if self.taken_len > 0 {
+            self.counters.quota_len.fetch_sub(std::mem::take(&mut self.taken_len), Relaxed);
+        }
+    }
+
+    /// Returns the capacity that a connection's buffer may keep between two reads.
+    pub(crate) fn kept_len_max(&self) -> usize {
+        let open_count = usize::try_from(self.counters.open.load(Relaxed)).unwrap_or(usize::MAX);
+        self.counters.buffer_cap.apply(self.len_max) / open_count.max(1)
+    }
+}
+
+impl Drop for ReplyQuota {
+    fn drop(&mut self) {
+        self.give_back();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quotas_shrink_so_that_their_sum_keeps_within_the_limit_r78() {
+        let counters = Arc::<Counters>::default();
+        let len_max = 16 << 20;
+        let new = || ReplyQuota::new(Arc::clone(&counters), len_max);
+        let mut quotas: Vec<_> = std::iter::repeat_with(new).take(1000).collect();
+        let lens: Vec<_> = quotas.iter_mut().map(ReplyQuota::take).collect();
+        assert_eq!((lens[0], lens[999]), (QUOTA_LEN_MAX, SMALL_REPLY_LEN));
+        assert!(lens.iter().filter(|len| **len > SMALL_REPLY_LEN).sum::<usize>() <= len_max);
+        drop(quotas);
+        assert_eq!(counters.quota_len.load(Relaxed), 0);
+    }
+}

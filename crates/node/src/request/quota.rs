@@ -1,0 +1,70 @@
+//! Keeps the replies of a round within their connection's quota (R78).
+//!
+//! A round has up to 128 requests, and all their replies are in memory until it ends.
+//!
+//! | request | is held to the quota by |
+//! |---|---|
+//! | a read, or a command for one string | adding up as they run. The first beyond the quota waits for the next round |
+//! | any other, under the state machine's lock | an equal share. With a longer reply it runs again as a batch, which claims memory |
+
+use cluster::Reply;
+use net::LARGE_REPLY_LEN;
+
+use crate::request::outcomes::OperationOutcome;
+
+/// The least share of a request. Each connection has that for a full round, whatever its quota.
+const SHARE_LEN_MIN: usize = 512;
+
+/// The bytes that replies may have without a further claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Quota {
+    /// For all tries of the round at one server.
+    pub round_len: usize,
+    /// For this try, if it is a script, a transaction or a command of a collection.
+    pub share_len: usize,
+}
+
+impl Default for Quota {
+    fn default() -> Self {
+        Self { round_len: usize::MAX, share_len: usize::MAX }
+    }
+}
+
+impl Quota {
+    /// Divides `len` bytes among a round's servers, and among its requests that need a share.
+    pub(super) fn divide(len: usize, server_count: usize, sharer_count: usize) -> Self {
+        Self {
+            round_len: len / server_count.max(1),
+            share_len: (len / sharer_count.max(1)).max(SHARE_LEN_MIN),
+        }
+    }
+
+    /// Returns the length from which on one value needs a claim.
+    #[must_use]
+    pub fn large_len(self) -> usize {
+        self.round_len.min(LARGE_REPLY_LEN)
+    }
+}
+
+/// The replies of a round so far.
+#[derive(Debug, Default)]
+pub(super) struct RoundReplies {
+    len: usize,
+}
+
+impl RoundReplies {
+    /// Returns whether `more_len` bytes would pass the quota. The first reply never does.
+    pub(super) fn would_pass(&self, quota: Quota, more_len: usize) -> bool {
+        self.len > 0 && self.len.saturating_add(more_len) > quota.round_len
+    }
+
+    pub(super) fn add(&mut self, len: usize) {
+        self.len += len;
+    }
+
+    pub(super) fn add_outcome(&mut self, outcome: &OperationOutcome) {
+        if let OperationOutcome::Replied(Reply::Updated { reply, .. }) = outcome {
+            self.len += reply.len();
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! What all clients together make a server hold fits into its limit (R78).
+
+mod every_command;
+
+use std::thread;
+
+use harness::resp::Resp;
+use harness::tool::kvclient;
+use harness::{Launch, Server, Setup, eventually, eventually_some};
+
+use crate::server::memory_limit::{Load, fill, info, is_full, peak_len, try_connect};
+
+const MIB: usize = 1 << 20;
+
+const LIMITED: [&str; 2] = ["--max-memory=128MiB", "--sync=never"];
+
+fn under_rlimit() -> Launch {
+    Launch::new(&["--sync=never"]).wrapped_by(&["prlimit", "--data=268435456"])
+}
+
+/// Returns connections. A server takes them gradually when its memory is small.
+fn clients_of(server: &Server, count: usize) -> Vec<Resp> {
+    (0..count).map(|_| eventually_some("a place is free", || try_connect(server))).collect()
+}
+
+/// Has all clients work at once.
+fn at_once(clients: &mut [Resp], work: impl Fn(usize, &mut Resp) + Sync) {
+    thread::scope(|scope| {
+        for (index, client) in clients.iter_mut().enumerate() {
+            let work = &work;
+            scope.spawn(move || work(index, client));
+        }
+    });
+}
+
+/// Checks that a server has never passed its limit, and takes a new client's write.
+fn assert_unharmed(server: &Server) {
+    let limit_len = info(server, "max_memory_bytes");
+    let peak_len = peak_len(server);
+    assert!(peak_len < limit_len, "{} of {} MiB", peak_len / MIB, limit_len / MIB);
+    eventually("a new client's write is taken", || {
+        try_connect(server).is_some_and(|mut client| client.words("SET later v") == "+OK\r\n")
+    });
+}
+
+/// Has 30 clients each pipeline `first` and 128 reads of 200 KB, and checks the replies.
+fn pipeline_large_reads(server: &Server, first: &str) {
+    let value = "v".repeat(200_000);
+    let mut clients = clients_of(server, 30);
+    for key in 0..128 {
+        assert_eq!(clients[0].ask(&["SET", &format!("s{key}"), &value]), b"+OK\r\n");
+        assert_eq!(clients[0].ask(&["LPUSH", &format!("l{key}"), &value]), b":1\r\n");
+    }
+    for read in ["GET s@", "LINDEX l@ 0", "LMOVE l@ l@ LEFT LEFT"] {
+        let reads = (0..128).map(|key| read.replace('@', &key.to_string()));
+        let requests: Vec<_> = [first.to_owned()].into_iter().chain(reads).collect();
+        let count = if read.starts_with("GET") { 30 } else { 8 };
+        at_once(&mut clients[..count], |_, client| {
+            client.send_together(&requests);
+            assert!(client.reply().starts_with(b"+"));
+            for _ in 0..128 {
+                let reply = client.reply();
+                assert_eq!(reply.len(), 200_011, "{read}: {:.99}", String::from_utf8_lossy(&reply));
+            }
+        });
+    }
+}
+
+#[test]
+fn thirty_pipelines_of_large_reads_behind_a_write_end_no_server_r78() {
+    let server = under_rlimit().start();
+    pipeline_large_reads(&server, "SET k v");
+    assert_unharmed(&server);
+}
+
+#[test]
+fn thirty_pipelines_of_large_reads_that_are_forwarded_end_no_server_r78() {
+    let setup = Setup::steady(3).with_ecs(&["--replicas=2"]);
+    let cluster = (0..3).fold(setup, |it, index| it.with_launch(index, under_rlimit())).start();
+    cluster.wait_until_settled();
+    pipeline_large_reads(&cluster.servers[0], "PING");
+    cluster.servers.iter().for_each(assert_unharmed);
+}
+
+#[test]
+fn a_script_that_returns_one_text_400_times_is_refused_whole_r78() {
+    let server = under_rlimit().start();
+    let script = "redis.call('set', 'k', 'v') local text, all = string.rep('x', 1000000), {} \
+                  for i = 1, 400 do all[i] = text end return all";
+    let mut client = Resp::connect(server.address());
+    let reply = String::from_utf8(client.ask(&["EVAL", script, "0"])).unwrap();
+    assert!(reply.starts_with("-ERR the script needs too much memory"), "{reply:.99}");
+    assert_eq!(client.number("EXISTS k"), Some(0));
+    assert_unharmed(&server);
+}
+
+#[test]
+fn forty_clients_list_100_000_keys_at_once_r78() {
+    let cluster = Setup::steady(3).with_many_slots().with_servers(&LIMITED).start();
+    cluster.wait_until_settled();
+    let mut clients = clients_of(&cluster.servers[0], 40);
+    for tag in 0..500 {
+        let pairs: Vec<_> = (0..200).map(|key| format!("{{{tag}}}:key:{key} v")).collect();
+        assert_eq!(clients[0].words(&format!("MSET {}", pairs.join(" "))), "+OK\r\n");
+    }
+    at_once(&mut clients, |_, client| assert!(client.words("KEYS *").starts_with("*100000\r\n")));
+    assert_eq!(clients[0].words("FLUSHALL"), "+OK\r\n");
+    drop(clients);
+    cluster.servers.iter().for_each(assert_unharmed);
+}
+
+#[test]
+fn clients_that_block_on_10_000_keys_are_refused_beyond_the_common_limit_r78() {
+    let server = Server::start(&LIMITED);
+    let mut clients = clients_of(&server, 100);
+    at_once(&mut clients, |index, client| {
+        let keys: Vec<_> = (0..10_000).map(|key| format!("{index}:{key}")).collect();
+        let reply = client.words(&format!("BLPOP {} 2", keys.join(" ")));
+        assert!(reply == "*-1\r\n" || reply.starts_with("-OOM"), "{reply}");
+    });
+    drop(clients);
+    assert_eq!(info(&server, "client_memory_bytes"), 0);
+    assert_unharmed(&server);
+}
+
+/// Returns the source of a library of about `len` bytes.
+fn library(name: &str, len: usize) -> String {
+    let comment = "x".repeat(len);
+    let fields = format!(
+        "function_name='{name}', callback=function(_, a) return a end, flags={{'no-writes'}}"
+    );
+    format!("#!lua name={name}\nredis.register_function{{{fields}}} --{comment}")
+}
+
+#[test]
+fn thirty_clients_dump_8_mb_of_functions_at_once_r78() {
+    let server = Server::start(&LIMITED);
+    let mut clients = clients_of(&server, 30);
+    for name in ["a", "b", "c", "d"] {
+        assert!(
+            clients[0].ask(&["FUNCTION", "LOAD", &library(name, 2_000_000)]).starts_with(b"$1")
+        );
+    }
+    at_once(&mut clients, |_, client| assert!(client.ask(&["FUNCTION", "DUMP"]).len() > 8_000_000));
+    assert_unharmed(&server);
+}
+
+#[test]
+fn as_many_connections_as_are_admitted_read_30_kb_each_r78() {
+    let server = Server::start(&LIMITED);
+    let mut clients = clients_of(&server, 600);
+    assert_eq!(clients[0].ask(&["SET", "k", &"v".repeat(30_000)]), b"+OK\r\n");
+    clients.extend((600..3000).filter_map(|_| try_connect(&server)));
+    assert!(clients.len() < 3000);
+    let requests = vec!["GET k".to_owned(); 8];
+    clients.iter_mut().for_each(|client| client.send_together(&requests));
+    for client in &mut clients {
+        requests.iter().for_each(|_| assert_eq!(client.reply().len(), 30_010));
+    }
+    drop(clients);
+    assert_unharmed(&server);
+}
+
+#[test]
+fn subscribers_that_do_not_read_are_disconnected_and_one_that_reads_stays_r78() {
+    let server = Server::start(&LIMITED);
+    let mut clients = clients_of(&server, 22);
+    for (channel, client) in clients[1..].iter_mut().enumerate() {
+        client.words(&format!("SUBSCRIBE {channel}"));
+    }
+    let message = "m".repeat(50_000);
+    for _ in 0..400 {
+        for channel in 0..21 {
+            clients[0].ask(&["PUBLISH", &channel.to_string(), &message]);
+        }
+        assert!(clients[1].reply().len() > message.len());
+    }
+    assert!(clients[0].words("PUBSUB NUMSUB 0").ends_with(":1\r\n"));
+    drop(clients);
+    assert_unharmed(&server);
+}
+
+#[test]
+fn a_full_cluster_that_never_syncs_restarts_within_its_limit_and_is_emptied_r78() {
+    let flags = ["--max-memory=64MiB", "--sync=never"];
+    let mut cluster = Setup::steady(3).with_many_slots().with_servers(&flags).start();
+    cluster.wait_until_settled();
+    eventually("a server stays full", || {
+        fill(&cluster.servers[0], Load::SmallKeys);
+        cluster.servers.iter().any(is_full)
+    });
+    let health = kvclient(&cluster.servers[0], &["cluster", "health"]);
+    assert!(!health.stderr.contains("because the disk"), "{health:?}");
+
+    // As a drain, the library would be stored, or wait ten seconds for space.
+    let mut client = Resp::connect(cluster.servers[0].address());
+    let reply = client.ask(&["FUNCTION", "LOAD", &library("a", 10)]);
+    let has_room = || !cluster.servers.iter().any(is_full);
+    assert!(reply.starts_with(b"-OOM") || has_room(), "{}", reply.escape_ascii());
+
+    cluster.servers.iter_mut().for_each(Server::kill);
+    cluster.servers.iter_mut().for_each(Server::start_again);
+    cluster.wait_until_settled();
+    let mut client = Resp::connect(cluster.servers[0].address());
+    assert_eq!(client.words("FLUSHALL"), "+OK\r\n");
+    eventually("no server is full", || !cluster.servers.iter().any(is_full));
+    cluster.servers.iter().for_each(assert_unharmed);
+}
+
+#[test]
+fn requests_of_very_many_arguments_wait_for_each_other_or_are_refused_r78() {
+    let server = Server::start(&LIMITED);
+    let mut clients = clients_of(&server, 12);
+    let request = |count| [vec!["EXISTS"], vec!["k"; count]].concat();
+    at_once(&mut clients, |_, client| assert_eq!(client.ask(&request(200_000)), b":0\r\n"));
+    clients[0].send_bytes(b"*900000\r\n");
+    assert!(clients[0].reply().starts_with(b"-OOM this request needs more memory"));
+    assert_unharmed(&server);
+}
