@@ -293,7 +293,9 @@ impl World {
         let truth = &self.truth[usize::from(slot.index())];
         let beyond = truth.committed_above(log_end).find(is_lost);
         let within = || truth.newest_records().filter(is_lost).min_by_key(|record| record.lsn);
-        beyond.or_else(within).map(|record| record.lsn).unwrap_or_default()
+        // The raised commit point of a damaged replica can pass for a record that no log has.
+        let unlogged = || truth.committed_above(log_end).next();
+        beyond.or_else(within).or_else(unlogged).map(|record| record.lsn).unwrap_or_default()
     }
 
     /// Looks at the marks in a decision of the ECS.
