@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::{
-    Action, Change, CopyReport, CopyState, Epoch, Event, FromEcs, Lsn, Mark, Marks, Slot,
+    Action, Change, CopyReport, CopyState, Epoch, Event, FromEcs, Lsn, Mark, Marks, ServerId, Slot,
     SlotMessage, State, Storage as _,
 };
 use hashring::Ring;
@@ -163,25 +163,37 @@ fn an_image_of_a_server_that_was_catching_up_waits_for_the_good_copy_and_gives_w
     });
 }
 
+/// Returns an unfinished image that is the primary, and has had the report of its replica `B`.
+fn unfinished_primary() -> Host {
+    let mut host = catching_up();
+    host.restart_as_image(vec![(slot(0), Slot { term: Epoch(5), ..held(5, ME, &[B], None) })]);
+    host.wait(Duration::from_millis(20));
+    host.connect_all();
+    let link = host.out(B);
+    host.echo(link);
+    let state = State { commit: Epoch(1).lsn(1), is_last: true, ..State::default() };
+    host.tell(link, 5, SlotMessage::State(state));
+    host.wait(Duration::from_millis(20));
+    host
+}
+
 #[test]
-fn an_unfinished_image_that_has_adopted_a_member_s_log_names_the_end_of_that_log_r101() {
-    assert_holds_unless_planted("adopted records leave a copy unfinished", || {
-        let mut host = catching_up();
-        let marks = Marks { copies: vec![Mark::new(C, CopyState::Absent)], ..Marks::NONE };
-        let listed = Slot { term: Epoch(5), marks, ..held(5, ME, &[B], None) };
-        host.restart_as_image(vec![(slot(0), listed)]);
-        host.wait(Duration::from_millis(20));
-        host.connect_all();
-        let link = host.out(B);
-        host.echo(link);
-        let records = vec![record(1, 3, "d", 9), record(1, 4, "c", 9)];
-        let state = State { commit: Epoch(1).lsn(2), records, is_last: true, ..State::default() };
-        host.tell(link, 5, SlotMessage::State(state));
-        host.wait(Duration::from_millis(20));
-        host.ack(link);
-        host.wait(Duration::from_millis(20));
-        let log_end = Epoch(1).lsn(4);
-        host.asked().contains(&Change::AskForChecks { slot: slot(0), epoch: Epoch(5), log_end })
+fn an_unfinished_image_resigns_as_the_primary_when_a_replica_reports_r100() {
+    assert_holds_unless_planted("an unfinished image is reconciled", || {
+        unfinished_primary().asked().contains(&Change::Resign { slot: slot(0), epoch: Epoch(5) })
+    });
+}
+
+#[test]
+fn an_unfinished_image_that_has_resigned_reports_its_holes_r101() {
+    assert_holds_unless_planted("a resigned unfinished image counts as whole", || {
+        let mut host = unfinished_primary();
+        let mut listed = checked(held(6, B, &[], None), Mark::new(ME, CopyState::Unchecked));
+        listed.marks.copies[0].log_end = Epoch(1).lsn(1);
+        host.change(vec![], vec![(slot(0), listed)]);
+        wait_with_ecs(&mut host, 1);
+        let report = CopyReport::AheadWithHoles;
+        host.asked().contains(&Change::Report { slot: slot(0), epoch: Epoch(6), report })
     });
 }
 
@@ -205,5 +217,70 @@ fn a_learner_drops_what_it_has_copied_beyond_a_restarted_primary_s_log_r101() {
         let open = SlotMessage::Open { commit: Epoch(5).lsn(0), is_learner: true, above: Lsn(0) };
         host.tell(link, 5, open);
         host.storage.newest(slot(0), b"c").is_none()
+    });
+}
+
+#[test]
+fn an_unfinished_image_resigns_when_its_primary_asks_for_its_records_r100() {
+    assert_holds_unless_planted("an unfinished image is reconciled", || {
+        let mut host = catching_up();
+        let listed = Slot { term: Epoch(5), ..held(5, C, &[ME], None) };
+        host.restart_as_image(vec![(slot(0), listed)]);
+        host.wait(Duration::from_millis(20));
+        let link = host.greet(C);
+        let open = SlotMessage::Open { commit: Epoch(1).lsn(1), is_learner: false, above: Lsn(0) };
+        host.tell(link, 5, open);
+        host.wait(Duration::from_millis(20));
+        let has_reported = host.sent().iter().any(|it| matches!(it, SlotMessage::State(_)));
+        !has_reported && host.asked().contains(&Change::Resign { slot: slot(0), epoch: Epoch(5) })
+    });
+}
+
+fn has_given_way(host: &Host) -> bool {
+    host.asked().iter().any(|change| matches!(change, Change::GiveWay { .. }))
+}
+
+/// Returns the mark of a whole copy with committed records beyond the record 1.`counter`.
+fn ahead_of(server: ServerId, counter: u64) -> Mark {
+    let log_end = Epoch(1).lsn(counter);
+    Mark { checked_in: Epoch(2), log_end, ..Mark::new(server, CopyState::Ahead) }
+}
+
+/// Returns a slot of which this server has been the primary since epoch 2.
+fn led(epoch: u32, replicas: &[ServerId], copies: Vec<Mark>) -> Slot {
+    let marks = Marks { copies, ..Marks::NONE };
+    Slot { term: Epoch(2), marks, ..held(epoch, ME, replicas, None) }
+}
+
+#[test]
+fn a_primary_gives_way_only_if_every_copy_that_is_ahead_has_all_its_writes_r101() {
+    assert_holds_unless_planted("the latest point counts", || {
+        // The primary has the record 1.2, which `C` lacks.
+        let gives_way = |copies: Vec<Mark>| {
+            let (mut host, _) = replica(held(1, B, &[ME], None));
+            host.change(vec![], vec![(slot(0), led(3, &[], copies))]);
+            wait_with_ecs(&mut host, 1);
+            has_given_way(&host)
+        };
+        gives_way(vec![ahead_of(B, 2)]) && !gives_way(vec![ahead_of(B, 2), ahead_of(C, 1)])
+    });
+}
+
+#[test]
+fn a_primary_gives_way_only_after_its_replicas_have_stopped_reading_r101() {
+    assert_holds_unless_planted("a primary gives way while its replicas read", || {
+        let (mut host, _) = replica(held(1, B, &[ME], None));
+        let commit = Epoch(1).lsn(2);
+        let report = SlotMessage::State(State { commit, is_last: true, ..State::default() });
+        for (epoch, copies) in [(2, vec![]), (3, vec![ahead_of(C, 2)])] {
+            host.change(vec![], vec![(slot(0), led(epoch, &[B], copies))]);
+            host.echo(host.out(B));
+            host.tell(host.out(B), epoch, report.clone());
+            host.wait(Duration::from_millis(20));
+        }
+        let has_waited = !has_given_way(&host) && host.sent().contains(&SlotMessage::StopReads);
+        host.tell(host.out(B), 3, SlotMessage::ReadsStopped);
+        host.wait(Duration::from_millis(20));
+        has_waited && has_given_way(&host)
     });
 }

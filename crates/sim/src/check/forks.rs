@@ -376,9 +376,13 @@ impl World {
             let id = self.servers[node].id;
             let is_wrong = |listed: &Slot| listed.marks.state_of(id) == Some(CopyState::Wrong);
             if is_wrong(new) && !is_wrong(old) {
-                // Newer records of the old history make its copies look good.
-                let is_old = self.forks.by_slot.get(&slot).is_some_and(|fork| fork.is_old);
-                if !(is_old && new.is_member(id)) && self.is_good(node, slot) {
+                // Newer records of the old history make its copies look good. A good copy that has
+                // joined it differs from the others.
+                let is_of_old_history = self.forks.by_slot.get(&slot).is_some_and(|fork| {
+                    let differs = old.marks.state_of(id) == Some(CopyState::Differs);
+                    fork.is_old && new.is_member(id) && !(differs && fork.keepers.contains(&node))
+                });
+                if !is_of_old_history && self.is_good(node, slot) {
                     self.forks.given_up.insert(slot);
                 }
                 if !self.servers[node].disk.is_empty(slot) {

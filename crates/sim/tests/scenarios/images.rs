@@ -24,8 +24,9 @@ const SEED_COUNT: u64 = 100;
 #[test]
 fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
     let mut sum = Report::default();
-    // In seed 307 two copies are ahead, of different points.
-    for seed in (1..=40).chain([307]) {
+    // In seed 307 two copies are ahead, of different points. In the other, an old primary has a
+    // replica that is an image from the middle of a copy.
+    for seed in (1..=40).chain([307, 4_433_703_395_810_435_133]) {
         let report = run::run(&Plan::with_images(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         sum.add(&report);

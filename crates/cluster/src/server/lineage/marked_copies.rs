@@ -61,8 +61,9 @@ impl Server {
         for slot in due {
             if let Some(change) = self.wanted_change(slot, pending, cx.storage) {
                 // The successor waits for no leases, so no replica may still serve reads (R21).
-                let is_early =
-                    matches!(change, Change::GiveWay { .. }) && !self.stop_all_reads(slot, cx);
+                let is_early = matches!(change, Change::GiveWay { .. })
+                    && !mutant!("a primary gives way while its replicas read")
+                    && !self.stop_all_reads(slot, cx);
                 if !is_early && self.ask_once(slot, change, cx.now) {
                     findings.count(change, self.is_wrong(slot));
                 }
@@ -150,7 +151,9 @@ impl Server {
     ) -> Option<CopyReport> {
         let marks = &self.map.slot(slot).marks;
         let mark = marks.of(self.me())?;
-        let is_whole = mark.is_whole() && !self.is_unverified(slot);
+        let has_holes = self.lineage.with_holes.contains(slot)
+            && !mutant!("a resigned unfinished image counts as whole");
+        let is_whole = mark.is_whole() && !has_holes && !self.is_unverified(slot);
         let is_primary_old = pending == PendingRecords::MayBeCommitted || marks.has_two_histories();
         let has_lost_writes =
             is_primary_old && is_whole && self.replica(slot)?.pending.last() > Some(mark.log_end);
@@ -170,7 +173,10 @@ impl Server {
         // The ECS chooses among the copies that are ahead, so each of them must cover this one.
         let marks = self.map.slot(slot).marks.copies.iter();
         let ahead = marks.filter(|mark| mark.state == CopyState::Ahead && mark.is_whole());
-        let is_covered = ahead.map(|mark| mark.log_end).min().is_some_and(|log_end| {
+        let log_ends = ahead.map(|mark| mark.log_end);
+        let earliest =
+            if mutant!("the latest point counts") { log_ends.max() } else { log_ends.min() };
+        let is_covered = earliest.is_some_and(|log_end| {
             !self.has_written_beyond(slot, log_end, storage)
                 || mutant!("a copy with new writes gives way")
         });

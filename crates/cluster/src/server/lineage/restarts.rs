@@ -66,6 +66,7 @@ impl Server {
     /// is the primary's and may serve.
     pub(crate) fn confirm_copy(&mut self, slot: SlotId) {
         self.lineage.end_doubt(slot);
+        self.lineage.with_holes.remove(slot);
         if let Some(replica) = self.replica_mut(slot) {
             replica.confirmation = Confirmation::Given;
             // The start of a term replaces this commit point, and damage may have taken its record.
@@ -75,11 +76,13 @@ impl Server {
         }
     }
 
-    /// Notes that this primary has adopted all records of a member with this commit point. If the
-    /// member's copy was ever finished, they fill the holes of this one.
-    pub(crate) fn note_adopted(&mut self, slot: SlotId, commit: Lsn) {
-        if commit > Lsn(0) && !mutant!("adopted records leave a copy unfinished") {
-            self.lineage.unfinished.remove(slot);
+    /// Notes that a reconciliation with another member begins. An unfinished copy takes no part: it
+    /// has the newest records without the older ones, so both logs would seem whole up to there.
+    pub(crate) fn note_reconciliation(&mut self, slot: SlotId) {
+        let is_unfinished = self.has_copy_marks() && self.lineage.unfinished.contains(slot);
+        if is_unfinished && !mutant!("an unfinished image is reconciled") {
+            self.lineage.with_holes.insert(slot);
+            self.lineage.due.insert(slot);
         }
     }
 
@@ -125,7 +128,8 @@ impl Server {
     pub(crate) fn is_outdated(&self, slot: SlotId, storage: &dyn Storage) -> bool {
         let Some(replica) = self.replica(slot) else { return false };
         matches!(replica.confirmation, Confirmation::Awaited { .. })
-            && replica.named_committed > self.whole_upto(slot, storage)
+            && (replica.named_committed > self.whole_upto(slot, storage)
+                || self.lineage.with_holes.contains(slot))
             && self.other_members(slot).next().is_some()
             && !self.is_unverified(slot)
             && !mutant!("an outdated member stays")

@@ -29,6 +29,9 @@ pub(crate) struct Lineage {
     /// Those of these slots whose copies cannot have been promoted: a learner stores its primary's
     /// commit point first (R20). If the ECS lists this server as a member, its folder is an old image.
     pub(super) unfinished: SlotSet,
+    /// The slots in which an unfinished copy has met another member, and must resign. The map will
+    /// mark it like a whole copy, so this lasts until the copy is confirmed.
+    pub(super) with_holes: SlotSet,
     /// The slots that may need a request to the ECS, or a step of a discard.
     pub(super) due: SlotSet,
     /// The last request about each slot: the epoch that it named, and its time.

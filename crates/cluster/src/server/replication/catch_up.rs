@@ -192,6 +192,9 @@ impl Server {
     /// adopts missing records at once (R18), so that only the names of the records are kept in
     /// memory.
     fn handle_report(&mut self, from: ServerId, slot: SlotId, state: State, cx: &mut Context<'_>) {
+        if self.map.slot(slot).is_member(from) {
+            self.note_reconciliation(slot);
+        }
         if self.is_outdated(slot, cx.storage) {
             // Adopting would not bring the deletes below the floor. This primary resigns (R100).
             if let Some(follower) = self.follower_mut(slot, from) {
@@ -222,9 +225,6 @@ impl Server {
             }
             self.send_slot(from, at, SlotMessage::Open { commit, is_learner, above }, cx);
             return;
-        }
-        if must_adopt {
-            self.note_adopted(slot, state.commit);
         }
         let Some(follower) = self.follower_mut(slot, from) else { return };
         if follower.owes == 0 {

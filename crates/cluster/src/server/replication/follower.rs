@@ -38,10 +38,12 @@ impl Server {
         let known = replica.epoch;
         let role = replica.as_follower();
         let is_current = epoch >= known && role.is_some_and(|role| role.primary == from);
+        let is_taken = old_messages::is_taken(&body, is_current, role.is_some());
+        if is_taken && matches!(body, SlotMessage::Open { is_learner: false, .. }) {
+            self.note_reconciliation(slot);
+        }
         // An outdated replica would be sent what it lacks, but not the deletes below the floor (R100).
-        if !old_messages::is_taken(&body, is_current, role.is_some())
-            || self.is_outdated(slot, cx.storage)
-        {
+        if !is_taken || self.is_outdated(slot, cx.storage) {
             return self.answer_primary(from, at, SlotMessage::Refused { known }, cx);
         }
         let has_room = match body {
