@@ -185,6 +185,12 @@ pub(super) fn give_way(slot: &Slot, asker: Life, successor: Life) -> Option<Slot
         });
         // These have the successor's history, and perhaps more of it. It has them checked anew.
         for mark in next.marks.copies.iter_mut().filter(|mark| mark.state != CopyState::Wrong) {
+            // One that was ahead of a later point has writes of the replaced history, and lacks the
+            // successor's. It stays, but takes over only on an operator's command.
+            let is_foreign = mark.state == CopyState::Ahead && mark.log_end > ahead.log_end;
+            if is_foreign && !mutant!("a copy that was ahead of the replaced history takes over") {
+                mark.learned_in = slot.epoch;
+            }
             mark.state = CopyState::Absent;
         }
     }

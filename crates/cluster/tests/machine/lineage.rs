@@ -230,9 +230,9 @@ fn an_unfinished_image_resigns_when_its_primary_asks_for_its_records_r100() {
         let link = host.greet(C);
         let open = SlotMessage::Open { commit: Epoch(1).lsn(1), is_learner: false, above: Lsn(0) };
         host.tell(link, 5, open);
-        host.wait(Duration::from_millis(20));
-        let has_reported = host.sent().iter().any(|it| matches!(it, SlotMessage::State(_)));
-        !has_reported && host.asked().contains(&Change::Resign { slot: slot(0), epoch: Epoch(5) })
+        wait_with_ecs(&mut host, 1);
+        host.asked().contains(&Change::Resign { slot: slot(0), epoch: Epoch(5) })
+            && !host.sent().iter().any(|it| matches!(it, SlotMessage::State(_)))
     });
 }
 
@@ -255,14 +255,14 @@ fn led(epoch: u32, replicas: &[ServerId], copies: Vec<Mark>) -> Slot {
 #[test]
 fn a_primary_gives_way_only_if_every_copy_that_is_ahead_has_all_its_writes_r101() {
     assert_holds_unless_planted("the latest point counts", || {
-        // The primary has the record 1.2, which `C` lacks.
+        // The primary has the records 1.1 and 1.2, which `C` lacks.
         let gives_way = |copies: Vec<Mark>| {
             let (mut host, _) = replica(held(1, B, &[ME], None));
             host.change(vec![], vec![(slot(0), led(3, &[], copies))]);
             wait_with_ecs(&mut host, 1);
             has_given_way(&host)
         };
-        gives_way(vec![ahead_of(B, 2)]) && !gives_way(vec![ahead_of(B, 2), ahead_of(C, 1)])
+        gives_way(vec![ahead_of(B, 2)]) && !gives_way(vec![ahead_of(B, 2), ahead_of(C, 0)])
     });
 }
 
@@ -274,12 +274,15 @@ fn a_primary_gives_way_only_after_its_replicas_have_stopped_reading_r101() {
         let report = SlotMessage::State(State { commit, is_last: true, ..State::default() });
         for (epoch, copies) in [(2, vec![]), (3, vec![ahead_of(C, 2)])] {
             host.change(vec![], vec![(slot(0), led(epoch, &[B], copies))]);
+            host.wait(Duration::from_millis(20));
+            host.connect_all();
             host.echo(host.out(B));
             host.tell(host.out(B), epoch, report.clone());
             host.wait(Duration::from_millis(20));
         }
+        let link = host.out(B);
         let has_waited = !has_given_way(&host) && host.sent().contains(&SlotMessage::StopReads);
-        host.tell(host.out(B), 3, SlotMessage::ReadsStopped);
+        host.tell(link, 3, SlotMessage::ReadsStopped);
         host.wait(Duration::from_millis(20));
         has_waited && has_given_way(&host)
     });

@@ -376,13 +376,12 @@ impl World {
             let id = self.servers[node].id;
             let is_wrong = |listed: &Slot| listed.marks.state_of(id) == Some(CopyState::Wrong);
             if is_wrong(new) && !is_wrong(old) {
-                // Newer records of the old history make its copies look good. A good copy that has
-                // joined it differs from the others.
-                let is_of_old_history = self.forks.by_slot.get(&slot).is_some_and(|fork| {
-                    let differs = old.marks.state_of(id) == Some(CopyState::Differs);
-                    fork.is_old && new.is_member(id) && !(differs && fork.keepers.contains(&node))
-                });
-                if !is_of_old_history && self.is_good(node, slot) {
+                // Newer records of the old history make its copies look good.
+                let fork = self.forks.by_slot.get(&slot);
+                let is_of_old_history = fork.is_some_and(|fork| fork.is_old) && new.is_member(id);
+                // A good copy may have joined the old history.
+                let is_keeper = fork.is_some_and(|fork| fork.keepers.contains(&node));
+                if is_keeper || !is_of_old_history && self.is_good(node, slot) {
                     self.forks.given_up.insert(slot);
                 }
                 if !self.servers[node].disk.is_empty(slot) {

@@ -297,7 +297,12 @@ impl World {
             let client = record.request.map_or(0, |request| request.client);
             let is_seen = host.disk.newest(slot, &record.key).is_some_and(|entry| entry.lsn == lsn)
                 || host.disk.request(slot, client).is_some_and(|entry| entry.lsn == lsn);
-            if !is_seen {
+            // A learner gets its primary's old tombstones before it gets the floor.
+            let primary = self.servers.iter().find(|it| Some(it.id) == members.primary_id());
+            let floor = primary.map(|it| it.disk.tombstone_floor(slot)).unwrap_or_default();
+            let is_copied_tombstone = members.learner_id() == Some(host.id)
+                && self.truth[at(slot)].is_uncovered_tombstone(record, floor, self.now / MS);
+            if !is_seen || is_copied_tombstone {
                 return;
             }
             let text = format!(

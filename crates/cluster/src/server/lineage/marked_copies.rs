@@ -190,10 +190,10 @@ impl Server {
         if self.lineage.unfinished.contains(slot) {
             return false;
         }
-        // A last record of which only the floor tells may have been left out of `log_end`.
-        replica.last_committed(storage).0 > log_end.0 + 1
-            || replica.last_stored(storage) > log_end
-            || replica.pending.last() > Some(log_end)
+        // An unproven last record was left out of `log_end`. A new write is of a later epoch.
+        let last_known = Lsn(log_end.0 + 1);
+        replica.last_committed(storage).max(replica.last_stored(storage)) > last_known
+            || replica.pending.last() > Some(last_known)
     }
 
     /// Notes the result of comparing a verified replica with its primary.

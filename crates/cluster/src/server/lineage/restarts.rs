@@ -78,9 +78,14 @@ impl Server {
 
     /// Notes that a reconciliation with another member begins. An unfinished copy takes no part: it
     /// has the newest records without the older ones, so both logs would seem whole up to there.
-    pub(crate) fn note_reconciliation(&mut self, slot: SlotId) {
-        let is_unfinished = self.has_copy_marks() && self.lineage.unfinished.contains(slot);
-        if is_unfinished && !mutant!("an unfinished image is reconciled") {
+    pub(crate) fn note_reconciliation(&mut self, slot: SlotId, storage: &dyn Storage) {
+        if !self.lineage.unfinished.contains(slot) {
+            return;
+        }
+        if storage.is_empty(slot) {
+            // An empty log has no holes. The first members of a new slot begin so.
+            self.lineage.unfinished.remove(slot);
+        } else if self.has_copy_marks() && !mutant!("an unfinished image is reconciled") {
             self.lineage.with_holes.insert(slot);
             self.lineage.due.insert(slot);
         }
@@ -202,6 +207,12 @@ impl Server {
         if self.is_outdated(slot, cx.storage) {
             return false;
         }
+        // The ECS may replace this history at any moment, and the start of a term can write.
+        let is_giving_way =
+            self.membership.is_resigning(slot) && self.must_give_way(slot, cx.storage);
+        if is_giving_way && !mutant!("a term begun while giving way") {
+            return false;
+        }
         // Pending records count also if the copy only may be unfinished: the server may just have
         // been promoted without hearing of it, and then nobody is ahead.
         let mut log_end = if self.lineage.unfinished.contains(slot) {
@@ -228,12 +239,10 @@ impl Server {
     ) -> bool {
         let Some(replica) = self.replica(slot) else { return false };
         let mut log_end = replica.last_record(cx.storage);
-        // A floor outlasts a cut of the records below it. So if nothing else is left of the last
-        // record, a copy that has it is ahead.
-        let is_unproven = source.is_unverified
-            && cx.storage.has_damaged_end()
-            && log_end > replica.last_stored(cx.storage);
-        if is_unproven && !mutant!("a floor proves a lost record") {
+        // After a cut the last record proves nothing about those before it: a floor outlasts them, and
+        // a member takes new records before it is compared. So a copy that has it too is ahead.
+        let is_unproven = source.is_unverified && cx.storage.has_damaged_end() && log_end > Lsn(0);
+        if is_unproven && !mutant!("the last record of cut copies proves their log") {
             log_end = Lsn(log_end.0 - 1);
         }
         self.has_asked_for_checks(slot, log_end, cx.now)

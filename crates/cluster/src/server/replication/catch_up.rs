@@ -193,7 +193,7 @@ impl Server {
     /// memory.
     fn handle_report(&mut self, from: ServerId, slot: SlotId, state: State, cx: &mut Context<'_>) {
         if self.map.slot(slot).is_member(from) {
-            self.note_reconciliation(slot);
+            self.note_reconciliation(slot, cx.storage);
         }
         if self.is_outdated(slot, cx.storage) {
             // Adopting would not bring the deletes below the floor. This primary resigns (R100).

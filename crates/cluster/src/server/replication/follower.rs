@@ -40,7 +40,7 @@ impl Server {
         let is_current = epoch >= known && role.is_some_and(|role| role.primary == from);
         let is_taken = old_messages::is_taken(&body, is_current, role.is_some());
         if is_taken && matches!(body, SlotMessage::Open { is_learner: false, .. }) {
-            self.note_reconciliation(slot);
+            self.note_reconciliation(slot, cx.storage);
         }
         // An outdated replica would be sent what it lacks, but not the deletes below the floor (R100).
         if !is_taken || self.is_outdated(slot, cx.storage) {
