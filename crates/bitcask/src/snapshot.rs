@@ -55,7 +55,7 @@ impl Snapshot {
         }
         let disk: Arc<dyn Disk> = Arc::new(disk);
         let mut state = self.state.clone();
-        state.slots.retain(|slot, _| slots.contains(slot));
+        state.retain_slots(|slot| slots.contains(slot));
         manifest::write_new(&disk, self.store_id, &state)?;
         let (store, recovery) = Store::open_on(Arc::clone(&disk), config)?;
         if let Some(Damage { path, offset, what, .. }) = recovery.damage.into_iter().next() {

@@ -83,7 +83,7 @@ impl Engine {
 
     fn current_sync_note(&self) -> SyncNote {
         let manifest = self.lock_manifest();
-        let progress = manifest.state.progress();
+        let progress = manifest.state.progress;
         let growing = manifest.state.growing.clone();
         drop(manifest);
         let end_of = |file: &DataFile| {

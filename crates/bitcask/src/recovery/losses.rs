@@ -36,7 +36,7 @@ impl Expected {
             return Ok(Self { note, manifest_damage: None });
         }
         let path = disk.path().join(manifest::NAME);
-        let progress = state.progress();
+        let progress = state.progress;
         let server_id = state.server.unwrap_or(store_id);
         let has_lost_server = state.server.is_none() && server_id != note.server_id;
         if has_lost_server || progress.slot_changes < note.progress.slot_changes {

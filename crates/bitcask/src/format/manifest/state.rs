@@ -25,6 +25,20 @@ impl SlotState {
         let (tombstone_floor, commit_point, request_floor) = (Lsn(0), None, Lsn(0));
         Self { generation, is_live, tombstone_floor, commit_point, request_floor }
     }
+
+    /// Returns what this slot adds to its manifest's progress.
+    fn progress(&self) -> Progress {
+        // Each generation goes through up to three stages.
+        let stage = if self.is_live { u64::from(self.commit_point.is_some()) } else { 2 };
+        let sum_with = |commit_point| {
+            let points = [commit_point, self.tombstone_floor, self.request_floor];
+            points.iter().map(|lsn| u128::from(lsn.0)).sum()
+        };
+        Progress {
+            slot_changes: 3 * u64::from(self.generation.life()) + stage,
+            point_sum: self.commit_point.map_or(0, sum_with),
+        }
+    }
 }
 
 /// What a folder's data files may hold. Each version includes those before it.
@@ -54,6 +68,14 @@ pub(crate) struct Progress {
     pub(crate) point_sum: u128,
 }
 
+impl Progress {
+    /// Counts a slot's `new` progress in place of its `old` one.
+    fn exchange(&mut self, old: Self, new: Self) {
+        self.slot_changes = self.slot_changes - old.slot_changes + new.slot_changes;
+        self.point_sum = self.point_sum - old.point_sum + new.point_sum;
+    }
+}
+
 /// What is alive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct State {
@@ -65,6 +87,8 @@ pub(crate) struct State {
     /// The id of the server that this store is; `None`: the store's own.
     pub(crate) server: Option<u128>,
     pub(crate) version: Version,
+    /// The sum over `slots`. It is kept, because even an idle store reads it every second.
+    pub(crate) progress: Progress,
 }
 
 impl State {
@@ -87,12 +111,8 @@ impl State {
                     self.add(*id);
                 }
             }
-            Edit::SlotCreated(generation) => {
-                self.slots.insert(generation.slot(), SlotState::new(*generation, true));
-            }
-            Edit::SlotDropped(generation) => {
-                self.slots.insert(generation.slot(), SlotState::new(*generation, false));
-            }
+            Edit::SlotCreated(generation) => self.put(SlotState::new(*generation, true)),
+            Edit::SlotDropped(generation) => self.put(SlotState::new(*generation, false)),
             Edit::TombstoneFloor(generation, lsn) => {
                 self.of(*generation, |slot| slot.tombstone_floor = slot.tombstone_floor.max(*lsn));
             }
@@ -115,25 +135,27 @@ impl State {
         }
     }
 
-    pub(crate) fn progress(&self) -> Progress {
-        let mut progress = Progress::default();
-        for slot in self.slots.values() {
-            // Each generation goes through up to three stages.
-            let stage = if slot.is_live { u64::from(slot.commit_point.is_some()) } else { 2 };
-            progress.slot_changes += 3 * u64::from(slot.generation.life()) + stage;
-            if let Some(commit_point) = slot.commit_point {
-                let points = [commit_point, slot.tombstone_floor, slot.request_floor];
-                progress.point_sum += points.iter().map(|lsn| u128::from(lsn.0)).sum::<u128>();
-            }
+    /// Forgets the slots that are not `is_kept`.
+    pub(crate) fn retain_slots(&mut self, is_kept: impl Fn(&SlotId) -> bool) {
+        self.progress = Progress::default();
+        let slots = std::mem::take(&mut self.slots);
+        for (_, slot) in slots.into_iter().filter(|(id, _)| is_kept(id)) {
+            self.put(slot);
         }
-        progress
+    }
+
+    fn put(&mut self, slot: SlotState) {
+        let old = self.slots.insert(slot.generation.slot(), slot);
+        self.progress.exchange(old.map(|old| old.progress()).unwrap_or_default(), slot.progress());
     }
 
     /// Changes the slot of a living generation; an edit that names another comes too late and changes nothing.
     fn of(&mut self, generation: Generation, change: impl FnOnce(&mut SlotState)) {
         let slot = self.slots.get_mut(&generation.slot());
         if let Some(slot) = slot.filter(|slot| slot.generation == generation && slot.is_live) {
+            let old = slot.progress();
             change(slot);
+            self.progress.exchange(old, slot.progress());
         }
     }
 
