@@ -237,6 +237,10 @@ pub trait Storage {
 
     /// Returns the last request of a client among published records, by lsn.
     fn request(&self, slot: SlotId, client: u64) -> Option<RequestEntry>;
-    /// Returns the last request of every client whose lsn is above `above`.
+    /// Returns the last request of every client whose lsn is above `above`, by lsn.
     fn requests(&self, slot: SlotId, above: Lsn) -> Vec<RequestEntry>;
+    /// Returns how many clients have a last request.
+    fn request_count(&self, slot: SlotId) -> usize {
+        self.requests(slot, Lsn(0)).len()
+    }
 }

@@ -1,7 +1,7 @@
 //! The newest published request of each client of a slot, so that a repeated request is done once (R24).
 //!
 //! ```text
-//! entries   sorted by client, 40 bytes each: client 8 | number 8 | lsn 8 | file 4 | offset 4 | outcome, kind
+//! entries   a hash table by client, 40 bytes each: client 8 | number 8 | lsn 8 | file 4 | offset 4 | outcome, kind
 //! floor     entries below this lsn are removed
 //! ```
 //!
@@ -12,7 +12,9 @@
 //! removes a carrier, it writes a record of the request alone, and the entry points to that.
 //!
 //! Records have no time. To forget old requests, a caller notes the newest lsn of the slot now and then, and makes it the *request floor* an hour
-//! later. Above [`REQUEST_COUNT_MAX`] entries, the one with the **lowest lsn** is removed. That is the same one on every copy of the slot.
+//! later. The table has no limit of its own, because a client whose entry is gone may have its write done twice.
+
+use std::hash::BuildHasher as _;
 
 use crate::format::file_id::FileId;
 use crate::format::record::REQUEST_RECORD_LEN;
@@ -20,10 +22,8 @@ use crate::format::record_info::Carrier;
 use crate::lsn::Lsn;
 use crate::rules::requests;
 use crate::write::Request;
-
-/// The most clients that a slot remembers, in 40 KiB of memory. If a client's entry was removed, a repeated write of it is done twice. So the
-/// limit is far above the number of clients that write to a slot at a time.
-pub(crate) const REQUEST_COUNT_MAX: usize = 1024;
+use foldhash::fast::RandomState;
+use hashbrown::HashTable;
 
 /// The newest request of a client, and where its carrier is.
 #[derive(Clone, Copy, Debug)]
@@ -67,14 +67,27 @@ pub(crate) struct RequestChange {
 /// One slot's newest requests.
 #[derive(Debug, Default)]
 pub(crate) struct RequestTable {
-    entries: Vec<LastRequest>,
+    entries: HashTable<LastRequest>,
+    /// Clients choose their ids, so the hash is seeded at random.
+    hasher: RandomState,
     floor: Lsn,
     request_only_count: usize,
 }
 
 impl RequestTable {
-    fn find(&self, client: u64) -> Result<usize, usize> {
-        self.entries.binary_search_by_key(&client, |entry| entry.client)
+    fn find(&self, client: u64) -> Option<&LastRequest> {
+        self.entries.find(self.hasher.hash_one(client), |entry| entry.client == client)
+    }
+
+    fn find_mut(&mut self, client: u64) -> Option<&mut LastRequest> {
+        self.entries.find_mut(self.hasher.hash_one(client), |entry| entry.client == client)
+    }
+
+    /// Returns the entries that are `is_wanted`, by client.
+    fn sorted(&self, is_wanted: impl Fn(&LastRequest) -> bool) -> Vec<&LastRequest> {
+        let mut entries: Vec<_> = self.entries.iter().filter(|entry| is_wanted(entry)).collect();
+        entries.sort_unstable_by_key(|entry| entry.client);
+        entries
     }
 
     /// Notes the request of a published record, which stands at `place`.
@@ -83,18 +96,12 @@ impl RequestTable {
             return RequestChange::default();
         }
         let new = LastRequest::new(request, lsn, carrier);
-        match self.find(request.client) {
-            Ok(at) => self.replace(at, new),
-            Err(at) => {
-                self.entries.insert(at, new);
-                self.request_only_count += usize::from(new.is_request_only);
-                self.evict_oldest(new.client)
-            }
-        }
-    }
-
-    fn replace(&mut self, at: usize, new: LastRequest) -> RequestChange {
-        let Some(entry) = self.entries.get_mut(at) else { return RequestChange::default() };
+        let Some(entry) = self.find_mut(new.client) else {
+            let hash_of = |entry: &LastRequest| self.hasher.hash_one(entry.client);
+            self.entries.insert_unique(hash_of(&new), new, hash_of);
+            self.request_only_count += usize::from(new.is_request_only);
+            return RequestChange { is_kept: true, freed_in: None };
+        };
         if !requests::replaces((new.lsn, new.number), (entry.lsn, entry.number)) {
             return RequestChange::default();
         }
@@ -104,35 +111,20 @@ impl RequestTable {
         RequestChange { is_kept: true, freed_in: old.freed_in() }
     }
 
-    /// Removes the entry with the lowest lsn when there is one too many; `client` is the one that came.
-    fn evict_oldest(&mut self, client: u64) -> RequestChange {
-        if self.entries.len() <= REQUEST_COUNT_MAX {
-            return RequestChange { is_kept: true, freed_in: None };
-        }
-        let oldest = (0..).zip(&self.entries).min_by_key(|(_, entry)| (entry.lsn, entry.client));
-        let Some((at, _)) = oldest else { unreachable!("the table is full") };
-        let gone = self.entries.remove(at);
-        self.request_only_count -= usize::from(gone.is_request_only);
-        match gone.client == client {
-            true => RequestChange { is_kept: false, freed_in: None },
-            false => RequestChange { is_kept: true, freed_in: gone.freed_in() },
-        }
-    }
-
     /// Returns the newest request of a client, and its lsn.
     pub(crate) fn get(&self, client: u64) -> Option<(Request, Lsn)> {
-        let entry = self.entries.get(self.find(client).ok()?)?;
+        let entry = self.find(client)?;
         Some((entry.request(), entry.lsn))
     }
 
     /// Returns all entries, by client.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Request, Lsn)> {
-        self.entries.iter().map(|entry| (entry.request(), entry.lsn))
+        self.sorted(|_| true).into_iter().map(|entry| (entry.request(), entry.lsn))
     }
 
     /// Returns the entries whose carriers are in a file, each with its lsn and its carrier's offset.
     pub(crate) fn carried_by(&self, file: FileId) -> impl Iterator<Item = (Request, Lsn, u64)> {
-        let entries = self.entries.iter().filter(move |entry| entry.file == file);
+        let entries = self.sorted(|entry| entry.file == file).into_iter();
         entries.map(|entry| (entry.request(), entry.lsn, entry.offset.into()))
     }
 
@@ -144,8 +136,7 @@ impl RequestTable {
         file: FileId,
         offset: u32,
     ) -> bool {
-        let entry = self.find(request.client).ok().and_then(|at| self.entries.get(at));
-        entry.is_some_and(|entry| {
+        self.find(request.client).is_some_and(|entry| {
             (entry.number, entry.lsn) == (request.number, lsn)
                 && (entry.file, entry.offset) == (file, offset)
         })
@@ -160,8 +151,7 @@ impl RequestTable {
         from: &[FileId],
         carrier: Carrier,
     ) -> Option<Carrier> {
-        let at = self.find(request.client).ok()?;
-        let entry = self.entries.get_mut(at).filter(|entry| {
+        let entry = self.find_mut(request.client).filter(|entry| {
             (entry.number, entry.lsn) == (request.number, lsn) && from.contains(&entry.file)
         })?;
         let LastRequest { file, offset, is_request_only, .. } = *entry;
@@ -174,7 +164,9 @@ impl RequestTable {
 
     /// Removes the entry of a client; returns the file in which a record of a request alone died with it.
     pub(crate) fn forget(&mut self, client: u64) -> Option<FileId> {
-        let gone = self.entries.remove(self.find(client).ok()?);
+        let hash = self.hasher.hash_one(client);
+        let (gone, _) =
+            self.entries.find_entry(hash, |entry| entry.client == client).ok()?.remove();
         self.request_only_count -= usize::from(gone.is_request_only);
         gone.freed_in()
     }
@@ -215,12 +207,12 @@ impl RequestTable {
     /// Gives back the memory of removed entries, if it is more than growing leaves spare.
     pub(crate) fn trim(&mut self) {
         if self.entries.capacity() > 4 * self.entries.len() {
-            self.entries.shrink_to_fit();
+            self.entries.shrink_to_fit(|entry| self.hasher.hash_one(entry.client));
         }
     }
 
     pub(crate) fn memory_len(&self) -> usize {
-        self.entries.capacity() * size_of::<LastRequest>()
+        self.entries.allocation_size()
     }
 }
 
@@ -255,22 +247,6 @@ mod tests {
         requests.note(&request(7, 3), Lsn(30), carrier(1, false));
         requests.note(&request(7, 3), Lsn(40), carrier(1, false));
         assert_eq!(requests.get(7), Some((request(7, 3), Lsn(40))), "proposed again");
-    }
-
-    #[test]
-    fn one_client_above_the_limit_costs_the_one_with_the_lowest_lsn_its_entry() {
-        let mut requests = RequestTable::default();
-        let count = REQUEST_COUNT_MAX as u64;
-        for client in 0..count {
-            requests.note(&request(client, 1), Lsn(1000 + client), carrier(1, client == 0));
-        }
-        assert_eq!(requests.count(), REQUEST_COUNT_MAX);
-        let late = requests.note(&request(9999, 1), Lsn(5), carrier(1, true));
-        assert_eq!(late, RequestChange { is_kept: false, freed_in: None });
-        let noted = requests.note(&request(9999, 1), Lsn(1 << 20), carrier(2, false));
-        assert_eq!(noted, RequestChange { is_kept: true, freed_in: Some(FileId(1)) });
-        assert_eq!((requests.count(), requests.get(0)), (REQUEST_COUNT_MAX, None));
-        assert_eq!(requests.record_len(), 0);
     }
 
     #[test]

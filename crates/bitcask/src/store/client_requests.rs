@@ -14,15 +14,21 @@ impl Store {
     }
 
     /// Returns the newest request of each of the slot's clients, by client, as another server's copy needs them
-    /// ([`Write::request`](crate::Write::request)): at most 1,024.
+    /// ([`Write::request`](crate::Write::request)).
     ///
-    /// An entry goes when the client has a newer one, when it is [forgotten](Self::forget_request), when the slot's
-    /// [request floor](Self::set_request_floors) has passed its lsn, and when there are too many: then the one with
-    /// the lowest lsn. To let entries go by time, note the slot's newest lsn now and then, and make it the floor when
-    /// the time has passed.
+    /// An entry goes when the client has a newer one, when it is [forgotten](Self::forget_request), and when the slot's
+    /// [request floor](Self::set_request_floors) has passed its lsn. To let entries go by time, note the slot's newest
+    /// lsn now and then, and make it the floor when the time has passed.
     #[must_use]
     pub fn requests(&self, slot: SlotId) -> Vec<(Request, Lsn)> {
         self.engine.keydir.lock(slot).requests.iter().collect()
+    }
+
+    /// Returns how many clients the slot remembers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn request_count(&self, slot: SlotId) -> usize {
+        self.engine.keydir.lock(slot).requests.count()
     }
 
     /// Returns the slot's [request floor](Self::set_request_floors).

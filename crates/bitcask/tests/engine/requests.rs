@@ -131,9 +131,8 @@ fn a_client_that_needs_its_request_no_more_is_forgotten_and_its_record_merged_aw
     assert_eq!(known(&store, 7), None);
 }
 
-/// The limit is the same after a restart: whose newest request has the lowest lsn is forgotten.
 #[test]
-fn a_slot_remembers_the_newest_requests_of_1024_clients() {
+fn no_client_s_request_is_pushed_out_by_those_of_others_r24() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
     for client in 0..1_100 {
@@ -142,7 +141,7 @@ fn a_slot_remembers_the_newest_requests_of_1024_clients() {
     let check = |store: &Store| {
         let clients: Vec<_> =
             store.requests(slot()).iter().map(|(request, _)| request.client).collect();
-        assert_eq!(clients, (76..1_100).collect::<Vec<_>>());
+        assert_eq!(clients, (0..1_100).collect::<Vec<_>>());
     };
     check(&store);
     merge_away(&store, 2_000);
@@ -150,5 +149,5 @@ fn a_slot_remembers_the_newest_requests_of_1024_clients() {
     let (store, _) = close_and_open(store, &world);
     check(&store);
     // The last one's record is still that of the key.
-    assert_eq!(store.stats().request_len, 1_023 * 45);
+    assert_eq!(store.stats().request_len, 1_099 * 45);
 }

@@ -130,6 +130,31 @@ fn many_changes_of_the_map_in_a_row_share_their_beacons() {
 }
 
 #[test]
+fn beyond_1024_clients_a_slot_forgets_only_those_that_are_silent_for_a_short_age_r24() {
+    // The short age is two seconds.
+    let mut host = primary(Config { request_age: Duration::from_secs(60), ..Config::default() });
+    let link = host.out(B);
+    let peer = host.greet(B);
+    let keep_alive = |host: &mut Host, time_ms| {
+        for _ in 0..time_ms / 100 {
+            host.beacon(peer);
+            host.wait(Duration::from_millis(100));
+            host.ack(link);
+        }
+    };
+    keep_alive(&mut host, 1900);
+    for client in 1..=1500 {
+        assert_eq!(host.ask("a", put_as(client, 1)), None);
+        host.ack(link);
+    }
+    keep_alive(&mut host, 1900);
+    assert_eq!(host.storage.request_count(slot(0)), 1500);
+    keep_alive(&mut host, 10_000);
+    let clients = host.storage.requests(slot(0), Lsn(0)).into_iter().map(|it| it.request.client);
+    assert!(clients.eq(477..=1500));
+}
+
+#[test]
 fn requests_of_silent_clients_are_forgotten_after_an_age_here_and_at_the_backups_r24() {
     let age = Duration::from_secs(60);
     let mut host = primary(Config { request_age: age, ..Config::default() });

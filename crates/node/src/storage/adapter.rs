@@ -870,6 +870,10 @@ impl Storage for NodeStorage {
         found.sort_unstable_by_key(|entry| entry.lsn);
         found
     }
+
+    fn request_count(&self, slot: SlotId) -> usize {
+        self.store.request_count(engine_slot(slot))
+    }
 }
 
 /// Logs a failed read. Damage is logged once with its key, by the scrub's thread, and not for each

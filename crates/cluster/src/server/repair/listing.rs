@@ -139,10 +139,15 @@ impl Server {
     }
 }
 
+/// A listing has the newest so many requests, so that it fits into one message.
+const LISTED_REQUEST_COUNT_MAX: usize = 100_000;
+
 /// Returns the records that concern no single key: the clients' last requests (R24), and the
 /// clearings (R50). Without a clearing, each key that it has ended would need a tombstone.
 fn whole_slot_records(storage: &dyn Storage, slot: SlotId) -> Vec<Record> {
-    let requests = storage.requests(slot, Lsn(0)).into_iter();
+    let requests = storage.requests(slot, Lsn(0));
+    let old_count = requests.len().saturating_sub(LISTED_REQUEST_COUNT_MAX);
+    let requests = requests.into_iter().skip(old_count);
     let requests = requests.map(|it| Proposal::request_only(it.request).into_record(it.lsn));
     let clearings = (0..names::DATABASE_COUNT).map(clearing_of).filter_map(|key| {
         storage.newest(slot, key).map(|entry| Record::tombstone(entry.lsn, key.into()))

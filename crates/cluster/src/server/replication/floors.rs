@@ -11,6 +11,9 @@
 //! ───────────┬───────────────────────────────┬──────────────────▶ time
 //! ```
 //!
+//! A slot keeps only its newest [`LASTING_REQUEST_COUNT`] requests that long. The others have a short
+//! age, which still outlasts every retry.
+//!
 //! Tombstones are kept for servers that come back. If the copy of such a server is older than the
 //! floor, it gets a whole new one (see `catch_up`). A longer age avoids some of these copies. For
 //! the same reason the tombstone floor does not rise while a copy of the slot is missing, for
@@ -36,6 +39,13 @@ const WAITS_MAX: u32 = 10;
 
 /// An age is divided by this while a server is full.
 const FULL_SPEEDUP: u32 = 12;
+
+/// So many clients of a slot are remembered for a whole age, in 80 KiB.
+const LASTING_REQUEST_COUNT: usize = 1024;
+
+/// The age of further requests is divided by this. That is two minutes by default, or four times as
+/// long as a router repeats a request.
+const CROWDED_SPEEDUP: u32 = 30;
 
 /// The client that a filler names. Real clients draw their ids at random.
 const FILLER_CLIENT: u64 = u64::from_le_bytes(*b"a filler");
@@ -126,32 +136,60 @@ impl Server {
         }
     }
 
-    /// Raises the request floors to the commit points of an age ago.
+    /// Raises the request floors to the commit points of an age ago, or of a short age ago in slots
+    /// with many clients.
     fn age_requests(&mut self, cx: &mut Context<'_>) {
-        if cx.now.since(self.replication.request_floors_at) < self.config.request_age {
+        let age = self.config.request_age;
+        let has_age_passed = cx.now.since(self.replication.request_floors_at) >= age;
+        let has_short_age_passed =
+            cx.now.since(self.replication.crowded_floors_at) >= age / CROWDED_SPEEDUP;
+        if !has_age_passed && !has_short_age_passed {
             return;
         }
-        self.replication.request_floors_at = cx.now;
+        if has_age_passed {
+            self.replication.request_floors_at = cx.now;
+        }
+        if has_short_age_passed {
+            self.replication.crowded_floors_at = cx.now;
+        }
         let mut risen = Vec::new();
         for replica in &mut self.replicas {
             let slot = replica.slot;
-            let commit = replica.commit;
+            let next_floor = Lsn(replica.commit.0 + 1);
+            let old_floor = replica.request_floor;
             let Some(primary) = replica.primary_mut() else { continue };
             if primary.phase == Phase::Reconciling {
                 continue;
             }
-            let floor = std::mem::replace(&mut primary.next_request_floor, Lsn(commit.0 + 1));
-            if floor > Lsn(0) {
+            // Each age ends by itself, and the higher floor counts.
+            let mut floor = Lsn(0);
+            if has_age_passed {
+                floor = std::mem::replace(&mut primary.next_request_floor, next_floor);
+            }
+            if has_short_age_passed {
+                let aged = std::mem::replace(&mut primary.next_crowded_floor, next_floor);
+                floor = floor.max(aged.min(first_lasting_request(slot, cx.storage)));
+            }
+            if floor > old_floor {
                 risen.push((slot, floor));
                 primary.resend_commit_points();
                 self.replication.unsent_commits.insert(slot);
-                replica.request_floor = replica.request_floor.max(floor);
+                replica.request_floor = floor;
             }
         }
         if !risen.is_empty() {
             cx.storage.raise_request_floors(&risen);
         }
     }
+}
+
+/// Returns the lsn from which on a slot's requests are kept for a whole age. It is zero if all are.
+fn first_lasting_request(slot: SlotId, storage: &dyn Storage) -> Lsn {
+    if storage.request_count(slot) <= LASTING_REQUEST_COUNT {
+        return Lsn(0);
+    }
+    let requests = storage.requests(slot, Lsn(0));
+    requests.iter().rev().nth(LASTING_REQUEST_COUNT - 1).map_or(Lsn(0), |entry| entry.lsn)
 }
 
 impl Replica {

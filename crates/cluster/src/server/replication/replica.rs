@@ -134,6 +134,8 @@ pub(crate) struct Primary {
     pub(super) floor_waits: u32,
     /// The next value of the request floor, after another age (R24).
     pub(super) next_request_floor: Lsn,
+    /// The same after a short age, if the slot has many clients by then.
+    pub(super) next_crowded_floor: Lsn,
 }
 
 /// What a primary is doing.

@@ -17,4 +17,6 @@ pub(crate) struct Replication {
     pub(super) is_memory_short: bool,
     /// When request floors were raised last.
     pub(super) request_floors_at: Time,
+    /// The same for slots with many clients.
+    pub(super) crowded_floors_at: Time,
 }
