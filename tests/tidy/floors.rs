@@ -6,9 +6,10 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 27] = [
+const FLOORS: [(&str, i8); 28] = [
     ("mutant", -1),
     ("budget", 0),
+    ("spare", 0),
     ("tls", 0),
     ("hashring", 0),
     ("resp", 0),

@@ -75,6 +75,8 @@ pub struct Allowance {
     pub keys_len_max: u64,
     /// The cache of records.
     pub cache_len_max: u64,
+    /// What all clients may hold together.
+    pub spare_len: u64,
     /// What one request may read, change and reply together.
     pub request_len_max: u64,
     /// By how much the process may grow for new connections.
@@ -144,6 +146,7 @@ impl MemoryLimit {
         if mutant!("the cache keeps its memory") {
             cache_len_max = self.cache_len_max;
         }
+        let spare_len = spare_len.max(REQUEST_PART * REQUEST_LEN_MIN);
         let pressure = self.pressure(reading, keys_len_max);
         self.is_full = pressure != MemoryPressure::None;
         let tight_len = percent(self.len_max, TIGHT_PERCENT);
@@ -151,7 +154,8 @@ impl MemoryLimit {
             pressure,
             keys_len_max,
             cache_len_max,
-            request_len_max: (spare_len / REQUEST_PART).max(REQUEST_LEN_MIN),
+            spare_len,
+            request_len_max: spare_len / REQUEST_PART,
             connections_len_max: percent(self.len_max, CONNECTIONS_PERCENT)
                 .saturating_sub(process_len),
             allowances_len_max,

@@ -1,6 +1,6 @@
 //! The limit and the policy of the cluster, and those of single databases. They are stored as JSON.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use names::DATABASE_COUNT;
@@ -13,10 +13,13 @@ use crate::policy::Policy;
 pub const LEASE: Duration = Duration::from_secs(1);
 
 /// A set of databases.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Databases(pub u32);
 
 impl Databases {
+    /// All that clients can select.
+    pub const ALL: Self = Self((1 << DATABASE_COUNT) - 1);
+
     /// Returns whether a database is in the set.
     #[must_use]
     #[inline]
@@ -52,7 +55,7 @@ pub struct Pool {
     pub rule: Rule,
 }
 
-/// All that decides about eviction in a cluster.
+/// The settings of a cluster's databases: all that decides about eviction, and their channels.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Settings {
@@ -67,6 +70,9 @@ pub struct Settings {
     /// Whether a change has protected keys, and nobody has waited out the [`LEASE`] since.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_lease_open: bool,
+    /// The databases whose clients' messages reach only each other (R104).
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub own_channels: BTreeSet<u8>,
 }
 
 impl Settings {
@@ -128,6 +134,12 @@ impl Settings {
     #[must_use]
     pub fn counted_databases(&self) -> Databases {
         Databases::of(|database| self.rule_of(database).policy.counts_uses())
+    }
+
+    /// Returns the databases that have their own channels.
+    #[must_use]
+    pub fn with_own_channels(&self) -> Databases {
+        Databases::of(|database| self.own_channels.contains(&database))
     }
 
     /// Returns whether these settings keep any key that `earlier` ones may evict at `now_ms`.

@@ -82,8 +82,6 @@ enum End {
 pub(crate) struct Loop<'a> {
     connection: &'a Connection,
     input: Input,
-    /// The memory of `input` beyond its initial size.
-    claim: InputClaim,
     replies: Replies,
     /// The kernel's present receive time-out.
     receive_timeout: Option<Duration>,
@@ -102,11 +100,12 @@ impl<'a> Loop<'a> {
         let outbox = Outbox::new(Arc::clone(socket), Arc::clone(counters), reply_budget, config);
         let ahead = ReadAhead::new(connection.input_budget.clone());
         let sender = Sender::new(Arc::clone(socket), Arc::clone(counters), config.queue_len_max);
+        let claim = InputClaim::new(connection.input_budget.clone());
+        let ending = Arc::clone(&connection.ending);
         Self {
             connection,
             input: Input::new(config.line_len_max),
-            claim: InputClaim::new(connection.input_budget.clone()),
-            replies: Replies::new(outbox, sender, ahead, Arc::clone(&connection.ending), config),
+            replies: Replies::new(outbox, sender, ahead, claim, ending, config),
             receive_timeout: None,
             request_due_at: None,
             last_read_count: 0,
@@ -145,8 +144,8 @@ impl<'a> Loop<'a> {
         let end = self.answer(&mut session).unwrap_or_else(|| self.run(&mut session));
         // Free the input buffer: the rest is not read, and the peer may take long to close.
         self.input = Input::new(0);
-        self.claim.shrink_to(0);
-        self.claim.end_turn();
+        self.replies.input_claim.shrink_to(0);
+        self.replies.input_claim.end_turn();
         self.replies.ahead.clear();
         self.replies.ahead.has_large_input = false;
         match end {
@@ -235,16 +234,18 @@ impl Loop<'_> {
             return Some(End::Refuse(self.replies.line_too_long()));
         }
         if self.replies.is_exempt {
-            self.claim.exempt();
+            self.replies.input_claim.exempt();
         } else if len > 0 && self.input.is_large() {
-            if self.claim.end_turn() {
+            if self.replies.input_claim.end_turn() {
                 self.input.shrink();
             }
             // The answered requests no longer need their memory for parsing.
-            self.claim.shrink_to(self.input.extra_len());
+            self.replies.input_claim.shrink_to(self.input.extra_len());
         }
         let extra_len = self.replies.wanted_read_len.saturating_sub(START_LEN);
-        if extra_len > self.input.extra_len() && self.claim.grow_if_plentiful(extra_len) {
+        if extra_len > self.input.extra_len()
+            && self.replies.input_claim.grow_if_plentiful(extra_len)
+        {
             self.input.widen(extra_len);
         }
         self.is_large = self.input.is_large() || self.replies.is_large() || session.is_large();
@@ -286,7 +287,7 @@ impl Loop<'_> {
         let parsed_len = if self.input.is_large() { self.replies.parsed_len } else { 0 };
         let wanted_len = self.input.wanted_len().max(self.input.extra_len()) + parsed_len;
         if wanted_len > self.input.extra_len() {
-            match self.claim.grow_to(wanted_len, self.request_due_at) {
+            match self.replies.input_claim.grow_to(wanted_len, self.request_due_at) {
                 Grant::Granted => {}
                 Grant::Late => return Ok(Read::Starved),
                 Grant::Over => return Ok(Read::End),
@@ -323,7 +324,7 @@ impl Loop<'_> {
     /// Frees unused input memory.
     fn give_back(&mut self) {
         self.input.shrink();
-        self.claim.shrink_to(self.input.extra_len());
+        self.replies.input_claim.shrink_to(self.input.extra_len());
     }
 
     /// Sends all outstanding replies, then closes in a way that lets the peer read them.

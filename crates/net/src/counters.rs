@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
+use spare::{Pool, SPARE};
+
 /// Counts since the start, shared by all threads. Most change only a few times in a connection's life.
 #[derive(Debug, Default)]
 pub struct Counters {
@@ -17,8 +19,6 @@ pub struct Counters {
     pub(crate) unsent_reply_len: AtomicU64,
     /// How many connections have a part in `unsent_reply_len`.
     pub(crate) unsent_count: AtomicU64,
-    /// The quotas of all connections. It changes with each read of a socket.
-    pub(crate) quota_len: AtomicUsize,
     pub(crate) claimed_reply_len: AtomicU64,
     pub(crate) reply_waiting: AtomicU64,
     pub(crate) accept_turns: AtomicU64,
@@ -111,6 +111,12 @@ impl Counters {
         let open_count = usize::try_from(self.open.load(Relaxed)).unwrap_or(usize::MAX);
         self.buffer_cap.0.store(buffer_len, Relaxed);
         self.connection_cap.0.store(open_count.saturating_add(new_count), Relaxed);
+    }
+
+    /// Returns the limit of a kind of buffer: its `setting`, or less while memory is short.
+    #[inline]
+    pub(crate) fn buffer_len_max(&self, pool: Pool, setting: usize) -> usize {
+        self.buffer_cap.apply(setting).min(SPARE.left_for(pool))
     }
 
     /// Returns all counts. They are read one after the other, so they may differ by a moment.

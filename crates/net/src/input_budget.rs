@@ -30,6 +30,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use spare::{Pool, SPARE};
+
 use crate::counters::Counters;
 
 /// The limit, and the connections that hold or wait for memory.
@@ -103,7 +105,7 @@ impl InputBudget {
 
     /// Returns the limit. It is lower while the process is short of memory.
     pub(crate) fn len_max(&self) -> usize {
-        self.counters.buffer_cap.apply(self.len_max)
+        self.counters.buffer_len_max(Pool::Input, self.len_max)
     }
 
     /// Ends all waiting, because the listener stops.
@@ -115,12 +117,14 @@ impl InputBudget {
     /// Counts `len` more bytes as held.
     fn take(&self, state: &mut State, len: usize) {
         state.held_len += len;
+        SPARE.add(Pool::Input, len);
         self.counters.input_held.store(state.held_len as u64, Relaxed);
     }
 
     /// Counts `len` bytes as freed, and wakes the waiting threads. Also called when a turn ends.
     fn give(&self, state: &mut State, len: usize) {
         state.held_len -= len;
+        SPARE.remove(Pool::Input, len);
         self.counters.input_held.store(state.held_len as u64, Relaxed);
         if state.waiting_count > 0 {
             self.less.notify_all();
@@ -241,12 +245,15 @@ impl AheadClaim {
 
     /// Raises the claim by `more` bytes, without waiting.
     pub(crate) fn grow_by(&mut self, more: usize, is_stuck: bool) -> AheadGrant {
-        let half = self.input_budget.as_ref().map_or(0, |all| all.len_max() / 2);
-        let Some(input_budget) = self.input_budget.as_ref().filter(|_| self.len + more <= half)
+        // A client at its own limit may be disconnected, so other pools do not lower that.
+        let own_limit_of = |all: &InputBudget| all.counters.buffer_cap.apply(all.len_max) / 2;
+        let limit = self.input_budget.as_deref().map_or(0, own_limit_of);
+        let Some(input_budget) = self.input_budget.as_ref().filter(|_| self.len + more <= limit)
         else {
             self.stop_asking();
-            return AheadGrant::AtLimit { limit: half };
+            return AheadGrant::AtLimit { limit };
         };
+        let half = input_budget.len_max() / 2;
         let mut state = input_budget.lock();
         let wanted_len = state.held_len.saturating_add(more);
         if wanted_len > half && is_stuck && !state.is_second_half_taken {

@@ -5,6 +5,8 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use spare::{Pool, SPARE};
+
 /// The waiting messages of a listener's connections.
 #[derive(Debug, Default)]
 pub(crate) struct PushBacklog(Mutex<Messages>);
@@ -40,6 +42,7 @@ impl PushBacklog {
         let holder_count = messages.holder_counts.entry(message.as_ptr().addr()).or_default();
         if *holder_count == 0 {
             messages.len += message.len();
+            SPARE.add(Pool::Pushes, message.len());
         }
         *holder_count += 1;
         Push { message, backlog: Some(Arc::clone(self)) }
@@ -63,6 +66,7 @@ impl Drop for Push {
         if *entry.get() == 0 {
             entry.remove();
             messages.len -= self.message.len();
+            SPARE.remove(Pool::Pushes, self.message.len());
         }
     }
 }

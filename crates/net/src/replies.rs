@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::ending::Ending;
 use crate::input::START_LEN;
+use crate::input_budget::InputClaim;
 use crate::outbox::{Outbox, Pusher, Ticket};
 use crate::read_ahead::ReadAhead;
 use crate::refusal::Refusal;
@@ -33,6 +34,8 @@ pub struct Replies {
     sender: Sender,
     /// Requests that arrived while replies waited.
     pub(crate) ahead: ReadAhead,
+    /// The memory of the connection's input buffer beyond its initial size.
+    pub(crate) input_claim: InputClaim,
     ending: Arc<Ending>,
     /// Whether [`mark_client`](Self::mark_client) was called.
     is_client: bool,
@@ -69,6 +72,7 @@ impl Replies {
         outbox: Arc<Outbox>,
         sender: Sender,
         ahead: ReadAhead,
+        input_claim: InputClaim,
         ending: Arc<Ending>,
         config: &Config,
     ) -> Self {
@@ -77,6 +81,7 @@ impl Replies {
             outbox,
             sender,
             ahead,
+            input_claim,
             ending,
             is_client: false,
             is_sent_to: false,
@@ -158,6 +163,12 @@ impl Replies {
     /// they count as input, and it is read on when they are free.
     pub fn claim_for_parsing(&mut self, len: usize) {
         self.parsed_len = len;
+    }
+
+    /// Lets the next large request of another connection be read, because this one begins a wait
+    /// that may never end.
+    pub fn end_input_turn(&mut self) {
+        self.input_claim.end_turn();
     }
 
     /// Says that the peer is a client and no server. A client's requests are read while its replies

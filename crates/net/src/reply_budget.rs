@@ -27,6 +27,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::event::PollFlags;
+use spare::{Pool, SPARE};
 use tls::Socket;
 
 use crate::counters::Counters;
@@ -101,9 +102,14 @@ impl ReplyBudget {
         Arc::new(Self { len_max, counters, claims: Mutex::default(), pushes: Arc::default() })
     }
 
-    /// Returns the limit. It is lower while the process is short of memory.
+    /// Returns the limit of all claims. It is lower while the process is short of memory.
     fn len_max(&self) -> usize {
-        self.counters.buffer_cap.apply(self.len_max)
+        self.counters.buffer_len_max(Pool::Runs, self.len_max)
+    }
+
+    /// Returns the same for unsent replies.
+    fn unsent_len_max(&self) -> usize {
+        self.counters.buffer_len_max(Pool::Replies, self.len_max)
     }
 
     pub(crate) fn account(self: &Arc<Self>, socket: Arc<Socket>) -> ReplyAccount {
@@ -143,7 +149,13 @@ impl ReplyClaims {
     }
 
     fn release(&mut self, number: u64) {
-        self.granted_len -= self.granted.remove(&number).map_or(0, |granted| granted.len);
+        let len = self.granted.remove(&number).map_or(0, |granted| granted.len);
+        self.set_granted_len(self.granted_len - len);
+    }
+
+    fn set_granted_len(&mut self, len: usize) {
+        SPARE.replace(Pool::Runs, self.granted_len, len);
+        self.granted_len = len;
     }
 
     /// Removes the claims of readers that take too long, and returns their sockets to be closed.
@@ -176,7 +188,7 @@ impl ReplyClaim {
         }
         own.len = len;
         own.since = Instant::now();
-        claims.granted_len = others_len + len;
+        claims.set_granted_len(others_len + len);
         self.reply_budget.update_counters(claims);
         true
     }
@@ -241,15 +253,17 @@ impl ReplyAccount {
         let number = claims.number();
         let granted = GrantedClaim { len, since: Instant::now(), socket: Arc::clone(&self.socket) };
         claims.granted.insert(number, granted);
-        claims.granted_len += len;
+        claims.set_granted_len(claims.granted_len + len);
         self.reply_budget.update_counters(claims);
         ReplyClaim { reply_budget: Arc::clone(&self.reply_budget), number }
     }
 
     /// Notes that this connection's unsent bytes changed from `before` to `after`.
     pub(crate) fn note(&self, before: usize, after: usize) {
-        let counted = |len: usize| if len > ORDINARY_LEN { len as u64 } else { 0 };
-        let (before, after) = (counted(before), counted(after));
+        let counted = |len: usize| if len > ORDINARY_LEN { len } else { 0 };
+        SPARE.replace(Pool::Replies, counted(before), counted(after));
+        let before = counted(before) as u64;
+        let after = counted(after) as u64;
         let unsent_count = &self.reply_budget.counters.unsent_count;
         match (before, after) {
             (0, 1..) => unsent_count.fetch_add(1, Relaxed),
@@ -267,7 +281,7 @@ impl ReplyAccount {
     /// connections together have too many.
     pub(crate) fn ready_len_max(&self, len_max: usize) -> usize {
         let is_over_limit = self.reply_budget.counters.unsent_reply_len.load(Relaxed)
-            > self.reply_budget.len_max() as u64;
+            > self.reply_budget.unsent_len_max() as u64;
         if is_over_limit { len_max.min(ORDINARY_LEN) } else { len_max }
     }
 
@@ -281,7 +295,7 @@ impl ReplyAccount {
         let holder_count = counters.unsent_count.load(Relaxed).max(1);
         let average_len = counters.unsent_reply_len.load(Relaxed) / holder_count;
         let is_far_behind = len > ORDINARY_LEN && len as u64 >= average_len / 2;
-        if is_far_behind && pushes.byte_len() > counters.buffer_cap.apply(usize::MAX) {
+        if is_far_behind && pushes.byte_len() > counters.buffer_len_max(Pool::Pushes, usize::MAX) {
             return None;
         }
         Some(pushes.count(message))
@@ -290,7 +304,7 @@ impl ReplyAccount {
     /// Returns whether this connection's `len` unsent bytes hold up other connections.
     pub(crate) fn holds_up_others(&self, len: usize) -> bool {
         let all_len = self.reply_budget.counters.unsent_reply_len.load(Relaxed);
-        len > ORDINARY_LEN && all_len > self.reply_budget.len_max().max(len) as u64
+        len > ORDINARY_LEN && all_len > self.reply_budget.unsent_len_max().max(len) as u64
     }
 }
 

@@ -8,6 +8,8 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use spare::{Pool, SPARE};
+
 use crate::counters::Counters;
 
 /// Bytes of replies that a connection may always have.
@@ -38,16 +40,12 @@ impl ReplyQuota {
     #[inline]
     pub(crate) fn take(&mut self) -> usize {
         if self.taken_len == 0 {
-            let unsent_len = self.counters.unsent_reply_len.load(Relaxed);
-            let len_max = (self.counters.buffer_cap.apply(self.len_max))
-                .saturating_sub(usize::try_from(unsent_len).unwrap_or(usize::MAX));
-            let part_of = |all_len| QUOTA_LEN_MAX.min(len_max.saturating_sub(all_len) / FREE_PART);
-            let grown = |all_len| match part_of(all_len) {
-                0..=SMALL_REPLY_LEN => None,
-                len => Some(all_len + len),
-            };
-            let before = self.counters.quota_len.fetch_update(Relaxed, Relaxed, grown);
-            self.taken_len = before.map_or(0, part_of);
+            let len_max = self.counters.buffer_len_max(Pool::Replies, self.len_max);
+            let free_len = len_max.saturating_sub(SPARE.held_len(Pool::Replies));
+            if free_len / FREE_PART > SMALL_REPLY_LEN {
+                self.taken_len = QUOTA_LEN_MAX.min(free_len / FREE_PART);
+                SPARE.add(Pool::Replies, self.taken_len);
+            }
         }
         self.taken_len.max(SMALL_REPLY_LEN)
     }
@@ -55,7 +53,7 @@ impl ReplyQuota {
     #[inline]
     pub(crate) fn give_back(&mut self) {
         if self.taken_len > 0 {
-            self.counters.quota_len.fetch_sub(std::mem::take(&mut self.taken_len), Relaxed);
+            SPARE.remove(Pool::Replies, std::mem::take(&mut self.taken_len));
         }
     }
 
@@ -79,13 +77,14 @@ mod tests {
     #[test]
     fn quotas_shrink_so_that_their_sum_keeps_within_the_limit_r78() {
         let counters = Arc::<Counters>::default();
-        let len_max = 16 << 20;
+        // Other tests of this process take quotas from the same pool.
+        let len_max = 256 << 20;
         let new = || ReplyQuota::new(Arc::clone(&counters), len_max);
         let mut quotas: Vec<_> = std::iter::repeat_with(new).take(1000).collect();
         let lens: Vec<_> = quotas.iter_mut().map(ReplyQuota::take).collect();
         assert_eq!((lens[0], lens[999]), (QUOTA_LEN_MAX, SMALL_REPLY_LEN));
         assert!(lens.iter().filter(|len| **len > SMALL_REPLY_LEN).sum::<usize>() <= len_max);
         drop(quotas);
-        assert_eq!(counters.quota_len.load(Relaxed), 0);
+        assert_eq!(new().take(), QUOTA_LEN_MAX);
     }
 }

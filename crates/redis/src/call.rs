@@ -139,6 +139,9 @@ pub struct CallContext {
     /// Most bytes of the changes in one slot that are not staged. Only a cluster has a limit.
     #[doc(hidden)]
     pub slot_len_max: usize,
+    /// The bits of the databases that have their own channels (R104).
+    #[doc(hidden)]
+    pub own_channels: u16,
     /// The number of its connection.
     pub(crate) client_id: i64,
     /// Whether that connection's cache needs to hear nothing of its own writes (R95).
@@ -188,6 +191,7 @@ impl CallContext {
             plain_len_max: PLAIN_LEN_MAX,
             cut_count_min: CUT_COUNT_MIN,
             slot_len_max: usize::MAX,
+            own_channels: 0,
 
             // The connection fills in its own facts.
             client_id: 0,

@@ -6,10 +6,14 @@
 //! | queued commands, watched keys, subscriptions, blocked commands and names of connections | one budget for all connections |
 //! | a flush, and reading or changing the functions | a [`MemoryTurn`] |
 //!
+//! All of them also get no more than the rest of the server has left ([`SPARE`]).
+//!
 //! Nothing waits for the first two, because a client may hold it for ever. What does not fit gets `OOM`.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use spare::{Pool, RUN_LEN_MIN, SPARE};
 
 use crate::call::{Failure, Outcome};
 
@@ -31,15 +35,28 @@ pub fn limit_requests(len: usize) {
     REQUEST_LEN_MAX.store(len, Relaxed);
 }
 
-/// Returns the memory that one request may count.
+/// Returns the memory that one request may count if other clients hold none.
+#[must_use]
+pub fn lone_request_len_max() -> usize {
+    REQUEST_LEN_MAX.load(Relaxed)
+}
+
+/// Returns the memory that one request may count now.
 #[must_use]
 pub fn request_len_max() -> usize {
-    REQUEST_LEN_MAX.load(Relaxed)
+    lone_request_len_max().min(SPARE.left_for(Pool::Runs))
+}
+
+/// Returns whether a request may count `len` bytes now.
+#[inline]
+#[must_use]
+pub fn fits_request(len: usize) -> bool {
+    len <= lone_request_len_max() && (len <= RUN_LEN_MIN || len <= request_len_max())
 }
 
 /// Checks that a request may count `len` bytes.
 pub(crate) fn check_request(len: usize) -> Outcome<()> {
-    if len > request_len_max() { Err(NO_MEMORY.into()) } else { Ok(()) }
+    if fits_request(len) { Ok(()) } else { Err(NO_MEMORY.into()) }
 }
 
 /// Lets one connection at a time do work of megabytes that gains nothing from running in parallel.
@@ -101,11 +118,13 @@ impl Claim {
     pub(crate) fn grow(&mut self, more_len: usize, budget: &Arc<ClientBudget>) -> Outcome<()> {
         let added_len = counted_len(self.len + more_len) - counted_len(self.len);
         if added_len > 0 {
-            let len_max = budget.len_max.min(request_len_max());
+            let len_max =
+                budget.len_max.min(lone_request_len_max()).min(SPARE.left_for(Pool::Sessions));
             let grown = |held_len: usize| Some(held_len + added_len).filter(|sum| *sum <= len_max);
             if budget.held_len.fetch_update(Relaxed, Relaxed, grown).is_err() {
                 return Err(Failure::from(NO_CLIENT_MEMORY));
             }
+            SPARE.add(Pool::Sessions, added_len);
             self.budget.get_or_insert_with(|| Arc::clone(budget));
         }
         self.len += more_len;
@@ -117,6 +136,7 @@ impl Claim {
         let freed_len = counted_len(self.len) - counted_len(self.len - less_len);
         if let Some(budget) = &self.budget {
             budget.held_len.fetch_sub(freed_len, Relaxed);
+            SPARE.remove(Pool::Sessions, freed_len);
         }
         self.len -= less_len;
     }

@@ -1,6 +1,7 @@
 //! What all clients together make a server hold fits into its limit (R78).
 
 mod every_command;
+mod mixed;
 
 use std::thread;
 
@@ -216,4 +217,15 @@ fn requests_of_very_many_arguments_wait_for_each_other_or_are_refused_r78() {
     clients[0].send_bytes(b"*900000\r\n");
     assert!(clients[0].reply().starts_with(b"-OOM this request needs more memory"));
     assert_unharmed(&server);
+}
+
+#[test]
+fn a_long_command_that_blocks_holds_up_no_large_write_r78() {
+    let server = Server::start(&LIMITED);
+    let mut clients = clients_of(&server, 2);
+    let keys = vec!["k".repeat(200); 200].join(" ");
+    clients[0].send_together(&[format!("BLPOP {keys} 0")]);
+    eventually("it blocks", || clients[1].words("INFO clients").contains("blocked_clients:1"));
+    // This is longer than the limit of all input, so it needs the turn.
+    assert_eq!(clients[1].ask(&["SET", "large", &"v".repeat(12 * MIB)]), b"+OK\r\n");
 }

@@ -62,6 +62,8 @@ pub enum Feature {
     Names,
     /// The map marks copies that are absent, ahead or different (R100 to R103).
     CopyMarks,
+    /// Messages and subscriptions have a database, which may have channels of its own.
+    OwnChannels,
 }
 
 impl Level {
@@ -95,7 +97,7 @@ impl Level {
             | Feature::DatabaseClearings
             | Feature::Eviction
             | Feature::Names => Self::REPAIRS,
-            Feature::CopyMarks => Self::COPY_MARKS,
+            Feature::CopyMarks | Feature::OwnChannels => Self::COPY_MARKS,
         }
     }
 }

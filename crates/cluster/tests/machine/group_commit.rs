@@ -179,6 +179,23 @@ fn a_member_stays_up_to_each_limit_and_leaves_alone_one_past_it_r67() {
 }
 
 #[test]
+fn the_replies_of_a_connection_s_members_keep_to_its_quota_r78() {
+    let finish = |reply_len| {
+        let mut joined = party("q", Writer { reply_len, ..SMALL });
+        for _ in 0..9 {
+            joined.push(Box::new(Writer { reply_len, ..SMALL }), footprint("q"));
+        }
+        joined.limit_replies(1000);
+        let (_, grouped) = ran(vec![joined, party("q", SMALL)]).finish().next().unwrap();
+        (grouped.replies.len(), grouped.rest)
+    };
+    assert_eq!(finish(100).0, 10);
+    assert_eq!(finish(400), (3, Rest::NextGroup));
+    assert_eq!(finish(1000), (1, Rest::NextGroup));
+    assert_eq!(finish(1001), (0, Rest::NeverGrouped));
+}
+
+#[test]
 fn a_member_that_lists_keys_leaves_and_one_that_counts_subscribers_stays_r88() {
     assert_caught(&["a listing in a shared batch"], || {
         let parties = [Exit::Subscribers, Exit::Listing]

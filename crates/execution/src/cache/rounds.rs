@@ -1,7 +1,7 @@
 //! The thread `evict`.
 //!
-//! It makes rounds while any limit or policy is set. Otherwise it sends no request. It reads the
-//! settings only when its own copy of them has changed, or when another server wakes it.
+//! It makes rounds while any limit or policy is set. Otherwise it reads the settings only at its
+//! start, when its own copy of them has changed, or when another server wakes it.
 
 use std::io;
 use std::sync::Arc;
@@ -31,6 +31,10 @@ const STARTING_PAUSE: Duration = Duration::from_millis(10);
 /// The pause without any limit or policy. The time of uses must advance each second.
 const DORMANT_PAUSE: Duration = Duration::from_millis(500);
 
+/// While a database has its own channels, a server has all read the settings this often. One that
+/// was out of reach may have missed a change.
+const REMIND_EVERY: Duration = Duration::from_secs(5);
+
 /// An eviction ends so long before its lease, because clocks run at slightly different speeds.
 const LEASE_MARGIN: Duration = Duration::from_millis(100);
 
@@ -56,7 +60,8 @@ impl Evictor {
             context: Arc::clone(context),
             node: Arc::clone(node),
             planner: Planner::default(),
-            is_read_due: false,
+            is_read_due: true,
+            reminded_at: Instant::now(),
             stored_version: None,
             is_memory_short: false,
             is_moving: false,
@@ -89,6 +94,8 @@ struct Rounds {
     planner: Planner,
     /// Whether the settings may differ from the default ones.
     is_read_due: bool,
+    /// When this server has last had all servers read them.
+    reminded_at: Instant,
     /// The version of this server's own copy of the settings.
     stored_version: Option<Lsn>,
     is_memory_short: bool,
@@ -106,6 +113,7 @@ impl Rounds {
         let slot = engine_slot(self.node.slot_of(token_of(&name)));
         let version = self.context.store.entry(slot, &name).map(|entry| entry.lsn);
         self.is_read_due |= std::mem::replace(&mut self.stored_version, version) != version;
+        self.remind_of_own_channels();
         if !self.is_read_due || self.node.is_ending() {
             return DORMANT_PAUSE;
         }
@@ -116,7 +124,11 @@ impl Rounds {
         let lease_ms = u64::try_from(LEASE.saturating_sub(LEASE_MARGIN).as_millis()).unwrap_or(0);
         let until_ms = wall_clock::now_ms() + lease_ms;
         let stored = peek(&self.context, &self.node, SYSTEM_DATABASE, EVICTION_KEY);
-        match stored.ok().and_then(|value| Settings::from_stored(value.as_deref()).ok()) {
+        let settings = stored.ok().and_then(|value| Settings::from_stored(value.as_deref()).ok());
+        if let Some(settings) = &settings {
+            self.apply_own_channels(settings);
+        }
+        match settings {
             Some(settings) if settings.is_active() => self.round(&Arc::new(settings), until_ms),
             Some(settings) => {
                 self.end_rounds(&settings);
@@ -131,8 +143,26 @@ impl Rounds {
         }
     }
 
+    fn remind_of_own_channels(&mut self) {
+        let has_any = self.context.redis.cache.own_channels() != 0;
+        if has_any && self.reminded_at.elapsed() >= REMIND_EVERY && !self.node.is_ending() {
+            self.reminded_at = Instant::now();
+            questions::wake_all(&self.context, &self.node);
+        }
+    }
+
+    fn apply_own_channels(&mut self, settings: &Settings) {
+        // A restore may bring the setting into a cluster with older servers. It waits for them.
+        let is_allowed = self.node.map().allows(Feature::OwnChannels);
+        let databases =
+            if is_allowed { settings.with_own_channels() } else { Databases::default() };
+        self.context.redis.cache.set_own_channels(databases);
+    }
+
     fn end_rounds(&mut self, settings: &Settings) {
-        self.is_read_due = false;
+        let is_applied =
+            settings.own_channels.is_empty() || self.node.map().allows(Feature::OwnChannels);
+        self.is_read_due = !is_applied;
         if self.context.rounds.replace_measured_settings(None).is_some() {
             self.context.store.stop_measuring();
             self.planner = Planner::default();

@@ -53,6 +53,7 @@ impl Connection for Window<'_, '_> {
     }
 
     fn report_waits(&mut self, keys: Vec<AwaitedKey>) -> Box<dyn Any> {
+        self.replies.end_input_turn();
         let node = &self.connection.server.node;
         let wait_for = |AwaitedKey { name, condition }| ClientWait {
             slot: node.slot_of(token_of(&name)),

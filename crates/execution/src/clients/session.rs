@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Instant;
 
+use cluster::Feature;
 use cluster::router::Router;
 use net::{LARGE_REPLY_LEN, Next, Peer, Refusal, Replies};
 use node::Node;
 use node::wall_clock::now_ms;
-use redis::memory_limits::{NO_MEMORY, request_len_max};
+use redis::memory_limits::{NO_MEMORY, fits_request, lone_request_len_max};
 use redis::{Accepted, Endpoints, NO_LOGIN, TOO_MANY_CLIENTS};
 use resp::{Arg, Limits, RequestReader};
 
@@ -142,10 +143,10 @@ impl RespSession {
 }
 
 /// Claims the memory that the arguments of an unfinished request will take (R78). Refuses a request
-/// for which there is never enough.
+/// for which there is not enough.
 fn claim_for_arguments(reader: &RequestReader, window: &mut Window<'_, '_>) -> Next {
     let (found_count, count) = reader.unfinished_counts();
-    if count * ARG_LEN > request_len_max() {
+    if !fits_request(count * ARG_LEN) {
         window.push_text(&error(NO_MEMORY));
         return Next::Close;
     }
@@ -219,11 +220,17 @@ impl net::Session for RespSession {
                 replies.buffer().extend(error(NO_MAP));
                 return Next::Close;
             }
-            set_level(&mut self.session.cx, &self.connection.server.node.map());
+            let server = &self.connection.server;
+            set_level(&mut self.session.cx, &server.node.map());
+            if server.node.map().allows(Feature::OwnChannels) {
+                server.context.redis.cache.await_first_read();
+            }
             if self.session.cx.has_newer_commands {
-                self.reader.allow_payloads(redis::REPLY_LEN_MAX.min(request_len_max()));
+                self.reader.allow_payloads(redis::REPLY_LEN_MAX.min(lone_request_len_max()));
             }
         }
+        self.session.cx.own_channels = self.connection.server.context.redis.cache.own_channels();
+        self.session.input_len = input.len();
         let mut rest = input;
         let next = self.execute_commands(&mut rest, replies);
         let Self { session, connection, .. } = self;

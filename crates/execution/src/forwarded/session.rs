@@ -125,7 +125,9 @@ impl ForwardedSession {
         if self.node.map().version() == Version(0) {
             return None;
         }
-        Some(present_context(self.context.call_context, &self.node))
+        let mut cx = present_context(self.context.call_context, &self.node);
+        cx.own_channels = self.context.redis.cache.own_channels();
+        Some(cx)
     }
 
     /// Takes one request, and answers it at once if it needs no keys.

@@ -157,6 +157,10 @@ impl Caches for ServerHandle {
         cache::questions::pause_all(&self.context, &self.node, until_ms);
     }
 
+    fn allows_own_channels(&self) -> bool {
+        self.node.map().allows(cluster::Feature::OwnChannels)
+    }
+
     fn begin_tracking(&self) -> redis::Outcome<()> {
         let is_on = true;
         self.node.switch_tracking(is_on).map_err(|error| format!("ERR {error}").into())

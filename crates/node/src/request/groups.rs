@@ -84,6 +84,7 @@ impl Node {
         // Join the group that waits for the keys. Its first connection leads it.
         let mailbox = Arc::<Mailbox>::default();
         let mut joined = ConnectionMembers::new(Address(Arc::clone(&mailbox)));
+        joined.limit_replies(client.quota_len());
         for request in requests {
             joined.push(request.to_member(), self.footprint_of(request));
         }

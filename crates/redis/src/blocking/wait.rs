@@ -27,6 +27,9 @@ use crate::shared::Shared;
 const AWAITED_KEY_LEN: usize = 768;
 const NAME_COPY_COUNT: usize = 6;
 
+/// The input buffer that is part of each connection's allowance.
+const ORDINARY_INPUT_LEN: usize = 16 << 10;
+
 /// The blocked clients of a server.
 #[derive(Debug, Default)]
 pub(crate) struct BlockedClients(Mutex<BlockedState>);
@@ -201,7 +204,8 @@ impl Session {
         // A client may wait for ever, so nothing must wait for this memory.
         let mut claim = Claim::default();
         let keys_len = call.awaited_keys().map(|key| AWAITED_KEY_LEN + NAME_COPY_COUNT * key.len());
-        claim.grow(keys_len.sum(), &self.shared.client_budget)?;
+        let input_len = self.input_len.saturating_sub(ORDINARY_INPUT_LEN);
+        claim.grow(keys_len.sum::<usize>() + input_len, &self.shared.client_budget)?;
         // A client that does not read its earlier replies must not hold up a queue.
         self.cx.now_ms = connection.wait(&mut || {});
         let mut call = Call { cx: self.cx, ..call.clone() };

@@ -35,7 +35,9 @@ pub(crate) fn change(cx: &mut Context<'_>, change: impl Fn(&mut Settings)) -> Ou
             return Ok(Some((old, new)));
         }
         new.revision += 1;
-        new.is_lease_open |= new.protects_more_than(&old, call_cx.now_ms);
+        // All servers read the settings again within the lease.
+        new.is_lease_open |=
+            new.protects_more_than(&old, call_cx.now_ms) || new.own_channels != old.own_channels;
         let pair = [EVICTION_KEY, &new.to_stored()];
         let is_written = system_keys::write_if(cx.connection, call_cx, stored.as_deref(), &[pair])?;
         Ok(is_written.then_some((old, new)))

@@ -1,4 +1,5 @@
-//! `PUBLISH`, `SUBSCRIBE`, `PUBSUB` and their like. Channels belong to no database and to no slot.
+//! `PUBLISH`, `SUBSCRIBE`, `PUBSUB` and their like. Channels belong to no slot. The databases
+//! share them, except for those that have their own (R104).
 
 use std::sync::Arc;
 
@@ -74,7 +75,8 @@ impl Call<'_> {
     /// Returns the message that it publishes, if any.
     #[inline]
     pub(crate) fn as_message(&self) -> Option<Message<'_>> {
-        Some(Message { kind: self.command.publishes?, channel: self.arg(1), payload: self.arg(2) })
+        let space = self.cx.channel_space(self.command.publishes?);
+        Some(Message { space, channel: self.arg(1), payload: self.arg(2) })
     }
 }
 
@@ -139,7 +141,7 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
     let budget = Arc::clone(&cx.session.shared.client_budget);
     change(cx, |own| {
         own.claim.grow(names.iter().map(|name| subscription_len(name)).sum(), &budget)?;
-        names.iter().for_each(|name| own.add(kind, name));
+        names.iter().for_each(|name| own.add(kind, name, call.cx.database));
         Ok(())
     })
 }
@@ -167,7 +169,7 @@ fn channels(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>, kind: Kind)
         _ => return Err(call.wrong_subcommand()),
     };
     call.cx.check_channel(pattern)?;
-    let mut names = cx.servers.exchange().names(kind, pattern);
+    let mut names = cx.servers.exchange().names(call.cx.channel_space(kind), pattern);
     names.retain(|name| cx.may_read(name));
     out.array(names.len());
     names.iter().for_each(|name| out.bulk(name));
@@ -176,7 +178,7 @@ fn channels(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>, kind: Kind)
 
 fn numpat(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     call.cx.check_messages()?;
-    out.integer(count(cx.servers.exchange().names(Pattern, b"*").len()));
+    out.integer(count(cx.servers.exchange().names(call.cx.channel_space(Pattern), b"*").len()));
     Ok(())
 }
 
@@ -186,7 +188,8 @@ fn numsub(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>, kind: Kind) -
     if let Some(login) = cx.login {
         names.iter().try_for_each(|name| check_channel(login, Need::Read(name)))?;
     }
-    write_counts(names, cx.servers.exchange().subscriber_counts(kind, names), out);
+    let space = call.cx.channel_space(kind);
+    write_counts(names, cx.servers.exchange().subscriber_counts(space, names), out);
     Ok(())
 }
 

@@ -71,6 +71,9 @@ pub struct Session {
     /// Whether it has come to the port that is only a Sentinel.
     #[doc(hidden)]
     pub is_sentinel: bool,
+    /// The bytes of the present read of the socket, which stay in memory while a command blocks.
+    #[doc(hidden)]
+    pub input_len: usize,
     pub(crate) is_closing: bool,
     is_http: bool,
 }
@@ -142,6 +145,7 @@ impl Session {
             listed_command: None,
             request: None,
             is_sentinel: false,
+            input_len: 0,
             is_closing: false,
             is_http: false,
         }

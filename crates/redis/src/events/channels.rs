@@ -8,10 +8,12 @@
 //! A subscriber hears of the keys that its user may read, whatever the channel is called.
 
 use access::{Login, Need};
+use eviction::Databases;
 
 use super::KeyEvent;
 use super::letters::{KEYEVENT, KEYSPACE};
 use crate::glob;
+use crate::pubsub::space::ChannelSpace;
 use crate::pubsub::subscriptions::{Admission, Kind, Message, Subscribers, queue};
 use crate::shared::Shared;
 
@@ -66,10 +68,12 @@ impl Shared {
                     let Message { channel, payload, .. } =
                         message_of(letter, database, key, event.what, &mut channel);
                     if let Some(all) = channels.get(channel) {
+                        let all = all.within(Databases::ALL);
                         queue(all, &[b"message", channel, payload], &admit, &mut reached);
                     }
                     for (pattern, all) in patterns.iter().filter(|it| glob::matches(it.0, channel))
                     {
+                        let all = all.within(Databases::ALL);
                         queue(all, &[b"pmessage", pattern, channel, payload], &admit, &mut reached);
                     }
                 }
@@ -119,5 +123,5 @@ fn message_of<'m>(
     resp::push_decimal(buffer, database.into());
     buffer.extend_from_slice(b"__:");
     buffer.extend_from_slice(suffix);
-    Message { kind: Kind::Channel, channel: buffer, payload }
+    Message { space: ChannelSpace::everywhere(Kind::Channel), channel: buffer, payload }
 }

@@ -503,10 +503,10 @@ impl Keyspace<'_> {
         // A channel is checked like a key. A script gets the number itself, and not its reply.
         self.guard.check_key(message.channel)?;
         let count_offset = count_offset.filter(|_| !self.guard.is_on());
-        let Message { kind, channel, payload } = message;
+        let Message { space, channel, payload } = message;
         self.recount(0, CHANGE_HEAD_LEN + channel.len() + payload.len())?;
         let (channel, payload) = (channel.to_vec(), payload.to_vec());
-        self.emit(Notice::Message { kind, channel, payload, count_offset });
+        self.emit(Notice::Message { space, channel, payload, count_offset });
         Ok(())
     }
 
@@ -542,7 +542,7 @@ impl Keyspace<'_> {
 
     /// Returns how many subscribers of all servers a message will reach.
     pub(crate) fn receiver_count(&mut self, message: Message<'_>) -> Outcome<i64> {
-        let channel = (message.kind, message.channel.to_vec());
+        let channel = (message.space, message.channel.to_vec());
         let counts = self.receiver_counts.get_or_insert_default();
         if let Some(count) = counts.get(&channel) {
             return Ok(count);

@@ -188,6 +188,11 @@ pub trait Caches {
     /// restarts forgets that.
     fn announce_pause(&self, _until_ms: u64) {}
 
+    /// Returns whether all servers know that a database can have its own channels (R48).
+    fn allows_own_channels(&self) -> bool {
+        false
+    }
+
     /// Returns once all changes of keys are announced for clients' caches (R95).
     ///
     /// # Errors

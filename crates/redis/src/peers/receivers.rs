@@ -7,12 +7,14 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use eviction::Databases;
 use resp::{Arg, Reply, Writer};
 
 use super::requests::{RECEIVERS, SUBSCRIPTIONS};
 use crate::call::count;
 use crate::glob;
 use crate::pubsub::exchange::{Exchange, add_up, items_of};
+use crate::pubsub::space::ChannelSpace;
 use crate::pubsub::subscriptions::{Kind, Registry};
 
 /// Most names that a server lists: a few milliseconds, in which messages wait behind its answer.
@@ -25,7 +27,7 @@ const SINGLE_COUNT_MAX: usize = 16;
 const RECENT_COUNT_MAX: usize = 1024;
 
 /// A channel or a pattern.
-pub(crate) type Name = (Kind, Vec<u8>);
+pub(crate) type Name = (ChannelSpace, Vec<u8>);
 
 /// The last counts of channels, each with the time at which the servers were asked.
 #[derive(Debug, Default)]
@@ -47,7 +49,7 @@ pub(crate) struct ReceiverCounts {
 
 impl ReceiverCounts {
     pub(crate) fn get(&self, channel: &Name) -> Option<i64> {
-        let listed = || Some(self.list.as_ref()?.receiver_count(channel));
+        let listed = || self.list.as_ref()?.receiver_count(channel);
         self.by_name.get(channel).copied().or_else(listed)
     }
 
@@ -59,31 +61,39 @@ impl ReceiverCounts {
         };
         self.by_name.insert(channel.clone(), count);
         if self.by_name.len() == SINGLE_COUNT_MAX {
-            let list = exchange.list_subscriptions();
-            if list.0.len() < LISTED_COUNT_MAX {
+            let list = exchange.list_subscriptions(channel.0.databases);
+            if list.counts.len() < LISTED_COUNT_MAX {
                 self.list = Some(list);
             }
         }
     }
 }
 
-/// How many subscribers each name has.
+/// How many subscribers each name has in some databases.
 #[derive(Clone, Debug)]
-pub(crate) struct SubscriptionList(BTreeMap<Name, i64>);
+pub(crate) struct SubscriptionList {
+    databases: Databases,
+    counts: BTreeMap<(Kind, Vec<u8>), i64>,
+}
 
 impl SubscriptionList {
     /// Lists a server's subscriptions. Patterns come first, because each covers many channels.
-    pub(super) fn of(registry: &Registry) -> Self {
+    pub(super) fn of(registry: &Registry, databases: Databases) -> Self {
         let names = registry.read();
         let all = [Kind::Pattern, Kind::Channel, Kind::Shard].into_iter().flat_map(|kind| {
-            names.get(kind).iter().map(move |(name, all)| ((kind, name.clone()), count(all.len())))
+            names.get(kind).iter().filter_map(move |(name, all)| {
+                match all.count_within(databases) {
+                    0 => None,
+                    subscriber_count => Some(((kind, name.clone()), count(subscriber_count))),
+                }
+            })
         });
-        Self(all.take(LISTED_COUNT_MAX).collect())
+        Self { databases, counts: all.take(LISTED_COUNT_MAX).collect() }
     }
 
     pub(super) fn write(&self, out: &mut Writer<'_>) {
-        out.array(3 * self.0.len());
-        for ((kind, name), subscriber_count) in &self.0 {
+        out.array(3 * self.counts.len());
+        for ((kind, name), subscriber_count) in &self.counts {
             out.bulk(kind.prefix());
             out.bulk(name);
             out.integer(*subscriber_count);
@@ -96,27 +106,33 @@ impl SubscriptionList {
             if let [Reply::Bulk(kind), Reply::Bulk(name), Reply::Integer(subscriber_count)] = row
                 && let Some(kind) = Kind::of_prefix(kind)
             {
-                let sum = self.0.entry((kind, name.to_vec())).or_default();
+                let sum = self.counts.entry((kind, name.to_vec())).or_default();
                 *sum = sum.saturating_add(*subscriber_count);
             }
         }
     }
 
-    /// Returns how many subscribers a message would reach, by name or by pattern.
-    pub(crate) fn receiver_count(&self, channel: &Name) -> i64 {
-        let named_count = self.0.get(channel).copied().unwrap_or_default();
-        let (Kind::Channel, name) = channel else { return named_count };
-        let patterns = self.0.range((Kind::Pattern, Vec::new())..(Kind::Shard, Vec::new()));
+    /// Returns how many subscribers a message would reach, by name or by pattern. Returns `None` if
+    /// the list is of other databases.
+    fn receiver_count(&self, (space, name): &Name) -> Option<i64> {
+        if space.databases != self.databases {
+            return None;
+        }
+        let named_count = self.counts.get(&(space.kind, name.clone())).copied().unwrap_or_default();
+        if space.kind != Kind::Channel {
+            return Some(named_count);
+        }
+        let patterns = self.counts.range((Kind::Pattern, Vec::new())..(Kind::Shard, Vec::new()));
         let matching = patterns.filter(|((_, pattern), _)| glob::matches(pattern, name));
-        matching.fold(named_count, |sum, (_, more)| sum.saturating_add(*more))
+        Some(matching.fold(named_count, |sum, (_, more)| sum.saturating_add(*more)))
     }
 }
 
 impl Exchange {
     /// Returns how many subscribers of all servers a message would reach.
-    fn receiver_count(&self, (kind, name): &Name) -> i64 {
-        let own = count(self.shared.subscriptions.receiver_count(*kind, name));
-        let answers = self.ask_peers(RECEIVERS, &[kind.prefix(), name].map(Arg::from));
+    fn receiver_count(&self, (space, name): &Name) -> i64 {
+        let own = count(self.shared.subscriptions.receiver_count(*space, name));
+        let answers = self.ask_peers(RECEIVERS, &[space.to_word(), Arg::from(name)]);
         add_up(vec![own], &answers).into_iter().sum()
     }
 
@@ -137,10 +153,11 @@ impl Exchange {
         count
     }
 
-    /// Returns the subscriptions of all servers.
-    pub(crate) fn list_subscriptions(&self) -> SubscriptionList {
-        let mut list = SubscriptionList::of(&self.shared.subscriptions);
-        for answer in self.ask_peers(SUBSCRIPTIONS, &[]) {
+    /// Returns the subscriptions of all servers in these databases.
+    fn list_subscriptions(&self, databases: Databases) -> SubscriptionList {
+        let mut list = SubscriptionList::of(&self.shared.subscriptions, databases);
+        let space = ChannelSpace { kind: Kind::Channel, databases };
+        for answer in self.ask_peers(SUBSCRIPTIONS, &[space.to_word()]) {
             list.add(&answer);
         }
         list

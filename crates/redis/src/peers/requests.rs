@@ -15,7 +15,7 @@ use super::receivers::SubscriptionList;
 use crate::call::count;
 use crate::commands::client;
 use crate::pubsub::exchange::{Exchange, add_up, items_of};
-use crate::pubsub::subscriptions::Kind;
+use crate::pubsub::space::ChannelSpace;
 use crate::script::kill_long_runs;
 use crate::shared::Shared;
 
@@ -66,12 +66,15 @@ impl Shared {
                 out.array(0);
             }
             RECEIVERS => {
-                let counts = args.as_chunks().0.iter().map(|[kind, channel]| {
-                    Some(self.subscriptions.receiver_count(Kind::of_prefix(kind)?, channel))
+                let counts = args.as_chunks().0.iter().map(|[space, channel]| {
+                    Some(self.subscriptions.receiver_count(ChannelSpace::of_word(space)?, channel))
                 });
                 write_counts(&counts.collect::<Option<Vec<_>>>()?, out);
             }
-            SUBSCRIPTIONS => SubscriptionList::of(&self.subscriptions).write(out),
+            SUBSCRIPTIONS => {
+                let space = ChannelSpace::of_word(args.first().map_or(b"", |word| word))?;
+                SubscriptionList::of(&self.subscriptions, space.databases).write(out);
+            }
             CLIENT_LIST => write_text(&client::list_here(self, args).ok()?, out),
             CLIENT_KILL => write_counts(&[client::kill_for_peer(self, args).ok()?], out),
             CLIENT_UNBLOCK => write_counts(&[client::unblock_here(self, args).ok()?.into()], out),

@@ -13,6 +13,7 @@ use super::master::{Candidate, Named, Readiness, choose, choose_with_room};
 use super::requests::CANDIDATE;
 use crate::glob;
 use crate::pubsub::exchange::Exchange;
+use crate::pubsub::space::ChannelSpace;
 use crate::pubsub::subscriptions::{Kind, Message, Registry};
 use crate::shared::Shared;
 
@@ -147,7 +148,8 @@ impl Exchange {
     #[doc(hidden)]
     pub fn watch_master(&self) -> bool {
         let subscriptions = self.shared.sentinel_subscriptions();
-        let is_heard = |channel| subscriptions.receiver_count(Kind::Channel, channel) > 0;
+        let space = ChannelSpace::everywhere(Kind::Channel);
+        let is_heard = |channel| subscriptions.receiver_count(space, channel) > 0;
         let has_listeners = self.shared.sentinel.is_used() && CHANNELS.into_iter().any(is_heard);
         if has_listeners {
             self.look_up_master();
@@ -166,7 +168,7 @@ impl Shared {
     /// Returns whether Sentinel clients would take a message for a change of their master. They
     /// would send their passwords to the address in it, so they must not get it from a client.
     pub(crate) fn is_announcement(&self, message: Message<'_>) -> bool {
-        if message.kind != Kind::Channel || !CHANNELS.contains(&message.channel) {
+        if message.space.kind != Kind::Channel || !CHANNELS.contains(&message.channel) {
             return false;
         }
         // Some clients trim the message, or ignore the case of names.
@@ -196,7 +198,8 @@ impl Shared {
                 format!("{master} {} {}", new.host, new.port),
             ];
             for (channel, text) in CHANNELS.into_iter().zip(&texts) {
-                let message = Message { kind: Kind::Channel, channel, payload: text.as_bytes() };
+                let space = ChannelSpace::everywhere(Kind::Channel);
+                let message = Message { space, channel, payload: text.as_bytes() };
                 self.sentinel_subscriptions().announce(message);
             }
         }

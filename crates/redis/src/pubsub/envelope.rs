@@ -2,7 +2,7 @@
 //! with the reply to the client's own server.
 //!
 //! ```text
-//! >3  $ the reply   * { $ name } …   * { *4 $ kind  $ channel  $ payload  : place of its count, or -1 } …
+//! >3  $ the reply   * { $ name } …   * { *4 $ space  $ channel  $ payload  : place of its count, or -1 } …
 //! ```
 //!
 //! An envelope is a push of RESP3. No command or script can reply with one. It is forwarded and
@@ -13,7 +13,8 @@ use resp::{Protocol, Writer, parse_integer};
 use smallvec::SmallVec;
 
 use crate::call::count;
-use crate::pubsub::subscriptions::{Kind, Message};
+use crate::pubsub::space::ChannelSpace;
+use crate::pubsub::subscriptions::Message;
 
 /// What `PUBLISH` replies while a request runs.
 pub(crate) const NO_COUNT: &[u8] = b":0\r\n";
@@ -24,7 +25,7 @@ pub(crate) enum Notice {
     /// Clients that are blocked on the key of this name may find something.
     Ready(Name),
     /// A message. If the reply has [`NO_COUNT`] for it, that is at `count_offset`.
-    Message { kind: Kind, channel: Vec<u8>, payload: Vec<u8>, count_offset: Option<usize> },
+    Message { space: ChannelSpace, channel: Vec<u8>, payload: Vec<u8>, count_offset: Option<usize> },
 }
 
 /// The notices of a request that has run.
@@ -43,8 +44,8 @@ impl Notices {
         for notice in &self.0 {
             match notice {
                 Notice::Ready(name) => names.push(name),
-                Notice::Message { kind, channel, payload, count_offset } => {
-                    messages.push(([kind.prefix(), channel, payload], count_offset));
+                Notice::Message { space, channel, payload, count_offset } => {
+                    messages.push((space, [channel, payload], count_offset));
                 }
             }
         }
@@ -57,8 +58,9 @@ impl Notices {
         out.array(names.len());
         names.iter().for_each(|name| out.bulk(name));
         out.array(messages.len());
-        for (words, count_offset) in messages {
+        for (space, words, count_offset) in messages {
             out.array(4);
+            out.bulk(space.to_word());
             words.iter().for_each(|word| out.bulk(word));
             out.integer(count_offset.map_or(-1, count));
         }
@@ -121,10 +123,10 @@ impl<'a> Envelope<'a> {
         }
         for _ in 0..take_number(b'*', rest)? {
             *rest = rest.strip_prefix(b"*4\r\n")?;
-            let kind = Kind::of_prefix(take_bulk(rest)?)?;
+            let space = ChannelSpace::of_word(take_bulk(rest)?)?;
             let channel = take_bulk(rest)?;
             let payload = take_bulk(rest)?;
-            envelope.messages.push(Message { kind, channel, payload });
+            envelope.messages.push(Message { space, channel, payload });
             envelope.count_offsets.push(take_number(b':', rest)?.try_into().ok());
         }
         Some(envelope)
@@ -147,11 +149,12 @@ impl<'a> Envelope<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pubsub::subscriptions::Kind;
 
     #[test]
     fn an_envelope_gives_back_its_reply_with_counts_and_each_name_once() {
         let message = |count_offset| Notice::Message {
-            kind: Kind::Shard,
+            space: ChannelSpace::everywhere(Kind::Shard),
             channel: b"c".to_vec(),
             payload: b"\r\n".to_vec(),
             count_offset,
@@ -161,7 +164,11 @@ mod tests {
         let bytes = Notices(notices).around(b"*3\r\n:0\r\n:0\r\n:0\r\n".to_vec());
         let envelope = Envelope::open(&bytes).unwrap();
         assert_eq!(*envelope.names, [b"k"]);
-        let sent = Message { kind: Kind::Shard, channel: b"c", payload: b"\r\n" };
+        let sent = Message {
+            space: ChannelSpace::everywhere(Kind::Shard),
+            channel: b"c",
+            payload: b"\r\n",
+        };
         assert_eq!(envelope.messages, [sent; 3]);
         assert_eq!(envelope.reply_with(vec![10, 11, 12]), b"*3\r\n:10\r\n:0\r\n:12\r\n");
         assert_eq!(Notices::without_hints(&bytes), bytes);

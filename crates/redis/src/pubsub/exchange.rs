@@ -2,9 +2,9 @@
 //!
 //! | what a server sends to all others | their answers |
 //! |---|---|
-//! | `publish { <kind> <channel> <payload> } …` | an array: how many subscribers each message has reached |
-//! | `count <kind> <name> …` | an array: how many subscribers each name has |
-//! | `names <kind> <pattern>` | an array of the matching names that have subscribers |
+//! | `publish { <space> <channel> <payload> } …` | an array: how many subscribers each message has reached |
+//! | `count <space> <name> …` | an array: how many subscribers each name has |
+//! | `names <space> <pattern>` | an array of the matching names that have subscribers |
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -15,7 +15,8 @@ use resp::{Arg, Protocol, Reply, Writer, read_reply};
 
 use crate::call::{Call, count};
 use crate::pubsub::envelope::Envelope;
-use crate::pubsub::subscriptions::{Kind, Message};
+use crate::pubsub::space::ChannelSpace;
+use crate::pubsub::subscriptions::Message;
 use crate::shared::Shared;
 
 const PUBLISH: &[u8] = b"publish";
@@ -104,7 +105,9 @@ impl Exchange {
     }
 
     fn send(&self, messages: &[Message<'_>]) -> Vec<i64> {
-        let words = messages.iter().flat_map(|it| [it.kind.prefix(), it.channel, it.payload]);
+        let spaces: Vec<_> = messages.iter().map(|it| it.space.to_word()).collect();
+        let words =
+            messages.iter().zip(&spaces).flat_map(|(it, space)| [&**space, it.channel, it.payload]);
         let own = self.shared.deliver(messages);
         add_up(
             own,
@@ -113,18 +116,19 @@ impl Exchange {
     }
 
     /// Returns how many subscribers each name has.
-    pub(crate) fn subscriber_counts(&self, kind: Kind, names: &[Arg<'_>]) -> Vec<i64> {
-        let words = [COUNT, kind.prefix()].into_iter().chain(names.iter().map(|name| &**name));
+    pub(crate) fn subscriber_counts(&self, space: ChannelSpace, names: &[Arg<'_>]) -> Vec<i64> {
+        let word = space.to_word();
+        let words = [COUNT, &*word].into_iter().chain(names.iter().map(|name| &**name));
         let answers = self.peers.broadcast(&words.collect::<Vec<_>>(), false);
-        add_up(self.shared.subscriber_counts(kind, names), &answers)
+        add_up(self.shared.subscriber_counts(space, names), &answers)
     }
 
     /// Returns the names that have subscribers and match a pattern.
-    pub(crate) fn names(&self, kind: Kind, pattern: &[u8]) -> BTreeSet<Vec<u8>> {
-        let answers = self.peers.broadcast(&[NAMES, kind.prefix(), pattern], false);
+    pub(crate) fn names(&self, space: ChannelSpace, pattern: &[u8]) -> BTreeSet<Vec<u8>> {
+        let answers = self.peers.broadcast(&[NAMES, &space.to_word(), pattern], false);
         let items = answers.iter().flat_map(|answer| items_of(answer));
         let theirs = items.filter_map(|it| if let Reply::Bulk(it) = it { Some(it) } else { None });
-        theirs.map(<[u8]>::to_vec).chain(self.shared.subscriptions.names(kind, pattern)).collect()
+        theirs.map(<[u8]>::to_vec).chain(self.shared.subscriptions.names(space, pattern)).collect()
     }
 }
 
@@ -151,14 +155,16 @@ impl Shared {
         let (verb, rest) = words.split_first()?;
         let counts = match (&**verb, rest) {
             (PUBLISH, _) => {
-                let messages = rest.as_chunks().0.iter().map(|[kind, channel, payload]| {
-                    Some(Message { kind: Kind::of_prefix(kind)?, channel, payload })
+                let messages = rest.as_chunks().0.iter().map(|[space, channel, payload]| {
+                    Some(Message { space: ChannelSpace::of_word(space)?, channel, payload })
                 });
                 self.deliver(&messages.collect::<Option<Vec<_>>>()?)
             }
-            (COUNT, [kind, names @ ..]) => self.subscriber_counts(Kind::of_prefix(kind)?, names),
-            (NAMES, [kind, pattern]) => {
-                let names = self.subscriptions.names(Kind::of_prefix(kind)?, pattern);
+            (COUNT, [space, names @ ..]) => {
+                self.subscriber_counts(ChannelSpace::of_word(space)?, names)
+            }
+            (NAMES, [space, pattern]) => {
+                let names = self.subscriptions.names(ChannelSpace::of_word(space)?, pattern);
                 out.array(names.len());
                 names.iter().for_each(|name| out.bulk(name));
                 return Some(());
@@ -175,7 +181,7 @@ impl Shared {
         self.subscriptions.deliver(messages, |message| !self.is_announcement(message))
     }
 
-    fn subscriber_counts(&self, kind: Kind, names: &[Arg<'_>]) -> Vec<i64> {
-        names.iter().map(|name| count(self.subscriptions.subscriber_count(kind, name))).collect()
+    fn subscriber_counts(&self, space: ChannelSpace, names: &[Arg<'_>]) -> Vec<i64> {
+        names.iter().map(|name| count(self.subscriptions.subscriber_count(space, name))).collect()
     }
 }

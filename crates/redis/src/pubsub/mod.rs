@@ -3,6 +3,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `subscriptions` | who has subscribed at this server, and the delivery to them |
+//! | `space` | which databases' subscriptions a message reaches |
 //! | `exchange` | brings messages and hints to all servers |
 //! | `envelope` | holds those of a request back until it is committed |
 //!
@@ -13,4 +14,5 @@
 
 pub(crate) mod envelope;
 pub(crate) mod exchange;
+pub(crate) mod space;
 pub(crate) mod subscriptions;

@@ -8,12 +8,14 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use access::Login;
+use eviction::Databases;
 use resp::{Protocol, Writer};
 
 use crate::call::count;
 use crate::glob;
 use crate::memory_limits::Claim;
 use crate::peers::sentinel::is_for_sentinels;
+use crate::pubsub::space::ChannelSpace;
 
 /// More than the bytes around a word of a message.
 const WORD_HEAD_LEN: usize = 16;
@@ -99,7 +101,7 @@ impl<T> ByKind<T> {
 /// A message for the subscribers of a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Message<'a> {
-    pub(crate) kind: Kind,
+    pub(crate) space: ChannelSpace,
     pub(crate) channel: &'a [u8],
     pub(crate) payload: &'a [u8],
 }
@@ -142,7 +144,30 @@ type Admit<'a> = &'a dyn Fn(&Login) -> Admission;
 /// Subscribers by the numbers of their connections.
 pub(crate) type Subscribers = BTreeMap<i64, Arc<Subscriber>>;
 
-type Names = ByKind<BTreeMap<Vec<u8>, Subscribers>>;
+/// The subscribers of one name, each with the database in which it has subscribed.
+#[derive(Debug, Default)]
+pub(crate) struct Listeners(BTreeMap<i64, (u8, Arc<Subscriber>)>);
+
+impl Listeners {
+    pub(crate) fn get(&self, id: i64) -> Option<&Arc<Subscriber>> {
+        self.0.get(&id).map(|(_, subscriber)| subscriber)
+    }
+
+    /// Returns those that have subscribed in these databases, with their numbers.
+    pub(crate) fn within(
+        &self,
+        databases: Databases,
+    ) -> impl Iterator<Item = (i64, &Arc<Subscriber>)> {
+        let found = self.0.iter().filter(move |(_, (database, _))| databases.has(*database));
+        found.map(|(id, (_, subscriber))| (*id, subscriber))
+    }
+
+    pub(crate) fn count_within(&self, databases: Databases) -> usize {
+        if databases == Databases::ALL { self.0.len() } else { self.within(databases).count() }
+    }
+}
+
+type Names = ByKind<BTreeMap<Vec<u8>, Listeners>>;
 
 /// The subscriptions of a server.
 #[derive(Debug, Default)]
@@ -190,17 +215,18 @@ impl Registry {
             if !is_allowed(message) {
                 return 0;
             }
-            let Message { kind, channel, payload } = message;
+            let Message { space: ChannelSpace { kind, databases }, channel, payload } = message;
             let names = self.read();
             let head = [kind.prefix(), b"message"].concat();
             let admit = &|login: &Login| admit(login, channel);
             let named = names.get(kind).get(channel);
-            let mut sum =
-                named.map_or(0, |all| queue(all, &[&head, channel, payload], admit, &mut reached));
+            let mut sum = named.map_or(0, |all| {
+                queue(all.within(databases), &[&head, channel, payload], admit, &mut reached)
+            });
             for (pattern, all) in names.patterns.iter().take_while(|_| kind == Kind::Channel) {
                 if glob::matches(pattern, channel) {
-                    sum +=
-                        queue(all, &[b"pmessage", pattern, channel, payload], admit, &mut reached);
+                    let words: [&[u8]; 4] = [b"pmessage", pattern, channel, payload];
+                    sum += queue(all.within(databases), &words, admit, &mut reached);
                 }
             }
             sum
@@ -216,7 +242,7 @@ impl Registry {
         let mut all = Subscribers::new();
         for kind in Kind::ALL {
             for (_, subscribers) in names.get(kind).iter().filter(|it| is_concerned(kind, it.0)) {
-                all.extend(subscribers.iter().map(|(id, it)| (*id, Arc::clone(it))));
+                all.extend(subscribers.within(Databases::ALL).map(|(id, it)| (id, Arc::clone(it))));
             }
         }
         drop(names);
@@ -225,8 +251,12 @@ impl Registry {
     }
 
     /// Returns the names that have subscribers and match a pattern.
-    pub(crate) fn names(&self, kind: Kind, pattern: &[u8]) -> Vec<Vec<u8>> {
-        self.read().get(kind).keys().filter(|name| glob::matches(pattern, name)).cloned().collect()
+    pub(crate) fn names(&self, space: ChannelSpace, pattern: &[u8]) -> Vec<Vec<u8>> {
+        let names = self.read();
+        let matching = names.get(space.kind).iter().filter(|(name, all)| {
+            glob::matches(pattern, name) && all.within(space.databases).next().is_some()
+        });
+        matching.map(|(name, _)| name.clone()).collect()
     }
 
     /// Returns how many names have subscribers.
@@ -235,24 +265,24 @@ impl Registry {
     }
 
     /// Returns how many subscribers a message would reach, by name or by pattern.
-    pub(crate) fn receiver_count(&self, kind: Kind, channel: &[u8]) -> usize {
-        let named_count = self.subscriber_count(kind, channel);
-        if kind != Kind::Channel {
+    pub(crate) fn receiver_count(&self, space: ChannelSpace, channel: &[u8]) -> usize {
+        let named_count = self.subscriber_count(space, channel);
+        if space.kind != Kind::Channel {
             return named_count;
         }
         let names = self.read();
         let matching = names.patterns.iter().filter(|(pattern, _)| glob::matches(pattern, channel));
-        named_count + matching.map(|(_, all)| all.len()).sum::<usize>()
+        named_count + matching.map(|(_, all)| all.count_within(space.databases)).sum::<usize>()
     }
 
-    pub(crate) fn subscriber_count(&self, kind: Kind, name: &[u8]) -> usize {
-        self.read().get(kind).get(name).map_or(0, BTreeMap::len)
+    pub(crate) fn subscriber_count(&self, space: ChannelSpace, name: &[u8]) -> usize {
+        self.read().get(space.kind).get(name).map_or(0, |all| all.count_within(space.databases))
     }
 }
 
 /// Queues a message. Returns for how many subscribers.
-pub(crate) fn queue(
-    subscribers: &Subscribers,
+pub(crate) fn queue<'s>(
+    subscribers: impl Iterator<Item = (i64, &'s Arc<Subscriber>)>,
     words: &[&[u8]],
     admit: Admit<'_>,
     reached: &mut Subscribers,
@@ -277,7 +307,7 @@ pub(crate) fn queue(
             Arc::<[u8]>::from(bytes)
         });
         subscriber.outlet.queue(Arc::clone(bytes));
-        reached.entry(*id).or_insert_with(|| Arc::clone(subscriber));
+        reached.entry(id).or_insert_with(|| Arc::clone(subscriber));
         sum += 1;
     }
     sum
@@ -301,7 +331,14 @@ pub(crate) struct Subscriptions {
 struct Held {
     confirmations: Vec<u8>,
     /// The new subscriptions. They get no messages yet.
-    added: Vec<(Kind, Vec<u8>)>,
+    added: Vec<NewSubscription>,
+}
+
+#[derive(Debug)]
+struct NewSubscription {
+    kind: Kind,
+    name: Vec<u8>,
+    database: u8,
 }
 
 impl Subscriptions {
@@ -331,27 +368,28 @@ impl Subscriptions {
         self.names.get(kind)
     }
 
-    /// Subscribes, and queues the confirmation.
-    pub(crate) fn add(&mut self, kind: Kind, name: &[u8]) {
+    /// Subscribes in a database, and queues the confirmation. A name has one database at a time.
+    pub(crate) fn add(&mut self, kind: Kind, name: &[u8], database: u8) {
         if !self.names.get_mut(kind).insert(name.to_vec()) {
             self.claim.shrink(subscription_len(name));
         }
         let confirmation = self.confirmation(kind, b"subscribe", Some(name));
+        let new = NewSubscription { kind, name: name.to_vec(), database };
         match &mut self.held {
             Some(held) => {
                 held.confirmations.extend(confirmation);
-                held.added.push((kind, name.to_vec()));
+                held.added.push(new);
             }
-            None => self.register(vec![(kind, name.to_vec())], confirmation),
+            None => self.register(vec![new], confirmation),
         }
     }
 
     /// Lets messages to these names follow a reply.
-    fn register(&self, added: Vec<(Kind, Vec<u8>)>, reply: Vec<u8>) {
+    fn register(&self, added: Vec<NewSubscription>, reply: Vec<u8>) {
         let mut names = self.registry.write();
-        for (kind, name) in added {
-            let subscribers = names.get_mut(kind).entry(name).or_default();
-            subscribers.insert(self.id, Arc::clone(&self.subscriber));
+        for NewSubscription { kind, name, database } in added {
+            let Listeners(subscribers) = names.get_mut(kind).entry(name).or_default();
+            subscribers.insert(self.id, (database, Arc::clone(&self.subscriber)));
         }
         self.subscriber.outlet.queue(reply.into());
     }
@@ -369,7 +407,7 @@ impl Subscriptions {
     /// Queues the transaction's reply. Its subscriptions get messages from then on.
     pub(crate) fn release(&mut self, reply: Vec<u8>) {
         let mut added = self.held.take().unwrap_or_default().added;
-        added.retain(|(kind, name)| self.names.get(*kind).contains(name));
+        added.retain(|new| self.names.get(new.kind).contains(&new.name));
         self.register(added, reply);
     }
 
@@ -393,7 +431,7 @@ impl Subscriptions {
 
     fn unregister(&self, kind: Kind, name: &[u8]) {
         let mut names = self.registry.write();
-        let Some(subscribers) = names.get_mut(kind).get_mut(name) else { return };
+        let Some(Listeners(subscribers)) = names.get_mut(kind).get_mut(name) else { return };
         subscribers.remove(&self.id);
         if subscribers.is_empty() {
             names.get_mut(kind).remove(name);

@@ -14,13 +14,9 @@ use std::cell::Cell;
 
 use mlua::{HookTriggers, Lua, VmState};
 
-use super::deadline;
+use super::{deadline, heap};
 use crate::call::Outcome;
 use crate::execution::keyspace::{Keyspace, MemoryUse};
-use crate::memory_limits::request_len_max;
-
-/// Most memory of a script, in bytes: a few of the largest values.
-const MEMORY_LEN_MAX: usize = 256 << 20;
 
 /// The limit of memory that `mlua` takes for none.
 const NO_LIMIT: usize = 0;
@@ -44,15 +40,10 @@ thread_local! {
     static BASE_LEN: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Returns the memory that a script may have. It is less on a server that has little to spare.
-fn memory_len_max() -> usize {
-    MEMORY_LEN_MAX.min(request_len_max())
-}
-
 /// Sets the limits for a script that begins.
 pub(super) fn start(lua: &Lua) -> mlua::Result<()> {
-    lua.set_memory_limit(memory_len_max())?;
     let used_len = lua.used_memory();
+    lua.set_memory_limit(heap::begin(used_len))?;
     BASE_LEN.set(used_len);
     hook_every(lua, instruction_count_at(used_len))
 }
@@ -78,6 +69,7 @@ fn hook_every(lua: &Lua, count: u32) -> mlua::Result<()> {
     lua.set_global_hook(HookTriggers::new().every_nth_instruction(count), move |lua, _| {
         check(lua)?;
         // Tables grow without starting a collection.
+        limit_memory(lua, heap::count(lua.used_memory()))?;
         let wanted = instruction_count(lua);
         if wanted != count {
             hook_every(lua, wanted)?;
@@ -95,16 +87,19 @@ pub(super) fn switch(lua: &Lua) -> mlua::Result<()> {
 /// Runs after each garbage collection. It must not raise an error, because it may run inside a call
 /// that `mlua` does not protect. So a script whose time is over gets no more memory instead.
 pub(super) fn after_collection(lua: &Lua) -> mlua::Result<()> {
-    match check(lua) {
-        Ok(()) => hook_every(lua, instruction_count(lua)),
-        Err(_) => {
-            // Nothing may fail in `making_small_values`.
-            if lua.set_memory_limit(1)? == NO_LIMIT {
-                lua.set_memory_limit(NO_LIMIT)?;
-            }
-            Ok(())
-        }
+    if check(lua).is_err() {
+        return limit_memory(lua, 1);
     }
+    limit_memory(lua, heap::count(lua.used_memory()))?;
+    hook_every(lua, instruction_count(lua))
+}
+
+/// Changes the limit of memory, unless there is none: nothing may fail in [`making_small_values`].
+fn limit_memory(lua: &Lua, len: usize) -> mlua::Result<()> {
+    if lua.set_memory_limit(len)? == NO_LIMIT {
+        lua.set_memory_limit(NO_LIMIT)?;
+    }
+    Ok(())
 }
 
 /// Calls `make`, which makes values of about `len` bytes and runs no Lua. If they are small, it has no
@@ -114,7 +109,7 @@ pub(super) fn making_small_values<T>(
     len: usize,
     make: impl FnOnce() -> mlua::Result<T>,
 ) -> mlua::Result<T> {
-    if len > WORK_LEN_MAX || lua.used_memory() > memory_len_max() / 2 {
+    if len > WORK_LEN_MAX || lua.used_memory() > heap::len_max() / 2 {
         return make();
     }
     let limit = lua.set_memory_limit(NO_LIMIT)?;
@@ -158,7 +153,7 @@ pub(super) fn check_len(lua: &Lua, len: usize) -> mlua::Result<()> {
 
 /// Checks only the memory.
 pub(super) fn check_memory(lua: &Lua, len: usize) -> mlua::Result<()> {
-    let free_len = || memory_len_max().saturating_sub(lua.used_memory() + HELD_LEN.get());
+    let free_len = || heap::len_max().saturating_sub(lua.used_memory() + HELD_LEN.get());
     if len > WORK_LEN_MAX && len > free_len() / 2 {
         return Err(mlua::Error::MemoryError(String::new()));
     }
@@ -169,7 +164,7 @@ pub(super) fn check_memory(lua: &Lua, len: usize) -> mlua::Result<()> {
 pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
     let held_len = HELD_LEN.take();
     let base_len = BASE_LEN.get();
-    let waited = wait();
+    let waited = heap::suspend(wait);
     HELD_LEN.set(held_len);
     BASE_LEN.set(base_len);
     waited

@@ -14,7 +14,7 @@
 //! |---|---|
 //! | `source`, `shebang`, `run` | a script with its arguments; its flags; running it on a keyspace |
 //! | `pool`, `vm`, `prelude.lua` | the Lua states and their stacks; one state; its globals |
-//! | `deadline`, `limits`, `kill` | the time of scripts; how a script is held to its limits; `SCRIPT KILL` |
+//! | `deadline`, `heap`, `limits`, `kill` | the time of scripts; their memory; how a script is held to its limits; `SCRIPT KILL` |
 //! | `arguments`, `errors`, `values`, `tables` | what passes between Lua and Rust |
 //! | `string_library`, `pattern` | Lua's own functions, in versions that can be interrupted |
 //! | `cache` | the scripts that a server knows |
@@ -30,6 +30,7 @@ mod bit;
 pub(crate) mod cache;
 mod deadline;
 mod errors;
+mod heap;
 mod json;
 mod json_encode;
 mod json_settings;

@@ -14,7 +14,7 @@ use corosensei::stack::DefaultStack;
 
 use super::kill::LongRun;
 use super::vm::{Stop, Vm};
-use super::{deadline, limits, random};
+use super::{deadline, heap, limits, random};
 
 /// Bytes of a stack. Lua allows 225 nested calls through C or Rust, and the last may match a
 /// pattern. That takes about 3 MiB in a build without optimization. Only pages that were used take
@@ -126,6 +126,7 @@ pub(super) fn with_vm(work: impl FnOnce(&mut Vm) -> Result<(), Stop>) -> Result<
             },
         };
         let done = corosensei::on_stack(&mut stack, || use_vm(&mut place, work));
+        heap::end();
         let mut idle = lock(&IDLE);
         if idle.len() < IDLE_COUNT_MAX {
             idle.push((stack, place));

@@ -15,7 +15,7 @@ use resp::{Protocol, Reply, Writer};
 use super::limits;
 use crate::digits::Digits;
 use crate::execution::keyspace::REPLY_LEN_MAX;
-use crate::memory_limits::request_len_max;
+use crate::memory_limits::fits_request;
 
 /// How deeply tables may contain each other in a reply.
 const DEPTH_MAX: usize = 32;
@@ -71,7 +71,7 @@ pub(super) fn check_reply_len(len: usize) -> mlua::Result<()> {
     if len > REPLY_LEN_MAX {
         return Err(mlua::Error::runtime(format!("a reply has at most {REPLY_LEN_MAX} bytes")));
     }
-    if len > request_len_max() {
+    if !fits_request(len) {
         return Err(mlua::Error::MemoryError(String::new()));
     }
     Ok(())

@@ -194,5 +194,5 @@ impl Tracker {
 
 /// Returns the connection with this number, if it has subscribed to invalidations.
 pub(super) fn subscriber_of(id: i64, shared: &Shared) -> Option<Arc<Subscriber>> {
-    shared.subscriptions.read().get(Kind::Channel).get(CHANNEL)?.get(&id).cloned()
+    shared.subscriptions.read().get(Kind::Channel).get(CHANNEL)?.get(id).cloned()
 }

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | it is large | goes without a group |
 //! | it is long, lists keys, or must let a blocked client go first | runs in a batch of its own |
-//! | the group has enough to do | joins the next group |
+//! | the group has enough to do, or its connection's replies have used their quota | joins the next group |
 //! | a slot of its keys refuses for now | is tried again, within its own time limit |
 //! | a slot of its keys refuses for good | goes without a group, and gets its own answer |
 //! | its blocked client has gone | is not executed |
@@ -160,12 +160,15 @@ impl<C> Group<C> {
         let mut has_enough = false;
         for joined in &mut self.connections {
             let mut index = 0;
+            let mut replies_len = 0;
             while let Some(state) = joined.members.get_mut(index) {
-                if has_enough {
+                if has_enough || replies_len >= joined.quota_len {
                     joined.leave_from(index, Rest::NextGroup);
                     continue;
                 }
-                match overlay.run(state) {
+                let verdict = overlay.run(state, joined.quota_len);
+                replies_len += state.last_run.reply.len();
+                match verdict {
                     Verdict::Stays => index += 1,
                     Verdict::Leaves(Exit::Size) => joined.leave_from(index, Rest::NeverGrouped),
                     Verdict::Leaves(why) => joined.leave_from(index, Rest::Left(why)),
@@ -254,7 +257,7 @@ impl<C> Group<C> {
             }
         };
         self.connections.into_iter().map(
-            move |ConnectionMembers { connection, mut members, rest }| {
+            move |ConnectionMembers { connection, mut members, rest, .. }| {
                 if mutant!("the reply of another member") {
                     members.reverse();
                 }

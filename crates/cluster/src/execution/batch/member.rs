@@ -101,12 +101,20 @@ pub struct ConnectionMembers<C> {
     pub(super) members: Vec<MemberState>,
     /// What becomes of the members that have left.
     pub(super) rest: Rest,
+    /// The bytes of replies for which the connection has memory (R78).
+    pub(super) quota_len: usize,
 }
 
 impl<C> ConnectionMembers<C> {
     /// Returns a connection without members.
     pub fn new(connection: C) -> Self {
-        Self { connection, members: Vec::new(), rest: Rest::NextGroup }
+        Self { connection, members: Vec::new(), rest: Rest::NextGroup, quota_len: usize::MAX }
+    }
+
+    /// Limits the members' replies. Those behind the first that passes `quota_len` bytes in all wait
+    /// for the next group.
+    pub fn limit_replies(&mut self, quota_len: usize) {
+        self.quota_len = quota_len;
     }
 
     /// Adds the connection's next request.

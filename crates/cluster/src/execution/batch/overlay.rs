@@ -102,11 +102,12 @@ impl<'a> GroupOverlay<'a> {
         MemberRun { reply, ..records.run }
     }
 
-    /// Runs a member of a group, and keeps its changes if it stays.
-    pub(super) fn run(&mut self, state: &mut MemberState) -> Verdict {
+    /// Runs a member of a group, and keeps its changes if it stays. It leaves if its reply alone
+    /// passes its connection's quota.
+    pub(super) fn run(&mut self, state: &mut MemberState, quota_len: usize) -> Verdict {
         let mut records = self.records_for(Some(&state.footprint.declared));
         let reply = state.member.run(&mut records);
-        if reply.len() > records.overlay.budget.shared_reply_len {
+        if reply.len() > records.overlay.budget.shared_reply_len.min(quota_len) {
             records.exit(Exit::Size);
         }
         records.note_undeclared_slots();

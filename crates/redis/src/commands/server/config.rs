@@ -1,5 +1,7 @@
-//! `CONFIG GET` and `CONFIG SET`. Keyspace notifications and eviction can be changed while a
-//! server runs, and hold for the whole cluster.
+//! `CONFIG GET` and `CONFIG SET`. Keyspace notifications, eviction and the databases with their own
+//! channels can be changed while a server runs, and hold for the whole cluster.
+
+use std::collections::BTreeSet;
 
 use eviction::{Policy, Rule, parse_len};
 use resp::{Arg, Writer};
@@ -18,12 +20,13 @@ use crate::glob;
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[
     command("config|get", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(get), Group::Server.since("2.0.0"), "Returns settings"),
-    command("config|set", -4, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(set), Group::Server.since("2.0.0"), "Changes keyspace notifications, the limit of data, or the policy of eviction"),
+    command("config|set", -4, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(set), Group::Server.since("2.0.0"), "Changes keyspace notifications, eviction, or the databases with their own channels"),
 ];
 
 const NOTIFICATIONS: &str = "notify-keyspace-events";
 const LIMIT: &str = "maxmemory";
 const POLICY: &str = "maxmemory-policy";
+const OWN_CHANNELS: &str = "own-channels-databases";
 
 /// Redis's settings for which `kvserver` has a flag.
 const FLAGS: [(&str, &str); 15] = [
@@ -77,11 +80,13 @@ fn get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     let is_asked = |name: &str| {
         call.args_from(1).iter().any(|it| glob::matches(&it.to_ascii_lowercase(), name.as_bytes()))
     };
-    if is_asked(LIMIT) || is_asked(POLICY) {
+    if [LIMIT, POLICY, OWN_CHANNELS].into_iter().any(is_asked) {
         // Clients ask when they connect, so one slot without a primary must not fail the command.
         let known = |_| cx.session.shared.cache.status().settings;
-        let Rule { len_max, policy } =
-            cache::settings::read(cx.connection, call.cx).unwrap_or_else(known).cluster;
+        let stored = cache::settings::read(cx.connection, call.cx).unwrap_or_else(known);
+        let databases: Vec<_> = stored.own_channels.iter().map(u8::to_string).collect();
+        settings.push((OWN_CHANNELS, databases.join(",")));
+        let Rule { len_max, policy } = stored.cluster;
         settings.extend([(LIMIT, len_max.to_string()), (POLICY, policy.name().to_owned())]);
     }
     let mut found = std::collections::BTreeMap::new();
@@ -124,7 +129,7 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     // Programs set what they need when they start, whatever it is already.
     let is_taken = |name: &[u8], value: &[u8]| {
         let is_named = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
-        [NOTIFICATIONS, LIMIT, POLICY].into_iter().any(is_named)
+        [NOTIFICATIONS, LIMIT, POLICY, OWN_CHANNELS].into_iter().any(is_named)
             || settings
                 .iter()
                 .any(|(it, own)| is_named(it) && value.eq_ignore_ascii_case(own.as_bytes()))
@@ -136,12 +141,39 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     let len_max =
         given(pairs, LIMIT, |it| Ok(parse_len(it).ok_or("argument must be a memory value")?))?;
     let policy = given(pairs, POLICY, Policy::parse)?;
+    if let Some(databases) = given(pairs, OWN_CHANNELS, parse_databases)? {
+        set_own_channels(&databases, cx)?;
+    }
     set_rule(len_max, policy, cx)?;
     if let Some(letters) = letters {
         call.cx.check_redis_74_commands()?;
         cx.servers().caches().set_event_letters(&letters)?;
     }
     out.simple("OK");
+    Ok(())
+}
+
+/// Parses numbers of databases, which commas or spaces separate.
+fn parse_databases(list: &[u8]) -> Result<BTreeSet<u8>, String> {
+    let last = names::DATABASE_COUNT - 1;
+    let parse = |word: &[u8]| {
+        let number = resp::parse_integer(word).and_then(|number| u8::try_from(number).ok());
+        let error = || format!("expected numbers from 0 to {last}, as in 1,2");
+        number.filter(|number| *number <= last).ok_or_else(error)
+    };
+    list.split(|byte| b", ".contains(byte)).filter(|word| !word.is_empty()).map(parse).collect()
+}
+
+/// Gives these databases their own channels, and lets all others share theirs (R104).
+fn set_own_channels(databases: &BTreeSet<u8>, cx: &mut Context<'_>) -> Outcome<()> {
+    if !cx.servers().caches().allows_own_channels() {
+        return Err(failed(OWN_CHANNELS, "it needs format level 7; finish the upgrade first"));
+    }
+    cache::settings::change(cx, |settings| settings.own_channels.clone_from(databases))?;
+    // The rest of its pipeline goes by the change.
+    cx.session.cx.own_channels = cx.session.shared.cache.own_channels();
+    let user = &cx.session.registration.info.user;
+    log::info!("the databases {databases:?} have their own channels, by user {user}");
     Ok(())
 }
 
@@ -166,7 +198,10 @@ fn set_rule(len_max: Option<u64>, policy: Option<Policy>, cx: &mut Context<'_>) 
 fn unchangeable(name: &str) -> Failure {
     match FLAGS.iter().find(|(known, _)| *known == name) {
         Some((_, flag)) => failed(name, &format!("start kvserver with {flag} instead")),
-        None => failed(name, &format!("only {LIMIT}, {POLICY} and {NOTIFICATIONS} can be set")),
+        None => {
+            let names = format!("{LIMIT}, {POLICY}, {NOTIFICATIONS} and {OWN_CHANNELS}");
+            failed(name, &format!("only {names} can be set"))
+        }
     }
 }
 

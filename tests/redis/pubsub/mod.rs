@@ -1,5 +1,7 @@
 //! Pub/sub among servers, with slow subscribers, failures and users. `replies/pubsub.txt` has the replies.
 
+mod own_channels;
+
 use std::fs::{self, File};
 use std::process::Stdio;
 use std::thread;

@@ -1,0 +1,74 @@
+//! Counts the heaps of running scripts in the spare memory, and limits each to what is left (R78).
+//!
+//! `mlua` enforces one fixed limit for each state. So the script's hook and its garbage collections
+//! count what the heap has grown by, and set that limit anew.
+
+use std::cell::Cell;
+
+use spare::{Pool, SPARE};
+
+use crate::memory_limits::lone_request_len_max;
+
+/// Most memory of a script, in bytes: a few of the largest values.
+const LEN_MAX: usize = 256 << 20;
+
+/// A heap may always grow by so much, whatever other clients hold.
+const GROWTH_LEN_MIN: usize = 1 << 20;
+
+/// Growth is counted in such steps, so an ordinary script counts nothing.
+const STEP_LEN: usize = 128 << 10;
+
+/// The heap of a running script.
+#[derive(Clone, Copy, Debug)]
+struct Heap {
+    /// The libraries and compiled scripts that its state had when it began.
+    start_len: usize,
+    counted_len: usize,
+    len_max: usize,
+}
+
+impl Heap {
+    const NONE: Self = Self { start_len: 0, counted_len: 0, len_max: LEN_MAX };
+}
+
+thread_local! {
+    static HEAP: Cell<Heap> = const { Cell::new(Heap::NONE) };
+}
+
+/// Notes that a script begins in a state of `used_len` bytes. Returns the state's limit.
+pub(super) fn begin(used_len: usize) -> usize {
+    HEAP.set(Heap { start_len: used_len, ..HEAP.get() });
+    count(used_len)
+}
+
+/// Counts a state that has `used_len` bytes now. Returns its new limit.
+pub(super) fn count(used_len: usize) -> usize {
+    let Heap { start_len, counted_len: old_len, .. } = HEAP.get();
+    let counted_len = used_len.saturating_sub(start_len) / STEP_LEN * STEP_LEN;
+    SPARE.replace(Pool::Scripts, old_len, counted_len);
+    let others_len = SPARE.held_len(Pool::Scripts).saturating_sub(counted_len);
+    // Garbage is collected only when the heap has doubled.
+    let least_len = start_len.max(GROWTH_LEN_MIN);
+    let growth_len = SPARE.left_for(Pool::Scripts).saturating_sub(others_len).max(least_len);
+    let len_max = start_len.saturating_add(growth_len).min(lone_request_len_max()).min(LEN_MAX);
+    HEAP.set(Heap { start_len, counted_len, len_max });
+    len_max
+}
+
+/// Returns the memory that this thread's script may have.
+pub(super) fn len_max() -> usize {
+    HEAP.get().len_max
+}
+
+/// Gives back what this thread's script has counted.
+pub(super) fn end() {
+    SPARE.replace(Pool::Scripts, HEAP.replace(Heap::NONE).counted_len, 0);
+}
+
+/// Calls `wait`, which may run other scripts on this thread. The present one stays counted.
+pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
+    let heap = HEAP.replace(Heap::NONE);
+    let waited = wait();
+    HEAP.set(heap);
+    waited
+}

@@ -1,0 +1,178 @@
+//! Counts what all clients together hold of the memory that keys and cache leave (R78).
+//!
+//! This crate is internal, and promises nothing.
+//!
+//! Clients hold memory in several [pools](Pool). Each pool has a limit of its own, and its own answer
+//! to a shortage: it waits, refuses or disconnects. Those limits add up to more than there is, because
+//! most servers fill only one or two. So a pool also gets no more than the others have left.
+//!
+//! A small part is always left for each pool, so that none can stop the others.
+
+#![doc(hidden)]
+
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+/// The spare memory of this process.
+pub static SPARE: SpareMemory = SpareMemory::new();
+
+/// A run may always count so much, so that keys can be listed and deleted. The other pools leave
+/// that free.
+pub const RUN_LEN_MIN: usize = 4 << 20;
+
+/// Each other pool may always have this part of the spare memory.
+const LEAST_PART: usize = 24;
+
+/// Replies count with this part at most, which is their pool's limit. Beyond it they are messages
+/// that subscribers share, or have a claim as well.
+const REPLIES_PART: usize = 6;
+
+/// A run needs so many times the memory that it counts: its records, and their copies in its changes
+/// or its reply.
+const RUN_FACTOR: usize = 2;
+
+/// A large request needs so many times its bytes: its buffer doubles as they arrive, and its values
+/// are copied into records.
+const INPUT_FACTOR: usize = 3;
+
+/// What clients hold memory for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pool {
+    /// Requests that are being read or parsed.
+    Input,
+    /// What large requests read, change and reply.
+    Runs,
+    /// The quotas of ordinary replies, and replies that are not sent yet.
+    Replies,
+    /// Messages that wait for slow subscribers.
+    Pushes,
+    /// Queued commands, watched keys, subscriptions and blocked commands.
+    Sessions,
+    /// The heaps of running scripts.
+    Scripts,
+}
+
+impl Pool {
+    const ALL: [Self; 6] =
+        [Self::Input, Self::Runs, Self::Replies, Self::Pushes, Self::Sessions, Self::Scripts];
+}
+
+/// The spare memory, and the bytes that each pool holds of it.
+#[derive(Debug)]
+pub struct SpareMemory {
+    len: AtomicUsize,
+    held_lens: [AtomicUsize; Pool::ALL.len()],
+}
+
+impl Default for SpareMemory {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl SpareMemory {
+    /// Returns memory without a limit.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            len: AtomicUsize::new(usize::MAX),
+            held_lens: [const { AtomicUsize::new(0) }; Pool::ALL.len()],
+        }
+    }
+
+    /// Sets the bytes of spare memory. The server calls this as its keys and connections change.
+    pub fn set_len(&self, len: usize) {
+        self.len.store(len, Relaxed);
+    }
+
+    /// Counts `len` more bytes in a pool.
+    #[inline]
+    pub fn add(&self, pool: Pool, len: usize) {
+        self.counter_of(pool).fetch_add(len, Relaxed);
+    }
+
+    /// Gives `len` bytes of a pool back.
+    #[inline]
+    pub fn remove(&self, pool: Pool, len: usize) {
+        self.counter_of(pool).fetch_sub(len, Relaxed);
+    }
+
+    /// Counts `new_len` bytes in place of `old_len`.
+    #[inline]
+    pub fn replace(&self, pool: Pool, old_len: usize, new_len: usize) {
+        if new_len > old_len {
+            self.add(pool, new_len - old_len);
+        } else if new_len < old_len {
+            self.remove(pool, old_len - new_len);
+        }
+    }
+
+    /// Returns the bytes that are counted in a pool.
+    #[inline]
+    #[must_use]
+    pub fn held_len(&self, pool: Pool) -> usize {
+        self.counter_of(pool).load(Relaxed)
+    }
+
+    /// Returns the bytes that a pool may count in all, beside what the other pools hold now.
+    #[inline]
+    #[must_use]
+    pub fn left_for(&self, pool: Pool) -> usize {
+        let len = self.len.load(Relaxed);
+        let others = Pool::ALL.into_iter().filter(|other| *other != pool);
+        let needed_lens = others.map(|other| match other {
+            Pool::Runs => self.held_len(other).max(RUN_LEN_MIN).saturating_mul(RUN_FACTOR),
+            // A run counts the copies of its own input.
+            Pool::Input if pool != Pool::Runs => self.held_len(other).saturating_mul(INPUT_FACTOR),
+            Pool::Replies => self.held_len(other).min(len / REPLIES_PART),
+            _ => self.held_len(other),
+        });
+        let left_len = needed_lens.fold(len, usize::saturating_sub);
+        match pool {
+            Pool::Runs => (left_len / RUN_FACTOR).max(RUN_LEN_MIN),
+            Pool::Input => (left_len / INPUT_FACTOR).max(len / LEAST_PART),
+            _ => left_len.max(len / LEAST_PART),
+        }
+    }
+
+    #[inline]
+    #[expect(clippy::indexing_slicing, reason = "the array has a counter for each pool")]
+    fn counter_of(&self, pool: Pool) -> &AtomicUsize {
+        &self.held_lens[pool as usize]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    fn spare_of_96_mib() -> SpareMemory {
+        let spare = SpareMemory::new();
+        spare.set_len(96 * MIB);
+        spare
+    }
+
+    #[test]
+    fn a_pool_gets_what_the_others_leave_and_always_a_small_part_r78() {
+        let spare = spare_of_96_mib();
+        spare.add(Pool::Input, 4 * MIB);
+        spare.add(Pool::Runs, 10 * MIB);
+        assert_eq!(spare.left_for(Pool::Scripts), 64 * MIB);
+        assert_eq!(spare.left_for(Pool::Input), 76 * MIB / 3);
+        assert_eq!(spare.left_for(Pool::Runs), 46 * MIB);
+        spare.replace(Pool::Runs, 10 * MIB, 40 * MIB);
+        assert_eq!(spare.left_for(Pool::Scripts), 4 * MIB);
+        spare.remove(Pool::Runs, 40 * MIB);
+        assert_eq!(spare.left_for(Pool::Scripts), 76 * MIB);
+        spare.add(Pool::Scripts, 90 * MIB);
+        assert_eq!(spare.left_for(Pool::Runs), RUN_LEN_MIN);
+    }
+
+    #[test]
+    fn a_message_that_many_subscribers_share_does_not_take_all_memory_r78() {
+        let spare = spare_of_96_mib();
+        spare.add(Pool::Replies, 1000 * MIB);
+        assert_eq!(spare.left_for(Pool::Sessions), 72 * MIB);
+    }
+}
