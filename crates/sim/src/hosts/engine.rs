@@ -714,4 +714,8 @@ impl Storage for EngineStorage {
     fn requests(&self, slot: SlotId, above: Lsn) -> Vec<RequestEntry> {
         self.adapter().requests(slot, above)
     }
+
+    fn request_count(&self, slot: SlotId) -> usize {
+        self.adapter().request_count(slot)
+    }
 }

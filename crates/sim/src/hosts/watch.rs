@@ -280,6 +280,10 @@ impl Storage for Watch<'_> {
     fn requests(&self, slot: SlotId, above: Lsn) -> Vec<RequestEntry> {
         self.disk.requests(slot, above)
     }
+
+    fn request_count(&self, slot: SlotId) -> usize {
+        self.disk.request_count(slot)
+    }
 }
 
 #[cfg(test)]
