@@ -237,7 +237,7 @@ fn other_settings_are_refused_with_their_flag() {
     let server = Server::start(&NO_SYNC);
     for (pairs, why) in [
         ("appendfsync no", "start kvserver with --sync instead"),
-        ("notify-keyspace-events KA hz 5", "'hz') - only maxmemory, maxmemory-policy and"),
+        ("notify-keyspace-events KA hz 5", "'hz') - only maxmemory, maxmemory-policy,"),
         ("notify-keyspace-events KQ", "Invalid event class"),
         ("notify-keyspace-events Km", "'m' is not supported"),
     ] {
