@@ -121,8 +121,10 @@ impl SpareMemory {
         let others = Pool::ALL.into_iter().filter(|other| *other != pool);
         let needed_lens = others.map(|other| match other {
             Pool::Runs => self.held_len(other).max(RUN_LEN_MIN).saturating_mul(RUN_FACTOR),
-            // A run counts the copies of its own input.
-            Pool::Input if pool != Pool::Runs => self.held_len(other).saturating_mul(INPUT_FACTOR),
+            // The other pools count the copies of their own input themselves.
+            Pool::Input if matches!(pool, Pool::Replies | Pool::Pushes) => {
+                self.held_len(other).saturating_mul(INPUT_FACTOR)
+            }
             Pool::Replies => self.held_len(other).min(len / REPLIES_PART),
             _ => self.held_len(other),
         });
@@ -158,13 +160,14 @@ mod tests {
         let spare = spare_of_96_mib();
         spare.add(Pool::Input, 4 * MIB);
         spare.add(Pool::Runs, 10 * MIB);
-        assert_eq!(spare.left_for(Pool::Scripts), 64 * MIB);
+        assert_eq!(spare.left_for(Pool::Scripts), 72 * MIB);
+        assert_eq!(spare.left_for(Pool::Pushes), 64 * MIB);
         assert_eq!(spare.left_for(Pool::Input), 76 * MIB / 3);
         assert_eq!(spare.left_for(Pool::Runs), 46 * MIB);
-        spare.replace(Pool::Runs, 10 * MIB, 40 * MIB);
+        spare.replace(Pool::Runs, 10 * MIB, 50 * MIB);
         assert_eq!(spare.left_for(Pool::Scripts), 4 * MIB);
-        spare.remove(Pool::Runs, 40 * MIB);
-        assert_eq!(spare.left_for(Pool::Scripts), 76 * MIB);
+        spare.remove(Pool::Runs, 50 * MIB);
+        assert_eq!(spare.left_for(Pool::Scripts), 84 * MIB);
         spare.add(Pool::Scripts, 90 * MIB);
         assert_eq!(spare.left_for(Pool::Runs), RUN_LEN_MIN);
     }

@@ -229,3 +229,14 @@ fn a_long_command_that_blocks_holds_up_no_large_write_r78() {
     // This is longer than the limit of all input, so it needs the turn.
     assert_eq!(clients[1].ask(&["SET", "large", &"v".repeat(12 * MIB)]), b"+OK\r\n");
 }
+
+#[test]
+fn a_client_s_own_input_leaves_memory_for_its_transaction_and_its_script_r78() {
+    let server = Server::start(&["--max-memory=64MiB", "--sync=never"]);
+    let mut client = Resp::connect(server.address());
+    let value = "v".repeat(2_500_000);
+    assert_eq!(client.ask(&["EVAL", "return #ARGV[1]", "0", &value]), b":2500000\r\n");
+    client.words("MULTI");
+    assert_eq!(client.ask(&["SET", "k", &value]), b"+QUEUED\r\n");
+    assert_eq!(client.words("EXEC"), "*1\r\n+OK\r\n");
+}
