@@ -327,7 +327,8 @@ impl Run {
             let mut fresh: Vec<Kind> =
                 self.kinds.iter().copied().filter(|kind| !self.deck.contains(kind)).collect();
             self.rng.shuffle(&mut fresh);
-            self.deck.extend(fresh);
+            // The cards that could not be played stay on top, or a short run may never reach them.
+            self.deck.splice(..0, fresh);
         }
         None
     }
@@ -356,7 +357,9 @@ impl Run {
             Err(error) => return Err(format!("{} was not there: {error}", kind.name())),
         };
         println!("          it does not count: {told}");
-        self.deck.insert(0, kind);
+        // A kind that has never come is tried again first.
+        let index = if self.figures.faults.contains_key(&kind) { 0 } else { self.deck.len() };
+        self.deck.insert(index, kind);
         Ok(None)
     }
 
