@@ -11,7 +11,7 @@ if (RINGCASK_TLS_CA) {
     Object.assign(connection, { username, password, sentinelUsername: username, sentinelPassword: password });
     Object.assign(connection, { tls, sentinelTLS: tls, enableTLSForSentinelMode: true });
 }
-// In database 1, the {tag} puts the queue into one slot, which makes it faster.
+// Pin database 1. If you cannot, the {tag} puts the queue into one slot too.
 const options = { connection, prefix: '{bull}' };
 
 if (process.argv[2] === 'work') {

@@ -140,7 +140,7 @@ def execute(args: argparse.Namespace) -> bool:
         case "list":
             starred = page.row_names()
             for row in select(rows, args.row or ["*"]):
-                print(f"{'*' if row.name in starred else ' '} {row.name:<29}{row.title.replace('`', '')}")
+                print(f"{'*' if row.name in starred else ' '} {row.name:<28} {row.title.replace('`', '')}")
         case "show":
             for name, result in Results.load(args.results).rows.items():
                 if any(fnmatchcase(name, pattern) for pattern in args.row or ["*"]):

@@ -10,7 +10,7 @@ import struct
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache, partial
 from pathlib import Path
 from typing import Literal, TypeVar, cast
@@ -36,6 +36,7 @@ class Spec:
     server_count: int = 1
     sync: Literal["always", "interval=1000", "never"] = "always"
     flags: tuple[str, ...] = ()
+    ecs_flags: tuple[str, ...] = ()
     has_tls: bool = False
     under_callgrind: bool = False
     # Rows that must not share a store with others give it a name.
@@ -47,6 +48,7 @@ class Spec:
 RINGCASK = Spec("ringcask")
 REDIS = Spec("redis")
 CLUSTER = Spec("ringcask", 3)
+PINNED = replace(CLUSTER, ecs_flags=("--pin", "0"))
 VALKEY = Spec("valkey", 3)
 
 
@@ -107,7 +109,8 @@ class Store:
             output_of(self.programs / "kvclient", "local", "certs", "--dir", self.folder)
             flags += ["--tls-cert", self.folder / "certs/server.pem", "--tls-key", self.folder / "certs/server.key"]
         if self.spec.server_count > 1:
-            self.ecs = Server([self.programs / "ecs", "--port", 0, "--dir", self.folder / "ecs"], self.folder / "ecs.log", {})
+            ecs_command = [self.programs / "ecs", "--port", 0, "--dir", self.folder / "ecs", *self.spec.ecs_flags]
+            self.ecs = Server(ecs_command, self.folder / "ecs.log", {})
             self.ecs_address = f"127.0.0.1:{listening_port(self.ecs)}"
             flags += ["--bootstrap", self.ecs_address, "--stay"]
         for index in range(self.spec.server_count):

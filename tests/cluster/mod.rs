@@ -18,6 +18,7 @@ pub(crate) mod liveness;
 mod lost_copies;
 mod names;
 mod old_images;
+mod pinning;
 mod plain_readers;
 mod replication;
 pub(crate) mod restarts;

@@ -54,6 +54,8 @@ const SCRIPT: &[(&str, &str)] = &[
     ("cluster rebalance", "levelled"),
     ("cluster spread", "placed by zones"),
     ("cluster raise-level", "the format level rises"),
+    ("cluster pin 9", "database 9 is pinned"),
+    ("cluster unpin 9", "database 9 is spread"),
     ("cluster recover", "slot"),
     ("cluster verify", "all copies are whole and equal"),
     ("cluster discard THIRD", "nothing to discard"),

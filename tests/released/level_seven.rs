@@ -107,6 +107,8 @@ fn a_cluster_that_is_held_at_level_6_is_used_taken_back_and_then_raised_to_level
 
         upgrade_held(cluster, Level::REPAIRS, progress);
         assert_eq!(cluster.status().level, Some(Level::REPAIRS));
+        let refused = kvclient(&cluster.servers[0], &["cluster", "pin", "9"]);
+        assert!(refused.code() == 1 && refused.stderr.contains("format level 7"), "{refused:?}");
         kvclient_succeeds(&cluster.servers[0], &["cluster", "raise-level"]);
         wait_for_format_level(cluster);
         progress.wait_for(20);

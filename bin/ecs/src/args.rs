@@ -83,6 +83,10 @@ pub struct Serve {
     #[arg(long, value_name = "LEVEL", value_parser = clap::value_parser!(u8).range(..=i64::from(cluster::Level::OWN.0)))]
     pub max_format_level: Option<u8>,
 
+    /// Databases that a new cluster pins, such as 0,3: each keeps all its keys in one slot. Later use `kvclient cluster pin`
+    #[arg(long, value_name = "DATABASES", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(..i64::from(names::DATABASE_COUNT)))]
+    pub pin: Vec<u8>,
+
     /// Use a node's folder that was moved or copied: it is the newest and only copy
     #[arg(long)]
     pub moved: bool,

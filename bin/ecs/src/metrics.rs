@@ -191,8 +191,20 @@ pub(crate) fn metrics(
     if let Some(status) = status {
         add_group(&mut text, group);
         add_cluster(&mut text, status);
+        add_pinned(&mut text, status);
     }
     text.into_text()
+}
+
+/// Adds the size of each pinned database.
+fn add_pinned(text: &mut MetricsText, status: &Status) {
+    text.metric(
+        "ringcask_cluster_pinned_database_bytes",
+        "Bytes of one copy of a pinned database. A spread one has no sample.",
+    );
+    for pinned in &status.pinned {
+        text.sample(&[("database", &pinned.database.to_string())], pinned.bytes);
+    }
 }
 
 /// Adds what the leader knows of all nodes.

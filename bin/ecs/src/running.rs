@@ -201,6 +201,7 @@ fn node_settings(args: &Serve, address: SocketAddr) -> Result<consensus::Setting
         // Checked with the command line.
         elastic: args.elastic().unwrap_or_default(),
         level_max: args.max_format_level.map(cluster::Level),
+        pinned: args.pin.iter().copied().collect(),
         ..Settings::default()
     };
     Ok(consensus::Settings {

@@ -6,6 +6,7 @@ use cluster::coordinator::Status;
 
 use crate::host::{Host, Unanswered};
 use crate::server_facts::certificate_warning;
+use crate::server_facts::pinned::size_warning;
 
 /// Returns the state of the cluster, if this node leads.
 pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswered> {
@@ -24,6 +25,12 @@ pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswer
         server.program.clone_from(&facts.program);
         server.lacks_records = facts.lacks_records;
         status.hints.extend_from_slice(&facts.warnings);
+    }
+    for pinned in &status.pinned {
+        let mut members = status.servers.iter().filter(|it| pinned.members.contains(&it.id));
+        status.hints.extend(members.find_map(|member| {
+            size_warning(pinned.database, pinned.bytes, &member.address, facts.get(&member.id)?)
+        }));
     }
     for (id, facts) in facts.iter().filter(|(_, it)| it.memory.is_some_and(|it| it.is_full)) {
         status.note_full_memory(*id, facts.has_full_disk);

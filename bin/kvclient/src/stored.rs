@@ -43,7 +43,7 @@ pub(crate) fn broken_collections(
                 broken.extend(paged_string(&store, slot, database, key, &head).err());
                 continue;
             }
-            let mut collection = Collection::new(&store, slot, database, key, None);
+            let mut collection = Collection::new(&store, slot, &record.key, None);
             collection.walk.iter_mut().for_each(Walk::include_ranks);
             let failure = std::iter::from_fn(|| collection.next(&store)).find_map(Result::err);
             broken.extend(failure.or_else(|| collection.check_deadlines(&store, key).err()));
@@ -82,14 +82,10 @@ pub(crate) struct Collection {
 
 impl Collection {
     /// Begins with a key whose head is in `slot`, in a record that expires at `end`.
-    pub(crate) fn new(
-        store: &Store,
-        slot: SlotId,
-        database: u8,
-        key: &[u8],
-        end: Option<End>,
-    ) -> Self {
+    pub(crate) fn new(store: &Store, slot: SlotId, stored_name: &[u8], end: Option<End>) -> Self {
+        let (database, key) = names::key_in(stored_name).unwrap_or_default();
         let mut cx = CallContext::new(CEILINGS);
+        cx.pinned = cx.pinned.matching(stored_name);
         (cx.database, cx.now_ms) = (database, End::after(Duration::ZERO).0);
         let mut records = SlotRecords::new(store, slot, cx);
         let reply = execute(&mut records, cx, vec![b"TYPE".into(), key.into()]);

@@ -203,6 +203,7 @@ const METRICS: &[Metric] = &[
     plain("group_members_waiting", "ringcask_group_members_waiting", "Requests whose group waits."),
     plain("script_starts", "ringcask_script_starts_total", "Runs of scripts, repeated ones too."),
     plain("repeated_runs", "ringcask_repeated_runs_total", "Runs that a transaction repeated."),
+    plain("votes_cast", "ringcask_votes_total", "Votes of its slots in two-phase commits."),
     plain("votes_open", "ringcask_votes_open", "Votes of transactions that await their outcome."),
     plain("votes_stuck", "ringcask_votes_stuck", "Votes that have been open for 2 s or more."),
     plain("ecs_connected", "ringcask_ecs_connected", "1 while the server is connected to the ECS."),

@@ -14,6 +14,7 @@ mod checker;
 mod client_flags;
 mod description;
 mod error;
+mod forwarded;
 mod login;
 mod login_queue;
 mod new_password;

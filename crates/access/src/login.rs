@@ -88,7 +88,30 @@ impl Login {
     #[must_use]
     #[inline]
     pub fn has_users(&self) -> bool {
-        self.users.is_some()
+        self.users.is_some() || self.user.is_some()
+    }
+
+    /// Returns the rights that another server must check for this user's scripts, as text. `None`:
+    /// they may use all keys and commands.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rights_to_forward(&self) -> Option<&str> {
+        match &self.user {
+            Some(user) if user.rights.cover_all_keys() => None,
+            Some(user) => Some(&user.rights.text),
+            None if self.has_users() => Some(""),
+            None => None,
+        }
+    }
+
+    /// Returns the login of a forwarded request that has brought these rights.
+    ///
+    /// # Errors
+    /// What is wrong with them.
+    #[doc(hidden)]
+    pub fn with_forwarded_rights(text: &str) -> Result<Self, String> {
+        let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
+        Ok(Self { user: Some(crate::forwarded::user_with(text)?), ..Self::open(nowhere) })
     }
 
     /// Returns whether the connection must log in before it can do anything.

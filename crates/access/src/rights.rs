@@ -32,6 +32,8 @@ pub(crate) struct Rights {
     pub(crate) write_prefixes: Vec<Vec<u8>>,
     pub(crate) is_admin: bool,
     pub(crate) restrictions: Restrictions,
+    /// The words from which they were parsed, with a space behind each.
+    pub(crate) text: String,
     /// The first right whose prefix begins with a quotation mark.
     quoted: Option<String>,
 }
@@ -41,6 +43,7 @@ impl Rights {
     pub(crate) fn parse<'a>(words: impl Iterator<Item = &'a str>) -> Result<Self, String> {
         let mut rights = Self::default();
         for word in words {
+            rights.text.extend([word, " "]);
             let prefix = word.split_once('=').map_or("", |(_, prefix)| prefix);
             if prefix.starts_with(['"', '\'', '“', '„', '‘']) {
                 rights.quoted.get_or_insert_with(|| word.to_owned());
@@ -68,6 +71,11 @@ impl Rights {
         Some(format!(
             "in `{word}` the quotation marks are part of the prefix; leave them out, or write one that is meant as \\x22 or \\x27"
         ))
+    }
+
+    /// Returns whether they allow every command on every key.
+    pub(crate) fn cover_all_keys(&self) -> bool {
+        self.restrictions.is_empty() && self.allow(Need::Read(b"")) && self.allow(Need::Write(b""))
     }
 
     /// Returns whether they meet a need.

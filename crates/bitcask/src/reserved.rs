@@ -74,6 +74,26 @@ pub const DATABASE: u8 = b'd';
 /// The database in which servers keep what holds for a whole cluster. Its keys count as no user's.
 #[doc(hidden)]
 pub const SYSTEM_DATABASE: u8 = u8::MAX;
+/// A key of a *pinned* database has this number added to its database's, which needs `RCMANI8`.
+/// The engine counts, lists and clears it like any other key of that database.
+#[doc(hidden)]
+pub const PINNED: u8 = 128;
+/// The stored number of the last database that can be pinned.
+const PINNED_LAST: u8 = PINNED + 15;
+
+/// Returns the database of a stored number, if that is the number of a pinned one.
+#[doc(hidden)]
+#[must_use]
+#[inline]
+pub fn pinned_database(stored: u8) -> Option<u8> {
+    if (PINNED..=PINNED_LAST).contains(&stored) { Some(stored - PINNED) } else { None }
+}
+
+/// Returns whether a key is that of a pinned database.
+pub(crate) fn is_pinned(key: &[u8]) -> bool {
+    matches!(key.strip_prefix(&PREFIX), Some([DATABASE, PINNED..=PINNED_LAST, ..]))
+}
+
 /// The byte after the prefix in the key of a page.
 pub const PAGE: u8 = b'p';
 /// The byte after the prefix in the key of an anchor. An id of 16 bytes follows.
@@ -132,7 +152,8 @@ pub const DATABASE_PREFIX_LEN: usize = PREFIX.len() + 2;
 /// What a key names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Space {
-    /// A user's key in this database. Only those of database 0 are not reserved, except its empty key.
+    /// A user's key in this database. Only those of database 0 are not reserved, unless they are
+    /// pinned or empty.
     Database(u8),
     Page,
     Anchor,
@@ -146,6 +167,9 @@ impl Space {
         match key.split_first_chunk().filter(|(prefix, _)| **prefix == PREFIX) {
             None => Self::Database(0),
             Some((_, [DATABASE, SYSTEM_DATABASE, ..])) => Self::Internal,
+            Some((_, [DATABASE, stored @ PINNED..=PINNED_LAST, ..])) => {
+                Self::Database(stored - PINNED)
+            }
             Some((_, [DATABASE, database @ 1..=u8::MAX, ..])) => Self::Database(*database),
             Some((_, [DATABASE, 0])) => Self::Database(0),
             Some((_, [PAGE, ..])) => Self::Page,

@@ -39,6 +39,8 @@ pub struct Records {
     generation: Generation,
     above: Lsn,
     has_reserved: bool,
+    /// The only database whose records are wanted, if any.
+    database: Option<u8>,
     at: Option<usize>,
     chunk: VecDeque<(Vec<u8>, Entry)>,
     buf: Vec<u8>,
@@ -50,7 +52,16 @@ impl Records {
         locked.table.begin_walk();
         drop(locked);
         let (chunk, buf) = (VecDeque::new(), Vec::new());
-        Ok(Self { engine, generation, above, has_reserved: true, at: Some(0), chunk, buf })
+        Ok(Self {
+            engine,
+            generation,
+            above,
+            has_reserved: true,
+            database: None,
+            at: Some(0),
+            chunk,
+            buf,
+        })
     }
 
     /// Leaves out the records of reserved keys, without reading them. Call it before the first record is taken.
@@ -58,6 +69,14 @@ impl Records {
     #[must_use]
     pub fn without_reserved(mut self) -> Self {
         self.has_reserved = false;
+        self
+    }
+
+    /// Leaves out all records but those of one database's keys, in the same way.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_database(mut self, database: u8) -> Self {
+        self.database = Some(database);
         self
     }
 
@@ -83,7 +102,9 @@ impl Records {
                 return;
             };
             self.at = slot.table.walk(from, CHUNK_COUNT, |key, entry| {
-                if entry.lsn > self.above && (self.has_reserved || !is_reserved(key)) {
+                let is_wanted = (self.has_reserved || !is_reserved(key))
+                    && self.database.is_none_or(|it| entry.space == Space::Database(it));
+                if entry.lsn > self.above && is_wanted {
                     self.chunk.push_back((key.to_vec(), *entry));
                 }
             });

@@ -90,6 +90,7 @@ pub use event::{
 };
 pub use heartbeats::Heartbeats;
 pub use map::feature::Feature;
+pub use map::forms::Forms;
 pub use map::level::{Guarded, Level};
 pub use map::listed::{Server as ServerInfo, Slot, Standing};
 pub use map::marks::{CopyState, Mark, Marks};
@@ -104,7 +105,7 @@ pub use message::{
 pub use mutant::is_planted;
 #[cfg(feature = "mutants")]
 pub use mutants::{
-    CACHE_MUTANTS, COLLECTION_MUTANTS, ELASTIC_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS,
+    CACHE_MUTANTS, COLLECTION_MUTANTS, ELASTIC_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS, FORM_MUTANTS,
     GOSSIP_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, LINEAGE_MUTANTS, MEMORY_MUTANTS, MUTANTS,
     Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };

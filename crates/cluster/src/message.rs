@@ -344,6 +344,17 @@ pub enum ToEcs {
         /// The suspected servers.
         suspects: BTreeSet<ServerId>,
     },
+    /// The keys of the closed database in the slots that the server leads (R106). It needs no answer.
+    Counted {
+        /// The server.
+        server: ServerId,
+        /// Its incarnation.
+        incarnation: Incarnation,
+        /// The version of its map, in which the database is closed.
+        version: Version,
+        /// The number of keys.
+        key_count: u64,
+    },
     /// Requests changes. It also serves as a sign of life.
     Request {
         /// The server.
@@ -371,6 +382,7 @@ impl ToEcs {
         match self {
             Self::Register { server, .. }
             | Self::Request { server, .. }
+            | Self::Counted { server, .. }
             | Self::UnanimousSuspects { server, .. } => *server,
         }
     }

@@ -369,6 +369,19 @@ const RENEWAL_MUTANTS: &[(&str, &str)] = &[
     ("a copy with unnamed damage continued", "R4"),
 ];
 
+/// The defects in the changes of a database's form, which `--pinned` finds.
+#[doc(hidden)]
+pub const FORM_MUTANTS: &[(&str, &str)] = &[
+    ("a closed database that takes requests", "R106"),
+    ("a name of the other form taken", "R106"),
+    ("a count that ignores a pending write", "R106"),
+    ("a count before the slot is served", "R106"),
+    ("a count that ignores a vote", "R106"),
+    ("a vote in a closed database", "R106"),
+    ("a form changed after the first count", "R106"),
+    ("a new leader that leaves a database closed", "R106"),
+];
+
 /// Every defect of group commit that can be planted, with the rule that it breaks.
 #[doc(hidden)]
 pub const GROUP_COMMIT_MUTANTS: &[(&str, &str)] = &[
@@ -483,6 +496,7 @@ impl Planted {
             GOSSIP_MUTANTS,
             REPAIR_MUTANTS,
             LINEAGE_MUTANTS,
+            FORM_MUTANTS,
             SCRUB_MUTANTS,
             RENEWAL_MUTANTS,
             GROUP_MUTANTS,

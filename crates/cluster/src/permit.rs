@@ -16,6 +16,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 use std::time::Duration;
 
+use crate::map::forms::Forms;
 use crate::rules::safe_reads;
 use crate::types::{SlotId, Time};
 
@@ -33,6 +34,8 @@ pub struct Permits {
     are_awaited: Box<[AtomicBool]>,
     /// A bit for each slot that was read since the state machine last looked.
     were_read: Box<[AtomicU64]>,
+    /// The forms of the databases in the state machine's map.
+    forms: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -58,7 +61,20 @@ impl Permits {
             slots: (0..slot_count).map(|_| Permit::default()).collect(),
             are_awaited: (0..slot_count).map(|_| AtomicBool::new(false)).collect(),
             were_read: (0..slot_count.div_ceil(WORD_LEN)).map(|_| AtomicU64::new(0)).collect(),
+            forms: AtomicU64::new(0),
         }
+    }
+
+    /// Returns the forms of the databases. A permit covers only the names that these admit after
+    /// the read (R106).
+    #[must_use]
+    #[inline]
+    pub fn forms(&self) -> Forms {
+        Forms::from_bits(self.forms.load(Ordering::SeqCst))
+    }
+
+    pub(crate) fn set_forms(&self, forms: Forms) {
+        self.forms.store(forms.to_bits(), Ordering::SeqCst);
     }
 
     fn slot(&self, slot: SlotId) -> Option<&Permit> {

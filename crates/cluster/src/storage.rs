@@ -239,6 +239,15 @@ pub trait Storage {
     fn request(&self, slot: SlotId, client: u64) -> Option<RequestEntry>;
     /// Returns the last request of every client whose lsn is above `above`, by lsn.
     fn requests(&self, slot: SlotId, above: Lsn) -> Vec<RequestEntry>;
+    /// Counts the published keys of a database that have not expired, in both forms.
+    fn key_count(&self, slot: SlotId, database: u8) -> usize {
+        let is_counted = |record: &&Record| {
+            !record.key.is_empty()
+                && names::key_in(&record.key).is_some_and(|(of, _)| of == database)
+                && self.newest(slot, &record.key).is_some_and(|entry| entry.is_live)
+        };
+        self.page(slot, Lsn(0), usize::MAX).records.iter().filter(is_counted).count()
+    }
     /// Returns how many clients have a last request.
     fn request_count(&self, slot: SlotId) -> usize {
         self.requests(slot, Lsn(0)).len()

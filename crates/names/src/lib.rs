@@ -1,11 +1,12 @@
 //! The *names* under which records are stored, and their places on the ring (R51).
 //!
-//! A key of database 0 is its own name, unless it is empty. All other names are [reserved](bitcask::reserved):
+//! A key of a spread database 0 is its own name, unless it is empty. All other names are [reserved](bitcask::reserved):
 //!
 //! | after the prefix | what it is | its slot is that of |
 //! |---|---|---|
 //! | `d`, a database 1, a key | a key of databases 1 to 15, or the empty key of database 0 | its `{tag}`, or else of the key |
-//! | `d`, 255, a key | what servers keep for the whole cluster, such as functions | the same |
+//! | `d`, 128 + a database, a key | a key of a [pinned](Form::Pinned) database | the database |
+//! | `d`, 255, a key | what servers keep for the whole cluster, such as functions | its `{tag}`, or else of the key |
 //! | `p`, an id 16, a number 1 to 8 | a page of a collection | the id's first 12 bits |
 //! | `a`, an id 16 | the *anchor* of these pages: its value is their owner's name, or a cut (R64) | the same |
 //!
@@ -15,6 +16,7 @@
 
 mod cut;
 mod field_expiry;
+mod forms;
 mod head_summary;
 mod paged_string;
 mod token_cache;
@@ -22,7 +24,7 @@ mod token_cache;
 use std::borrow::Cow;
 use std::ops::Deref;
 
-use bitcask::reserved::{ANCHOR, DATABASE, PAGE, PREFIX, is_reserved};
+use bitcask::reserved::{ANCHOR, DATABASE, PAGE, PREFIX, is_reserved, pinned_database};
 use hashring::{SlotId, Token};
 
 #[doc(hidden)]
@@ -33,6 +35,7 @@ pub use field_expiry::{Deadlines, FieldExpiry};
 #[doc(hidden)]
 pub use self::{
     cut::{Cut, Subtree},
+    forms::{Form, Pinned, database_and_form, in_other_form, pinned_slot},
     head_summary::summarize_head,
     paged_string::{PagedString, ReadPage, StringLayout},
     token_cache::cached_token_of,
@@ -45,7 +48,7 @@ pub type Name = smallvec::SmallVec<[u8; 36]>;
 /// The number of databases.
 pub const DATABASE_COUNT: u8 = 16;
 
-/// Returns the name of a key in a database.
+/// Returns the name of a key in a spread database.
 #[must_use]
 #[inline]
 pub fn of_key(database: u8, key: &[u8]) -> Cow<'_, [u8]> {
@@ -61,12 +64,22 @@ pub fn of_key(database: u8, key: &[u8]) -> Cow<'_, [u8]> {
 pub fn key_in(name: &[u8]) -> Option<(u8, &[u8])> {
     match name.strip_prefix(&PREFIX) {
         None => Some((0, name)),
-        Some([DATABASE, database, key @ ..]) => Some((*database, key)),
+        Some([DATABASE, database, key @ ..]) => {
+            Some((pinned_database(*database).unwrap_or(*database), key))
+        }
         Some(_) => None,
     }
 }
 
-/// Does the same, except for the keys that servers keep in [`SYSTEM_DATABASE`].
+/// Returns the key in a name, or the name itself if it is that of no key.
+#[doc(hidden)]
+#[must_use]
+#[inline]
+pub fn key_of(name: &[u8]) -> &[u8] {
+    key_in(name).map_or(name, |(_, key)| key)
+}
+
+/// Does the same as [`key_in`], except for the keys that servers keep in [`SYSTEM_DATABASE`].
 #[doc(hidden)]
 #[must_use]
 #[inline]
@@ -96,6 +109,9 @@ pub fn token_of(name: &[u8]) -> Token {
 }
 
 fn token_of_reserved(name: &[u8]) -> Token {
+    if let Some((database, Form::Pinned)) = database_and_form(name) {
+        return in_slot(pinned_slot(database), Token::of_key(name).0);
+    }
     match key_in(name) {
         Some((_, key)) => {
             in_slot(SlotId::of_key(tag_of(key).unwrap_or(key)), Token::of_key(name).0)

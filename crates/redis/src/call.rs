@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bitcask::reserved::DATABASE_PREFIX_LEN;
-use names::PagedString;
+use names::{PagedString, Pinned};
 use resp::{Arg, Protocol, Writer, parse_integer};
 
 use crate::command::{Command, PutArgs, Run, RunOne, Wait};
@@ -102,6 +102,9 @@ pub struct CallContext {
     pub may_run_long: bool,
     /// The number of its database.
     pub database: u8,
+    /// The databases that are pinned, which decides the names of their keys (R105).
+    #[doc(hidden)]
+    pub pinned: Pinned,
     /// Whether all servers know collections and databases (R48).
     pub has_collections: bool,
     /// Most bytes of a collection's leaves. Tests use less, to get many levels.
@@ -127,6 +130,9 @@ pub struct CallContext {
     /// Whether all servers write numbers, and take blocking commands in scripts, as Redis 7.4 does.
     #[doc(hidden)]
     pub has_redis_74_replies: bool,
+    /// Whether all servers check the rights that a forwarded script brings (R107).
+    #[doc(hidden)]
+    pub has_forwarded_rights: bool,
     /// The bytes of a chunk of a string that moves into pages. Tests use less (R91).
     #[doc(hidden)]
     pub chunk_len: u16,
@@ -176,6 +182,7 @@ impl CallContext {
             protocol,
             may_run_long: false,
             database: 0,
+            pinned: Pinned::NONE,
 
             // A single server has all that any format level allows.
             has_collections: true,
@@ -187,6 +194,7 @@ impl CallContext {
             has_list_buffers: true,
             has_newer_commands: true,
             has_redis_74_replies: true,
+            has_forwarded_rights: true,
             chunk_len: CHUNK_LEN,
             plain_len_max: PLAIN_LEN_MAX,
             cut_count_min: CUT_COUNT_MIN,
@@ -222,7 +230,19 @@ impl CallContext {
     /// Returns the name under which a key of its database is stored.
     #[inline]
     pub(crate) fn name<'k>(&self, key: &'k [u8]) -> Cow<'k, [u8]> {
-        names::of_key(self.database, key)
+        self.pinned.name(self.database, key)
+    }
+
+    /// Returns whether its database is pinned.
+    #[inline]
+    pub(crate) fn is_pinned(&self) -> bool {
+        self.pinned.has(self.database)
+    }
+
+    /// Returns whether the names of all its keys have a prefix.
+    #[inline]
+    pub(crate) fn has_prefixed_names(&self) -> bool {
+        self.database > 0 || self.pinned.has(0)
     }
 
     /// Returns a value unless it has expired: one that has just been written may have.
@@ -271,7 +291,7 @@ impl CallContext {
                 Err("ERR this key is reserved for the servers".into())
             }
             len if len > self.key_len_max => Err(Failure::too_long("key", self.key_len_max)),
-            len if self.database > 0 => check_name_len(DATABASE_PREFIX_LEN + len),
+            len if self.has_prefixed_names() => check_name_len(DATABASE_PREFIX_LEN + len),
             _ => Ok(()),
         }
     }

@@ -159,6 +159,8 @@ pub struct Plan {
     pub has_pipelines: bool,
     /// Whether slots are cleared.
     pub has_clearings: bool,
+    /// Whether a database is pinned and spread again while it is used.
+    pub has_forms: bool,
     /// Whether connections send transactions.
     pub has_transactions: bool,
     /// Whether their values expire while others renew and read them.
@@ -255,6 +257,7 @@ impl Plan {
             has_pairs: false,
             has_pipelines: false,
             has_clearings: false,
+            has_forms: false,
             has_transactions: false,
             has_close_deadlines: false,
             has_lists: false,

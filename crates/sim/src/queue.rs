@@ -78,6 +78,8 @@ pub enum What {
     Pair { slot: u16 },
     /// A slot is to be cleared.
     Clear { slot: u16 },
+    /// Somebody uses the database whose form changes.
+    Visit,
     /// A connection that sends pipelines is woken.
     Pipeline { index: usize },
     /// Something of transactions happens at a server.

@@ -45,6 +45,8 @@ pub struct Report {
     pub changes: u64,
     /// Decisions of the coordinator to grow, to shrink or to level the ring.
     pub elastic: u64,
+    /// How often a database got another form.
+    pub form_changes: u64,
     /// Attempts of clients that were done.
     pub ok: u64,
     /// Reads by permits, of which the machine heard nothing.

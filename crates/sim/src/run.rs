@@ -113,7 +113,7 @@ impl World {
         let is_any_excused = self.truth.iter().any(|truth| truth.is_excused);
         let late = if is_any_excused { self.plan.heal_max } else { 0 };
         let missing_event = || if self.is_reading { self.missing_event() } else { None };
-        match self.unfinished().or_else(missing_event) {
+        match self.unfinished().or_else(|| self.closed_database()).or_else(missing_event) {
             None if self.is_reading => self.is_done = true,
             None if self.are_transactions_settled() => self.read_all(),
             None => {}

@@ -132,6 +132,9 @@ pub fn to_ecs(message: &ToEcs) -> String {
             let suspects: Vec<_> = suspects.iter().map(|server| name(*server)).collect();
             format!("in life {incarnation} all doubt [{}]", suspects.join(", "))
         }
+        ToEcs::Counted { version, key_count, .. } => {
+            format!("the closed database has {key_count} keys here, in map {version}")
+        }
         ToEcs::Request { incarnation, number, version, changes, .. } => {
             let changes: Vec<_> = changes.iter().map(change).collect();
             format!("request {number} of life {incarnation}, map {version}: {}", changes.join(", "))

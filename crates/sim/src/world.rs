@@ -99,6 +99,8 @@ pub struct World {
     pub pipelines: Pipelines,
     /// What is known of each slot's clearings.
     pub clearings: Vec<Clearings>,
+    /// When a database last changed its form.
+    pub form_changed_at: Nanos,
     /// The connections that send transactions.
     pub transactions: Transactions,
     pub coordinators: BTreeMap<usize, crate::workloads::transactions::Coordinator>,
@@ -180,6 +182,7 @@ impl World {
             doubtful_keys: BTreeSet::new(),
             pairs: (0..pair_count).map(|slot| Pair::new(slot, plan.slots)).collect(),
             pipelines: Pipelines::new(plan.rng(21)),
+            form_changed_at: 0,
             clearings: vec![Clearings::default(); usize::from(plan.slots)],
             transactions: Transactions::new(plan),
             coordinators: BTreeMap::new(),
@@ -242,6 +245,9 @@ impl World {
         }
         for slot in (0..self.plan.slots).filter(|_| self.plan.has_clearings) {
             self.queue.push(SECOND, What::Clear { slot });
+        }
+        if self.plan.has_forms {
+            self.queue.push(SECOND, What::Visit);
         }
         if !self.plan.kinds.is_empty() {
             self.queue.push(FAULTS_FROM, What::Fault);
@@ -342,11 +348,8 @@ impl World {
             What::Lost { attempt } => self.lost(attempt),
             What::Wake { client } => self.wake(client),
             What::TellMap { client, node } => self.tell_map(client, node),
-            What::Start { node, boot } => {
-                if self.servers[node].boot == boot {
-                    self.start(node);
-                }
-            }
+            What::Start { node, boot } if self.servers[node].boot == boot => self.start(node),
+            What::Start { .. } => {}
             What::EcsStart { .. } => self.restart_ecs(),
             What::GiveUp { conn, first } => self.give_up(conn, first),
             What::Fault => self.next_fault(),
@@ -364,6 +367,7 @@ impl World {
             What::Probe { slot } => self.probe(slot),
             What::Pipeline { index } => self.tick_pipeline(index),
             What::Clear { slot } => self.clear(slot),
+            What::Visit => self.visit_database(),
             What::Transactions(_, happening) => self.happen_to_transactions(happening),
             What::Feed(node, happening) => self.happen_to_feed(node, happening),
             What::Restart => self.next_restart(),

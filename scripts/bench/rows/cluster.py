@@ -17,7 +17,7 @@ from results import Figures
 from row import PER_SECOND, Row, Turn
 from rows.standalone import GET, resp_rate
 from settings import TOP, Settings
-from stores import CLUSTER, VALKEY, Store
+from stores import CLUSTER, PINNED, VALKEY, Store
 from tools import kvbench_queues, metered, stepwise
 from workloads import ENQUEUE, JOBS, LPUSH, MIXED, PUSH, SCRIPT, SET, ZADD, Workload
 
@@ -122,6 +122,22 @@ def rows_at_one_server() -> list[Row]:
     ]
 
 
+def pinned_rows() -> list[Row]:
+    """Database 0 is pinned. The clients are those of the rows with a spread database."""
+    operations: list[tuple[str, str, Measure]] = [
+        ("enqueue", "enqueue", Rate(ENQUEUE)),
+        ("job", "job", Rate(JOBS)),
+        ("sidekiq", "Sidekiq, at one server", partial(library_rate, "sidekiq")),
+        ("bullmq", "BullMQ, at one server", partial(library_rate, "bullmq")),
+    ]
+    spread = [
+        *(row(f"pin3-{name}", title, measure) for name, title, measure in operations),
+        *(row(f"pin3-{name}-2ms", title, measure, 2) for name, title, measure in operations),
+        *(row(f"pin6-{name}-2ms", f"{title}, over six servers", measure, 2, server_count=6) for name, title, measure in operations[:2]),
+    ]
+    return [replace(one, ours=replace(PINNED, server_count=one.ours.server_count), is_new=True) for one in spread]
+
+
 def rows(_: Settings) -> list[Row]:
     return [
         *rows_at_one_server(),
@@ -153,4 +169,5 @@ def rows(_: Settings) -> list[Row]:
         row("w3-bullmq-2ms", "BullMQ, at one server", partial(library_rate, "bullmq"), 2),
         row("w6-enqueue-2ms", "enqueue, over six servers", Rate(ENQUEUE), 2, server_count=6),
         row("w6-job-2ms", "job, over six servers", Rate(JOBS), 2, server_count=6),
+        *pinned_rows(),
     ]

@@ -16,7 +16,7 @@ from resp import Client, Command, expect
 from results import Figures
 from row import Row, Turn
 from settings import BenchError, Settings
-from stores import CLUSTER, REDIS, RINGCASK, VALKEY, Store
+from stores import CLUSTER, PINNED, REDIS, RINGCASK, VALKEY, Store
 from workloads import FLAG, NEXT, OK, POSITIVE, PREFIX, RANDOM, VALUE, Workload, key, step
 
 ELEMENT_COUNT = 20_000
@@ -265,5 +265,12 @@ def processor_rows(settings: Settings) -> list[Row]:
     ]
 
 
+def pinned(row: Row) -> Row:
+    """Returns the same row with database 0 pinned."""
+    return replace(row, name=f"{row.name}-pinned", ours=replace(row.ours, ecs_flags=PINNED.ecs_flags), is_new=True)
+
+
 def rows(settings: Settings) -> list[Row]:
-    return instruction_rows() + sync_rows() + processor_rows(settings)
+    syncs, times = sync_rows(), processor_rows(settings)
+    many_keys = [row for row in times if row.name in {"count-cpu-mset50", "count-cpu-del1000"}]
+    return instruction_rows() + syncs + times + [pinned(row) for row in syncs + many_keys]

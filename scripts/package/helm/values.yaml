@@ -42,6 +42,8 @@ ecs:
   rejoinGraceSeconds: 120
   # Holds the format level, so that an upgrade can be taken back.
   maxFormatLevel: null
+  # The databases that a new cluster pins, such as [0, 3]. Later use `kvclient cluster pin`.
+  pin: []
   extraArgs: []
   nodeSelector: {}
   tolerations: []

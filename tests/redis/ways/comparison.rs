@@ -116,20 +116,28 @@ fn every_way_of_a_standalone_server_has_the_results_of_redis_r87() {
 /// Calls of one script would otherwise overlap (R30), which the page of differences explains.
 const CLUSTER_FLAGS: [&str; 2] = ["--ordered-pipelines", "--sync=never"];
 
-fn compare_cluster(count: usize) {
+fn compare_cluster(setup: &Setup) {
     compare(|flags, check| {
-        check(
-            &Setup::steady(count).with_servers(&CLUSTER_FLAGS).with_servers(flags).start().servers,
-        )
+        check(&setup.clone().with_servers(&CLUSTER_FLAGS).with_servers(flags).start().servers);
     });
 }
 
 #[test]
 fn every_way_of_three_servers_has_the_results_of_redis_r87() {
-    compare_cluster(3);
+    compare_cluster(&Setup::steady(3));
 }
 
 #[test]
 fn every_way_of_six_servers_has_the_results_of_redis_r87() {
-    compare_cluster(6);
+    compare_cluster(&Setup::steady(6));
+}
+
+#[test]
+fn every_way_of_three_servers_with_one_pinned_database_has_the_results_of_redis_r105() {
+    compare_cluster(&Setup::steady(3).with_ecs(&["--pin=0"]));
+}
+
+#[test]
+fn every_way_of_six_servers_with_pinned_databases_has_the_results_of_redis_r105() {
+    compare_cluster(&Setup::steady(6).with_ecs(&["--pin=0,1"]));
 }

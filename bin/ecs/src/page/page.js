@@ -182,12 +182,15 @@ function hintOf(hint) {
   return make('li', {}, ...parts.map((part, index) => (index % 2 ? make('code', {}, part) : part)));
 }
 
-// Returns a line for each database that has keys. Each server counts those of the slots that it leads.
+// Returns a line for each database that has keys or is pinned. Each server counts those of the slots that it leads.
 function keyLines(servers, status) {
   const counts = servers.filter((server) => server.primary > 0).map((server) => status.key_counts[server.id]);
   if (counts.includes(undefined) || status.slots.without_primary > 0) return ['Keys: not all servers have counted theirs.'];
   const totals = (counts[0] ?? []).map((_, database) => sum(counts, (one) => one[database]));
-  const lines = totals.flatMap((total, database) => (total > 0 ? [`Database ${database}: ${count(total, 'key')}`] : []));
+  const lines = totals.flatMap((total, database) => {
+    const isPinned = (status.pinned ?? []).some((one) => one.database === database);
+    return total > 0 || isPinned ? [`Database ${database}${isPinned ? ', pinned' : ''}: ${count(total, 'key')}`] : [];
+  });
   return lines.length > 0 ? lines : ['No keys.'];
 }
 

@@ -5,6 +5,7 @@
 //! **May call** no other folder.
 
 mod memory;
+pub(crate) mod pinned;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

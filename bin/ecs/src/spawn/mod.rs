@@ -18,7 +18,7 @@
 //!
 //! **Owns** the processes that this node has started, and their folders.
 //!
-//! **May call** the host, for the cluster's state and the coordinator's decisions.
+//! **May call** the host, for the cluster's state, and `verbs/`, for the coordinator's decisions.
 
 mod processes;
 pub(crate) mod template;

@@ -121,6 +121,18 @@ pub(crate) enum Verb {
     },
     /// Spread each slot's copies over the servers' zones, if all servers have the space.
     Spread,
+    /// Keep all keys of an empty database in one slot, so that its transactions and scripts need one sync.
+    Pin {
+        /// The database's number.
+        #[arg(value_parser = crate::keys::parse_database)]
+        database: u8,
+    },
+    /// Spread the keys of an empty, pinned database over the ring again.
+    Unpin {
+        /// The database's number.
+        #[arg(value_parser = crate::keys::parse_database)]
+        database: u8,
+    },
     /// End the hold of `ecs --max-format-level`. The upgrade can then no longer be taken back.
     RaiseLevel,
     /// Recover slots whose servers have all lost their disks: shows what would be lost, and asks before it acts.
@@ -213,6 +225,14 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
         Verb::Spread => {
             let done = "copies are placed by zones; `cluster watch` shows what is still moving";
             order(&mut find(args, session)?, "spread", done)
+        }
+        Verb::Pin { database } => {
+            ask(&mut find(args, session)?, &format!("pin {database}"))?;
+            Ok(Answer::done(format!("database {database} is pinned")))
+        }
+        Verb::Unpin { database } => {
+            ask(&mut find(args, session)?, &format!("unpin {database}"))?;
+            Ok(Answer::done(format!("database {database} is spread")))
         }
         Verb::RaiseLevel => {
             let done =

@@ -29,6 +29,7 @@ pub(super) fn lines(status: &Status, hints: Vec<String>) -> Vec<String> {
         add_part(&mut lines, nodes::node_table(group).into_iter().chain([nodes::verdict(group)]));
     }
     add_part(&mut lines, zones(status, &names));
+    add_part(&mut lines, pinned_databases(status, &names));
     add_part(&mut lines, versions(status));
     add_part(&mut lines, level_obstacles(status));
     add_part(&mut lines, status.moves.iter().map(|moved| progress(moved, &names)));
@@ -78,6 +79,24 @@ fn zones(status: &Status, names: &Names) -> Vec<String> {
         vec![printable(&zone.name), number(zone.voter_count), servers.join(" ")]
     });
     table(&["<zone", ">ECS voters", "<servers"], rows)
+}
+
+/// Returns a table of the pinned databases, if there are any.
+fn pinned_databases(status: &Status, names: &Names) -> Vec<String> {
+    if status.pinned.is_empty() {
+        return Vec::new();
+    }
+    let rows = status.pinned.iter().map(|pinned| {
+        let mut members = pinned.members.iter().map(|id| names.of(*id));
+        vec![
+            pinned.database.to_string(),
+            pinned.slot.to_string(),
+            bytes(pinned.bytes),
+            members.next().unwrap_or_else(|| "none".to_owned()),
+            members.collect::<Vec<_>>().join(" "),
+        ]
+    });
+    table(&["<pinned database", ">slot", ">data", "<primary", "<replicas"], rows)
 }
 
 /// Returns a line for each version with those who run it, if there are several.

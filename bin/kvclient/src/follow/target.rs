@@ -57,7 +57,7 @@ impl Target {
         server_info::adopt_limits(client).map_err(|error| explain(&error))?;
         let mut servers = VecDeque::from([client.server().unwrap_or_default().to_owned()]);
         if client.ecs().is_ok() {
-            let ranges = client.keyrange().map_err(|error| explain(&error))?;
+            let ranges = client.keyrange_read().map_err(|error| explain(&error))?;
             servers.extend(ranges.iter().map(|it| it.server.to_string()).collect::<BTreeSet<_>>());
         }
         let timeout = client.config().timeout.max(TIMEOUT_MIN);

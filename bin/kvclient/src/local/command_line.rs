@@ -49,7 +49,7 @@ Flags after -- are for the servers that are started, now and whenever this folde
 Environment:
   RINGCASK_BINARIES   a folder with the programs ecs and kvserver to start
                       [default: the folder of kvclient, or else one on PATH; of scripts/cluster.sh: they are built]
-  RINGCASK_ECS_FLAGS  flags for the ECS, which are remembered as well
+  RINGCASK_ECS_FLAGS  flags for the ECS, such as --pin=0, which are remembered as well
                       ecs 2 adds 1 to --page-port and --metrics-port, ecs 3 adds 2 and so on
 
 Exit codes: 0 done; 1 failed, or not running; 2 wrong usage.

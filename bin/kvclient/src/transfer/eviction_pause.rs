@@ -47,7 +47,7 @@ impl EvictionPause {
             }
             return Self { _stop: stop };
         }
-        let others = client.keyrange().unwrap_or_default().into_iter();
+        let others = client.keyrange_read().unwrap_or_default().into_iter();
         let others: BTreeSet<_> = others.map(|range| range.server.to_string()).collect();
         servers.extend(others);
         thread::spawn(move || {

@@ -123,7 +123,7 @@ impl Current {
             let whole = paged_string(&self.store, slot, database, &key, &value);
             value = whole.map_err(|why| left_out.push(why)).ok()?;
         } else if names::is_head(&value) {
-            self.collection = Some(Collection::new(&self.store, slot, database, &key, end));
+            self.collection = Some(Collection::new(&self.store, slot, &record.key, end));
             return None;
         }
         Some(match database {

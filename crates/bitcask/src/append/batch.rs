@@ -13,7 +13,8 @@ use crate::found::Found;
 use crate::keydir::entry::{Entry, EntryInfo};
 use crate::lsn::Lsn;
 use crate::reserved::{
-    Space, cleared_database, has_expiring_fields, is_buffered_list, is_paged_string, is_reserved,
+    Space, cleared_database, has_expiring_fields, is_buffered_list, is_paged_string, is_pinned,
+    is_reserved,
 };
 use crate::slot_id::{Generation, SlotId};
 use crate::write::{Op, Request, Write};
@@ -83,6 +84,7 @@ impl Batch {
                 Version::PagedStrings
             }
             Space::Internal => Version::ReservedKeys,
+            Space::Database(_) if is_pinned(head.key) => Version::PinnedDatabases,
             Space::Database(0) if is_reserved(head.key) => Version::PagedStrings,
             Space::Database(0) if !is_reserved(value) => Version::Plain,
             Space::Database(_) if has_expiring_fields(value) => Version::ExpiringFields,

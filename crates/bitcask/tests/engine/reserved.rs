@@ -184,6 +184,8 @@ fn a_database_a_page_an_anchor_or_a_head_raises_the_version_also_in_backups() {
         (key("d\x01k"), &expiring_hash, b"RCMANI6\n"),
         (plain.clone(), &paged_string, b"RCMANI7\n"),
         (plain.clone(), &buffered_list, b"RCMANI7\n"),
+        ([&key("d")[..], b"\x80k"].concat(), &plain, b"RCMANI8\n"),
+        ([&key("d")[..], b"\x8fk"].concat(), &paged_string, b"RCMANI8\n"),
     ] {
         let (world, vote) = (SimWorld::new(1), key("v"));
         let config = Config { value_len_max: 5, ..config() };

@@ -64,6 +64,10 @@ pub struct Args {
     #[arg(long = "clearings", global = true, conflicts_with_all = ["is_elastic", "has_group", "has_pairs"])]
     pub has_clearings: bool,
 
+    /// Have a database pinned and spread again while it is used
+    #[arg(long = "pinned", global = true, conflicts_with_all = ["is_elastic", "has_clearings", "is_standalone"])]
+    pub has_forms: bool,
+
     /// Have transactions in every seed
     #[arg(long = "transactions", global = true)]
     pub has_transactions: bool,

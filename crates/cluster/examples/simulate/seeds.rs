@@ -5,8 +5,9 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use cluster::{
-    CACHE_MUTANTS, COLLECTION_MUTANTS, FEED_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS,
-    LINEAGE_MUTANTS, MUTANTS, Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    CACHE_MUTANTS, COLLECTION_MUTANTS, FEED_MUTANTS, FORM_MUTANTS, GROUP_COMMIT_MUTANTS,
+    GROUP_MUTANTS, LINEAGE_MUTANTS, MUTANTS, Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS,
+    TRANSACTION_MUTANTS,
 };
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -83,6 +84,9 @@ fn plan_of_mode(seed: u64, args: &Args) -> Plan {
     if args.has_images {
         return Plan::with_images(seed);
     }
+    if args.has_forms {
+        return Plan::with_forms(seed);
+    }
     if args.has_clearings {
         return Plan::with_clearings(seed);
     }
@@ -131,6 +135,7 @@ fn known_mutant(name: &str) -> Result<&'static str, String> {
         CACHE_MUTANTS,
         REPAIR_MUTANTS,
         LINEAGE_MUTANTS,
+        FORM_MUTANTS,
     ];
     let known = known.into_iter().flatten().map(|(known, _)| *known);
     known.clone().find(|known| *known == name).ok_or_else(|| {
@@ -199,6 +204,7 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     say(&format!("seed {seed} FAILED: {violation}"));
     let pairs = if args.has_pairs { " --pairs" } else { "" };
     let clearings = if args.has_clearings { " --clearings" } else { "" };
+    let pinned = if args.has_forms { " --pinned" } else { "" };
     let transactions = if args.has_transactions { " --transactions" } else { "" };
     let lists = if args.has_lists { " --lists" } else { "" };
     let crowds = if args.has_crowds { " --crowds" } else { "" };
@@ -212,7 +218,7 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let standalone = if args.is_standalone { " --standalone" } else { "" };
     let elastic = if args.is_elastic { " --elastic" } else { "" };
     say(&format!(
-        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{caches}{deadlines}{rot}{images}{restarts}{ecs}{elastic}{clearings}{standalone} --trace\n"
+        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{caches}{deadlines}{rot}{images}{restarts}{ecs}{elastic}{clearings}{pinned}{standalone} --trace\n"
     ));
 }
 

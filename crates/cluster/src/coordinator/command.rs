@@ -36,6 +36,9 @@ impl Coordinator {
             }
             Command::Discard(server) => ("discard", self.command_discard(now, server, &mut draft)),
             Command::RaiseLevel => return self.raise_hold(),
+            Command::SetForm(database, form) => {
+                return self.close_database(now, database, form, actions);
+            }
             Command::Retire(server) => ("retire", self.command_retire(server, &mut draft)),
             Command::ForceComplete(server) => {
                 ("force complete", self.command_force(now, server, &mut draft))
@@ -50,7 +53,9 @@ impl Coordinator {
             | Command::Retire(id)
             | Command::Discard(id)
             | Command::ForceComplete(id) => format!(" {id}"),
-            Command::Rebalance(By::Bytes) | Command::RaiseLevel => String::new(),
+            Command::Rebalance(By::Bytes) | Command::RaiseLevel | Command::SetForm(..) => {
+                String::new()
+            }
             Command::Rebalance(By::Operations) => " by operations".to_owned(),
         };
         let who = if matches!(command, Command::Retire(_)) { "elastic" } else { "operator" };

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::elastic::StepTimer;
 use super::error::Error;
 use super::event::{Action, Answer, ConnectionId, Entry, Event, Settings, Ticket};
+use super::forms::{Closing, Count, FormRefusal};
 use super::peers::Peers;
 use super::ring_planner::RingPlanner;
 use super::slot_changes::Life;
@@ -47,6 +48,9 @@ pub struct Coordinator {
     pub(super) storable_level: Level,
     /// The format level at which an operator holds the cluster.
     pub(super) level_max: Option<Level>,
+    /// The change of form for which a database is closed.
+    pub(super) closing: Option<Closing>,
+    pub(super) form_refusal: Option<FormRefusal>,
 }
 
 /// How a slot's learners have failed.
@@ -165,6 +169,8 @@ impl Coordinator {
             lost_copies,
             storable_level: Level::OWN,
             level_max,
+            closing: None,
+            form_refusal: None,
         }
     }
 
@@ -237,6 +243,7 @@ impl Coordinator {
             self.follow_up(now, actions);
         }
         if is_tick {
+            self.reopen_database(now, actions);
             self.forget_replaced(now, actions);
             self.scale(now, actions);
         }
@@ -275,6 +282,13 @@ impl Coordinator {
             }
             ToEcs::UnanimousSuspects { server, incarnation, suspects } => {
                 self.note_unanimous_suspects(connection, (server, incarnation), suspects);
+                None
+            }
+            ToEcs::Counted { server, incarnation, version, key_count } => {
+                if self.peers.get(server).is_some_and(|peer| peer.connection == Some(connection)) {
+                    let count = Count { version, key_count };
+                    self.note_count(now, (server, incarnation), count, actions);
+                }
                 None
             }
             ToEcs::Request { server, incarnation, number, version, is_full, changes, loads } => {

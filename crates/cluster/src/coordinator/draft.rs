@@ -10,6 +10,7 @@ use hashring::Ring;
 use super::event::Entry;
 use super::mark_changes;
 use crate::map::feature::Feature;
+use crate::map::forms::Forms;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Slot};
 use crate::map::{Delta, Map};
@@ -20,6 +21,7 @@ pub(super) struct Draft<'a> {
     map: &'a Map,
     servers: BTreeMap<ServerId, Server>,
     ring: Option<Ring>,
+    forms: Option<Forms>,
     slots: BTreeMap<SlotId, Slot>,
     /// How often each kind of slot change was made, for the log.
     counts: BTreeMap<&'static str, usize>,
@@ -33,6 +35,7 @@ impl<'a> Draft<'a> {
             map,
             servers: BTreeMap::new(),
             ring: None,
+            forms: None,
             slots: BTreeMap::new(),
             counts: BTreeMap::new(),
             about: Vec::new(),
@@ -69,6 +72,10 @@ impl<'a> Draft<'a> {
 
     pub(super) fn set_ring(&mut self, ring: Ring) {
         self.ring = (ring != *self.map.ring()).then_some(ring);
+    }
+
+    pub(super) fn set_forms(&mut self, forms: Forms) {
+        self.forms = Some(forms);
     }
 
     /// Changes a slot, if `slot` is not `None`. Returns whether it did.
@@ -116,7 +123,11 @@ impl<'a> Draft<'a> {
 
     /// Returns the decision, if the draft changes anything.
     pub(super) fn finish(self, why: &str) -> Option<Entry> {
-        if self.servers.is_empty() && self.ring.is_none() && self.slots.is_empty() {
+        if self.servers.is_empty()
+            && self.ring.is_none()
+            && self.forms.is_none()
+            && self.slots.is_empty()
+        {
             return None;
         }
         let (from, to) = (self.map.version(), self.map.version().next());
@@ -130,6 +141,7 @@ impl<'a> Draft<'a> {
                 servers: self.servers.into_iter().map(server).collect(),
                 ring: self.ring.map(|ring| (to, ring)),
                 slots: self.slots.into_iter().map(slot).collect(),
+                forms: self.forms.map(|forms| (to, forms)),
                 level: self.level,
             },
             about: self.about,

@@ -29,6 +29,8 @@
 //!
 //! **Disks.** A server with a full disk counts as the fullest, whatever it stores. One more server joins, and none is drained.
 //!
+//! **Pinned databases.** No server joins for one that alone nearly reaches the limit or fills a server.
+//!
 //! **Zones.** A standby server joins only if its zone lets it relieve a server that is too full. No
 //! server is drained if slots would then have copies in fewer zones.
 //!
@@ -161,6 +163,8 @@ pub struct RingFacts<'a> {
     pub loads: &'a [u64],
     /// Operations a minute of each slot.
     pub rates: &'a [u64],
+    /// The slots of the pinned databases.
+    pub pinned_slots: Vec<SlotId>,
     /// What the shares count.
     pub level_by: By,
     /// How many slots' loads have not been reported yet.
@@ -272,9 +276,8 @@ pub fn next_step(limits: Option<Limits>, known: &RingFacts<'_>) -> Result<Step, 
         return Err(NoStep::Unknown(known.unknown_count));
     }
     let stored = known.stored(known.ring);
-    let bytes_of = |server: &RingServer| stored.get(&server.id).copied().unwrap_or_default();
-    let weigh =
-        |server: &&RingServer| (scaling::counts_as_fullest(server.is_full), bytes_of(server));
+    let weigh = |server: &&RingServer| known.relievable(server, &stored, limits);
+    let bytes_of = |server: &RingServer| weigh(&server).1;
     let fullest = known.seated.iter().max_by_key(weigh).ok_or(NoStep::Nobody)?;
     let (is_full, bytes) = weigh(&fullest);
     let level = known.levelled(limits, &stored);
@@ -356,6 +359,26 @@ impl RingFacts<'_> {
                 placement::leave(self.ring, *server, self.loads, self.settings())
             }
         }
+    }
+
+    /// Returns whether a server is full, and its bytes, as far as one more server could change that.
+    /// A pinned database cannot be divided, so any server that gets it is as full again (R105).
+    fn relievable(
+        &self,
+        server: &RingServer,
+        stored: &BTreeMap<ServerId, u64>,
+        limits: Option<Limits>,
+    ) -> (bool, u64) {
+        let bytes = stored.get(&server.id).copied().unwrap_or_default();
+        let is_held =
+            |slot: &&SlotId| self.ring.ideal(**slot, self.replica_count).contains(&server.id);
+        let loads = self.pinned_slots.iter().filter(is_held);
+        let loads = loads.filter_map(|slot| self.loads.get(usize::from(slot.index())));
+        let largest = loads.max().copied().unwrap_or_default();
+        let fills = |len: u64| largest > percent(len, LEVEL_ENOUGH_PERCENT);
+        let is_full = scaling::counts_as_fullest(server.is_full) && !fills(bytes);
+        let is_too_large = limits.is_some_and(|limits| fills(limits.up_bytes));
+        (is_full, if is_too_large { bytes.saturating_sub(largest) } else { bytes })
     }
 
     fn standby_zone(&self, server: ServerId) -> &str {

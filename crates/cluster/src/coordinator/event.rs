@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use names::{Form, Pinned};
 use serde::{Deserialize, Serialize};
 
 use super::elastic::{By, Elastic};
@@ -47,6 +48,8 @@ pub struct Settings {
     pub elastic: Elastic,
     /// The format level at which the cluster is held, unless it has a hold already.
     pub level_max: Option<Level>,
+    /// The databases that a new cluster pins.
+    pub pinned: Pinned,
 }
 
 impl Default for Settings {
@@ -65,6 +68,7 @@ impl Default for Settings {
             push_count_max: Some(3),
             elastic: Elastic::default(),
             level_max: None,
+            pinned: Pinned::NONE,
         }
     }
 }
@@ -94,6 +98,8 @@ pub enum Command {
     RaiseLevel,
     /// Where copies differ, replace this server's by the other side's. The server keeps its files aside.
     Discard(ServerId),
+    /// Close a database, and give it this form if it proves empty. The map shows the outcome.
+    SetForm(u8, Form),
 }
 
 /// The reply to an operator's command.

@@ -43,6 +43,7 @@ impl Coordinator {
         if self.is_founded() || founders.len() < self.map.replica_count() && !is_over {
             return;
         }
+        self.draft_first_forms(draft);
         let ring = draft.ring().restricted_to(&founders);
         for (id, slot) in self.map.slots() {
             draft.set_slot(id, "begun", self.begun((id, slot), &ring, draft));

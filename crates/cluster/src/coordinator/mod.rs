@@ -52,9 +52,9 @@ mod draft;
 pub mod elastic;
 mod error;
 mod event;
+mod forms;
 mod founding;
 mod full_disks;
-mod group_status;
 mod journal;
 mod learners;
 mod levels;
@@ -81,13 +81,15 @@ pub use error::Error;
 pub use event::{
     Action, Answer, Command, ConnectionId, Entry, Event, Settings, SurvivingCopies, Ticket,
 };
-pub use group_status::{GroupStatus, NodeRole, NodeStatus};
+pub use forms::FormRefusal;
 pub use journal::snapshot_of;
 pub use memory::Memory;
 pub use moves::Moves;
 pub use recover::{Holder, Recovery};
 pub use register::Objection;
 pub use scale::{Decided, Next};
+pub use status::group::{GroupStatus, NodeRole, NodeStatus};
+pub use status::pinned::PinnedStatus;
 pub use status::{
     Move, Plan, PlannedCommand, ServerStatus, Share, SlotsStatus, Source, Status, WholeMap,
 };

@@ -9,7 +9,7 @@
 //! | `None` | every connected server | as many as there are servers |
 //! | `Some(count)` | the primaries of the changed slots, because they must act first, then others in turn | `count` at most |
 //!
-//! The other servers learn from gossip that there is a newer map, and fetch it from a server that has it. If that fails, they get
+//! A change of the databases' forms goes to all. Otherwise the other servers learn from gossip that there is a newer map, and fetch it from a server that has it. If that fails, they get
 //! it with the reply to their next request.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,8 +62,11 @@ impl Coordinator {
             if since == version {
                 return;
             }
-            let chosen = self.choose_receivers(since, count_max);
-            return self.push_map_to(|server| chosen.contains(&server), actions);
+            // A database stays closed until all servers have heard of it, and then of its form.
+            if self.map.forms_changed() <= since {
+                let chosen = self.choose_receivers(since, count_max);
+                return self.push_map_to(|server| chosen.contains(&server), actions);
+            }
         }
         self.push_map_to(|_| true, actions);
     }

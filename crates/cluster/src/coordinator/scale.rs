@@ -188,6 +188,13 @@ impl Coordinator {
             ring: self.map.ring(),
             loads: self.ring_planner.loads(),
             rates: self.ring_planner.rates(),
+            pinned_slots: self
+                .map
+                .forms()
+                .pinned
+                .iter()
+                .map(|it| self.map.pinned_slot(it))
+                .collect(),
             level_by: self.settings.elastic.level_by,
             unknown_count: self.ring_planner.unknown_count(),
             replica_count: self.map.replica_count(),

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::coordinator_machine::Coordinator;
-use super::group_status::{GroupStatus, NodeRole, NodeStatus};
+use super::status::group::{GroupStatus, NodeRole, NodeStatus};
 use super::status::{ServerStatus, Status};
 use crate::map::feature::Feature;
 use crate::map::listed::Standing;

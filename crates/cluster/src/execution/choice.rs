@@ -57,7 +57,7 @@ pub fn choose(profile: Profile, map: &Map, settings: Settings, budget: &Budget) 
         || !settings.is_standalone && map.slot(profile.slot).primary_id() != Some(settings.own);
     let would_leave_primary = match profile.expected_exit {
         None | Some(Exit::Expiry | Exit::Held) => false,
-        Some(Exit::UndeclaredKey) => is_foreign(),
+        Some(Exit::UndeclaredKey) => !map.allows(Feature::ForwardedRights) && is_foreign(),
         Some(Exit::OtherSlot | Exit::Subscribers) => !settings.is_standalone,
         Some(Exit::Size | Exit::Time | Exit::Listing | Exit::LongScript) => true,
     };

@@ -141,6 +141,10 @@ impl ReadRun<'_> {
         {
             return false;
         }
+        let forms = permits.forms();
+        if !self.seen.iter().all(|seen| forms.admits(&seen.key)) {
+            return false;
+        }
         // The thread may have been paused for longer than a lease, so the time is taken last (R13).
         let now = copies.now();
         self.permits

@@ -138,6 +138,13 @@ impl ShortWriteRun<'_> {
         Ok(())
     }
 
+    /// Checks that a client may use a key (R106). Sweeps only peek and delete, so they never come
+    /// here, and also remove what a closed database or an earlier form has left.
+    #[inline]
+    fn check_form(&mut self, key: &[u8]) -> Result<(), Refusal> {
+        self.server.check_form(key).or_else(|refusal| self.refuse(refusal))
+    }
+
     /// Returns the key's newest record if that is pending, or why the key cannot be used.
     #[inline]
     fn pending(&mut self, slot: SlotId, key: &[u8]) -> Result<Option<Newest>, Refusal> {
@@ -257,6 +264,7 @@ impl ShortWriteRun<'_> {
         if self.refusal == Some(Refusal::NeedsLocks) {
             return Err(Refusal::NeedsLocks);
         }
+        self.check_form(key)?;
         let mut len = 0;
         // The holder of the lock may have run before a field expired, and renew it (R76).
         let locked_at_ms =
@@ -304,6 +312,7 @@ impl Records for ShortWriteRun<'_> {
     }
 
     fn newest(&mut self, slot: SlotId, key: &[u8], now_ms: u64) -> Result<Option<Entry>, Refusal> {
+        self.check_form(key)?;
         if let Some(newest) = self.pending(slot, key)? {
             let is_live = self.value_of(key, newest, Extent::Outline)?.is_some_and(|record| {
                 record.expires_at_ms.is_none_or(|expires_at_ms| expires_at_ms > now_ms)
@@ -320,6 +329,9 @@ impl Records for ShortWriteRun<'_> {
     }
 
     fn write(&mut self, slot: SlotId, key: &[u8], state: NewState) {
+        if matches!(state, NewState::Value { .. }) && self.check_form(key).is_err() {
+            return;
+        }
         if state != NewState::Same && self.check(slot, key, Intent::Write).is_ok() {
             let is_own = slot == self.own_slot && key == self.own_key;
             let key = if is_own { None } else { Some(Name::from_slice(key)) };

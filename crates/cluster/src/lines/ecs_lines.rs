@@ -10,7 +10,7 @@ use super::words::Words;
 use super::{delta, text};
 use crate::gossip::settings::UNANIMOUS_SUSPECT_COUNT_MAX;
 use crate::message::{Change, CopyReport, FromEcs, ToEcs};
-use crate::types::{Epoch, Incarnation, Number, ServerId, SlotId, SlotLoad, millis};
+use crate::types::{Epoch, Incarnation, Number, ServerId, SlotId, SlotLoad, Version, millis};
 
 /// The word of each finding about a copy.
 const REPORTS: [(CopyReport, &[u8]); 6] = [
@@ -42,6 +42,13 @@ pub fn write_to_ecs(out: &mut Vec<u8>, message: &ToEcs) {
             text::server(out, *server);
             text::number(out, incarnation.0);
             text::list(out, suspects, |out, server| text::id(out, *server));
+        }
+        ToEcs::Counted { server, incarnation, version, key_count } => {
+            out.extend_from_slice(b"counted");
+            text::server(out, *server);
+            text::number(out, incarnation.0);
+            text::number(out, version.0);
+            text::number(out, *key_count);
         }
         ToEcs::Request { server, incarnation, number, version, is_full, changes, loads } => {
             out.extend_from_slice(b"request");
@@ -152,6 +159,12 @@ pub fn read_to_ecs(line: &[u8]) -> Result<ToEcs, LineError> {
             })?;
             ToEcs::UnanimousSuspects { server, incarnation, suspects }
         }
+        b"counted" => ToEcs::Counted {
+            server: words.server("server")?,
+            incarnation: Incarnation(words.number("incarnation")?),
+            version: Version(words.number("version")?),
+            key_count: words.number("keys")?,
+        },
         b"request" => {
             let server = words.server("server")?;
             let incarnation = Incarnation(words.number("incarnation")?);

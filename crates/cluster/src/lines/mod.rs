@@ -66,6 +66,7 @@
 //! | `register <server> <life> <version> <marks> <address> [<epoch>]` | `complete`, `standby` | `Register` |
 //! | `request <server> <incarnation> <number> <version> <marks> <changes> <loads>` | `full` | `Request` |
 //! | `doubts <server> <incarnation> <servers>`, sorted | | `UnanimousSuspects` |
+//! | `counted <server> <incarnation> <version> <keys>` | | `Counted` |
 //!
 //! A change is `depose:<slot>:<epoch>`, `remove:<slot>:<epoch>:<server>`, `promote:<slot>:<epoch>:<server>:<incarnation>`,
 //! `hand_over:<slot>:<epoch>:<server>`, `resign:<slot>:<epoch>`, `check:<slot>:<epoch>:<lsn>`, `give_way:<slot>:<epoch>`,

@@ -5,6 +5,7 @@
 //!  ├─ level     which messages and records the servers may use (R48)
 //!  ├─ servers   id → address, zone, incarnation, standing
 //!  ├─ ring      token → id, and the zones that count (R59): which members each slot *should* have
+//!  ├─ forms     which databases are pinned (R105)
 //!  └─ slots     epoch, term, primary, backups, learner: which members it *has*
 //! ```
 //!
@@ -22,6 +23,7 @@ use hashring::Ring;
 use serde::{Deserialize, Serialize};
 
 use crate::map::feature::Feature;
+use crate::map::forms::Forms;
 use crate::map::json_map;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Slot, Standing};
@@ -42,6 +44,8 @@ pub struct Map {
     servers: BTreeMap<ServerId, Server>,
     ring: Ring,
     ring_changed: Version,
+    forms: Forms,
+    forms_changed: Version,
     slots: Vec<Slot>,
     /// The members that the ring asks for, for each slot.
     ideal: Vec<Vec<ServerId>>,
@@ -64,6 +68,9 @@ pub struct Delta {
     /// Slots that changed.
     #[serde(with = "json_map::slots", default, skip_serializing_if = "Vec::is_empty")]
     pub slots: Vec<(SlotId, Slot)>,
+    /// The forms of the databases, if they changed, and the version that changed them last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forms: Option<(Version, Forms)>,
     /// The format level of the resulting version.
     #[serde(default, skip_serializing_if = "Level::is_base")]
     pub level: Level,
@@ -94,7 +101,8 @@ impl Delta {
     fn changes(&self) -> impl Iterator<Item = Version> + '_ {
         let servers = self.servers.iter().map(|(_, server)| server.changed);
         let slots = self.slots.iter().map(|(_, slot)| slot.changed);
-        servers.chain(slots).chain(self.ring.iter().map(|(changed, _)| *changed))
+        let ring = self.ring.iter().map(|(changed, _)| *changed);
+        servers.chain(slots).chain(ring).chain(self.forms.map(|(changed, _)| changed))
     }
 
     /// Returns whether its versions are possible: everything in it was changed after `from`, and something at `to`.
@@ -127,6 +135,7 @@ impl Delta {
             servers: servers.into_iter().collect(),
             ring: next.ring.or(self.ring.take()),
             slots: slots.into_iter().collect(),
+            forms: next.forms.or(self.forms),
             level: self.level.max(next.level),
         };
     }
@@ -143,6 +152,8 @@ impl Map {
             servers: BTreeMap::new(),
             ring: Ring::new(slot_count),
             ring_changed: Version(0),
+            forms: Forms::default(),
+            forms_changed: Version(0),
             slots: vec![Slot::default(); usize::from(slot_count)],
             ideal: vec![Vec::new(); usize::from(slot_count)],
             replica_sets: ReplicaSets::default(),
@@ -209,6 +220,24 @@ impl Map {
         &self.ring
     }
 
+    /// Returns the forms of the databases.
+    #[must_use]
+    #[inline]
+    pub fn forms(&self) -> Forms {
+        self.forms
+    }
+
+    /// Returns the version that changed the forms last.
+    pub(crate) fn forms_changed(&self) -> Version {
+        self.forms_changed
+    }
+
+    /// Returns the slot that has all keys of a database while it is pinned.
+    #[must_use]
+    pub fn pinned_slot(&self, database: u8) -> SlotId {
+        self.ring.slot_of(names::pinned_slot(database).first_token())
+    }
+
     /// Returns a slot. One beyond the end of the map has no members.
     #[must_use]
     pub fn slot(&self, slot: SlotId) -> &Slot {
@@ -265,6 +294,7 @@ impl Map {
             servers: servers.map(|(id, server)| (*id, server.clone())).collect(),
             ring: (self.ring_changed > from).then(|| (self.ring_changed, self.ring.clone())),
             slots: slots.map(|(id, slot)| (id, slot.clone())).collect(),
+            forms: (self.forms_changed > from).then_some((self.forms_changed, self.forms)),
             level: self.level,
         }
     }
@@ -296,6 +326,10 @@ impl Map {
             && *changed > self.ring_changed
         {
             self.set_ring(*changed, ring);
+        }
+        if let Some((changed, forms)) = delta.forms {
+            self.forms = forms;
+            self.forms_changed = changed;
         }
         self.version = delta.to;
         self.level = self.level.max(delta.level);
@@ -406,6 +440,7 @@ mod tests {
             servers,
             ring: ring.map(|ring| (Version(to), ring)),
             slots,
+            forms: None,
             level: if to < 4 { Level::BASE } else { Level::OWN },
         };
         let all = (0..4).map(|index| (slot(index), held(1, 1, A))).collect();

@@ -64,6 +64,10 @@ pub enum Feature {
     CopyMarks,
     /// Messages and subscriptions have a database, which may have channels of its own.
     OwnChannels,
+    /// All keys of a database may lie in one slot (R105).
+    PinnedDatabases,
+    /// A forwarded script brings its user's rights, and may use any keys of its slot (R107).
+    ForwardedRights,
 }
 
 impl Level {
@@ -97,7 +101,10 @@ impl Level {
             | Feature::DatabaseClearings
             | Feature::Eviction
             | Feature::Names => Self::REPAIRS,
-            Feature::CopyMarks | Feature::OwnChannels => Self::COPY_MARKS,
+            Feature::CopyMarks
+            | Feature::OwnChannels
+            | Feature::PinnedDatabases
+            | Feature::ForwardedRights => Self::COPY_MARKS,
         }
     }
 }

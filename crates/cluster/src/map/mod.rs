@@ -16,8 +16,10 @@
 
 mod cluster_map;
 pub(crate) mod feature;
+pub(crate) mod forms;
 pub(crate) mod json_ids;
 pub(crate) mod json_map;
+mod key_ranges;
 pub(crate) mod level;
 pub(crate) mod listed;
 pub(crate) mod marks;

@@ -160,6 +160,10 @@ pub enum RouterEvent {
     /// The outcome of [`RouterAction::Group`].
     #[doc(hidden)]
     Grouped(Grouped),
+    /// A database has changed its form, so the command at this position has other names and this
+    /// route (R106). The host sends it during a pause, for each command that is not answered.
+    #[doc(hidden)]
+    Reroute(usize, Route),
     /// Commands were submitted, or the time of [`RouterAction::WakeAt`] has come.
     Tick,
     /// A try has ended. It is ignored if the router has given up waiting for it.

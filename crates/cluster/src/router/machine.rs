@@ -192,6 +192,9 @@ impl Router {
             (RouterEvent::Grouped(grouped), RouterPhase::Grouping { count }) => {
                 self.end_grouping(now, count, grouped, view, actions);
             }
+            (RouterEvent::Reroute(index, route), RouterPhase::Paused { .. }) => {
+                self.reroute(index, route);
+            }
             (RouterEvent::PipelineEnded, RouterPhase::Idle) => {
                 self.has_written = false;
                 self.is_late = false;
@@ -229,6 +232,27 @@ impl Router {
         }
         let series = self.series.add(&route, self.settings);
         self.commands.push(Routed::new(route, series, grouping));
+    }
+
+    /// Gives a command its new route, in a series of its own: which commands may overlap was
+    /// decided by their old slots.
+    fn reroute(&mut self, index: usize, route: Route) {
+        let Some(routed) = self.commands.get_mut(index) else { return };
+        self.series.end();
+        routed.series = self.series.add(&route, self.settings);
+        if !routed.is_lost {
+            routed.route = route;
+        } else if routed.is_open() && route.slot != routed.route.slot {
+            // Only its old slot could tell whether it was executed (R24).
+            routed.give_up();
+        }
+    }
+
+    /// Returns whether it waits before it tries again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_paused(&self) -> bool {
+        matches!(self.phase, RouterPhase::Paused { .. })
     }
 
     fn restart_timeout(&mut self, now: Time) {

@@ -128,11 +128,13 @@ impl Server {
     #[must_use]
     pub fn new(config: Config, identity: Identity, map: Map, storage: &dyn Storage) -> Self {
         let lineage = Lineage::new(&map, identity.server, storage);
+        let permits = Permits::new(usize::from(map.slot_count()));
+        permits.set_forms(map.forms());
         let mut server = Self {
             identity,
             config,
             replicas: map.slots().map(|(slot, _)| Replica::new(slot)).collect(),
-            permits: Arc::new(Permits::new(usize::from(map.slot_count()))),
+            permits: Arc::new(permits),
             map: Arc::new(map),
             peers: BTreeMap::new(),
             wanted_peers: BTreeSet::new(),
@@ -332,6 +334,7 @@ impl Server {
         self.detect_failures(cx);
         self.raise_floors(cx);
         self.drop_surplus(cx);
+        self.count_closed_database(cx);
         self.end_leaving(cx);
     }
 

@@ -93,6 +93,7 @@ pub fn live(days: u64, seed: u64) -> Days {
         let loads = load.at(look);
         let seated = ring.servers();
         let known = RingFacts {
+            pinned_slots: Vec::new(),
             standby_zones: Default::default(),
             ring: &ring,
             loads: &loads,

@@ -24,6 +24,7 @@ pub struct Facts {
     ring: Ring,
     loads: Vec<u64>,
     rates: Vec<u64>,
+    pinned_slots: Vec<cluster::SlotId>,
     level_by: By,
     seated: Vec<RingServer>,
     standbys: Vec<ServerId>,
@@ -50,6 +51,7 @@ pub fn facts(count: u128, bytes: u64) -> Facts {
         ring,
         loads,
         rates: vec![0; usize::from(SLOT_COUNT)],
+        pinned_slots: Vec::new(),
         level_by: By::Bytes,
         seated: seated.collect(),
         standbys: vec![id(100)],
@@ -70,6 +72,7 @@ impl Facts {
             ring: &self.ring,
             loads: &self.loads,
             rates: &self.rates,
+            pinned_slots: self.pinned_slots.clone(),
             level_by: self.level_by,
             unknown_count: self.unknown_count,
             replica_count: 3,
@@ -326,5 +329,23 @@ fn every_planted_defect_of_growing_and_shrinking_is_found() {
         let _planted = Planted::new(name);
         let is_found = tests.iter().any(|test| catch_unwind(AssertUnwindSafe(test)).is_err());
         assert!(is_found, "{name:?}, against {rule:?}, passes");
+    }
+}
+
+#[test]
+fn no_server_joins_for_a_pinned_database_that_is_too_large_by_itself_r105() {
+    for (others, pinned, is_full, is_added) in [
+        (20 * GB, 30 * GB, false, true), // moving the others helps
+        (20 * GB, 50 * GB, false, false),
+        (60 * GB, 50 * GB, false, true), // the others are too much by themselves
+        (GB, 30 * GB, true, false),
+        (10 * GB, 20 * GB, true, true),
+    ] {
+        let facts = facts(3, others).with(|facts| {
+            facts.loads[0] += pinned;
+            facts.pinned_slots = vec![cluster::SlotId::FIRST];
+            facts.seated[0].is_full = is_full;
+        });
+        assert_eq!(word(facts.next_step()) == "add", is_added, "{others} {pinned} {is_full}");
     }
 }

@@ -235,6 +235,7 @@ fn the_whole_map_of_the_largest_cluster_fits_its_limit_twice() {
     };
     let tokens = (0..4096).map(|index| (slot(index), server(u128::from(index % 1000))));
     let delta = Delta {
+        forms: None,
         from: Version(0),
         to: Version(u64::MAX),
         servers: (0..1000).map(|number| (server(number.into()), largest(number))).collect(),

@@ -294,6 +294,15 @@ pub(crate) fn to_ecs() -> Vec<(ToEcs, &'static str)> {
     };
     vec![
         (
+            ToEcs::Counted {
+                server: server(1),
+                incarnation: Incarnation(4),
+                version: Version(8),
+                key_count: 2,
+            },
+            "counted 00000000000000000000000000000001 4 8 2\n",
+        ),
+        (
             register("127.0.0.1:5153", true, true),
             "register 00000000000000000000000000000001 77 8 complete,standby 127.0.0.1:5153\n",
         ),

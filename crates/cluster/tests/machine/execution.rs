@@ -32,7 +32,8 @@ fn the_way_follows_from_the_request_its_last_call_and_the_map_r87() {
         (Profile { needs_batch: true, ..own }, Level::OWN, Way::Batch),
         (Profile { needs_batch: true, ..read }, Level::OWN, Way::Read),
         (after(Exit::UndeclaredKey, own), Level::OWN, Way::ShortWrite),
-        (after(Exit::UndeclaredKey, foreign), Level::OWN, Way::Batch),
+        (after(Exit::UndeclaredKey, foreign), Level::OWN, Way::ShortWrite),
+        (after(Exit::UndeclaredKey, foreign), Level::REPAIRS, Way::Batch),
         (after(Exit::Time, own), Level::OWN, Way::Batch),
         (after(Exit::Listing, read), Level::OWN, Way::Batch),
     ] {

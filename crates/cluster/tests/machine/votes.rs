@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use cluster::txn::{Answer, Commit, Edit, Found, Lock, Name, Read, Settlement, Step, Wire};
 use cluster::{
-    Action, Ask, Bytes, Compute, Config, Epoch, Event, Lsn, Records, Refusal, Reply, Slot, SlotId,
-    SlotMessage, Standing, State, Storage as _, Update,
+    Action, Ask, Bytes, Compute, Config, Epoch, Event, Forms, Lsn, Records, Refusal, Reply, Slot,
+    SlotId, SlotMessage, Standing, State, Storage as _, ToEcs, Update,
 };
 use sim::disk::Disk as _;
 
@@ -573,5 +573,49 @@ fn pages_are_staged_only_under_the_lock_of_their_owner_r63() {
         assert_eq!(ask(&mut host, stage.clone()), YES);
         ask(&mut host, lock(1, "k"));
         ask(&mut host, stage) == NO
+    });
+}
+
+fn close_database_0(host: &mut Host) {
+    host.change_forms(Forms { closed: Some(0), ..Forms::default() });
+}
+
+/// Lets time pass, and returns the counts of the closed database that the server has reported.
+fn reported_counts(host: &mut Host) -> Vec<u64> {
+    host.wait(ms(100));
+    let count = |action: &Action| match action {
+        Action::ToEcs(ToEcs::Counted { key_count, .. }) => Some(*key_count),
+        _ => None,
+    };
+    host.actions.iter().filter_map(count).collect()
+}
+
+#[test]
+fn a_closed_database_takes_no_vote_or_commit_under_an_earlier_lock_and_no_new_lock_r106() {
+    assert_caught(
+        &["a vote in a closed database", "a closed database that takes requests"],
+        || {
+            [vote, commit].into_iter().all(|step| {
+                let mut host = alone();
+                ask(&mut host, lock(1, "k"));
+                close_database_0(&mut host);
+                ask(&mut host, step(1, "k")) == NO
+                    && reply(&mut host, lock(2, "other")) == Some(Reply::Refused(Refusal::Stopped))
+            })
+        },
+    );
+}
+
+#[test]
+fn a_closed_database_is_counted_when_its_open_vote_is_resolved_r106() {
+    assert_caught(&["a count that ignores a vote"], || {
+        [true, false].into_iter().all(|is_committed| {
+            let mut host = alone();
+            take(&mut host, [lock(1, "k"), vote(1, "k")]);
+            close_database_0(&mut host);
+            let early = reported_counts(&mut host);
+            ask(&mut host, Step::Resolve(name(1), is_committed));
+            early.is_empty() && reported_counts(&mut host) == [u64::from(is_committed)]
+        })
     });
 }

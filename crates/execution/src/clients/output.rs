@@ -265,7 +265,7 @@ impl Client<Job<'_>> for Output<'_> {
                     | Refusal::NoMemory
             )
         );
-        if may_work_by_key && job.may_split() {
+        if may_work_by_key && job.may_split {
             self.executed = Executed::AllButLast;
             return;
         }

@@ -57,6 +57,8 @@ pub struct RespSession {
     connection: ClientConnection,
     /// The reply to a command that needs no keys.
     text: Vec<u8>,
+    /// How often databases had changed their forms when the session last looked.
+    form_change_count: u32,
 }
 
 impl RespSession {
@@ -88,12 +90,23 @@ impl RespSession {
             connection: ClientConnection::new(context, node, number, session.meter()),
             session,
             text: Vec::new(),
+            form_change_count: 0,
+        }
+    }
+
+    /// Tells the session if a database has changed its form (R106).
+    #[inline]
+    fn follow_forms(&mut self) {
+        let forms = self.connection.server.node.forms();
+        if forms.change_count != self.form_change_count {
+            self.form_change_count = forms.change_count;
+            self.session.follow_forms(forms.pinned);
         }
     }
 
     /// Takes all whole commands from the front of `input`, executes them, and replies.
     fn execute_commands(&mut self, input: &mut &[u8], replies: &mut Replies) -> Next {
-        let Self { session, reader, connection, text } = self;
+        let Self { session, reader, connection, text, .. } = self;
         replies.claim_for_parsing(0);
         let mut window = Window::new(connection, replies);
         session.cx.now_ms = now_ms();
@@ -213,8 +226,8 @@ fn accept<'a>(
 impl net::Session for RespSession {
     /// Answers all whole requests in `input`.
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
-        // The format level never falls, so the map is only asked until it allows all commands.
-        if !self.session.cx.has_newer_commands {
+        // The format level never falls, so the map is only asked until it allows everything.
+        if !self.session.cx.has_forwarded_rights {
             if !await_map(&self.connection.server.node) {
                 // The rest of a pipeline must not run without its `MULTI` or `SELECT`.
                 replies.buffer().extend(error(NO_MAP));
@@ -230,6 +243,7 @@ impl net::Session for RespSession {
             }
         }
         self.session.cx.own_channels = self.connection.server.context.redis.cache.own_channels();
+        self.follow_forms();
         self.session.input_len = input.len();
         let mut rest = input;
         let next = self.execute_commands(&mut rest, replies);

@@ -141,7 +141,7 @@ impl<'a, 'c> Window<'a, 'c> {
         let mut job = self.connection.job_of(request);
         job.text_end = self.texts.len();
         job.is_silent = is_silent;
-        if job.may_split() {
+        if job.may_split {
             self.execute_or_split(job);
             return;
         }

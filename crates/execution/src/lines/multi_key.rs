@@ -3,18 +3,18 @@
 use access::{Denial, Login, Need};
 use bitcask::reserved::is_reserved;
 use node::MultiKey;
-use protocol::{Dialect, MultiKeyError, MultiKeyReply, Snapshot, Transaction};
+use protocol::{Dialect, Limits, MultiKeyError, MultiKeyReply, Snapshot, Transaction};
 
 use super::permissions::{self, RESERVED, RESERVED_VALUE};
-use crate::context::server_context::ServerContext;
 
 /// Returns the request in `line`, or the reply that refuses it; `None` if it is neither of the two.
 pub(super) fn accept<'a>(
     line: &'a [u8],
-    context: &ServerContext,
+    dialect: Dialect,
+    limits: &Limits,
     login: &Login,
 ) -> Option<Result<MultiKey<'a>, Vec<u8>>> {
-    let (dialect, limits, mut out) = (context.dialect, &context.limits, Vec::new());
+    let mut out = Vec::new();
     let (parsed, refusal): (_, fn(_) -> _) = match Transaction::parse(line, dialect, limits) {
         Some(parsed) => (parsed.map(MultiKey::Transaction), MultiKeyReply::TxnError),
         None => {

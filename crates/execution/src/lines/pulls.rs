@@ -81,6 +81,8 @@ impl Pull {
                     match pass.next_key() {
                         Ok(Some((slot, record))) => {
                             let record = with_whole_string(pass, slot, record, node)?;
+                            // The copy may be older than the map, so its names tell the forms.
+                            self.cx.pinned = self.cx.pinned.matching(&record.key);
                             write_key(pass, slot, &record, self.cx, &mut out);
                         }
                         Ok(None) => break,

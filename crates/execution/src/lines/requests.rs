@@ -51,7 +51,7 @@ pub(super) struct ClientRequests<'a> {
     pub(super) read_tokens: Vec<Token>,
 }
 
-/// What a reply repeats of its request: the kind, the key, and in some dialects the value.
+/// What a reply repeats of its request: the kind, the key's name, and in some dialects the value.
 type Echo<'a> = (Kind, &'a [u8], Option<&'a [u8]>);
 
 impl<'a> ClientRequest<'a> {
@@ -161,11 +161,12 @@ impl<'a> ClientRequests<'a> {
 /// Appends the reply for an outcome, and counts it if it is a failure.
 pub(super) fn answer(
     node: &Node,
-    (kind, key, value): Echo<'_>,
+    (kind, name, value): Echo<'_>,
     outcome: &OperationOutcome,
     dialect: Dialect,
     out: &mut Vec<u8>,
 ) {
+    let key = names::key_of(name);
     match outcome {
         OperationOutcome::Replied(MachineReply::Refused(Refusal::NotResponsible)) => {
             let ranges = (dialect == Dialect::Toronto).then(|| node.ranges(false));

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use access::Login;
 use bitcask::{Lsn, Record, Records, SLOT_COUNT, SlotId, Store};
 use cluster::{ListMark, Refusal, Reply as MachineReply};
+use names::key_of;
 use net::Replies;
 use node::{Node, Pipeline, engine_slot};
 use protocol::{Dialect, Reply};
@@ -62,6 +63,12 @@ impl Source<'_> {
         (index..).map_while(SlotId::new).find(|slot| self.node.is_primary(*slot))
     }
 
+    /// Returns whether the key of a name may be shown. The line protocol has no empty key.
+    fn may_show(&self, name: &[u8]) -> bool {
+        let key = key_of(name);
+        !key.is_empty() && self.login.may_read(key)
+    }
+
     /// Waits until a slot's published records are complete (R77).
     fn mark(&self, slot: SlotId) -> Result<ListMark, ScanEnd> {
         let slot = cluster::SlotId::new(slot.index());
@@ -84,7 +91,7 @@ impl Source<'_> {
     /// says whether another try may succeed.
     fn whole(&self, record: Record, replies: &mut Replies) -> Result<Record, ScanEnd> {
         let has_pages = record.value.as_deref().is_some_and(names::is_paged_string);
-        if !has_pages || !self.login.may_read(&record.key) {
+        if !has_pages || !self.may_show(&record.key) {
             return Ok(record);
         }
         let pipeline = &mut Pipeline::new(self.node, self.number);
@@ -92,7 +99,9 @@ impl Source<'_> {
             Some(MachineReply::Value(found)) => found.map(|(value, _)| value.to_vec()),
             Some(MachineReply::Refused(refusal)) if !refusal.is_transient() => {
                 let why = if refusal == Refusal::Broken { "is damaged" } else { "is too large" };
-                return Err(format!("the value of {} {why}", record.key.escape_ascii()).into());
+                return Err(
+                    format!("the value of {} {why}", key_of(&record.key).escape_ascii()).into()
+                );
             }
             _ => return Err(ScanEnd::Stopped),
         };
@@ -188,7 +197,7 @@ impl Scanner {
         let epoch = source.epoch;
         let mut at = first_cursor(cursor, source)?;
         match source.own_slot(at.slot.index()) {
-            Some(slot) if slot == at.slot && source.login.may_read(&at.key) => {}
+            Some(slot) if slot == at.slot && source.login.may_read(key_of(&at.key)) => {}
             Some(slot) => at = Cursor::beginning(slot, epoch),
             None => return Ok((None, 0)),
         }
@@ -198,17 +207,20 @@ impl Scanner {
         while given < count && len < ANSWER_LEN_MAX {
             match source.next_of(&mut walk, &mark, replies) {
                 // A cursor must not show a key that its user may not read.
-                Some(Ok(Record { key, value, .. }))
-                    if !source.login.may_read(&key)
-                        || value.as_deref().is_some_and(names::is_head) =>
-                {
+                Some(Ok(Record { key, value, .. })) if !source.may_show(&key) => {
                     hidden_len += key.len() + value.map_or(0, |value| value.len());
+                }
+                // A collection counts as if it were returned, so a large slot takes many answers.
+                Some(Ok(Record { key, value: Some(head), .. })) if names::is_head(&head) => {
+                    len += key.len() + head.len();
+                    at.key = key;
                 }
                 Some(Ok(Record { key, value: Some(value), expires_at_ms, .. })) => {
                     if expires_at_ms.is_none_or(|end| end > mark.now_ms) {
                         given += 1;
                         len += key.len() + value.len();
-                        let reply = Reply::ScanItem { key: (&key).into(), value: value.into() };
+                        let reply =
+                            Reply::ScanItem { key: key_of(&key).into(), value: value.into() };
                         reply.encode_into(source.dialect, replies.buffer());
                         replies.end_reply();
                     }
@@ -289,7 +301,7 @@ fn first_cursor(text: Option<&[u8]>, source: &Source<'_>) -> Result<Cursor, Stri
 
 fn begin_slot(source: &Source<'_>, slot: SlotId) -> Result<Records, ScanEnd> {
     let records = source.store.records(slot, Lsn::default());
-    records.map(Records::without_reserved).map_err(|error| error.to_string().into())
+    records.map(|records| records.of_database(0)).map_err(|error| error.to_string().into())
 }
 
 #[cfg(test)]

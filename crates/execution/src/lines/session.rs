@@ -9,14 +9,16 @@ use std::sync::Arc;
 
 use access::{Login, Need};
 use bitcask::Found;
+use bitcask::reserved::DATABASE_PREFIX_LEN;
 use cluster::Time;
 use hashring::Token;
+use names::{Pinned, key_of, token_of};
 use net::{LARGE_REPLY_LEN, Next, Peer, Replies, refuse_http};
 use node::{
     BATCH_COUNT_MAX, KeyRead, MultiKey, Node, OperationOutcome, Outcomes, Pipeline, engine_slot,
 };
 use node::{copies, request_counts};
-use protocol::{Condition, Error, Framer, Range, Reply, Request, With, write_ranges};
+use protocol::{Condition, Error, Framer, Limits, Range, Reply, Request, With, write_ranges};
 
 use super::backups::Backup;
 use super::info;
@@ -71,6 +73,8 @@ pub struct LineSession {
     login: Login,
     /// The server's address that this client connected to.
     local_address: SocketAddr,
+    /// The pinned databases, as of the present read of the socket.
+    pinned: Pinned,
     scanner: Scanner,
     backup: Backup,
     unsettled_writes: UnsettledKeys,
@@ -108,6 +112,7 @@ impl LineSession {
             number,
             login,
             local_address: peer.local,
+            pinned: Pinned::NONE,
             scanner: Scanner::default(),
             backup: Backup::None,
             unsettled_writes: UnsettledKeys::default(),
@@ -126,7 +131,11 @@ impl LineSession {
 impl net::Session for LineSession {
     /// Answers whole lines.
     fn handle(&mut self, lines: &[u8], replies: &mut Replies) -> Next {
+        // Take up what has changed since the last lines.
         self.login.refresh();
+        self.pinned = self.node.forms().pinned;
+
+        // Answer each line. Reads and writes are collected.
         let context = Arc::clone(&self.context);
         let mut framer = Framer::new(context.limits.line_len_max());
         let mut requests = std::mem::take(&mut self.spare_requests).into_empty();
@@ -146,6 +155,8 @@ impl net::Session for LineSession {
             }
             replies.end_reply();
         }
+
+        // Carry out what is still collected, and keep the buffers.
         self.read_all(&mut reads, &mut requests, replies);
         self.submit(&mut requests, replies);
         self.pipeline = None;
@@ -158,6 +169,27 @@ impl net::Session for LineSession {
 }
 
 impl LineSession {
+    /// Returns the limits of requests. The name of a pinned key has a prefix, and must fit into a
+    /// record with it.
+    fn limits(&self) -> Limits {
+        let mut limits = self.context.limits;
+        if self.pinned.has(0) {
+            let len_max = bitcask::Config::KEY_LEN_CEILING - DATABASE_PREFIX_LEN;
+            limits.key_len_max = limits.key_len_max.min(len_max);
+        }
+        limits
+    }
+
+    /// Returns the name of a key. From here on a request has that name, and its reply the key again.
+    fn name<'a>(&self, key: Cow<'a, [u8]>) -> Cow<'a, [u8]> {
+        if self.pinned.has(0) { self.pinned.name(0, &key).into_owned().into() } else { key }
+    }
+
+    fn read_of<'a>(&self, kind: Kind, key: Cow<'a, [u8]>) -> (Kind, Token, Cow<'a, [u8]>) {
+        let name = self.name(key);
+        (kind, token_of(&name), name)
+    }
+
     /// Answers one line, or collects its request.
     fn answer<'a>(
         &mut self,
@@ -167,7 +199,7 @@ impl LineSession {
         requests: &mut ClientRequests<'a>,
         replies: &mut Replies,
     ) -> Next {
-        let request = Request::parse(line, context.dialect, &context.limits);
+        let request = Request::parse(line, context.dialect, &self.limits());
         let is_read = matches!(request, Ok(Request::Get { .. } | Request::Read { .. }));
         if !is_read || reads.len() >= BATCH_COUNT_MAX {
             self.read_all(reads, requests, replies);
@@ -210,8 +242,8 @@ impl LineSession {
             return Next::Continue;
         }
         match request {
-            Ok(Request::Get { key }) => reads.push((Kind::Get, Token::of_key(&key), key)),
-            Ok(Request::Read { key }) => reads.push((Kind::Read, Token::of_key(&key), key)),
+            Ok(Request::Get { key }) => reads.push(self.read_of(Kind::Get, key)),
+            Ok(Request::Read { key }) => reads.push(self.read_of(Kind::Read, key)),
             Ok(Request::Put { key, value }) => {
                 let with =
                     With { id: None, condition: None, ttl_ms: None, key, value: Some(value) };
@@ -243,7 +275,7 @@ impl LineSession {
         {
             return next;
         }
-        let multi_key = multi_key::accept(line, context, &self.login);
+        let multi_key = multi_key::accept(line, context.dialect, &self.limits(), &self.login);
         let is_invalid = other.is_err() && !matches!(multi_key, Some(Ok(_)));
         if is_invalid && refuse_http(line, NOT_HTTP, replies.buffer()) {
             return Next::Close;
@@ -358,7 +390,7 @@ impl LineSession {
 
     /// Answers a read without the state machine, if the state machine has permitted that.
     fn read_by_permit(&mut self, kind: Kind, read: KeyRead<'_>, replies: &mut Replies) -> bool {
-        let (key, dialect) = (read.key, self.context.dialect);
+        let (key, dialect) = (key_of(read.key), self.context.dialect);
         // A large value must wait for memory first.
         let len_max = LARGE_REPLY_LEN.min(replies.quota_len()) - 1;
         let mut has_pages = false;
@@ -419,7 +451,8 @@ impl LineSession {
         replies: &mut Replies,
     ) {
         let With { id, condition, ttl_ms, key, value } = with;
-        let token = Token::of_key(&key);
+        let key = self.name(key);
+        let token = token_of(&key);
         let kind = if value.is_some() { Kind::Put } else { Kind::Delete };
         let counted =
             if value.is_some() { request_counts::Kind::Put } else { request_counts::Kind::Delete };

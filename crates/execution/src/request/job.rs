@@ -58,6 +58,8 @@ pub(crate) struct Job<'a> {
     pub(crate) route: Route,
     is_retry: bool,
     pub(crate) choice: Choice,
+    /// Whether it needs a transaction, and could also be executed key by key.
+    pub(crate) may_split: bool,
     /// Whether a plain `SET` need not read the value that it replaces.
     may_put_blindly: bool,
     /// The other servers, if the request may ask them (R88).
@@ -115,56 +117,70 @@ fn profile_of(request: &Request<'_>, slot: SlotId, shape: u64, node: &Node) -> P
         None
     };
     // `needs_batch` makes the first check too. Here it saves a standalone server finding the keys.
-    let needs_batch =
-        !node.is_standalone() && node.needs_batch(request.keys(), request.may_be_forwarded());
+    let needs_batch = !node.is_standalone()
+        && match request.implied_database() {
+            Some(_) => !request.may_be_forwarded(),
+            None => node.needs_batch(request.keys(), request.may_be_forwarded()),
+        };
     Profile { nature, slot, needs_batch, has_script, expected_exit }
+}
+
+/// Chooses the way of a request, and returns its route with that choice.
+#[inline(always)]
+fn route_of(request: &Request<'_>, node: &Node) -> (Route, Choice) {
+    // Find the slot.
+    let key = request.key();
+    // A request that clears a slot names the slot instead of a key.
+    let token = match request.cleared_position().and_then(SlotId::new) {
+        Some(slot) => slot.first_token(),
+        // The keys of strings are too many to repeat soon.
+        None if request.is_simple() => token_of(key),
+        None => match request.implied_database() {
+            Some(database) => names::pinned_slot(database).first_token(),
+            None => cached_token_of(key),
+        },
+    };
+    // Choose the way. Scripts, transactions, and commands for collections or several keys
+    // may run long.
+    let may_run_long = !request.is_simple();
+    let slot = node.slot_of(token);
+    let shape = request.shape();
+    let choice = node.choose_way(profile_of(request, slot, shape, node), budget());
+    let access = if request.is_write() {
+        Access::Write
+    } else if may_run_long || choice.way != Way::Read {
+        Access::Inspect
+    } else {
+        Access::Read
+    };
+    let route = Route {
+        slot,
+        key: if request.has_one_key() { Some(Route::hash_of(token)) } else { None },
+        shape,
+        access,
+        may_run_long,
+        way: choice.fallback,
+    };
+    (route, choice)
 }
 
 impl<'a> Job<'a> {
     /// Chooses the way of a request. Only the requests of this server's own clients get `servers`.
     pub(crate) fn new(node: &Node, servers: Option<&SharedServers>, request: Request<'a>) -> Self {
-        // Find the slot.
-        let key = request.key();
-        // A request that clears a slot names the slot instead of a key.
-        let token = match request.cleared_position().and_then(SlotId::new) {
-            Some(slot) => slot.first_token(),
-            // The keys of strings are too many to repeat soon.
-            None if request.is_simple() => token_of(key),
-            None => cached_token_of(key),
-        };
-        // Choose the way. Scripts, transactions, and commands for collections or several keys
-        // may run long.
-        let may_run_long = !request.is_simple();
-        let slot = node.slot_of(token);
-        let shape = request.shape();
-        let choice = node.choose_way(profile_of(&request, slot, shape, node), budget());
-        let access = if request.is_write() {
-            Access::Write
-        } else if may_run_long || choice.way != Way::Read {
-            Access::Inspect
-        } else {
-            Access::Read
-        };
-        let route = Route {
-            slot,
-            key: if request.has_one_key() { Some(Route::hash_of(token)) } else { None },
-            shape,
-            access,
-            may_run_long,
-            way: choice.fallback,
-        };
+        let (route, choice) = route_of(&request, node);
         // Note what its runs need of the node.
-        node.note_request(key);
+        node.note_request(request.key());
         let refused = node.refused_databases();
         let needs_run = refused.has(request.database()) || request.noloop_client().is_some();
         Self {
+            may_split: choice.fallback == Way::Batch && request.split().is_some(),
             request,
             route,
             refused,
             is_retry: false,
             choice,
-            may_put_blindly: !needs_run && node.allows_blind_puts(slot),
-            servers: if may_run_long { servers.cloned() } else { None },
+            may_put_blindly: !needs_run && node.allows_blind_puts(route.slot),
+            servers: if route.may_run_long { servers.cloned() } else { None },
             event_classes: node.event_classes(),
             reply_len_max: usize::MAX.into(),
             fixed_time: None,
@@ -177,12 +193,13 @@ impl<'a> Job<'a> {
 
     /// Returns a copy that has its own arguments, and has not been tried.
     fn to_owned(&self) -> Job<'static> {
-        let Self { route, choice, may_put_blindly, text_end, is_silent, .. } = *self;
+        let Self { route, choice, may_split, may_put_blindly, text_end, is_silent, .. } = *self;
         Job {
             request: self.request.to_owned(),
             route,
             is_retry: false,
             choice,
+            may_split,
             may_put_blindly,
             servers: self.servers.clone(),
             event_classes: self.event_classes,
@@ -203,11 +220,6 @@ impl<'a> Job<'a> {
             run_time::pass(shown_us());
         }
         run_time::take(now_us, count)
-    }
-
-    /// Returns whether it needs a transaction, and could also be executed key by key.
-    pub(crate) fn may_split(&self) -> bool {
-        self.choice.fallback == Way::Batch && self.request.split().is_some()
     }
 
     /// Appends the reply to a read, if this server has a permit and the value has at most `len_max`
@@ -375,12 +387,21 @@ impl RoutedRequest for Job<'_> {
     fn set_time(&mut self, now_ms: u64) {
         self.request.set_time(now_ms);
     }
+
+    fn follow_forms(&mut self, node: &Node) -> bool {
+        if !self.request.rename(node.forms().pinned) {
+            return false;
+        }
+        (self.route, self.choice) = route_of(&self.request, node);
+        self.may_put_blindly &= node.allows_blind_puts(self.route.slot);
+        true
+    }
 }
 
 impl BatchRequest for Job<'_> {
     /// A long `MGET` goes key by key instead, which needs little memory.
     fn batch_budget(&self) -> Budget {
-        Budget { has_read_limit: self.may_split(), memory_len: request_len_max(), ..*budget() }
+        Budget { has_read_limit: self.may_split, memory_len: request_len_max(), ..*budget() }
     }
 
     fn fix_time(&mut self, time: BatchTime) {

@@ -14,6 +14,7 @@ pub(crate) fn set_level(cx: &mut CallContext, map: &Map) {
     cx.has_list_buffers = map.allows(Feature::ListBuffers);
     cx.has_newer_commands = map.allows(Feature::NewerCommands);
     cx.has_redis_74_replies = map.allows(Feature::Redis74Replies);
+    cx.has_forwarded_rights = map.allows(Feature::ForwardedRights);
     if cx.has_redis_74_replies {
         cx.allow_longer_keys();
     }
@@ -22,6 +23,7 @@ pub(crate) fn set_level(cx: &mut CallContext, map: &Map) {
 /// Returns the context for a request that arrives now and belongs to no client of this server.
 pub(crate) fn present_context(mut cx: CallContext, node: &Node) -> CallContext {
     cx.now_ms = wall_clock::now_ms();
+    cx.pinned = node.forms().pinned;
     set_level(&mut cx, &node.map());
     cx
 }

@@ -2,7 +2,7 @@
 
 use cluster::feed::Classes;
 use cluster::{Feature, ServerId};
-use names::token_of;
+use names::{Pinned, token_of};
 use node::request_counts::Kind;
 use redis::cache::HotKey;
 use redis::host::{Caches, HostPort, MemoryUsage, Servers, Status};
@@ -30,6 +30,10 @@ impl Servers for ServerHandle {
 
     fn is_cluster(&self) -> bool {
         self.node.cluster().is_some()
+    }
+
+    fn pinned(&self) -> Pinned {
+        self.node.forms().pinned
     }
 
     fn exchange(&self) -> &Exchange {

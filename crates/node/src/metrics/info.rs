@@ -95,6 +95,7 @@ impl Node {
             pair("operations_waiting", core.open_operation_count().to_string()),
             pair("transactions_committed", transactions.commit_count.to_string()),
             pair("transaction_conflicts", transactions.conflict_count.to_string()),
+            pair("votes_cast", transactions.vote_count.to_string()),
             pair("votes_open", transactions.open_count.to_string()),
             pair("votes_stuck", transactions.stuck.len().to_string()),
             pair("oldest_stuck_vote", oldest.unwrap_or_else(|| "-".into())),

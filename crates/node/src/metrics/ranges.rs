@@ -3,8 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use cluster::{ServerId, SlotId};
-use hashring::arcs_by;
+use cluster::ServerId;
 use protocol::{Range, write_ranges};
 
 use crate::node::Node;
@@ -28,8 +27,7 @@ impl Node {
         let map = self.map();
         if ranges.version != map.version() {
             let address = |id: &ServerId| map.servers().get(id)?.address.parse().ok();
-            let text = |members: &dyn Fn(SlotId) -> Vec<ServerId>| {
-                let arcs = arcs_by(map.slot_count(), members);
+            let text = |arcs: Vec<(hashring::Arc, Vec<ServerId>)>| {
                 let all = arcs.iter().flat_map(|(arc, members)| {
                     let servers = members.iter().filter_map(address);
                     servers.map(|server: SocketAddr| Range { arc: *arc, server })
@@ -38,8 +36,8 @@ impl Node {
             };
             *ranges = Ranges {
                 version: map.version(),
-                primaries: text(&|slot| map.slot(slot).primary_id().into_iter().collect()),
-                members: text(&|slot| map.slot(slot).members().collect()),
+                primaries: text(map.arcs_for_writes()),
+                members: text(map.arcs_for_reads()),
             };
         }
         Arc::clone(if has_members { &ranges.members } else { &ranges.primaries })

@@ -105,6 +105,12 @@ pub trait RoutedRequest {
 
     /// Tells the request the time, because it has waited.
     fn set_time(&mut self, now_ms: u64);
+
+    /// Names the request's keys anew if a database has changed its form (R106). Returns whether it
+    /// has, so that its route may be another.
+    fn follow_forms(&mut self, _node: &Node) -> bool {
+        false
+    }
 }
 
 /// A request as a batch needs it. The defaults are those of a request that never joins a group.

@@ -3,6 +3,7 @@
 //! Both always run as [transactions](cluster::txn) of this server. So they are never forwarded, and
 //! many keys do not hold up the state machine.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use cluster::execution::batch::BatchTime;
@@ -11,8 +12,7 @@ use cluster::feed::{Announcer, Classes, Event};
 use cluster::router::{self, Access, Route};
 use cluster::txn::{Plan, READ_LEN_MAX};
 use cluster::{Current, Lsn, NewState, Records, Refusal, Reply, SlotId};
-use hashring::Token;
-use names::PagedString;
+use names::{PagedString, Pinned, key_of, token_of};
 use net::Replies;
 use protocol::{Change, Dialect, MultiKeyReply, Snapshot, Transaction};
 
@@ -47,13 +47,15 @@ pub enum MultiKey<'a> {
     Snapshot(Snapshot<'a>),
     /// A get that this server cannot answer alone. Its reply is the version and the value, or empty.
     #[doc(hidden)]
-    Get(&'a [u8]),
+    Get(Cow<'a, [u8]>),
 }
 
 /// A request on its way.
 #[derive(Debug)]
 struct MultiKeyJob<'a> {
     request: MultiKey<'a>,
+    /// The databases that were pinned when its keys were named.
+    pinned: Pinned,
     slot: SlotId,
     now_ms: u64,
     event_classes: Classes,
@@ -74,7 +76,7 @@ impl MultiKey<'_> {
         match self {
             Self::Transaction(transaction) => Box::new(transaction.keys()),
             Self::Snapshot(snapshot) => Box::new(snapshot.keys.iter().map(|key| &**key)),
-            Self::Get(key) => Box::new(std::iter::once(*key)),
+            Self::Get(key) => Box::new(std::iter::once(&**key)),
         }
     }
 
@@ -83,6 +85,23 @@ impl MultiKey<'_> {
     pub fn has_reserved_value(&self) -> bool {
         let Self::Transaction(transaction) = self else { return false };
         transaction.changes.iter().filter_map(|it| it.value.as_deref()).any(names::is_head)
+    }
+
+    /// Replaces each of its keys by the name that it has while these databases are pinned.
+    fn rename(&mut self, pinned: Pinned) {
+        let rename = |key: &mut Cow<'_, [u8]>| {
+            if pinned.matching(key) != pinned {
+                *key = pinned.rename(key).into_owned().into();
+            }
+        };
+        match self {
+            Self::Transaction(Transaction { conditions, changes, .. }) => {
+                conditions.iter_mut().for_each(|(key, _)| rename(key));
+                changes.iter_mut().for_each(|change| rename(&mut change.key));
+            }
+            Self::Snapshot(snapshot) => snapshot.keys.iter_mut().for_each(rename),
+            Self::Get(key) => rename(key),
+        }
     }
 
     fn has_puts(&self) -> bool {
@@ -139,7 +158,7 @@ impl Node {
         pipeline: &mut Pipeline,
         replies: &mut Replies,
     ) -> Option<Reply> {
-        let mut job = MultiKeyJob::new(MultiKey::Get(key), self);
+        let mut job = MultiKeyJob::new(MultiKey::Get(key.into()), self);
         Some(match job.execute(self, pipeline, replies)? {
             Reply::Updated { reply, .. } if *reply == *DAMAGED_REPLY => {
                 Reply::Refused(Refusal::Broken)
@@ -199,7 +218,7 @@ fn transact(
     for (key, expected) in &transaction.conditions {
         let found = version(records, key, now_ms)?;
         if !expected.is_met_by(found) {
-            MultiKeyReply::ConditionFailed { key: (&**key).into(), found }.encode_into(out);
+            MultiKeyReply::ConditionFailed { key: key_of(key).into(), found }.encode_into(out);
             return Ok(());
         }
     }
@@ -307,13 +326,13 @@ fn read_item(
     values_len: &mut usize,
     out: &mut Vec<u8>,
 ) -> Result<Option<String>, Refusal> {
-    let failure = |reason| Some(format!("{}: {reason}", key.escape_ascii()));
+    let failure = |reason| Some(format!("{}: {reason}", key_of(key).escape_ascii()));
     let mut is_collection = false;
     let paged = read_unless_paged(records, key, |current| {
         is_collection = current.is_some_and(|it| names::is_head(it.value));
         *values_len += current.map_or(0, |it| it.value.len());
         let found = current.map(|it| (it.version.0, it.value.into()));
-        MultiKeyReply::SnapshotItem { key: key.into(), found }.encode_into(out);
+        MultiKeyReply::SnapshotItem { key: key_of(key).into(), found }.encode_into(out);
     })?;
     let Some((version, head)) = paged else {
         return Ok(if is_collection { failure(COLLECTION_REASON) } else { None });
@@ -327,15 +346,27 @@ fn read_item(
         return Ok(failure(DAMAGED_REASON));
     };
     let found = Some((version.0, value.into()));
-    MultiKeyReply::SnapshotItem { key: key.into(), found }.encode_into(out);
+    MultiKeyReply::SnapshotItem { key: key_of(key).into(), found }.encode_into(out);
     Ok(None)
 }
 
 impl<'a> MultiKeyJob<'a> {
     fn new(request: MultiKey<'a>, node: &Node) -> Self {
-        let slot = node.slot_of(Token::of_key(request.keys().next().unwrap_or_default()));
-        let event_classes = node.event_classes();
-        Self { request, slot, now_ms: wall_clock::now_ms(), event_classes }
+        let mut job = Self {
+            request,
+            pinned: node.forms().pinned,
+            slot: SlotId::FIRST,
+            now_ms: wall_clock::now_ms(),
+            event_classes: node.event_classes(),
+        };
+        job.name_keys(node);
+        job
+    }
+
+    /// Gives the request the names of its keys, and finds the slot of the first.
+    fn name_keys(&mut self, node: &Node) {
+        self.request.rename(self.pinned);
+        self.slot = node.slot_of(token_of(self.key()));
     }
 
     /// Executes it, and waits for its outcome. Returns `None` if the client is gone.
@@ -410,6 +441,15 @@ impl RoutedRequest for MultiKeyJob<'_> {
 
     fn set_time(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
+    }
+
+    fn follow_forms(&mut self, node: &Node) -> bool {
+        let pinned = node.forms().pinned;
+        let has_changed = std::mem::replace(&mut self.pinned, pinned) != pinned;
+        if has_changed {
+            self.name_keys(node);
+        }
+        has_changed
     }
 }
 

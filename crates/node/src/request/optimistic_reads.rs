@@ -75,7 +75,9 @@ pub fn answer_by_permit(
         let mut misses = read.keys.iter().zip(found).filter(|(_, found)| !found.is_live);
         if misses.all(|(key, _)| may_report_miss(records, slot, key)) { Some(answer) } else { None }
     };
-    with_permit(permits, slot, now(), answer, await_sync, now)
+    let answer = with_permit(permits, slot, now(), answer, await_sync, now)?;
+    let forms = permits.forms();
+    read.keys.iter().all(|key| forms.admits(key)).then_some(answer)
 }
 
 /// Returns whether a read by a permit, which has found no value, may say so. It may not if a value

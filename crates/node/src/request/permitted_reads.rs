@@ -1,7 +1,7 @@
 //! Reads keys without the state machine's lock, in slots for which the state machine has given a permit.
 
 use bitcask::{CACHED_LEN_MAX, Found, Intent};
-use cluster::{Extent, SlotId, Time, has_just_expired};
+use cluster::{Extent, Forms, SlotId, Time, has_just_expired};
 
 use crate::clock;
 use crate::node::Node;
@@ -50,18 +50,22 @@ impl Node {
 
     /// Returns whether a key has a value, if the slot may be read. It does not read the value.
     pub fn contains_by_permit(&self, read: KeyRead<'_>) -> Option<bool> {
-        self.by_permit(read.slot, read.begun_at, || {
+        self.by_permit(read, || {
             let is_live = self.store.contains(engine_slot(read.slot), read.key).ok()?;
             if is_live || self.may_report_miss(read) { Some(is_live) } else { None }
         })
     }
 
     /// Returns whether this server is a replica whose value of the key has just expired. Only the
-    /// primary can answer such a read (R76).
+    /// primary can answer such a read (R76). So it is for a pinned key of which this server has no
+    /// copy, because `keyrange_read` names every server for those (R105).
     pub fn must_ask_primary(&self, read: KeyRead<'_>) -> bool {
         let map = self.borrow_map();
         let slot = map.slot(read.slot);
-        if slot.primary_id() == Some(self.id) || !slot.is_member(self.id) {
+        if !slot.is_member(self.id) {
+            return map.forms().pinned.has(0);
+        }
+        if slot.primary_id() == Some(self.id) {
             return false;
         }
         let deadline = Published::expires_at_ms(&self.store, read.slot, read.key);
@@ -75,17 +79,23 @@ impl Node {
     /// Returns what `read` finds, if the permit stands before and after it.
     fn by_permit<T>(
         &self,
-        slot: SlotId,
-        begun_at: Time,
+        KeyRead { slot, key, begun_at }: KeyRead<'_>,
         read: impl FnOnce() -> Option<T>,
     ) -> Option<T> {
+        let read = || read().filter(|_| self.forms().admits(key));
         with_permit(&self.permits, slot, begun_at, read, || self.await_slot_sync(slot), clock::now)
     }
 }
 
 #[doc(hidden)]
 impl Node {
-    /// Does the same for so much of a long string.
+    /// Returns the forms of the databases in this server's map. It takes no lock.
+    #[inline]
+    pub fn forms(&self) -> Forms {
+        self.permits.forms()
+    }
+
+    /// Does the same as [`read_by_permit`](Self::read_by_permit) for so much of a long string.
     #[inline]
     pub fn read_extent_by_permit(
         &self,
@@ -96,7 +106,7 @@ impl Node {
         answer: impl FnOnce(Option<Found<'_>>),
     ) -> bool {
         // Read errors are left to the state machine.
-        let found = self.by_permit(read.slot, read.begun_at, move || {
+        let found = self.by_permit(read, move || {
             let found = get(&self.store, extent, read.slot, read.key, len_max, buf).ok()?;
             if found.is_some() || self.may_report_miss(read) { Some(found) } else { None }
         });

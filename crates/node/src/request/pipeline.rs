@@ -182,11 +182,29 @@ impl Pipeline {
                 }
                 map = self.step(clock::now(), [RouterEvent::Claimed]);
             } else if let Some(wake_at) = needs.wake_at {
+                if self.router.is_paused() {
+                    self.follow_forms(requests, answered_count);
+                }
                 map = self.wait(wake_at, requests, client);
             } else {
                 return;
             }
             has_waited = true;
+        }
+    }
+
+    /// Routes the unanswered requests anew if a database has changed its form, because its primary
+    /// would refuse their old names for ever (R106).
+    #[cold]
+    fn follow_forms<R: AnyWay>(&mut self, requests: &mut [R], answered_count: usize) {
+        let mut has_changed = false;
+        for request in requests.iter_mut().skip(answered_count) {
+            has_changed |= request.follow_forms(&self.node);
+        }
+        if has_changed {
+            let open = requests.iter().enumerate().skip(answered_count);
+            let events = open.map(|(index, request)| RouterEvent::Reroute(index, request.route()));
+            self.step(clock::now(), events);
         }
     }
 

@@ -871,6 +871,10 @@ impl Storage for NodeStorage {
         found
     }
 
+    fn key_count(&self, slot: SlotId, database: u8) -> usize {
+        self.store.key_counts_in(database, [engine_slot(slot)]).live
+    }
+
     fn request_count(&self, slot: SlotId) -> usize {
         self.store.request_count(engine_slot(slot))
     }

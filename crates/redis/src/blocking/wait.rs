@@ -122,6 +122,14 @@ impl Shared {
     }
 }
 
+/// How a client has left its queues.
+enum Waited {
+    Served,
+    Ended(End),
+    /// A database has changed its form, so the client must wait under new names (R106).
+    Renamed,
+}
+
 /// A client's place in the queues, which it leaves when this is dropped.
 struct QueuePlace<'b> {
     blocked: &'b BlockedClients,
@@ -209,18 +217,36 @@ impl Session {
         // A client that does not read its earlier replies must not hold up a queue.
         self.cx.now_ms = connection.wait(&mut || {});
         let mut call = Call { cx: self.cx, ..call.clone() };
-        let shared = Arc::clone(&self.shared);
-        let early = mutant!("a first try before its client queues")
-            .then(|| self.try_first(&call, None, connection));
         let now = connection.now();
         let ends_at = if let Wait::For(limit) = wait { now.checked_add(limit) } else { None };
-        // It joins before its first try, so that no hint falls between the two.
-        let mut place =
-            QueuePlace::take(&shared.blocked, self.registration.info.id, &call, (now, ends_at));
-        if let Some(end) = place.pin(&mut call, connection)? {
-            return self.end_wait(end, out);
+        loop {
+            match self.wait_in_queues(&mut call, ends_at, connection, out)? {
+                Waited::Served => return Ok(()),
+                Waited::Ended(end) => return self.end_wait(end, out),
+                Waited::Renamed => call.cx.pinned = connection.servers().pinned(),
+            }
         }
-        let mut tried = early.unwrap_or_else(|| self.try_first(&call, ends_at, connection));
+    }
+
+    /// Joins the queues of a command's keys, and tries it whenever it is woken. Appends its reply if
+    /// it is served.
+    fn wait_in_queues(
+        &mut self,
+        call: &mut Call<'_>,
+        ends_at: Option<Instant>,
+        connection: &mut dyn Connection,
+        out: &mut Vec<u8>,
+    ) -> Outcome<Waited> {
+        let shared = Arc::clone(&self.shared);
+        let early = mutant!("a first try before its client queues")
+            .then(|| self.try_first(call, None, connection));
+        // It joins before its first try, so that no hint falls between the two.
+        let times = (connection.now(), ends_at);
+        let mut place = QueuePlace::take(&shared.blocked, self.registration.info.id, call, times);
+        if let Some(end) = place.pin(call, connection)? {
+            return Ok(Waited::Ended(end));
+        }
+        let mut tried = early.unwrap_or_else(|| self.try_first(call, ends_at, connection));
         let mut reported = None;
         let end = loop {
             match tried {
@@ -235,7 +261,7 @@ impl Session {
                         self.registration.info.last_pop.note_pop(connection.now());
                     }
                     out.append(&mut reply);
-                    return Ok(());
+                    return Ok(Waited::Served);
                 }
                 Tried::Gone => break End::Closed,
                 Tried::Nothing | Tried::Refused => {}
@@ -248,16 +274,17 @@ impl Session {
             self.cx.now_ms = call.cx.now_ms;
             tried = match step {
                 WaitStep::End(end) => break end,
+                _ if connection.servers().pinned() != call.cx.pinned => return Ok(Waited::Renamed),
                 WaitStep::Sleep(_) if connection.has_client_ended() => Tried::Gone,
                 WaitStep::Sleep(_) => Tried::Nothing,
                 WaitStep::Try(indexes) => {
                     self.login.refresh();
-                    permissions::check(&self.login, &call)?;
-                    self.try_again(&call, &indexes, ends_at, connection)
+                    permissions::check(&self.login, call)?;
+                    self.try_again(call, &indexes, ends_at, connection)
                 }
             };
         };
-        self.end_wait(end, out)
+        Ok(Waited::Ended(end))
     }
 
     /// Ends a wait that has no result.

@@ -309,7 +309,7 @@ fn log_flush(call: &Call<'_>, cx: &Context<'_>) {
 fn clear_slots(cleared: CallContext, slot_count: u16, cx: &mut Context<'_>) -> Vec<Vec<u8>> {
     let positions = (0..SLOT_COUNT).step_by(usize::from(SLOT_COUNT / slot_count));
     let positions: Vec<_> = positions.map(|position| position.to_string()).collect();
-    // The key of a clearing is a whole name already.
+    // The key of a clearing names its database, also for servers that know only database 0.
     let key = clearing_of(cleared.database);
     let unnamed = CallContext { database: 0, ..cleared };
     let calls = positions.iter().map(|it| Call::of(&CLEAR, [key, it.as_bytes()], unnamed));

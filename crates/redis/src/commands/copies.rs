@@ -83,7 +83,8 @@ fn rename_if(call: &Call<'_>, keyspace: &mut Keyspace<'_>, may_replace: bool) ->
 }
 
 fn move_key(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let (from, to) = (&*call.cx.name(call.key()), &*names::of_key(call.database(2)?, call.key()));
+    let from = &*call.cx.name(call.key());
+    let to = &*call.cx.pinned.name(call.database(2)?, call.key());
     if from == to {
         return Err(SAME.into());
     }
@@ -104,7 +105,7 @@ fn copy(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -> O
         }
         index += 1;
     }
-    let (from, to) = (&*call.cx.name(call.arg(1)), &*names::of_key(database, call.arg(2)));
+    let (from, to) = (&*call.cx.name(call.arg(1)), &*call.cx.pinned.name(database, call.arg(2)));
     if from == to {
         return Err(SAME.into());
     }

@@ -72,7 +72,7 @@ pub(crate) struct Queue {
     /// The names of the watched keys with their versions; `None` if that could not be read.
     watched: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     watched_claim: Claim,
-    /// Whether a `WATCH` was refused for its keys, its user or its memory.
+    /// Whether a `WATCH` was refused for its keys, its user or its memory, or is void.
     has_refused_watch: bool,
 }
 
@@ -105,6 +105,11 @@ impl Queue {
         *self = Self::default();
         let error = error.strip_prefix(b"ERR ").unwrap_or(&error);
         [b"EXECABORT Transaction discarded because of: ", error].concat()
+    }
+
+    /// Fails the next `EXEC` if keys are watched, because their versions no longer tell anything.
+    pub(crate) fn fail_watches(&mut self) {
+        self.has_refused_watch |= !self.watched.is_empty();
     }
 
     /// Notes a command that is well-formed, but not allowed.

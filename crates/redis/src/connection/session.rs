@@ -460,6 +460,12 @@ impl Session {
         self.checked_catalog = None;
     }
 
+    /// Takes the pinned databases after one has changed its form, which fails all watches (R106).
+    pub fn follow_forms(&mut self, pinned: names::Pinned) {
+        self.cx.pinned = pinned;
+        self.queue.fail_watches();
+    }
+
     /// Returns whether it tracks keys. Its cache may answer all reads, so it never counts as idle.
     #[must_use]
     pub fn is_tracking(&self) -> bool {

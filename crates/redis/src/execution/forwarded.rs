@@ -14,10 +14,16 @@
 //! From format level 6 on, two more marks may follow that number: `,l` and the number of a client
 //! that tracks keys with `NOLOOP`, and `,t` for `CLIENT NO-TOUCH`. `FCALL` has the source of its
 //! library as a further, last argument.
+//!
+//! From level 7 on, the mark `,p` has the bits of the pinned databases by which the sender has named
+//! and routed the request (R106). If a script may use undeclared keys (R107), its form ends in `+`,
+//! or in `=` and the rights of its user.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use access::Login;
+use names::Pinned;
 use resp::{Arg, parse_integer};
 
 use crate::call::{Call, CallContext, Failure, KnownScript, Outcome};
@@ -42,7 +48,7 @@ fn number(count: usize) -> Arg<'static> {
 /// Returns the command's name with what the other server must know of its context.
 fn marked_name(name: &'static str, cx: &CallContext) -> Arg<'static> {
     let is_no_touch = cx.is_no_touch && cx.has_newer_commands;
-    if cx.database == 0 && !cx.is_noloop && !is_no_touch {
+    if cx.database == 0 && cx.pinned == Pinned::NONE && !cx.is_noloop && !is_no_touch {
         return name.as_bytes().into();
     }
     let mut marked = format!("{name}@{}", cx.database);
@@ -51,6 +57,9 @@ fn marked_name(name: &'static str, cx: &CallContext) -> Arg<'static> {
     }
     if is_no_touch {
         marked += ",t";
+    }
+    if cx.pinned != Pinned::NONE {
+        marked += &format!(",p{}", cx.pinned.0);
     }
     marked.into_bytes().into()
 }
@@ -66,6 +75,7 @@ fn marked_context(marks: &[u8], mut cx: CallContext) -> Option<CallContext> {
                 cx.is_noloop = true;
             }
             b"t" => cx.is_no_touch = true,
+            [b'p', bits @ ..] => cx.pinned = Pinned(parse_integer(bits)?.try_into().ok()?),
             _ => return None,
         }
     }
@@ -120,7 +130,33 @@ fn read_call<'a>(mut args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Call<'a>> {
     call.check_lengths().map(|()| call)
 }
 
+/// Returns the keys that a forwarded request may use, by the end of its form.
+fn read_scope(text: &[u8]) -> Outcome<Scope> {
+    match text {
+        [] => Ok(Scope::Declared),
+        [b'+'] => Ok(Scope::Any(None)),
+        [b'=', rights @ ..] => {
+            let rights = str::from_utf8(rights).or(Err(Failure::SYNTAX))?;
+            let login = Login::with_forwarded_rights(rights).or(Err(UNKNOWN))?;
+            Ok(Scope::Any(Some(Box::new(login))))
+        }
+        _ => Err(Failure::SYNTAX),
+    }
+}
+
 impl<'a> Request<'a> {
+    /// Returns the form of its reply, and behind that the keys that its scripts may use.
+    fn forwarded_form(&self) -> Arg<'static> {
+        let form: &[u8] = if self.transaction.is_some() { b"*" } else { b"1" };
+        let may_use_any = self.call.cx.has_forwarded_rights
+            && self.calls().any(|call| call.command.is(Flag::AnyKeys));
+        let (Scope::Any(login), true) = (&self.scope, may_use_any) else { return form.into() };
+        match login.as_deref().and_then(Login::rights_to_forward) {
+            Some(rights) => [form, b"=", rights.as_bytes()].concat().into(),
+            None => [form, b"+"].concat().into(),
+        }
+    }
+
     /// Appends the arguments with which another server gets it. `is_update` says that it must keep
     /// its place among writes.
     pub fn to_forwarded<'r>(&'r self, is_update: bool, args: &mut Vec<Arg<'r>>) {
@@ -128,10 +164,9 @@ impl<'a> Request<'a> {
         if self.is_simple() && !is_ordered_read || self.call.command.is(Flag::AtPrimary) {
             return push_call(&self.call, args);
         }
-        let (keys, form) =
-            (self.distinct_keys(), if self.transaction.is_some() { b"*" } else { b"1" });
+        let keys = self.distinct_keys();
         let first = keys.first().copied().unwrap_or_default();
-        args.extend([TRANSACTION.into(), first.into(), form[..].into(), number(keys.len())]);
+        args.extend([TRANSACTION.into(), first.into(), self.forwarded_form(), number(keys.len())]);
         let mut watched: Vec<_> = self.transaction.iter().flat_map(|it| &it.watched).collect();
         watched.sort();
         for key in keys {
@@ -159,6 +194,8 @@ impl<'a> Request<'a> {
     /// # Errors
     /// This version does not know it, or it passes this server's limits.
     pub fn from_forwarded(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<(Self, bool)> {
+        // The names must be the sender's, even if this server has another map.
+        let cx = CallContext { pinned: Pinned::NONE, ..cx };
         if args.first().is_none_or(|name| **name != *TRANSACTION) {
             let request = Self::of(read_call(args, cx)?);
             let is_update = !request.is_read();
@@ -171,7 +208,10 @@ impl<'a> Request<'a> {
         let count = |arg: Arg<'_>| {
             parse_integer(&arg).and_then(|it| usize::try_from(it).ok()).ok_or(Failure::SYNTAX)
         };
-        let (is_array, mut transaction) = (*next()? == *b"*", Multi::default());
+        let form = next()?;
+        let is_array = form.starts_with(b"*");
+        let scope = read_scope(form.get(1..).unwrap_or_default())?;
+        let mut transaction = Multi::default();
         for _ in 0..count(next()?)?.min(KEY_COUNT_MAX) {
             let (key, version) = (next()?, next()?);
             transaction
@@ -193,10 +233,10 @@ impl<'a> Request<'a> {
         // Without an array as its reply, it is one command that runs as a transaction.
         if is_array {
             let (call, transaction) = (Call::of(&EXEC, [], cx), Some(Box::new(transaction)));
-            return Ok((Self::new(call, transaction, Scope::Declared), true));
+            return Ok((Self::new(call, transaction, scope), true));
         }
         match transaction.steps.pop() {
-            Some(MultiStep::Call(call)) => Ok((Self::of(call), true)),
+            Some(MultiStep::Call(call)) => Ok((Self::new(call, None, scope), true)),
             _ => Err(Failure::SYNTAX),
         }
     }

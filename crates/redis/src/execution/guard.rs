@@ -12,8 +12,8 @@ const NO_KEYS: &str = "ERR in a cluster, a script can only use a key that it dec
 /// The keys that a request may use.
 #[derive(Clone, Debug)]
 pub(crate) enum Scope {
-    /// Those that it names, for which its permissions have been checked. Only the client's own server
-    /// knows its user, so a forwarded script that uses others is sent back there.
+    /// Those that it names, for which its permissions have been checked. Below format level 7 only
+    /// the client's own server knows its user, so a forwarded script that uses others is sent back there.
     Declared,
     /// Any, as far as this user may; `None` if there are no users.
     Any(Option<Box<Login>>),

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
 
 use foldhash::quality::FixedState;
-use names::PagedString;
+use names::{PagedString, Pinned};
 use resp::{Arg, parse_integer};
 
 use crate::call::{Call, CallContext, Failure, Outcome};
@@ -14,6 +14,7 @@ use crate::command::{Command, Merge, Run};
 use crate::connection::permissions::{check_database, check_key, has_denials_for};
 use crate::execution::change::{Change, PresentValue};
 pub(crate) use crate::execution::guard::Scope;
+use crate::execution::watch::NO_VERSION;
 use crate::flag::Flag;
 use crate::queries::CachedAnswers;
 
@@ -27,7 +28,7 @@ pub struct Request<'a> {
     pub(crate) call: Call<'a>,
     pub(crate) transaction: Option<Box<Multi<'a>>>,
     pub(super) scope: Scope,
-    /// The [names] of its keys, if any is not in database 0. Otherwise they are the keys themselves.
+    /// The [names] of its keys, if any is not in a spread database 0. Otherwise they are the keys themselves.
     names: Box<[Vec<u8>]>,
     /// As [`Call::only_key_index`].
     only_key_index: Option<u8>,
@@ -73,18 +74,26 @@ impl<'a> Request<'a> {
         let answers = CachedAnswers::default();
         let mut request = Self { call, transaction, scope, names, only_key_index, answers };
         // An empty argument is rare, and quicker to find than the keys.
-        let may_have_names =
-            |call: &Call<'_>| call.cx.database > 0 || call.args.iter().any(|arg| arg.is_empty());
+        let may_have_names = |call: &Call<'_>| {
+            call.cx.has_prefixed_names() || call.args.iter().any(|arg| arg.is_empty())
+        };
         let has_names = match request.transaction {
             Some(_) => request.calls().any(may_have_names),
             None => may_have_names(&request.call),
         };
         if has_names {
-            let named =
-                request.calls().flat_map(|call| call.named_keys().map(|key| call.cx.name(key)));
-            request.names = named.map(Cow::into_owned).collect();
+            request.name_keys();
         }
         request
+    }
+
+    fn name_keys(&mut self) {
+        // The key of a clearing is a whole name already.
+        if !self.call.command.is(Flag::Clears) {
+            let named =
+                self.calls().flat_map(|call| call.named_keys().map(|key| call.cx.name(key)));
+            self.names = named.map(Cow::into_owned).collect();
+        }
     }
 
     /// Returns the request of a command or a script that may use any keys.
@@ -154,13 +163,16 @@ impl<'a> Request<'a> {
         self.keys().filter(|name| self.is_valid_key(name))
     }
 
-    /// Returns whether another server may execute it. That one lets a script use all keys that the request
-    /// names, and all commands, so the user must have permission for that.
+    /// Returns whether another server may execute it. Below format level 7 that one lets a script use
+    /// all keys that the request names, and all commands, so the user must have permission for that.
     #[must_use]
     pub fn may_be_forwarded(&self) -> bool {
         let is_local = |step| matches!(step, &MultiStep::Time | &MultiStep::AbortOnError);
         if self.has_listing() || self.steps().any(is_local) {
             return false;
+        }
+        if self.call.cx.has_forwarded_rights {
+            return true;
         }
         let Scope::Any(Some(login)) = &self.scope else { return true };
         let scripts = self.calls().filter(|call| call.command.is(Flag::AnyKeys));
@@ -281,6 +293,8 @@ impl<'a> Request<'a> {
             if call.command.is(Flag::Function) {
                 call.arg(1).hash(&mut hasher);
             }
+            // A script that needs a batch in a spread database needs none in a pinned one.
+            call.cx.is_pinned().hash(&mut hasher);
         }
         hasher.finish()
     }
@@ -372,6 +386,41 @@ impl<'a> Request<'a> {
     #[inline]
     pub fn take_args(&mut self) -> Vec<Arg<'a>> {
         std::mem::take(&mut self.call.args)
+    }
+
+    /// Names its keys anew, if it was made while other databases were pinned. Returns whether it has.
+    /// A watched key that gets another name counts as changed (R106).
+    pub fn rename(&mut self, pinned: Pinned) -> bool {
+        if self.call.cx.pinned == pinned && self.calls().all(|call| call.cx.pinned == pinned) {
+            return false;
+        }
+        self.call.cx.pinned = pinned;
+        if let Some(transaction) = &mut self.transaction {
+            for step in &mut transaction.steps {
+                if let MultiStep::Call(call) = step {
+                    call.cx.pinned = pinned;
+                }
+            }
+            for (name, version) in &mut transaction.watched {
+                if pinned.matching(name) != pinned {
+                    *name = pinned.rename(name).into_owned();
+                    *version = NO_VERSION.to_vec();
+                }
+            }
+        }
+        self.name_keys();
+        true
+    }
+
+    /// Returns the pinned database of a write that names no key, such as a script that declares
+    /// none. Its keys will most likely be there.
+    #[must_use]
+    #[inline]
+    pub fn implied_database(&self) -> Option<u8> {
+        if !self.key().is_empty() || !self.is_write() {
+            return None;
+        }
+        self.calls().next().filter(|call| call.cx.is_pinned()).map(|call| call.cx.database)
     }
 
     /// Gives the same keys to `visit`, which is quicker.

@@ -26,6 +26,9 @@ use crate::types::collection::{Database, Kind};
 /// Ends the version of a key in which something has expired and is still stored.
 const HAS_EXPIRED: &str = "!";
 
+/// A version that no key has.
+pub(super) const NO_VERSION: &[u8] = b"none";
+
 /// So many expired fields are removed by one request, as in a sweep.
 pub(super) const FIELD_COUNT_MAX: u16 = 256;
 

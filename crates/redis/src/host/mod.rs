@@ -101,6 +101,11 @@ pub trait Servers {
     /// Returns whether this server belongs to a cluster, or is standalone.
     fn is_cluster(&self) -> bool;
 
+    /// Returns the databases that are pinned now.
+    fn pinned(&self) -> names::Pinned {
+        names::Pinned::NONE
+    }
+
     /// Returns the way to the subscribers of all servers.
     fn exchange(&self) -> &Exchange;
 

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bitcask::SLOT_COUNT;
+use names::Pinned;
 
 use super::answers::{AnswerCost, ITEM_HEAD_LEN};
 use super::inquiry::Inquiry;
@@ -28,6 +29,8 @@ const SLOT_SPAN: u64 = CURSOR_END / SLOT_COUNT as u64;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Filter {
     pub(super) database: u8,
+    /// The pinned databases, which decide the cursors of keys.
+    pub(super) pinned: Pinned,
     pub(super) pattern: Option<Vec<u8>>,
     pub(super) kind: Option<Vec<u8>>,
 }
@@ -46,8 +49,8 @@ pub(super) struct Placed {
 }
 
 impl Placed {
-    pub(super) fn new(database: u8, key: Vec<u8>) -> Self {
-        let token = names::token_of(&names::of_key(database, &key));
+    pub(super) fn new(pinned: Pinned, database: u8, key: Vec<u8>) -> Self {
+        let token = names::token_of(&pinned.name(database, &key));
         let cursor =
             u64::try_from(token.0 >> (u128::BITS - CURSOR_END.ilog2())).unwrap_or_default();
         Self { cursor, key }
@@ -107,7 +110,7 @@ impl Listing {
         cx: &mut Inquiry<'_>,
         footprint: &mut AnswerCost,
     ) -> Outcome<()> {
-        let database = self.filter.database;
+        let Filter { database, pinned, .. } = self.filter;
         cx.check_database(database)?;
 
         let goal = self.seen_count.saturating_add(count).max(self.seen_count * GROWTH);
@@ -124,7 +127,7 @@ impl Listing {
             let known = self.parts.range(cursor..).next().map_or(CURSOR_END, |(start, _)| *start);
             let end = if page.next == 0 { known } else { page.next.min(known) };
             let mut seen: Vec<_> =
-                page.keys.into_iter().map(|key| Placed::new(database, key)).collect();
+                page.keys.into_iter().map(|key| Placed::new(pinned, database, key)).collect();
             seen.retain(|placed| placed.cursor < end);
             seen.sort_unstable();
 

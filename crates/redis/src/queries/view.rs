@@ -63,14 +63,15 @@ impl<'a> RunView<'a> {
 
     pub(crate) fn note_change(&mut self, change: &ListedChange) {
         let Some((database, key)) = names::key_in(&change.name) else { return };
+        let pinned = names::Pinned::NONE.matching(&change.name);
         let own = self.databases.entry(database).or_default();
         let added = i64::from(change.is_live) - i64::from(change.was_live);
         let earlier = own.written.insert(key.to_vec(), added);
         own.added_count += added - earlier.unwrap_or(0);
         if change.is_live && self.login.is_none_or(|login| login.may_read(key)) {
-            own.live.insert(Placed::new(database, key.to_vec()));
+            own.live.insert(Placed::new(pinned, database, key.to_vec()));
         } else if earlier.is_some() {
-            own.live.remove(&Placed::new(database, key.to_vec()));
+            own.live.remove(&Placed::new(pinned, database, key.to_vec()));
         }
     }
 
@@ -98,7 +99,12 @@ impl<'a> RunView<'a> {
         out: &mut Writer<'_>,
     ) -> Outcome<()> {
         let database = call.cx.database;
-        let filter = Filter { database, pattern: Some(call.arg(1).to_vec()), kind: None };
+        let filter = Filter {
+            database,
+            pinned: call.cx.pinned,
+            pattern: Some(call.arg(1).to_vec()),
+            kind: None,
+        };
         self.answers.ask(keyspace, |answers, cx| answers.fetch_keys(&filter, call, cx))?;
         let Some(stored) = self.answers.keys.get(&filter) else { unreachable!("it was fetched") };
         let own = self.databases.entry(database).or_default();
@@ -117,8 +123,12 @@ impl<'a> RunView<'a> {
     ) -> Outcome<()> {
         let ScanOptions { cursor, count, pattern, kind } = ScanOptions::parse(call)?;
         let database = call.cx.database;
-        let filter =
-            Filter { database, pattern: pattern.map(Vec::from), kind: kind.map(Vec::from) };
+        let filter = Filter {
+            database,
+            pinned: call.cx.pinned,
+            pattern: pattern.map(Vec::from),
+            kind: kind.map(Vec::from),
+        };
         let (found, end) = self.step(&filter, cursor, count, call, keyspace)?;
         out.array(2);
         out.bulk(if end < CURSOR_END { end } else { 0 }.to_string());
@@ -133,7 +143,12 @@ impl<'a> RunView<'a> {
         keyspace: &mut Keyspace<'_>,
         out: &mut Writer<'_>,
     ) -> Outcome<()> {
-        let filter = Filter { database: call.cx.database, pattern: None, kind: None };
+        let filter = Filter {
+            database: call.cx.database,
+            pinned: call.cx.pinned,
+            pattern: None,
+            kind: None,
+        };
         for mut cursor in [self.random.u64(..CURSOR_END), 0] {
             while cursor < CURSOR_END {
                 let found;

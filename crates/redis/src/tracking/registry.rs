@@ -122,6 +122,23 @@ impl Table {
         tracked.version.is_none() || tracked.version != version_of(name)
     }
 
+    /// Invalidates a key that may have changed. A client may have read it, and found nothing, while
+    /// its database had the other form (R106).
+    fn note_change(
+        &mut self,
+        name: &[u8],
+        writer: Option<i64>,
+        version_of: VersionOf<'_>,
+        due: &mut Due,
+    ) {
+        if self.is_outdated(name, version_of) {
+            self.invalidate(name, writer, due);
+        }
+        if let Some(earlier) = names::in_other_form(name) {
+            self.invalidate(&earlier, writer, due);
+        }
+    }
+
     /// Ends the tracking of a key. A `writer` with `NOLOOP` hears nothing, and goes on tracking it:
     /// it may have read the key again since its write.
     fn invalidate(&mut self, name: &[u8], writer: Option<i64>, due: &mut Due) {
@@ -275,9 +292,7 @@ impl Shared {
         for KeyEvent { what, name, .. } in events {
             let writer = parse_integer(what);
             has_clearing |= is_clearing(name);
-            if table.is_outdated(name, version_of) {
-                table.invalidate(name, writer, &mut due);
-            }
+            table.note_change(name, writer, version_of, &mut due);
             table.broadcast(name, writer, &mut lists);
         }
         for (id, keys) in lists {
@@ -308,9 +323,7 @@ impl Shared {
         let mut table = self.tracking.lock();
         for call in request.calls().filter(|call| !call.command.is(Flag::ReadOnly)) {
             for name in call.named_keys().map(|key| call.cx.name(key)) {
-                if table.is_outdated(&name, version_of) {
-                    table.invalidate(&name, Some(writer), &mut due);
-                }
+                table.note_change(&name, Some(writer), version_of, &mut due);
             }
         }
         drop(table);

@@ -338,6 +338,7 @@ impl World {
                 self.fail(text);
             }
         }
+        self.check_form_of_commit(record);
         if *record.key == *CLEARING {
             self.clearing_committed(slot, record);
         }

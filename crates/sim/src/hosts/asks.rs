@@ -25,6 +25,8 @@ pub enum Owner {
     Pair,
     /// Who clears slots.
     Clearer,
+    /// Who uses the database whose form changes.
+    Visitor,
     /// The thread of a server that deletes expired values.
     Expirer(usize),
     /// A writer of the load.
@@ -162,9 +164,12 @@ impl World {
         match owner {
             Owner::Client(client) => self.servers.len() + 1 + client,
             Owner::Router { node, .. } | Owner::Transactions(node) | Owner::Expirer(node) => node,
-            Owner::Clearer | Owner::Probe | Owner::Test | Owner::Pair | Owner::Bulk(_) => {
-                self.servers.len() + 1 + self.clients.len()
-            }
+            Owner::Clearer
+            | Owner::Visitor
+            | Owner::Probe
+            | Owner::Test
+            | Owner::Pair
+            | Owner::Bulk(_) => self.servers.len() + 1 + self.clients.len(),
         }
     }
 
@@ -289,6 +294,7 @@ impl World {
             Owner::Clearer => self.clearing_answered(self.attempts[attempt].slot, number, &reply),
             Owner::Transactions(node) => self.note_end(node, attempt, reply),
             Owner::Test => self.attempts[attempt].reply = Some(reply),
+            Owner::Visitor => self.check_visit(attempt, &reply),
             Owner::Expirer(_) => {}
             Owner::Probe => self.probed(attempt, &reply),
             Owner::Pair => self.pair_counted(self.attempts[attempt].slot, number, &reply),

@@ -715,6 +715,10 @@ impl Storage for EngineStorage {
         self.adapter().requests(slot, above)
     }
 
+    fn key_count(&self, slot: SlotId, database: u8) -> usize {
+        self.adapter().key_count(slot, database)
+    }
+
     fn request_count(&self, slot: SlotId) -> usize {
         self.adapter().request_count(slot)
     }

@@ -113,8 +113,11 @@ impl World {
         let Permitted { attempt, look, .. } = begun;
         let permits = host.machine.as_ref().map(|machine| machine.permits());
         let now = host.local(self.now);
+        let key = &self.attempts[attempt].key;
         match found {
-            Ok(value) if permits.is_some_and(|permits| permits.confirm(look, now)) => {
+            Ok(value)
+                if permits.is_some_and(|it| it.confirm(look, now) && it.forms().admits(key)) =>
+            {
                 tell!(self, "s{} answers op {attempt} by its permit", node + 1);
                 self.tally.permitted += 1;
                 self.reply(node, OpId(attempt as u64), Reply::Value(value));

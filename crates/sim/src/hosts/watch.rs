@@ -281,6 +281,10 @@ impl Storage for Watch<'_> {
         self.disk.requests(slot, above)
     }
 
+    fn key_count(&self, slot: SlotId, database: u8) -> usize {
+        self.disk.key_count(slot, database)
+    }
+
     fn request_count(&self, slot: SlotId) -> usize {
         self.disk.request_count(slot)
     }

@@ -197,6 +197,12 @@ impl Host {
         self.step(Event::FromEcs(FromEcs::Push(delta)));
     }
 
+    /// The coordinator gives the databases these forms.
+    pub fn change_forms(&mut self, forms: cluster::Forms) {
+        let delta = self.delta(vec![], vec![]);
+        self.step(Event::FromEcs(FromEcs::Push(Delta { forms: Some((delta.to, forms)), ..delta })));
+    }
+
     /// The coordinator tells of another ring, and of slots that changed with it.
     pub fn change_ring(&mut self, ring: hashring::Ring, slots: Vec<(SlotId, Slot)>) {
         let delta = self.delta(vec![], slots);

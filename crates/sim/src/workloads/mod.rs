@@ -18,6 +18,8 @@ pub mod clearings;
 #[cfg(feature = "simulator")]
 pub mod client;
 #[cfg(feature = "simulator")]
+pub mod forms;
+#[cfg(feature = "simulator")]
 pub mod pairs;
 #[cfg(feature = "simulator")]
 pub mod pipelines;

@@ -11,6 +11,7 @@ mod drills;
 mod ecs_group;
 mod events;
 mod expiry;
+mod forms;
 mod images;
 mod memory;
 mod planted;

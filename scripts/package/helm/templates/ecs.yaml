@@ -32,6 +32,9 @@ spec:
             {{- if not (kindIs "invalid" .Values.ecs.maxFormatLevel) }}
             - --max-format-level={{ .Values.ecs.maxFormatLevel }}
             {{- end }}
+            {{- with .Values.ecs.pin }}
+            - --pin={{ join "," . }}
+            {{- end }}
             {{- range .Values.ecs.extraArgs }}
             - {{ quote . }}
             {{- end }}

@@ -23,6 +23,7 @@
 //! | `RCMANI5` | they may also have further databases and collections, which earlier programs would hide or take for strings |
 //! | `RCMANI6` | they may also have hashes with expiring fields, which earlier programs cannot read |
 //! | `RCMANI7` | they may also have strings in pages, which earlier programs would take for damaged collections, and clearings of further databases |
+//! | `RCMANI8` | they may also have keys of pinned databases, which earlier programs would place in other slots |
 //!
 //! A folder has the lowest [`Version`] that its records need. The manifest is written anew and synced before the
 //! first record that needs a higher one is appended. The version never falls.
@@ -43,6 +44,8 @@ const MAGIC_WITH_COLLECTIONS: &[u8; 8] = b"RCMANI5\n";
 const MAGIC_WITH_EXPIRING_FIELDS: &[u8; 8] = b"RCMANI6\n";
 /// The magic of version 7.
 const MAGIC_WITH_PAGED_STRINGS: &[u8; 8] = b"RCMANI7\n";
+/// The magic of version 8.
+const MAGIC_WITH_PINNED_DATABASES: &[u8; 8] = b"RCMANI8\n";
 /// The magic of version 1.
 const OLD_MAGIC: &[u8; 8] = b"RCMANI1\n";
 const HEADER_LEN: usize = 28;
@@ -107,6 +110,7 @@ pub(crate) fn parse(bytes: &[u8]) -> std::result::Result<Parsed, (usize, &'stati
             MAGIC_WITH_COLLECTIONS => Version::Collections,
             MAGIC_WITH_EXPIRING_FIELDS => Version::ExpiringFields,
             MAGIC_WITH_PAGED_STRINGS => Version::PagedStrings,
+            MAGIC_WITH_PINNED_DATABASES => Version::PinnedDatabases,
             _ => return None,
         };
         let store_id = reader.u128()?;
@@ -161,6 +165,7 @@ pub(crate) fn encode(store_id: u128, state: &State) -> (Vec<u8>, u64) {
         Version::Collections => MAGIC_WITH_COLLECTIONS,
         Version::ExpiringFields => MAGIC_WITH_EXPIRING_FIELDS,
         Version::PagedStrings => MAGIC_WITH_PAGED_STRINGS,
+        Version::PinnedDatabases => MAGIC_WITH_PINNED_DATABASES,
     };
     let mut bytes = encode_header(magic, store_id).to_vec();
     for edit in state.edits() {
@@ -238,7 +243,7 @@ mod tests {
     #[test]
     fn a_manifest_of_each_known_version_is_read_and_one_of_an_unknown_version_refused() {
         let edit = Edit::Begun(FileId(3));
-        let unknown = b"RCMANI8\n";
+        let unknown = b"RCMANI9\n";
         for (magic, is_read) in [
             (OLD_MAGIC, true),
             (MAGIC, true),

@@ -56,6 +56,8 @@ pub(crate) enum Version {
     ExpiringFields = 6,
     /// Strings that lie in pages.
     PagedStrings = 7,
+    /// Keys of pinned databases.
+    PinnedDatabases = 8,
 }
 
 /// How far a manifest has come. No edit lowers it, and it does not depend on how the edits are

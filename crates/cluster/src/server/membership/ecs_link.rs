@@ -24,6 +24,8 @@ pub(super) struct Ecs {
     /// When this server first sent a message after the last one that arrived on this connection.
     pub(super) deaf_since: Option<Time>,
     pub(super) loads: Loads,
+    /// The map for which the keys of a closed database were reported on this connection.
+    pub(super) counted_at: Option<Version>,
     /// Whether the last request said that this server is full.
     pub(super) was_full: bool,
     /// How many complete copies a write must be on, as the ECS last said.

@@ -38,6 +38,7 @@ impl Server {
     pub(crate) fn handle_ecs_connected(&mut self, cx: &mut Context<'_>) {
         self.membership.ecs.is_connected = true;
         self.membership.ecs.loads.forget();
+        self.membership.ecs.counted_at = None;
         if !self.membership.is_registered() {
             return self.register(cx);
         }

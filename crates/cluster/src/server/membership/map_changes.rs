@@ -64,6 +64,7 @@ impl Server {
             withdrawals::before_epoch(&self.permits, *slot);
         }
         if Arc::make_mut(&mut self.map).apply(&delta).is_ok() {
+            self.permits.set_forms(self.map.forms());
             cx.actions.push(Action::MapChanged(version));
             if self.membership.is_registered() {
                 self.put_in_force(&delta, cx);

@@ -20,6 +20,7 @@
 //! peers; `requests/` for whether a slot is served; `lineage/` when the map changes; `requests/` and `txn/` to end what waits at a
 //! stop.
 
+mod closed_database;
 mod damage;
 mod ecs_link;
 mod ecs_requests;

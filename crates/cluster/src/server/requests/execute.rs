@@ -79,7 +79,7 @@ impl Server {
             // A command for one string writes an atomic batch too, if the string has pages (R91).
             Ok(ran) if request.is_some() && ran.changes.len() > 1 => return None,
             // Only the replicated path refuses the writes behind it by their request ids (R46).
-            Err(Refusal::NeedsLocks) if request.is_some() => return None,
+            Err(Refusal::NeedsLocks | Refusal::Stopped) if request.is_some() => return None,
             Ok(ran) => ran,
             Err(refusal) => return Some(Reply::Refused(refusal)),
         };

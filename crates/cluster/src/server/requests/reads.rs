@@ -21,6 +21,7 @@ impl Server {
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
         let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
+        self.check_form(&key)?;
         let is_dirty = replica.pending.is_dirty(&key);
         let has_votes = || replica.has_votes() || replica.pending.is_dirty(&FIRST_VOTE);
         // Only the primary knows whether a pending record is committed, and which keys a vote

@@ -44,7 +44,7 @@ impl Server {
         storage: &mut dyn Storage,
     ) -> Option<Reply> {
         let has_room = write.value.is_none() || !storage.is_full();
-        if !has_room || self.is_locked(slot, write.key, Intent::Write) {
+        if !has_room || !self.is_free_to_write(slot, write.key) {
             return None;
         }
         let events = self.events_of_write(slot, write, storage);
@@ -69,7 +69,7 @@ impl Server {
         write: &Write<'_>,
         storage: &mut dyn Storage,
     ) -> Option<Reply> {
-        if storage.is_full() || self.is_locked(slot, write.key, Intent::Write) {
+        if storage.is_full() || !self.is_free_to_write(slot, write.key) {
             return None;
         }
         let events = self.events_of_write(slot, write, storage);
@@ -78,6 +78,11 @@ impl Server {
         self.events.add(slot, &events);
         self.membership.note_use(slot);
         WriteOutcome::Replaced.reply(lsn)
+    }
+
+    #[inline]
+    fn is_free_to_write(&self, slot: SlotId, key: &[u8]) -> bool {
+        !self.is_locked(slot, key, Intent::Write) && self.check_form(key).is_ok()
     }
 
     /// Writes an atomic batch if this also commits it. `None`: it does not, and nothing was done.

@@ -38,13 +38,19 @@ impl Server {
         if self.is_behind_refused_update(slot, cx.now) || self.is_behind_diverted(asked.request()) {
             return Err(Refusal::Stopped);
         }
+        let request = asked.request();
         let Ask::Update { update, .. } = &asked.ask else {
+            self.check_form(&asked.key).inspect_err(|_| self.divert_request(request))?;
             return self.put_or_delete(slot, asked, cx);
         };
         let update = update.clone();
         let begun = self.update(slot, asked, &*update.0, writable, cx);
         if begun == Err(Refusal::Stopped) {
             self.note_refused_update(slot, cx.now);
+            if self.map.forms().closed.is_some() {
+                // The database may reopen before the next write of this round arrives (R30).
+                self.divert_request(request);
+            }
         }
         begun
     }
@@ -92,6 +98,13 @@ impl Server {
         let reply = outcome.reply(lsn).unwrap_or(Reply::Unknown);
         self.reply_after_commit(slot, lsn, asked.op, reply);
         Ok(Begun::Waits)
+    }
+
+    /// Checks that a client may use the record of this name. Its router tries again, with the names
+    /// of its newest map (R106).
+    #[inline]
+    pub(crate) fn check_form(&self, name: &[u8]) -> Result<(), Refusal> {
+        if self.map.forms().admits(name) { Ok(()) } else { Err(Refusal::Stopped) }
     }
 
     /// Returns whether the slot takes a write now, or why not.

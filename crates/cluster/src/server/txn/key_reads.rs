@@ -59,6 +59,7 @@ impl Server {
         read: &Read,
         storage: &mut dyn Storage,
     ) -> Result<Answer, Refusal> {
+        read.keys.iter().try_for_each(|key| self.check_form(key))?;
         if let Some(len) = read.len_above_limit(|key| self.stored_len(slot, key, storage)) {
             return Ok(Answer::Large(len));
         }

@@ -57,6 +57,12 @@ impl Transactions {
         self.tables.slots()
     }
 
+    /// Returns whether an open vote of a slot changes a record whose name `is_wanted`.
+    pub(crate) fn has_vote_for(&self, slot: SlotId, is_wanted: impl Fn(&[u8]) -> bool) -> bool {
+        let votes = self.tables.get(&slot).into_iter().flat_map(|table| table.open_votes());
+        votes.flat_map(|open| open.vote.records()).any(|edit| is_wanted(&edit.key))
+    }
+
     /// Returns whether no slot has a transaction.
     pub(crate) fn is_idle(&self) -> bool {
         self.tables.is_empty()

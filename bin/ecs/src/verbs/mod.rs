@@ -2,14 +2,20 @@
 //!
 //! Replies end in CR LF. Long ones are one line of JSON. A server or node is named by its id, by an unambiguous
 //! beginning of it, or by its address. A node that does not lead answers with the leader's address, and never forwards.
+//!
+//! **Owns** no state.
+//!
+//! **May call** the host, for the cluster's state and the coordinator's decisions.
+
+mod forms;
 
 use std::net::SocketAddr;
 
 use access::{Login, LoginError, Need};
 use cluster::coordinator::elastic::By;
 use cluster::coordinator::{Answer, Command, Event, PlannedCommand, WholeMap};
-use cluster::{Level, Map, ServerId, SlotId};
-use hashring::arcs_by;
+use cluster::{Level, Map, ServerId};
+use names::Form;
 use net::{Next, Replies};
 use protocol::{AUTH_SUCCESS, Credentials, Range, write_ranges};
 use serde::Serialize;
@@ -69,6 +75,8 @@ fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
         ("remove_node", [node]) => remove_node(host, node)?,
         ("spread", []) => spread::answer(host)?,
         ("raise_level", []) => outcome(verb, "", decide(host, Command::RaiseLevel)?),
+        ("pin", [database]) => forms::answer(host, verb, database, Form::Pinned)?,
+        ("unpin", [database]) => forms::answer(host, verb, database, Form::Spread)?,
         ("recover", words) => recover::answer(host, words)?,
         ("rebalance", by) => match parse_level_by(by) {
             Some(by) => outcome(verb, "", decide(host, Command::Rebalance(by))?),
@@ -139,6 +147,7 @@ fn usage_error(verb: &str) -> String {
         "join" | "leave" => "<server>",
         "plan" => "[join <server> | leave <server> | rebalance [bytes | ops] | spread]",
         "remove_node" => "<node>",
+        "pin" | "unpin" => "<database>",
         "rebalance" => "[bytes | ops]",
         "recover" => "[lose_data <number>] [<server> ...]",
         "force_complete" => "<server> lose_data (acknowledged writes may be lost)",
@@ -148,7 +157,7 @@ fn usage_error(verb: &str) -> String {
         _ => {
             return format!(
                 "error unknown verb {}: status, ring, plan, map, join, leave, rebalance, recover, force_complete, discard, keyrange, \
-                 keyrange_read, nodes, remove_node, spread, raise_level, ecs, ping, quit",
+                 keyrange_read, nodes, remove_node, spread, pin, unpin, raise_level, ecs, ping, quit",
                 printable(verb)
             );
         }
@@ -289,12 +298,11 @@ impl Ring {
 /// Returns which server serves which keys, in the format of a server's reply. Any node answers from the
 /// committed map: a client that gets an old one is redirected by the servers.
 fn ranges(host: &Host, verb: &str) -> Reply {
-    let count = if verb == "keyrange" { 1 } else { usize::MAX };
     let ranges = host.peek(|node, _| {
         let map = &node.state()?.map;
-        let members = |slot: SlotId| map.slot(slot).members().take(count).collect::<Vec<_>>();
+        let arcs = if verb == "keyrange" { map.arcs_for_writes() } else { map.arcs_for_reads() };
         let mut ranges = Vec::new();
-        for (arc, servers) in arcs_by(map.slot_count(), members) {
+        for (arc, servers) in arcs {
             let addresses = servers.iter().filter_map(|id| map.servers().get(id));
             let addresses =
                 addresses.filter_map(|server| server.address.parse::<SocketAddr>().ok());

@@ -12,16 +12,24 @@
 //! server already holds, so progress is also right after a restart.
 //!
 //! Ids are 32 hexadecimal digits. Readers ignore unknown names, so fields can be added.
+//!
+//! **Owns** no state.
+//!
+//! **May call** `coordinator/` and `map/`.
+
+pub(super) mod group;
+pub(super) mod pinned;
 
 use std::collections::BTreeMap;
 
 use hashring::Ring;
 use serde::{Deserialize, Serialize};
 
+use self::group::GroupStatus;
+use self::pinned::PinnedStatus;
 use super::coordinator_machine::Coordinator;
 use super::differences::Difference;
 use super::elastic::By;
-use super::group_status::GroupStatus;
 use super::replaced::without_replaced;
 use super::scale::{Decided, Next};
 use super::spawn::Spawned;
@@ -89,6 +97,9 @@ pub struct Status {
     /// The servers whose copies differ from their primaries'. An ECS before version 0.1.14 names none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<Difference>,
+    /// The pinned databases. All others are spread.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pinned: Vec<PinnedStatus>,
 }
 
 impl Status {
@@ -346,6 +357,9 @@ impl Coordinator {
         let zones = self.zones_status(&servers);
         let slots_to_spread = self.misplaced_count();
         hints.extend(zone_status::hints(&zones, slots_to_spread));
+        let pinned = self.pinned_status();
+        hints.extend(pinned.iter().filter_map(|pinned| self.hint_of_pinned(pinned)));
+        hints.extend(self.unused_pin_hint());
         Status {
             cluster: format!("{cluster:032x}"),
             version: self.map.version(),
@@ -368,6 +382,7 @@ impl Coordinator {
             zones,
             slots_to_spread,
             differences,
+            pinned,
         }
     }
 

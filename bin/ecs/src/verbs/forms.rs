@@ -1,0 +1,79 @@
+//! `pin` and `unpin`: has the coordinator change a database's form, and waits for the outcome (R106).
+
+use std::thread;
+use std::time::Duration;
+
+use cluster::coordinator::{Answer, Command, FormRefusal};
+use cluster::{Feature, Level};
+use names::{DATABASE_COUNT, Form};
+
+use super::decide;
+use crate::host::{Host, Unanswered};
+use crate::reply::{Reply, WAIT_MAX, printable};
+
+/// The pause between two looks at a closed database. The coordinator reopens it within seconds.
+const LOOK_EVERY: Duration = Duration::from_millis(5);
+
+/// Returns the reply to the command that gives the database in `word` a form.
+pub(super) fn answer(host: &Host, verb: &str, word: &str, form: Form) -> Reply {
+    let Some(database) = word.parse().ok().filter(|number| *number < DATABASE_COUNT) else {
+        let last = DATABASE_COUNT - 1;
+        return Ok(format!("{verb}_error {} the databases are 0 to {last}", printable(word)));
+    };
+    Ok(match change(host, database, form)? {
+        None => format!("{verb}_success {database}"),
+        Some(why) => format!("{verb}_error {database} {why}"),
+    })
+}
+
+/// Changes the form. Returns why the database keeps its old one, if it does.
+fn change(host: &Host, database: u8, form: Form) -> Result<Option<String>, Unanswered> {
+    let (level, forms, servers) =
+        host.look(WAIT_MAX, |_, it, now| (it.map().level(), it.map().forms(), it.witnesses(now)))?;
+    if forms.closed.is_none() && forms.pinned.form_of(database) == form {
+        return Ok(None);
+    }
+    if !level.allows(Feature::PinnedDatabases) {
+        let needed = Level::COPY_MARKS.0;
+        return Ok(Some(format!(
+            "this needs format level {needed}, and the cluster has level {}",
+            level.0
+        )));
+    }
+
+    // Closing would hold up the application of a database in use, so a rough count comes first.
+    let count_at = |(_, address): &(_, String)| {
+        let counts: Vec<u64> = host.queries.json(address, "keycounts").ok()?;
+        counts.get(usize::from(database)).copied()
+    };
+    if let key_count @ 1.. = servers.iter().filter_map(count_at).sum() {
+        return Ok(Some(refusal_text(database, FormRefusal::HasKeys(key_count))));
+    }
+
+    // The exact count follows while the database is closed.
+    if decide(host, Command::SetForm(database, form))? == Answer::NotNow {
+        let why = "a server is not seen, or another database is changing: try again when `kvclient cluster health` passes";
+        return Ok(Some(why.to_owned()));
+    }
+    loop {
+        let (forms, refusal) =
+            host.look(WAIT_MAX, |_, it, _| (it.map().forms(), it.form_refusal()))?;
+        if forms.pinned.form_of(database) == form {
+            return Ok(None);
+        }
+        if forms.closed != Some(database) {
+            return Ok(Some(refusal_text(database, refusal.unwrap_or(FormRefusal::Uncounted))));
+        }
+        thread::sleep(LOOK_EVERY);
+    }
+}
+
+fn refusal_text(database: u8, refusal: FormRefusal) -> String {
+    match refusal {
+        FormRefusal::HasKeys(count) => format!(
+            "only an empty database changes its form, and this one has keys ({count}): save them with `kvclient backup --to FILE`, \
+             flush it, repeat this command, and run `kvclient restore --cluster --database {database} FILE`"
+        ),
+        _ => "not all servers have counted its keys in time: try again when `kvclient cluster health --settled` passes".to_owned(),
+    }
+}

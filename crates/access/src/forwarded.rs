@@ -1,0 +1,28 @@
+//! The users of requests that other servers forward. Each request brings the text of its user's
+//! rights, because only the client's own server knows who has logged in (R107).
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use crate::rights::Rights;
+use crate::users_file::User;
+
+/// Most texts whose parsed rights are kept. A file of users rarely has more different ones.
+const KEPT_COUNT_MAX: usize = 256;
+
+static PARSED: Mutex<BTreeMap<String, Arc<User>>> = Mutex::new(BTreeMap::new());
+
+/// Returns a user without a name who has these rights, or what is wrong with them.
+pub(crate) fn user_with(text: &str) -> Result<Arc<User>, String> {
+    let mut parsed = PARSED.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(user) = parsed.get(text) {
+        return Ok(Arc::clone(user));
+    }
+    let rights = Rights::parse(text.split_whitespace())?;
+    let user = Arc::new(User { name: String::new(), password: None, rights });
+    if parsed.len() >= KEPT_COUNT_MAX {
+        parsed.clear();
+    }
+    parsed.insert(text.to_owned(), Arc::clone(&user));
+    Ok(user)
+}

@@ -1,0 +1,178 @@
+//! Pins a database, or spreads it again. Its form changes only while it is closed and empty (R106).
+//!
+//! ```text
+//! open ── a command ──▶ closed ── every member has this map, and no primary has keys ──▶ open, in the other form
+//!                          └───── keys, or no count in time, or a new leader ──────────▶ open, in its old form
+//! ```
+//!
+//! Only the map's `closed` is stored. So a new leader finds no [`Closing`], and reopens the database.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use names::{Form, Pinned};
+
+use super::coordinator_machine::Coordinator;
+use super::draft::Draft;
+use super::event::{Action, Answer};
+use super::slot_changes::Life;
+use crate::map::feature::Feature;
+use crate::map::forms::Forms;
+use crate::map::listed::Slot;
+use crate::types::{ServerId, Time, Version};
+
+/// How long a database stays closed at most. Routers try for a second longer, so no client gets an
+/// error.
+const CLOSED_MAX: Duration = Duration::from_secs(3);
+
+/// Why a database has kept its form.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FormRefusal {
+    /// It has at least so many keys.
+    HasKeys(u64),
+    /// Some server has not counted its keys in time.
+    Uncounted,
+}
+
+/// A change of form that waits for the servers' counts.
+#[derive(Clone, Debug)]
+pub(super) struct Closing {
+    form: Form,
+    since: Time,
+    counts: BTreeMap<ServerId, Count>,
+}
+
+/// What a server has counted in the slots that it leads in one version of the map.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Count {
+    pub(super) version: Version,
+    pub(super) key_count: u64,
+}
+
+impl Coordinator {
+    /// Returns why the last closed database has kept its form, if this leader knows.
+    #[must_use]
+    pub fn form_refusal(&self) -> Option<FormRefusal> {
+        self.form_refusal
+    }
+
+    /// Closes a database that is to get another form.
+    pub(super) fn close_database(
+        &mut self,
+        now: Time,
+        database: u8,
+        form: Form,
+        actions: &mut Vec<Action>,
+    ) -> Answer {
+        let forms = self.map.forms();
+        if forms.closed.is_none() && forms.pinned.form_of(database) == form {
+            return Answer::Already;
+        }
+        // Closing is in vain unless every server that must count can do so.
+        let can_count = |slot: &Slot| {
+            slot.primary.is_some() && slot.members().all(|member| self.is_seen(now, member))
+        };
+        if forms.closed.is_some()
+            || database >= names::DATABASE_COUNT
+            || !self.map.allows(Feature::PinnedDatabases)
+            || !self.map.slots().all(|(_, slot)| can_count(slot))
+        {
+            return Answer::NotNow;
+        }
+        self.closing = Some(Closing { form, since: now, counts: BTreeMap::new() });
+        self.form_refusal = None;
+        let why = format!("operator: close database {database}");
+        self.commit_forms(now, Forms { closed: Some(database), ..forms }, &why, actions);
+        Answer::Done
+    }
+
+    /// Takes a server's count of the closed database.
+    pub(super) fn note_count(
+        &mut self,
+        now: Time,
+        from: Life,
+        count: Count,
+        actions: &mut Vec<Action>,
+    ) {
+        let is_current =
+            self.life(from.0) == Some(from) && count.version >= self.map.forms_changed();
+        if is_current && let Some(closing) = &mut self.closing {
+            closing.counts.insert(from.0, count);
+            self.reopen_database(now, actions);
+        }
+    }
+
+    /// Reopens the closed database, if its form is decided.
+    pub(super) fn reopen_database(&mut self, now: Time, actions: &mut Vec<Action>) {
+        let old = self.map.forms();
+        let Some(database) = old.closed else { return };
+        let decided = match &self.closing {
+            Some(closing) => self.decide_form(now, closing),
+            None if mutant!("a new leader that leaves a database closed") => None,
+            None => Some(Err(FormRefusal::Uncounted)),
+        };
+        let Some(decided) = decided else { return };
+        self.closing = None;
+        self.form_refusal = decided.err();
+        let mut forms = Forms { closed: None, ..old };
+        if let Ok(form) = decided {
+            forms.pinned = old.pinned.with(database, form);
+            forms.change_count = old.change_count.wrapping_add(1);
+        }
+        let outcome = match decided {
+            Ok(Form::Pinned) => "is pinned",
+            Ok(Form::Spread) => "is spread",
+            Err(FormRefusal::HasKeys(_)) => "keeps its form, because it has keys",
+            Err(FormRefusal::Uncounted) => "keeps its form, because its keys were not counted",
+        };
+        self.commit_forms(now, forms, &format!("database {database} {outcome}"), actions);
+    }
+
+    /// Returns the new form, or why the database keeps its old one. `None`: counts are missing.
+    fn decide_form(&self, now: Time, closing: &Closing) -> Option<Result<Form, FormRefusal>> {
+        let key_count =
+            closing.counts.values().map(|count| count.key_count).fold(0, u64::saturating_add);
+        if key_count > 0 {
+            return Some(Err(FormRefusal::HasKeys(key_count)));
+        }
+        let is_counted = |slot: &Slot| {
+            // A count covers a slot only if its server led the slot in that map.
+            let count = slot.primary_id().and_then(|primary| closing.counts.get(&primary));
+            count.is_some_and(|count| count.version >= slot.changed)
+                && slot.members().all(|member| closing.counts.contains_key(&member))
+        };
+        if self.map.slots().all(|(_, slot)| is_counted(slot))
+            || !closing.counts.is_empty() && mutant!("a form changed after the first count")
+        {
+            return Some(Ok(closing.form));
+        }
+        (now.since(closing.since) >= CLOSED_MAX).then_some(Err(FormRefusal::Uncounted))
+    }
+
+    fn commit_forms(&mut self, now: Time, forms: Forms, why: &str, actions: &mut Vec<Action>) {
+        let mut draft = Draft::new(&self.map);
+        draft.set_forms(forms);
+        let entry = draft.finish(why);
+        self.commit(now, entry, actions);
+    }
+
+    /// Pins the databases of `--pin` in the decision that founds the cluster, when no key exists.
+    pub(super) fn draft_first_forms(&self, draft: &mut Draft<'_>) {
+        let pinned = self.settings.pinned;
+        if pinned != Pinned::NONE && draft.level().allows(Feature::PinnedDatabases) {
+            draft.set_forms(Forms { pinned, closed: None, change_count: 1 });
+        }
+    }
+
+    /// Returns a warning if `--pin` has had no effect, and no operator has chosen forms since.
+    pub(super) fn unused_pin_hint(&self) -> Option<String> {
+        let database = self.settings.pinned.iter().next()?;
+        (self.is_founded() && self.map.forms().change_count == 0).then(|| {
+            format!(
+                "--pin had no effect, because the cluster began without it, with data, or below format level 7: \
+                 run `kvclient cluster pin {database}`"
+            )
+        })
+    }
+}

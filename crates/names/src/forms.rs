@@ -1,0 +1,162 @@
+//! The two *forms* of a database (R105).
+//!
+//! The keys of a *spread* database lie in all slots. Those of a *pinned* one lie in one slot, so
+//! any request over them is one atomic batch of one log. A key has another name in each form, and
+//! the name alone gives the slot. Only this file and [`key_in`] see the stored number of a pinned
+//! database. All other code has the user's.
+
+use std::borrow::Cow;
+
+use bitcask::reserved::{DATABASE, PINNED, PREFIX, pinned_database};
+use hashring::{SLOT_COUNT, SlotId};
+
+use crate::{DATABASE_COUNT, key_in, of_key};
+
+/// How the keys of a database are placed on the ring.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    /// Each key lies in the slot of its hash or its tag.
+    Spread,
+    /// All keys lie in one slot.
+    Pinned,
+}
+
+/// The set of databases that are pinned, with a bit for each.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Pinned(pub u16);
+
+impl Pinned {
+    /// All databases are spread.
+    pub const NONE: Self = Self(0);
+
+    /// Returns whether a database is pinned.
+    #[must_use]
+    #[inline]
+    pub fn has(self, database: u8) -> bool {
+        database < DATABASE_COUNT && self.0 >> database & 1 == 1
+    }
+
+    /// Returns the form of a database.
+    #[must_use]
+    #[inline]
+    pub fn form_of(self, database: u8) -> Form {
+        if self.has(database) { Form::Pinned } else { Form::Spread }
+    }
+
+    /// Returns the set in which a user's database has this form.
+    #[must_use]
+    pub fn with(self, database: u8, form: Form) -> Self {
+        let bit = 1_u16.checked_shl(database.into()).unwrap_or(0);
+        match form {
+            Form::Spread => Self(self.0 & !bit),
+            Form::Pinned => Self(self.0 | bit),
+        }
+    }
+
+    /// Returns the set under which the key of a stored name gets that name again.
+    #[must_use]
+    pub fn matching(self, name: &[u8]) -> Self {
+        database_and_form(name).map_or(self, |(database, form)| self.with(database, form))
+    }
+
+    /// Returns the pinned databases in order.
+    pub fn iter(self) -> impl Iterator<Item = u8> {
+        (0..DATABASE_COUNT).filter(move |database| self.has(*database))
+    }
+
+    /// Returns the name of a key in a database.
+    #[must_use]
+    #[inline]
+    pub fn name(self, database: u8, key: &[u8]) -> Cow<'_, [u8]> {
+        if self.has(database) { pinned_name(database, key).into() } else { of_key(database, key) }
+    }
+
+    /// Returns the name that the key of a name has under this set.
+    #[must_use]
+    pub fn rename(self, name: &[u8]) -> Cow<'_, [u8]> {
+        key_in(name).map_or(name.into(), |(database, key)| self.name(database, key))
+    }
+}
+
+impl FromIterator<u8> for Pinned {
+    fn from_iter<I: IntoIterator<Item = u8>>(databases: I) -> Self {
+        databases.into_iter().fold(Self::NONE, |set, database| set.with(database, Form::Pinned))
+    }
+}
+
+fn pinned_name(database: u8, key: &[u8]) -> Vec<u8> {
+    [&PREFIX[..], &[DATABASE, PINNED + database], key].concat()
+}
+
+/// Returns the database of a name with the form that the name has, if it names a key.
+#[must_use]
+#[inline]
+pub fn database_and_form(name: &[u8]) -> Option<(u8, Form)> {
+    match name.strip_prefix(&PREFIX) {
+        None => Some((0, Form::Spread)),
+        Some([DATABASE, stored, ..]) => Some(match pinned_database(*stored) {
+            Some(database) => (database, Form::Pinned),
+            None => (*stored, Form::Spread),
+        }),
+        Some(_) => None,
+    }
+}
+
+/// Returns the name that a user's key has in the other form of its database.
+#[must_use]
+pub fn in_other_form(name: &[u8]) -> Option<Cow<'_, [u8]>> {
+    match database_and_form(name)? {
+        (_, Form::Pinned) => Some(Pinned::NONE.rename(name)),
+        (DATABASE_COUNT.., Form::Spread) => None,
+        (database, Form::Spread) => Some(pinned_name(database, key_in(name)?.1).into()),
+    }
+}
+
+/// Returns the slot of a pinned database on a full ring. They lie as far apart as they can, so
+/// that they have different primaries.
+#[must_use]
+pub fn pinned_slot(database: u8) -> SlotId {
+    let distance = SLOT_COUNT / u16::from(DATABASE_COUNT);
+    let index = u16::from(database % DATABASE_COUNT) * distance + distance / 2;
+    SlotId::new(index).unwrap_or(SlotId::FIRST)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{PagesId, SYSTEM_DATABASE, token_of};
+
+    #[test]
+    fn all_keys_and_pages_of_a_pinned_database_lie_in_one_slot_whatever_their_tags_r105() {
+        let pinned = Pinned::from_iter([0, 3, 15]);
+        for (database, index) in [(0, 128), (3, 896), (15, 3968)] {
+            for key in [&b""[..], b"k", b"{tag}k", b"{other}k"] {
+                let name = pinned.name(database, key);
+                assert_eq!(name[PREFIX.len()..], [&[b'd', 128 + database], key].concat());
+                assert_eq!(key_in(&name), Some((database, key)));
+                let page = PagesId::new(&name, u128::MAX).page(1);
+                assert_eq!([&name[..], &page].map(|it| token_of(it).slot().index()), [index; 2]);
+            }
+        }
+    }
+
+    #[test]
+    fn a_name_shows_its_form_and_can_be_converted_to_the_other() {
+        for database in 0..DATABASE_COUNT {
+            let set = Pinned::from_iter([database]);
+            let (spread, pinned) = (Pinned::NONE.name(database, b"k"), set.name(database, b"k"));
+            assert_eq!(spread, of_key(database, b"k"));
+            assert_eq!(database_and_form(&spread), Some((database, Form::Spread)));
+            assert_eq!(database_and_form(&pinned), Some((database, Form::Pinned)));
+            assert_eq!(in_other_form(&spread).unwrap(), pinned);
+            assert_eq!(in_other_form(&pinned).unwrap(), spread);
+            assert_eq!(
+                (Pinned::NONE.matching(&pinned), set.matching(&spread)),
+                (set, Pinned::NONE)
+            );
+        }
+        let system = of_key(SYSTEM_DATABASE, b"k");
+        assert_eq!(Pinned(u16::MAX).rename(&system), system);
+        assert_eq!(in_other_form(&system), None);
+    }
+}

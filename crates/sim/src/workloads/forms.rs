@@ -1,0 +1,175 @@
+//! An operator pins a database and spreads it again at random moments, while visitors use it (R106).
+//!
+//! The visitors put, read and delete a few keys, so the database is often empty and often about to
+//! get a key. Some go by an old map, and use names of the wrong form. What must hold:
+//!
+//! * No value is committed under a name of the form that its database does not have.
+//! * The form changes only while no committed value is there.
+//! * A read under such a name is refused, if it was sent after the change.
+//! * No database stays closed after the faults.
+
+use std::sync::Arc;
+
+use cluster::coordinator::{Command, Entry};
+use cluster::{Ask, Bytes, Compute, NewState, Record, Records, Reply, SlotId, Update};
+use names::{Form, Pinned, database_and_form};
+
+use crate::hosts::asks::Owner;
+use crate::plan::{Plan, Policy};
+use crate::queue::{MS, Nanos, What};
+use crate::workloads::client::slot_of;
+use crate::world::World;
+
+/// The database whose form changes. No other workload uses it.
+const DATABASE: u8 = 2;
+const KEY_COUNT: u8 = 4;
+
+/// The longest pause between two visits.
+const PAUSE_MAX: Nanos = 60 * MS;
+
+/// An update that stores a value under its key, as a short write does.
+#[derive(Debug)]
+struct Store;
+
+impl Compute for Store {
+    fn byte_len(&self) -> usize {
+        0
+    }
+
+    fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        records.write(
+            slot,
+            key,
+            NewState::Value { value: b"updated".to_vec(), expires_at_ms: None },
+        );
+        Vec::new()
+    }
+}
+
+fn other(form: Form) -> Form {
+    if form == Form::Pinned { Form::Spread } else { Form::Pinned }
+}
+
+/// Returns the form of a name, if it is that of a key of [`DATABASE`].
+fn form_of(name: &[u8]) -> Option<Form> {
+    database_and_form(name).filter(|(database, _)| *database == DATABASE).map(|(_, form)| form)
+}
+
+impl Plan {
+    /// Returns the plan of a seed in which a database changes its form. Every third has a replicated
+    /// ECS. Without syncs, a committed key could be lost and so not be counted.
+    pub fn with_forms(seed: u64) -> Self {
+        let plan = if seed.is_multiple_of(3) { Self::with_group(seed) } else { Self::new(seed) };
+        Self { has_forms: true, policy: Policy::Always, ..plan }
+    }
+}
+
+impl World {
+    /// Lets the operator or a visitor act once.
+    pub fn visit_database(&mut self) {
+        if self.healed_at > 0 {
+            return;
+        }
+        self.queue.push(self.now + self.net_rng.u64(0..PAUSE_MAX), What::Visit);
+        let form = self.present_form();
+        match self.net_rng.u8(0..10) {
+            0 | 1 => {
+                self.command(Command::SetForm(DATABASE, other(form)));
+                // This write races with the closed map.
+                if self.net_rng.bool() {
+                    self.put_key(form);
+                }
+            }
+            2 => self.put_key(other(form)),
+            3 => {
+                let name = self.draw_name(other(form));
+                self.send_visit(name, Ask::Get);
+            }
+            _ => {
+                for name in self.committed_keys() {
+                    self.send_visit(name, Ask::Delete { request: None });
+                }
+            }
+        }
+    }
+
+    fn present_form(&self) -> Form {
+        self.ecs.map.forms().pinned.form_of(DATABASE)
+    }
+
+    fn draw_name(&mut self, form: Form) -> Bytes {
+        let key = [b'a' + self.net_rng.u8(..KEY_COUNT)];
+        Bytes::from(&*Pinned::NONE.with(DATABASE, form).name(DATABASE, &key))
+    }
+
+    fn put_key(&mut self, form: Form) {
+        let ask = if self.net_rng.bool() {
+            Ask::Update { update: Update(Arc::new(Store)), request: None }
+        } else {
+            let value = Bytes::from(*b"put");
+            Ask::Put { value, expires_at_ms: None, condition: None, request: None }
+        };
+        let name = self.draw_name(form);
+        self.send_visit(name, ask);
+    }
+
+    /// Sends an operation to its slot's primary. A read may go to any member.
+    fn send_visit(&mut self, name: Bytes, ask: Ask) {
+        let slot = slot_of(&name, self.plan.slots);
+        let count = if ask == Ask::Get { usize::MAX } else { 1 };
+        let members: Vec<_> = self.ecs.map.slot(slot).members().take(count).collect();
+        let chosen = self.net_rng.choice(members);
+        if let Some(node) = self.servers.iter().position(|host| Some(host.id) == chosen) {
+            self.ask(Owner::Visitor, 0, node, slot, name, ask);
+        }
+    }
+
+    /// Returns the names in the database that have a committed value.
+    fn committed_keys(&self) -> Vec<Bytes> {
+        let names = self.truth.iter().flat_map(|truth| {
+            truth.keys().filter(|name| form_of(name).is_some() && truth.value(name).is_some())
+        });
+        names.cloned().collect()
+    }
+
+    /// Checks the reply to a visitor.
+    pub fn check_visit(&mut self, attempt: usize, reply: &Reply) {
+        let attempt = &self.attempts[attempt];
+        if matches!(reply, Reply::Value(_))
+            && attempt.sent_at > self.form_changed_at
+            && form_of(&attempt.key) != Some(self.present_form())
+        {
+            self.fail(format!("R106: s{} answers a read of the other form", attempt.node + 1));
+        }
+    }
+
+    /// Checks a record that a primary commits.
+    pub fn check_form_of_commit(&mut self, record: &Record) {
+        let form = form_of(&record.key).filter(|_| record.value.is_some());
+        if form.is_some_and(|form| form != self.present_form()) {
+            self.fail(format!("R106: a value of the other form is committed at {}", record.lsn));
+        }
+    }
+
+    /// Checks a decision of the ECS, before its map has it.
+    pub fn check_form_change(&mut self, entry: &Entry) {
+        let Some((_, forms)) = entry.delta.forms else { return };
+        if forms.pinned == self.ecs.map.forms().pinned {
+            return;
+        }
+        self.form_changed_at = self.now;
+        self.tally.form_changes += 1;
+        if !self.committed_keys().is_empty() {
+            self.fail("R106: a database with keys changes its form".to_owned());
+        }
+    }
+
+    /// Returns a complaint while a database is closed.
+    pub fn closed_database(&self) -> Option<String> {
+        self.ecs
+            .map
+            .forms()
+            .closed
+            .map(|database| format!("R106: database {database} stays closed"))
+    }
+}

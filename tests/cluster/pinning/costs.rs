@@ -1,0 +1,105 @@
+//! What a request costs in a pinned database, and what a forwarded script may do there (R107).
+
+use harness::Setup;
+use harness::resp::Resp;
+use harness::secrets::Secrets;
+
+use super::{client_of, pinned, sum_of};
+
+/// Writes two keys that its call has not declared.
+const SCRIPT: &str =
+    "redis.call('hset', ARGV[1], 'state', 'done') return redis.call('rpush', ARGV[2], ARGV[1])";
+
+fn eval(client: &mut Resp, script: &str, keys: &[&str], args: &[&str]) -> String {
+    client.send(&[&["EVAL", script, &keys.len().to_string()], keys, args].concat());
+    client.gist()
+}
+
+#[test]
+fn a_request_over_many_keys_is_a_short_write_at_any_server_r105() {
+    let cluster = pinned(5, "0,1");
+    let mset: String = (0..50).map(|key| format!(" k{key} v")).collect();
+    let del: String = (0..1000).map(|key| format!(" k{key}")).collect();
+    for (turn, server) in cluster.servers.iter().enumerate() {
+        for database in [0, 1] {
+            let client = &mut client_of(server, database);
+            assert_eq!(client.last_of(&format!("MSET{mset}")), "+OK");
+            assert_eq!(client.last_of(&format!("DEL{del}")), ":50");
+            assert_eq!(
+                client
+                    .last_of("MULTI,SADD queues q,SET {tag}a 1,INCR b,DEL b,EXEC")
+                    .rsplit_once(' ')
+                    .unwrap()
+                    .1,
+                ":1"
+            );
+            for (index, keys) in [&["q"][..], &["q"], &[]].into_iter().enumerate() {
+                let count = 3 * turn + index + 1;
+                assert_eq!(eval(client, SCRIPT, keys, &["job", "done"]), format!(":{count}"));
+            }
+        }
+    }
+    let counts =
+        ["transactions_committed", "votes_cast", "exits_keys"].map(|it| sum_of(&cluster, it));
+    assert_eq!(counts, [0; 3]);
+
+    // The same request needs votes in a spread database.
+    assert_eq!(client_of(&cluster.servers[0], 2).last_of(&format!("MSET{mset}")), "+OK");
+    assert!(sum_of(&cluster, "votes_cast") > 0);
+}
+
+#[test]
+fn a_pipeline_of_different_writes_shares_its_commits_and_needs_no_vote_r105() {
+    let cluster = pinned(5, "0");
+    for server in &cluster.servers {
+        let before = sum_of(&cluster, "transactions_committed");
+        let writes = (0..30).flat_map(|it| {
+            [format!("SET s{it} v"), format!("HSET h{it} f v"), format!("LPUSH l {it}")]
+        });
+        let client = &mut client_of(server, 0);
+        client.send_together(&writes.collect::<Vec<_>>());
+        (0..90).for_each(|_| assert!(!client.gist().starts_with('-')));
+        let commit_count = sum_of(&cluster, "transactions_committed") - before;
+        assert!((1..=3).contains(&commit_count), "{commit_count} commits");
+    }
+    assert_eq!(sum_of(&cluster, "votes_cast"), 0);
+}
+
+#[test]
+fn the_primary_checks_the_rights_that_a_forwarded_script_brings_r107() {
+    let secrets = Secrets::new(&["shop read=shop: write=shop: read=price: db=1 deny=del"]);
+    let setup = Setup::steady(5).with_all(secrets.flags("TLS USERS SECRET"));
+    let cluster = setup.with_clients(secrets.config()).with_ecs(&["--pin=1,2"]).start();
+    let tls = tls::Connector::new(secrets.path("certs/ca.pem"), None).unwrap();
+    let login = |index: usize, user: &str| {
+        let mut client = Resp::open_encrypted(cluster.servers[index].address(), &tls).unwrap();
+        assert_eq!(client.last_of(&format!("AUTH {user} {user}-word,SELECT 1")), "+OK");
+        client
+    };
+    for index in 0..cluster.servers.len() {
+        let reply =
+            eval(&mut login(index, "shop"), SCRIPT, &["shop:q"], &["shop:job", "shop:done"]);
+        assert_eq!(reply, format!(":{}", index + 1));
+    }
+    assert_eq!(sum_of(&cluster, "transactions_committed"), 0);
+
+    for index in 0..cluster.servers.len() {
+        let client = &mut login(index, "shop");
+        for script in [
+            "return redis.call('set', 'other', 'v')",
+            "return redis.call('get', 'other')",
+            "return redis.call('set', 'price:a', 'v')",
+            "return redis.call('del', 'shop:job')",
+            "return redis.call('publish', 'other', 'v')",
+            "return redis.call('sort', 'shop:done', 'by', 'nosort', 'get', 'other*')",
+            "return redis.call('move', 'shop:job', 2)",
+            "redis.call('select', 2) return redis.call('set', 'shop:a', 'v')",
+        ] {
+            for keys in [&["shop:q"][..], &[]] {
+                let reply = eval(client, script, keys, &[]);
+                assert!(reply.starts_with("-NOPERM"), "{script} at {index}: {reply}");
+            }
+        }
+    }
+    assert_eq!(login(0, "root").last_of("DBSIZE"), ":2");
+}
