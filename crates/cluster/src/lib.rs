@@ -93,7 +93,7 @@ pub use map::feature::Feature;
 pub use map::forms::Forms;
 pub use map::level::{Guarded, Level};
 pub use map::listed::{Server as ServerInfo, Slot, Standing};
-pub use map::marks::{CopyState, Mark, Marks};
+pub use map::marks::{CopyState, LogEnd, Mark, Marks};
 pub use map::names::{Endpoint, EndpointError, Names};
 pub use map::zone::{Zone, ZoneError};
 pub use map::{Delta, DeltaError, Map};

@@ -33,6 +33,7 @@ use std::time::Duration;
 
 use crate::capabilities::Capabilities;
 use crate::map::Delta;
+use crate::map::marks::LogEnd;
 use crate::types::{
     Bytes, Epoch, Incarnation, Lsn, Number, Record, Request, ServerId, Session, SlotId, SlotLoad,
     Time, Version,
@@ -450,7 +451,7 @@ pub enum Change {
         /// Its epoch, as the sender knows it.
         epoch: Epoch,
         /// Where the sender's log ends.
-        log_end: Lsn,
+        log_end: LogEnd,
     },
     /// From any server: what it has found out about its own copy.
     Report {

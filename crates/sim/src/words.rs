@@ -157,7 +157,8 @@ fn change(change: &cluster::Change) -> String {
         }
         Change::Resign { slot, epoch } => format!("resign slot {} e{epoch}", slot.index()),
         Change::AskForChecks { slot, epoch, log_end } => {
-            format!("check above {log_end} slot {} e{epoch}", slot.index())
+            let cut = if log_end.is_unproven { " of cut files" } else { "" };
+            format!("check above {}{cut} slot {} e{epoch}", log_end.lsn, slot.index())
         }
         Change::Report { slot, epoch, report } => {
             format!("copy {report:?} slot {} e{epoch}", slot.index())

@@ -6,6 +6,7 @@
 //! | `follow` | every change of a slot | a removed member is marked absent, and other marks follow the members |
 //! | `forget_absent` | a serving primary, also by a change of members | a slot with all its copies no longer needs the absent ones |
 //! | `ask_for_checks` | a restarted primary | absent copies are to be checked against the end of its log (R101) |
+//! | `doubt_report` | a server, by a restart | its word that it is ahead counts only when it repeats it |
 //! | `report` | a server, about its own copy | the result of a check, of a comparison, or of dropping a wrong copy |
 //! | `give_way` | a primary whose history is old or wrong | a server with the other history becomes primary |
 //! | `condemn` | an operator | a copy is marked wrong (R103) |
@@ -15,9 +16,9 @@ use std::cmp::Reverse;
 use super::slot_changes::{Life, raised, with_primary};
 use crate::map::Map;
 use crate::map::listed::Slot;
-use crate::map::marks::{CopyState, Mark};
+use crate::map::marks::{CopyState, LogEnd, Mark};
 use crate::message::CopyReport;
-use crate::types::{Epoch, Lsn, ServerId, SlotId};
+use crate::types::{Epoch, ServerId, SlotId};
 
 /// The most marks of a slot that are no disputes. Servers that never come back would let them grow
 /// without end. With this many, the largest map still fits into a message.
@@ -33,6 +34,7 @@ pub(super) fn follow(before: &Slot, next: &mut Slot) {
                 next.marks.set(server, CopyState::Absent);
             }
         }
+        mark_foreign(before, next);
     }
 
     let members: Vec<ServerId> = next.members().collect();
@@ -58,6 +60,19 @@ pub(super) fn follow(before: &Slot, next: &mut Slot) {
     let mark = next.marks.copies.iter_mut().find(|mark| Some(mark.server) == learner);
     if let Some(mark) = mark.filter(|mark| mark.is_whole()) {
         mark.learned_in = next.term;
+    }
+}
+
+/// A member that leaves while another copy is ahead lacks that copy's writes, whatever it has
+/// besides. So it counts as a copy with holes.
+fn mark_foreign(before: &Slot, next: &mut Slot) {
+    if !before.marks.has_two_histories() || mutant!("a member of a disputed slot stays whole") {
+        return;
+    }
+    for mark in next.marks.copies.iter_mut().filter(|mark| before.is_member(mark.server)) {
+        if mark.state == CopyState::Absent {
+            mark.learned_in = next.epoch;
+        }
     }
 }
 
@@ -96,7 +111,7 @@ fn forget_oldest(slot: &mut Slot) {
 }
 
 /// A primary that has not served since its start says where its log ends.
-pub(super) fn ask_for_checks(slot: &Slot, asker: Life, log_end: Lsn) -> Option<Slot> {
+pub(super) fn ask_for_checks(slot: &Slot, asker: Life, log_end: LogEnd) -> Option<Slot> {
     if slot.primary != Some(asker) || !slot.has_copies_to_check(log_end) {
         return None;
     }
@@ -104,16 +119,30 @@ pub(super) fn ask_for_checks(slot: &Slot, asker: Life, log_end: Lsn) -> Option<S
     for mark in next.marks.copies.iter_mut().filter(|mark| mark.needs_check(slot.term, log_end)) {
         if mark.state == CopyState::Absent {
             mark.state = CopyState::Unchecked;
-            mark.log_end = log_end;
+            mark.log_end = log_end.lsn;
+            mark.is_log_unproven = false;
         }
         // An earlier primary's log may have ended sooner.
-        mark.log_end = mark.log_end.min(log_end);
+        mark.log_end = mark.log_end.min(log_end.lsn);
+        mark.is_log_unproven |= log_end.is_unproven;
         mark.checked_in = slot.term;
         // This primary has sent no learner anything yet.
         if mark.learned_in == slot.term {
             mark.learned_in = Epoch(0);
         }
     }
+    Some(next)
+}
+
+/// A server that has said that its copy is ahead has restarted.
+pub(super) fn doubt_report(slot: &Slot, server: ServerId) -> Option<Slot> {
+    let mark = slot.marks.of(server)?;
+    if mark.state != CopyState::Ahead || !mark.is_whole() || mark.is_report_old {
+        return None;
+    }
+    let mut next = raised(slot);
+    let mark = next.marks.copies.iter_mut().find(|mark| mark.server == server)?;
+    mark.is_report_old = !mutant!("a copy is still ahead after a restart");
     Some(next)
 }
 
@@ -124,11 +153,17 @@ pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Optio
     let marks = &mut next.marks;
     match (slot.marks.state_of(server), report) {
         (Some(CopyState::Unchecked), CopyReport::Behind) => marks.set(server, CopyState::Absent),
-        (Some(CopyState::Unchecked), CopyReport::Ahead) => marks.set(server, CopyState::Ahead),
-        (Some(CopyState::Unchecked), CopyReport::AheadWithHoles) => {
-            let mark = marks.copies.iter_mut().find(|mark| mark.server == server)?;
+        // A copy that is no longer ahead has lost writes that nobody else has. An operator must know.
+        (_, CopyReport::Ahead | CopyReport::AheadWithHoles | CopyReport::Behind) => {
+            let mark =
+                marks.copies.iter_mut().find(|it| it.server == server && it.awaits_report())?;
             mark.state = CopyState::Ahead;
-            mark.learned_in = slot.epoch;
+            mark.is_report_old = false;
+            if report != CopyReport::Ahead {
+                // The old epoch may be the primary's term, whose checks take back what it has marked.
+                let is_kept = !mutant!("a new check forgets a copy's holes");
+                mark.learned_in = if is_kept { next.epoch } else { slot.epoch };
+            }
         }
         (None, CopyReport::Differs) if is_replica => marks.set(server, CopyState::Differs),
         (Some(CopyState::Differs), CopyReport::Equal) if is_replica => marks.remove(server),
@@ -155,7 +190,7 @@ pub(super) fn successors(slot: &Slot) -> Vec<ServerId> {
     let is_wrong =
         slot.primary_id().and_then(|id| slot.marks.state_of(id)) == Some(CopyState::Wrong);
     let is_fit = |mark: &&Mark| match mark.state {
-        CopyState::Ahead => is_wrong || mark.is_whole(),
+        CopyState::Ahead => is_wrong || mark.is_whole() && !mark.is_report_old,
         CopyState::Differs => is_wrong,
         CopyState::Absent | CopyState::Unchecked | CopyState::Wrong => false,
     };

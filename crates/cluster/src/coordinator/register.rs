@@ -18,6 +18,7 @@
 use super::coordinator_machine::{Coordinator, PendingReply, Registration};
 use super::draft::Draft;
 use super::event::{Action, ConnectionId, Entry};
+use super::mark_changes;
 use super::slot_changes::{self, Life};
 use crate::map::SERVER_COUNT_KEPT;
 use crate::map::feature::Feature;
@@ -209,6 +210,9 @@ impl Coordinator {
                 let heir = self.heir(now, id, slot);
                 draft.set_slot(id, "taken out", slot_changes::take_out(slot, life.0, heir));
             }
+        }
+        for (id, slot) in self.map.slots().filter(|(_, slot)| !slot.is_holder(life.0)) {
+            draft.set_slot(id, "copies to check", mark_changes::doubt_report(slot, life.0));
         }
     }
 

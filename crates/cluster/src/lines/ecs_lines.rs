@@ -9,6 +9,7 @@ use super::peer_lines::refusal;
 use super::words::Words;
 use super::{delta, text};
 use crate::gossip::settings::UNANIMOUS_SUSPECT_COUNT_MAX;
+use crate::map::marks::LogEnd;
 use crate::message::{Change, CopyReport, FromEcs, ToEcs};
 use crate::types::{Epoch, Incarnation, Number, ServerId, SlotId, SlotLoad, Version, millis};
 
@@ -78,6 +79,9 @@ fn write_change(out: &mut Vec<u8>, change: Change) {
         Change::Promote { slot, epoch, .. } => (b"promote:", slot, epoch),
         Change::HandOver { slot, epoch, .. } => (b"hand_over:", slot, epoch),
         Change::Resign { slot, epoch } => (b"resign:", slot, epoch),
+        Change::AskForChecks { slot, epoch, log_end } if log_end.is_unproven => {
+            (b"check_cut:", slot, epoch)
+        }
         Change::AskForChecks { slot, epoch, .. } => (b"check:", slot, epoch),
         Change::Report { slot, epoch, .. } => (b"report:", slot, epoch),
         Change::GiveWay { slot, epoch } => (b"give_way:", slot, epoch),
@@ -107,9 +111,9 @@ fn write_change(out: &mut Vec<u8>, change: Change) {
         }
         Change::AskForChecks { log_end, .. } => {
             out.push(b':');
-            text::digits(out, log_end.epoch().into());
+            text::digits(out, log_end.lsn.epoch().into());
             out.push(b'.');
-            text::digits(out, log_end.counter());
+            text::digits(out, log_end.lsn.counter());
         }
         Change::Report { report, .. } => {
             out.push(b':');
@@ -221,10 +225,12 @@ fn read_change(words: &mut Words<'_>) -> Result<Change, LineError> {
             Ok(Change::HandOver { slot, epoch, to: who(words)? })
         }
         b"resign" => place(words).map(|(slot, epoch)| Change::Resign { slot, epoch }),
-        b"check" => {
+        name @ (b"check" | b"check_cut") => {
             let (slot, epoch) = place(words)?;
             words.mark(b':', "lsn")?;
-            Ok(Change::AskForChecks { slot, epoch, log_end: words.lsn_in_list("lsn")? })
+            let log_end =
+                LogEnd { lsn: words.lsn_in_list("lsn")?, is_unproven: name == b"check_cut" };
+            Ok(Change::AskForChecks { slot, epoch, log_end })
         }
         b"report" => {
             let (slot, epoch) = place(words)?;

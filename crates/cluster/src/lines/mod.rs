@@ -69,7 +69,7 @@
 //! | `counted <server> <incarnation> <version> <keys>` | | `Counted` |
 //!
 //! A change is `depose:<slot>:<epoch>`, `remove:<slot>:<epoch>:<server>`, `promote:<slot>:<epoch>:<server>:<incarnation>`,
-//! `hand_over:<slot>:<epoch>:<server>`, `resign:<slot>:<epoch>`, `check:<slot>:<epoch>:<lsn>`, `give_way:<slot>:<epoch>`,
+//! `hand_over:<slot>:<epoch>:<server>`, `resign:<slot>:<epoch>`, `check:<slot>:<epoch>:<lsn>` or `check_cut:…`, `give_way:<slot>:<epoch>`,
 //! `exclude:<slot>:<epoch>:<server>`, `report:<slot>:<epoch>:<finding>`, `fail`, `leave` or `stop`. A finding is `behind`, `ahead`,
 //! `ahead_with_holes`, `differs`, `equal` or `dropped`. A load is `<slot>:<bytes>:<operations>`.
 //!

@@ -42,10 +42,26 @@ pub struct Mark {
     /// has asked for one.
     #[serde(with = "json_ids::lsn", default, skip_serializing_if = "is_zero")]
     pub log_end: Lsn,
+    /// Whether that log may lack records before its end.
+    #[serde(rename = "cut", default, skip_serializing_if = "is_zero")]
+    pub is_log_unproven: bool,
+    /// Whether the server has restarted since it said that its copy is ahead. Its disk may be an old
+    /// image by now.
+    #[serde(rename = "old", default, skip_serializing_if = "is_zero")]
+    pub is_report_old: bool,
     /// The first term in which the server was a learner since its removal, if there was one. A
     /// learner gets new records before old ones, so its copy may have holes.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub learned_in: Epoch,
+}
+
+/// Where the log of a restarted primary ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogEnd {
+    /// A copy with a committed record above this lsn is ahead.
+    pub lsn: Lsn,
+    /// Whether all members' files were cut, so that the log may lack earlier records too.
+    pub is_unproven: bool,
 }
 
 /// The state of a marked copy.
@@ -73,7 +89,15 @@ impl Mark {
     /// Returns the mark of a copy that nothing else is known of.
     #[must_use]
     pub fn new(server: ServerId, state: CopyState) -> Self {
-        Self { server, state, checked_in: Epoch(0), log_end: Lsn(0), learned_in: Epoch(0) }
+        Self {
+            server,
+            state,
+            checked_in: Epoch(0),
+            log_end: Lsn(0),
+            is_log_unproven: false,
+            is_report_old: false,
+            learned_in: Epoch(0),
+        }
     }
 
     /// Returns whether the copy has no holes, so that it can take the slot over by itself.
@@ -81,11 +105,18 @@ impl Mark {
         self.learned_in == Epoch(0) || mutant!("a copy with holes takes over")
     }
 
+    /// Returns whether the server has to say what its copy has beyond the primary's log.
+    pub(crate) fn awaits_report(&self) -> bool {
+        self.state == CopyState::Unchecked || self.state == CopyState::Ahead && self.is_report_old
+    }
+
     /// Returns whether the copy must be checked against a log that ends at `log_end`, for the
     /// primary of `term`.
-    pub(crate) fn needs_check(&self, term: Epoch, log_end: Lsn) -> bool {
+    pub(crate) fn needs_check(&self, term: Epoch, log_end: LogEnd) -> bool {
         !matches!(self.state, CopyState::Differs | CopyState::Wrong)
-            && (self.checked_in != term || self.log_end > log_end)
+            && (self.checked_in != term
+                || self.log_end > log_end.lsn
+                || log_end.is_unproven && !self.is_log_unproven)
     }
 
     /// Returns whether the copy is known to differ from the primary's.
@@ -176,7 +207,7 @@ impl Marks {
 impl Slot {
     /// Returns whether the slot has lost a member whose copy was not checked against its present
     /// primary's log, which ends at `log_end`.
-    pub(crate) fn has_copies_to_check(&self, log_end: Lsn) -> bool {
+    pub(crate) fn has_copies_to_check(&self, log_end: LogEnd) -> bool {
         self.marks.copies.iter().any(|mark| mark.needs_check(self.term, log_end))
     }
 }

@@ -2,7 +2,7 @@
 //! a defect says whether the rule held, and must say no with it.
 
 use cluster::coordinator::{Answer, Command};
-use cluster::{Change, CopyReport, CopyState, Lsn, Planted, ServerId, Slot};
+use cluster::{Change, CopyReport, CopyState, LogEnd, Lsn, Planted, ServerId, Slot};
 
 use crate::play::{Play, id, ms, slot, small};
 
@@ -42,7 +42,8 @@ fn give_way(play: &mut Play, primary: ServerId) {
 
 fn ask_for_checks(play: &mut Play, primary: ServerId) {
     let epoch = first(play).epoch;
-    play.ask(primary, vec![Change::AskForChecks { slot: slot(0), epoch, log_end: Lsn::new(1, 5) }]);
+    let log_end = LogEnd { lsn: Lsn::new(1, 5), is_unproven: false };
+    play.ask(primary, vec![Change::AskForChecks { slot: slot(0), epoch, log_end }]);
 }
 
 /// Has the primary of slot 0 remove a replica that has gone.
@@ -132,7 +133,14 @@ fn a_former_member_of_the_replaced_history_cannot_bring_it_back_r101() {
     lose(&mut play, c);
     play.start(a);
     let (epoch, log_end) = (first(&play).epoch, Lsn::new(9, 1));
-    play.ask(a, vec![Change::AskForChecks { slot: slot(0), epoch, log_end }]);
+    play.ask(
+        a,
+        vec![Change::AskForChecks {
+            slot: slot(0),
+            epoch,
+            log_end: LogEnd { lsn: log_end, is_unproven: false },
+        }],
+    );
     assert_eq!(state_of(&play, c), Some(CopyState::Unchecked));
     play.start(b);
     report(&mut play, b, CopyReport::Ahead);
@@ -205,4 +213,76 @@ fn discard_names_one_side_of_a_dispute_and_needs_a_primary_that_runs_r103() {
     report(&mut play, a, CopyReport::Dropped);
     play.settle();
     assert!(play.map().is_ideal(slot(0)) && first(&play).marks.copies.is_empty());
+}
+
+#[test]
+fn a_member_that_leaves_while_a_copy_is_ahead_does_not_bring_its_history_back_r101() {
+    assert_holds_unless_planted("a member of a disputed slot stays whole", || {
+        let (mut play, [a, b, c]) = cluster();
+        lose(&mut play, b);
+        play.start(a);
+        ask_for_checks(&mut play, a);
+        play.start(b);
+        report(&mut play, b, CopyReport::Ahead);
+
+        // The primary is an old image by now, and only `c` has the slot's new writes.
+        lose(&mut play, c);
+        ask_for_checks(&mut play, a);
+        give_way(&mut play, a);
+        assert_eq!(first(&play).primary_id(), Some(b));
+
+        ask_for_checks(&mut play, b);
+        play.start(c);
+        report(&mut play, c, CopyReport::Ahead);
+        give_way(&mut play, b);
+        first(&play).primary_id() == Some(b) && state_of(&play, c) == Some(CopyState::Ahead)
+    });
+}
+
+#[test]
+fn a_copy_that_was_ahead_before_a_restart_takes_over_only_if_it_still_is_r101() {
+    fn takes_over(second_report: Option<CopyReport>) -> bool {
+        let (mut play, [a, b, _]) = restarted_alone();
+        play.start(b);
+        report(&mut play, b, CopyReport::Ahead);
+        play.start(b);
+        if let Some(second_report) = second_report {
+            report(&mut play, b, second_report);
+        }
+        assert_eq!(state_of(&play, b), Some(CopyState::Ahead), "the dispute lasts");
+        give_way(&mut play, a);
+        first(&play).primary_id() == Some(b)
+    }
+    assert!(takes_over(Some(CopyReport::Ahead)));
+    assert_holds_unless_planted("a copy is still ahead after a restart", || {
+        !takes_over(None) && !takes_over(Some(CopyReport::Behind))
+    });
+}
+
+#[test]
+fn a_copy_that_was_ahead_of_a_replaced_history_does_not_bring_it_back_r101() {
+    assert_holds_unless_planted("a copy that was ahead of the replaced history takes over", || {
+        let (mut play, [a, b, c]) = cluster();
+        lose(&mut play, b);
+        play.start(a);
+        ask_for_checks(&mut play, a);
+
+        // The old history goes on with `c`, and its primary goes back in time once more.
+        lose(&mut play, c);
+        play.start(a);
+        let (epoch, log_end) =
+            (first(&play).epoch, LogEnd { lsn: Lsn::new(2, 5), is_unproven: false });
+        play.ask(a, vec![Change::AskForChecks { slot: slot(0), epoch, log_end }]);
+        for server in [c, b] {
+            play.start(server);
+            report(&mut play, server, CopyReport::Ahead);
+        }
+        give_way(&mut play, a);
+        assert_eq!(first(&play).primary_id(), Some(b));
+
+        ask_for_checks(&mut play, b);
+        report(&mut play, c, CopyReport::Ahead);
+        give_way(&mut play, b);
+        first(&play).primary_id() == Some(b)
+    });
 }

@@ -252,11 +252,17 @@ fn the_whole_map_of_the_largest_cluster_fits_its_limit_twice() {
     // With the most marks, it still fits once.
     let epoch = Epoch(Lsn::EPOCH_MAX);
     let mark = cluster::Mark::new(server(u128::MAX), cluster::CopyState::Unchecked);
-    let copies =
-        vec![
-            cluster::Mark { checked_in: epoch, log_end: Lsn(u64::MAX), learned_in: epoch, ..mark };
-            6
-        ];
+    let copies = vec![
+        cluster::Mark {
+            checked_in: epoch,
+            log_end: Lsn(u64::MAX),
+            is_log_unproven: true,
+            is_report_old: true,
+            learned_in: epoch,
+            ..mark
+        };
+        6
+    ];
     let marked = Slot { marks: cluster::Marks { copies, replaced_in: epoch }, ..members };
     let slots = (0..4096).map(|index| (slot(index), marked.clone())).collect();
     let push = FromEcs::Push(Delta { slots, ..delta });

@@ -208,7 +208,11 @@ impl Maker {
             3 => Change::HandOver { slot, epoch, to: self.server() },
             4 => Change::Fail,
             5 => Change::Resign { slot, epoch },
-            6 => Change::AskForChecks { slot, epoch, log_end: self.lsn() },
+            6 => Change::AskForChecks {
+                slot,
+                epoch,
+                log_end: cluster::LogEnd { lsn: self.lsn(), is_unproven: self.is() },
+            },
             7 if self.0.bool() => Change::Exclude { slot, epoch, member: self.server() },
             7 if self.0.bool() => Change::ForgetCopies { slot, epoch },
             7 => Change::GiveWay { slot, epoch },

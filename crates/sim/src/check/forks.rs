@@ -267,6 +267,8 @@ impl World {
             first_lost: self.first_lost(slot, listed),
             is_old: true,
             began_in: listed.term,
+            // The start of a term can write.
+            has_appended: !self.servers[node].disk.pending(slot).is_empty(),
             ..Fork::default()
         };
         self.forks.by_slot.insert(slot, fork);
@@ -381,8 +383,14 @@ impl World {
                 let is_of_old_history = fork.is_some_and(|fork| fork.is_old) && new.is_member(id);
                 // A good copy may have joined the old history.
                 let is_keeper = fork.is_some_and(|fork| fork.keepers.contains(&node));
-                if is_keeper || !is_of_old_history && self.is_good(node, slot) {
+                // If each side lacks something, the alarm is all that the cluster can do.
+                let has_no_good_copy = fork.is_some_and(|fork| !self.has_witness(slot, fork));
+                if is_keeper || has_no_good_copy || !is_of_old_history && self.is_good(node, slot) {
                     self.forks.given_up.insert(slot);
+                }
+                if new.primary_id() == Some(id) && self.is_only_good_side(slot, new) {
+                    // The operator has chosen to lose writes, although the slot had not forked.
+                    self.note_forgery(slot);
                 }
                 if !self.servers[node].disk.is_empty(slot) {
                     self.forks.not_set_aside.insert((node, slot));
@@ -394,6 +402,15 @@ impl World {
                 }
             }
         }
+    }
+
+    /// Returns whether a slot has not forked, and some copy that may take it over lacks committed
+    /// records.
+    fn is_only_good_side(&self, slot: SlotId, listed: &Slot) -> bool {
+        let is_rival =
+            |node: &usize| listed.marks.of(self.servers[*node].id).is_some_and(Mark::is_dispute);
+        let mut rivals = (0..self.servers.len()).filter(is_rival);
+        !self.forks.is_forked(slot) && rivals.any(|node| !self.has_all_committed(node, slot))
     }
 
     /// Looks at the disputes that the cluster has not ended by itself, long after the faults.
@@ -426,19 +443,23 @@ impl World {
         }
     }
 
+    /// Returns whether some good copy of a fork could show what the old one lacks.
+    fn has_witness(&self, slot: SlotId, fork: &Fork) -> bool {
+        fork.keepers.iter().any(|keeper| {
+            let reported = self.forks.reported_behind.get(&(*keeper, slot));
+            self.servers[*keeper].state != State::Out
+                && reported.is_none_or(|commit| *commit >= fork.first_lost)
+        })
+    }
+
     /// Looks whether an old history has won.
     pub fn check_forks(&mut self) {
         let mut lost = None;
         for (slot, fork) in self.forks.by_slot.iter().filter(|(_, it)| it.is_old && !it.is_forged) {
-            let can_prove = |keeper: &usize| {
-                let reported = self.forks.reported_behind.get(&(*keeper, *slot));
-                self.servers[*keeper].state != State::Out
-                    && reported.is_none_or(|commit| *commit >= fork.first_lost)
-            };
             if self.forks.given_up.contains(slot) {
                 continue;
             }
-            if fork.keepers.is_empty() || fork.keepers.iter().any(can_prove) {
+            if fork.keepers.is_empty() || self.has_witness(*slot, fork) {
                 lost = Some(format!("R101: an old copy of slot {} has won", slot.index()));
             }
             self.tally.undecidable += 1;

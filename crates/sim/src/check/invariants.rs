@@ -302,7 +302,10 @@ impl World {
             let floor = primary.map(|it| it.disk.tombstone_floor(slot)).unwrap_or_default();
             let is_copied_tombstone = members.learner_id() == Some(host.id)
                 && self.truth[at(slot)].is_uncovered_tombstone(record, floor, self.now / MS);
-            if !is_seen || is_copied_tombstone {
+            // An old image can bring back a leftover. No read sees it under a pending record (R14).
+            let is_covered =
+                self.forks.has_lost_records && host.disk.newest_of(slot, &record.key) > Some(lsn);
+            if !is_seen || is_copied_tombstone || is_covered {
                 return;
             }
             let text = format!(

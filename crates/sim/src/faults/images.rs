@@ -160,8 +160,12 @@ impl World {
         let members = self.servers.iter().filter(|it| self.ecs.map.slot(slot).is_member(it.id));
         let commit = members.map(|host| host.disk.commit_point(slot)).max().unwrap_or_default();
         let is_abandoned = |record: &&Record| {
-            !record.is_request_only()
-                && truth.records_of(&record.key).last().is_none_or(|last| last.lsn < record.lsn)
+            if record.is_request_only() {
+                let client_of = |record: &Record| record.request.map(|request| request.client);
+                let mut later = truth.committed_above(Lsn(record.lsn.0 - 1));
+                return later.all(|it| client_of(it) != client_of(record));
+            }
+            truth.records_of(&record.key).last().is_none_or(|last| last.lsn < record.lsn)
         };
         image.records(slot, image.commit_point(slot), commit).iter().any(is_abandoned)
     }

@@ -13,8 +13,11 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a restarted only member serves at once", 266),
     ("absent copies not checked", 22),
     ("the last record of cut copies proves their log", 3_646_919_675_175_257_191),
+    ("a copy behind cut copies counts as behind", 3_566_192_552_137_949_204),
+    ("a floor above the commit point proves nothing", 3_566_192_552_137_952_240),
     ("a term begun while giving way", 3_646_919_675_175_259_284),
-    ("a copy that was ahead of the replaced history takes over", 3_646_919_675_175_255_719),
+    ("a new check forgets a copy's holes", 2_833_875_932_604_008_875),
+    ("a restarted primary gives way before it has met its members", 2_833_875_932_604_010_697),
     ("a copy with new writes gives way", 22),
     ("a difference not reported", 1),
     ("a wrong copy dropped before it is set aside", 1),
@@ -26,9 +29,17 @@ const SEED_COUNT: u64 = 100;
 #[test]
 fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
     let mut sum = Report::default();
-    // In seed 307 two copies are ahead, of different points. In the other, an old primary has a
-    // replica that is an image from the middle of a copy.
-    for seed in (1..=40).chain([307, 4_433_703_395_810_435_133]) {
+    let rare = [
+        // Two copies are ahead, of different points.
+        307,
+        // An old primary has a replica that is an image from the middle of a copy.
+        4_433_703_395_810_435_133,
+        // A former learner has a record that the cut files of all members lack.
+        4_108_939_818_949_268_638,
+        // A copy is restored after it has said that it is ahead.
+        4_108_939_818_949_275_230,
+    ];
+    for seed in (1..=40).chain(rare) {
         let report = run::run(&Plan::with_images(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         sum.add(&report);

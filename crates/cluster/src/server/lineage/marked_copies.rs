@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::notice::Notice;
 use super::state::Verdict;
 use crate::event::Action;
-use crate::map::marks::CopyState;
+use crate::map::marks::{CopyState, Mark};
 use crate::message::{Change, CopyReport};
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
@@ -112,8 +112,9 @@ impl Server {
         let verdict = self.lineage.verdicts.get(&slot);
         let verdict = verdict.filter(|verdict| is_replica && verdict.term == listed.term);
         let is_equal = verdict.map(|verdict| verdict.is_equal);
+        let awaits_report = listed.marks.of(self.me()).is_some_and(Mark::awaits_report);
         let report = match (listed.marks.state_of(self.me()), is_equal) {
-            (Some(CopyState::Unchecked), _) => self.check_copy(slot, pending, storage)?,
+            _ if awaits_report => self.check_copy(slot, pending, storage)?,
             (None, Some(false)) if !mutant!("a difference not reported") => CopyReport::Differs,
             (Some(CopyState::Differs), Some(true)) => CopyReport::Equal,
             (Some(CopyState::Wrong), _) if self.is_discarded(slot, storage) => CopyReport::Dropped,
@@ -127,7 +128,7 @@ impl Server {
     fn is_ahead(&self, slot: SlotId, storage: &dyn Storage) -> bool {
         let Some(mark) = self.map.slot(slot).marks.of(self.me()) else { return false };
         let Some(replica) = self.replica(slot) else { return false };
-        mark.state == CopyState::Unchecked
+        mark.awaits_report()
             && replica.last_committed(storage).max(replica.last_copied(storage)) > mark.log_end
     }
 
@@ -155,11 +156,17 @@ impl Server {
             && !mutant!("a resigned unfinished image counts as whole");
         let is_whole = mark.is_whole() && !has_holes && !self.is_unverified(slot);
         let is_primary_old = pending == PendingRecords::MayBeCommitted || marks.has_two_histories();
+        let replica = self.replica(slot)?;
         let has_lost_writes =
-            is_primary_old && is_whole && self.replica(slot)?.pending.last() > Some(mark.log_end);
+            is_primary_old && is_whole && replica.pending.last() > Some(mark.log_end);
+        // This copy lacks the end of that log, and may have what the log lacks before it.
+        let may_fill_gap = mark.is_log_unproven
+            && !self.is_unverified(slot)
+            && replica.last_committed(storage) > Lsn(0);
         Some(match self.is_ahead(slot, storage) || has_lost_writes {
             true if is_whole => CopyReport::Ahead,
             true => CopyReport::AheadWithHoles,
+            false if may_fill_gap => CopyReport::AheadWithHoles,
             false => CopyReport::Behind,
         })
     }
@@ -180,7 +187,18 @@ impl Server {
             !self.has_written_beyond(slot, log_end, storage)
                 || mutant!("a copy with new writes gives way")
         });
-        self.is_wrong(slot) || is_covered
+        self.is_wrong(slot) || is_covered && self.knows_its_history(slot)
+    }
+
+    /// Returns whether this primary knows all writes of its members. Until it has met them, it may be
+    /// an image from before these.
+    fn knows_its_history(&self, slot: SlotId) -> bool {
+        let has_met_members = self.lineage.reconciled.contains(slot)
+            || self.replica(slot).is_some_and(|replica| replica.confirmation.is_given());
+        let awaits_comparison =
+            self.is_unverified(slot) && self.other_members(slot).next().is_some();
+        has_met_members && !awaits_comparison
+            || mutant!("a restarted primary gives way before it has met its members")
     }
 
     /// Returns whether this primary's history has gone on since its log ended at `log_end`.

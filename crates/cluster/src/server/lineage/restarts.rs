@@ -12,7 +12,7 @@
 use super::notice::Notice;
 use crate::event::Action;
 use crate::map::listed::Standing;
-use crate::map::marks::{CopyState, Mark};
+use crate::map::marks::{CopyState, LogEnd, Mark};
 use crate::message::{Change, Listing};
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
@@ -46,6 +46,9 @@ impl Server {
         let is_member = listed.is_member(self.me());
         if !listed.marks.copies.is_empty() {
             self.lineage.due.insert(slot);
+        }
+        if listed.primary_id() != Some(self.me()) {
+            self.lineage.reconciled.remove(slot);
         }
         // The ECS agrees with the folder, so the usual rules for new members apply.
         if !is_member && self.membership.can_request_changes() {
@@ -97,7 +100,12 @@ impl Server {
         let Some(replica) = self.replica(slot).filter(|_| self.has_copy_marks()) else {
             return Lsn(0);
         };
-        replica.last_committed(storage).max(replica.named_committed)
+        let known = replica.last_committed(storage).max(replica.named_committed);
+        // A crash can take back the commit point and leave the floor, which was never above it.
+        if mutant!("a floor above the commit point proves nothing") {
+            return known;
+        }
+        self.with_pending_upto(slot, known, storage.tombstone_floor(slot))
     }
 
     /// Returns the same, given the commit point of this member's primary. A member's pending records
@@ -108,7 +116,11 @@ impl Server {
         commit: Lsn,
         storage: &dyn Storage,
     ) -> Lsn {
-        let known = self.known_committed(slot, storage);
+        self.with_pending_upto(slot, self.known_committed(slot, storage), commit)
+    }
+
+    /// Returns the last pending record up to a commit point of the primary, or else `known`.
+    fn with_pending_upto(&self, slot: SlotId, known: Lsn, commit: Lsn) -> Lsn {
         let is_whole = self.has_copy_marks() && !self.lineage.maybe_unfinished.contains(slot);
         let Some(replica) = self.replica(slot).filter(|_| is_whole) else { return known };
         replica.pending.last_between(known, commit).unwrap_or(known)
@@ -207,25 +219,40 @@ impl Server {
         if self.is_outdated(slot, cx.storage) {
             return false;
         }
+        // Only now does it know what the slot has taken. It may have to give way first.
+        if !self.lineage.reconciled.contains(slot) {
+            self.lineage.reconciled.insert(slot);
+            if self.must_give_way(slot, cx.storage) {
+                self.lineage.due.insert(slot);
+                return false;
+            }
+        }
         // The ECS may replace this history at any moment, and the start of a term can write.
         let is_giving_way =
             self.membership.is_resigning(slot) && self.must_give_way(slot, cx.storage);
         if is_giving_way && !mutant!("a term begun while giving way") {
             return false;
         }
+        let lsn = self.log_end_for_checks(slot, cx.storage);
+        self.has_asked_for_checks(slot, LogEnd { lsn, is_unproven: false }, cx.now)
+            && !self.awaits_absent_copies(slot, cx.now, cx.storage)
+    }
+
+    /// Returns where the log of this reconciled primary ends.
+    fn log_end_for_checks(&self, slot: SlotId, storage: &dyn Storage) -> Lsn {
+        let Some(replica) = self.replica(slot) else { return Lsn(0) };
         // Pending records count also if the copy only may be unfinished: the server may just have
         // been promoted without hearing of it, and then nobody is ahead.
-        let mut log_end = if self.lineage.unfinished.contains(slot) {
-            replica.last_committed(cx.storage)
+        let log_end = if self.lineage.unfinished.contains(slot) {
+            replica.last_committed(storage)
         } else {
-            replica.log_end(cx.storage)
+            replica.log_end(storage)
         };
         if self.is_unverified(slot) && self.other_members(slot).next().is_some() {
             // The comparison will bring what the other members have.
-            log_end = log_end.max(self.known_committed(slot, cx.storage));
+            return log_end.max(self.known_committed(slot, storage));
         }
-        self.has_asked_for_checks(slot, log_end, cx.now)
-            && !self.awaits_absent_copies(slot, cx.now, cx.storage)
+        log_end
     }
 
     /// Returns whether a primary may trust its unverified copy, which it has compared with the other
@@ -237,20 +264,27 @@ impl Server {
         source: &Listing,
         cx: &mut Context<'_>,
     ) -> bool {
+        // It may have to give way, now that it knows what its members have.
+        self.lineage.due.insert(slot);
         let Some(replica) = self.replica(slot) else { return false };
         let mut log_end = replica.last_record(cx.storage);
         // After a cut the last record proves nothing about those before it: a floor outlasts them, and
-        // a member takes new records before it is compared. So a copy that has it too is ahead.
-        let is_unproven = source.is_unverified && cx.storage.has_damaged_end() && log_end > Lsn(0);
-        if is_unproven && !mutant!("the last record of cut copies proves their log") {
+        // a member takes new records before it is compared. So a copy that has it too is ahead,
+        // and any other may be.
+        let is_unproven = source.is_unverified
+            && cx.storage.has_damaged_end()
+            && log_end > Lsn(0)
+            && !mutant!("the last record of cut copies proves their log");
+        if is_unproven {
             log_end = Lsn(log_end.0 - 1);
         }
-        self.has_asked_for_checks(slot, log_end, cx.now)
+        let is_unproven = is_unproven && !mutant!("a copy behind cut copies counts as behind");
+        self.has_asked_for_checks(slot, LogEnd { lsn: log_end, is_unproven }, cx.now)
     }
 
     /// Returns whether the map has this primary's `log_end` for all absent copies. Otherwise requests
     /// that.
-    fn has_asked_for_checks(&mut self, slot: SlotId, log_end: Lsn, now: Time) -> bool {
+    fn has_asked_for_checks(&mut self, slot: SlotId, log_end: LogEnd, now: Time) -> bool {
         let listed = self.map.slot(slot);
         if !listed.has_copies_to_check(log_end) || mutant!("absent copies not checked") {
             return true;

@@ -32,6 +32,8 @@ pub(crate) struct Lineage {
     /// The slots in which an unfinished copy has met another member, and must resign. The map will
     /// mark it like a whole copy, so this lasts until the copy is confirmed.
     pub(super) with_holes: SlotSet,
+    /// The slots whose unconfirmed primary this server is, and has reconciled with all members.
+    pub(super) reconciled: SlotSet,
     /// The slots that may need a request to the ECS, or a step of a discard.
     pub(super) due: SlotSet,
     /// The last request about each slot: the epoch that it named, and its time.
