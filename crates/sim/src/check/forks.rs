@@ -51,6 +51,9 @@ pub struct Forks {
     given_up: BTreeSet<SlotId>,
     /// The copies that are marked wrong, and whose files were not set aside since.
     not_set_aside: BTreeSet<(usize, SlotId)>,
+    /// The clients of which an image has brought back an abandoned request. A comparison covers
+    /// keys only, so the copies of that slot may go on remembering different requests of them.
+    abandoned_clients: BTreeSet<(SlotId, u64)>,
 }
 
 /// A slot whose copies have two histories.
@@ -88,6 +91,11 @@ impl Forks {
         self.removals.get(&slot) == Some(&(epoch, member))
     }
 
+    /// Returns whether an image has brought back an abandoned request of a client.
+    pub fn has_abandoned_request(&self, slot: SlotId, client: u64) -> bool {
+        self.abandoned_clients.contains(&(slot, client))
+    }
+
     /// Returns whether a server may have acknowledged a record before a restore took it.
     pub fn may_have_lost(&self, node: usize, slot: SlotId, lsn: Lsn) -> bool {
         self.lost_upto.get(&(node, slot)).is_some_and(|upto| lsn <= *upto)
@@ -109,6 +117,14 @@ impl World {
     /// Notes that a copy of a slot has changed unnoticed.
     pub fn note_forgery(&mut self, slot: SlotId) {
         self.forks.by_slot.insert(slot, Fork { is_forged: true, ..Fork::default() });
+    }
+
+    /// Notes that an image brings back a record that all members have lost.
+    pub fn note_abandoned_record(&mut self, slot: SlotId, record: &Record) {
+        self.note_forgery(slot);
+        if let Some(request) = record.request.filter(|_| record.is_request_only()) {
+            self.forks.abandoned_clients.insert((slot, request.client));
+        }
     }
 
     /// Notes that a server's files are set aside.
@@ -147,6 +163,14 @@ impl World {
     fn really_has(&self, node: usize, slot: SlotId, record: &Record) -> bool {
         let is_missed = self.servers[node].disk.model().is_some_and(|it| it.has_lost(slot, record));
         self.has(node, slot, record) && !is_missed && !self.has_skipped(node, slot, record)
+    }
+
+    /// Returns whether damage hides a slot's last committed record from a server. If that is a
+    /// tombstone which ends no value there, nothing is lost, but the server cannot know that.
+    fn misses_last_record(&self, node: usize, slot: SlotId) -> bool {
+        let last = self.truth[usize::from(slot.index())].last_committed();
+        let disk = self.servers[node].disk.model();
+        disk.zip(last).is_some_and(|(disk, last)| disk.is_hidden(slot, last))
     }
 
     /// Returns whether a server has written over a committed value that it never had. The step in
@@ -332,7 +356,9 @@ impl World {
         // Damage can take the last record of all members, while an absent copy still has it.
         let is_primary_damaged = || {
             let primary = self.servers.iter().position(|it| Some(it.id) == new.primary_id());
-            primary.is_some_and(|node| !self.has_all_committed(node, slot))
+            primary.is_some_and(|node| {
+                !self.has_all_committed(node, slot) || self.misses_last_record(node, slot)
+            })
         };
         for mark in &new.marks.copies {
             let is_explained = match mark.state {
@@ -452,11 +478,22 @@ impl World {
         })
     }
 
+    /// Returns whether a forked slot has lost its only member, and the map keeps a good copy for
+    /// `cluster recover`. Nobody serves the old history then, and health is red.
+    fn awaits_recovery(&self, slot: SlotId, fork: &Fork) -> bool {
+        let listed = self.ecs.map.slot(slot);
+        let is_kept = |keeper: &usize| {
+            listed.marks.state_of(self.servers[*keeper].id) == Some(CopyState::Ahead)
+                && self.is_good(*keeper, slot)
+        };
+        listed.primary.is_none() && self.is_beyond_repair(slot) && fork.keepers.iter().any(is_kept)
+    }
+
     /// Looks whether an old history has won.
     pub fn check_forks(&mut self) {
         let mut lost = None;
         for (slot, fork) in self.forks.by_slot.iter().filter(|(_, it)| it.is_old && !it.is_forged) {
-            if self.forks.given_up.contains(slot) {
+            if self.forks.given_up.contains(slot) || self.awaits_recovery(*slot, fork) {
                 continue;
             }
             if fork.keepers.is_empty() || self.has_witness(*slot, fork) {

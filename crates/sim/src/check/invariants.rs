@@ -763,7 +763,11 @@ impl World {
             }
             // Requests of before a recovery are not merged.
             let above = self.truth[at(slot)].recovered_at;
-            let [a, b] = [first, host].map(|host| host.disk.requests(slot, above));
+            let [a, b] = [first, host].map(|host| {
+                let mut entries = host.disk.requests(slot, above);
+                entries.retain(|it| !self.forks.has_abandoned_request(slot, it.request.client));
+                entries
+            });
             if a != b {
                 let first = words::name(first.id);
                 return Some(format!("{first} and s{} remember other requests", node + 1));

@@ -140,8 +140,8 @@ impl World {
         let host = &self.servers[node];
         let Some(image) = self.faults.rng.choice(&host.images).cloned() else { return };
         for slot in image.disk.slots() {
-            if self.has_abandoned_record(&image.disk, slot) {
-                self.note_forgery(slot);
+            for record in self.abandoned_records(&image.disk, slot) {
+                self.note_abandoned_record(slot, &record);
             }
         }
         let host = &mut self.servers[node];
@@ -153,9 +153,9 @@ impl World {
         self.note(format!("s{} is restored from an image of {age_ms} ms ago", node + 1));
     }
 
-    /// Returns whether an image has a pending record that the members have gone on without, because
-    /// earlier faults took it from them. Nothing has overwritten it, so only a comparison can show it.
-    fn has_abandoned_record(&self, image: &SimStorage, slot: SlotId) -> bool {
+    /// Returns an image's pending records that the members have gone on without, because earlier
+    /// faults took them away. Nothing has overwritten these, so only a comparison can show them.
+    fn abandoned_records(&self, image: &SimStorage, slot: SlotId) -> Vec<Record> {
         let truth = &self.truth[usize::from(slot.index())];
         let members = self.servers.iter().filter(|it| self.ecs.map.slot(slot).is_member(it.id));
         let commit = members.map(|host| host.disk.commit_point(slot)).max().unwrap_or_default();
@@ -167,7 +167,8 @@ impl World {
             }
             truth.records_of(&record.key).last().is_none_or(|last| last.lsn < record.lsn)
         };
-        image.records(slot, image.commit_point(slot), commit).iter().any(is_abandoned)
+        let pending = image.records(slot, image.commit_point(slot), commit);
+        pending.into_iter().filter(is_abandoned).cloned().collect()
     }
 
     /// Ends a server, and takes the newest records of some slots off its disk.

@@ -137,6 +137,11 @@ impl SimStorage {
         self.misses(slot, record) || is_needed && !is_held
     }
 
+    /// Returns whether a record is [hidden](Self::hide).
+    pub fn is_hidden(&self, slot: SlotId, record: &Record) -> bool {
+        self.get(slot).is_some_and(|s| s.damage.hidden.contains_key(&name(record)))
+    }
+
     /// Returns whether a slot has a readable copy of a record.
     pub fn can_supply(&self, slot: SlotId, record: &Record) -> bool {
         let name = name(record);
