@@ -66,7 +66,7 @@ pub struct Config {
     pub key_len_max: usize,
     /// The longest value, in bytes.
     pub value_len_max: usize,
-    /// The most memory for the cache of records, in bytes. All slots share it, and one can hold up to 32 MiB of records. 0 switches the cache off.
+    /// The most memory for the cache of records, in bytes. All slots share it. 0 switches the cache off.
     pub cache_len: usize,
     /// Bytes of the disk that are kept free for deletes and merges. The store refuses puts when less is free.
     pub reserve_len: u64,

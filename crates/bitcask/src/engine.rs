@@ -1,5 +1,6 @@
 //! The parts of an open store. [`Store`](crate::Store) is a handle to them, and the background threads share them.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -65,6 +66,8 @@ pub(crate) struct Engine {
     pub(crate) counts_are_low: AtomicBool,
     /// Dropped slots whose bytes are not counted as dead yet.
     pub(crate) dropped_slots: Mutex<Vec<Slot>>,
+    /// Large slots whose cleared entries are not removed yet.
+    pub(crate) cleared_slots: Mutex<BTreeSet<SlotId>>,
     /// Edits that are written with the next one to the manifest, so that nobody waits for them.
     pub(crate) deferred_edits: DeferredEdits,
     pub(crate) manifest: Mutex<Manifest>,
@@ -119,6 +122,8 @@ impl Engine {
         if !self.config.has_background {
             return Ok(());
         }
+        // A merge can keep this thread for minutes, and cleared keys hold memory.
+        self.remove_cleared();
         let rate = self.config.merge.rate.max(1) as f64 * self.merge_speedup();
         self.merge_rate.take(len, rate, &|| self.is_stopping())
     }

@@ -124,6 +124,8 @@ pub use format::probe;
 pub use found::Found;
 pub use keydir::Intent;
 pub use keydir::entry::EntryInfo;
+#[cfg(any(test, feature = "sim"))]
+pub use keydir::limit_parts;
 pub use lsn::Lsn;
 pub use merge::run::MergeReport;
 #[cfg(feature = "mutants")]
@@ -145,6 +147,6 @@ pub use self::{
     damage::ledger::{DamageCounts, Finding, RecordName},
     disk::ReadOnlyDisk,
     disk::{SyncObserver, observe_syncs},
-    keydir::{CACHED_LEN_MAX, HeadSummary, Sampled, Usage, UsageSums},
+    keydir::{CACHED_LEN_MAX, HeadSummary, Sampled, ScanHash, Usage, UsageSums},
     store::{FileInfo, Listed, MemoryPressure, counting_uses},
 };

@@ -7,13 +7,14 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::format::record::Head;
 use crate::keydir::entry::Entry;
+use crate::keydir::{ORDERED_PART_COUNT_MAX, Walk, let_others_in};
 use crate::lsn::Lsn;
 use crate::reserved::{Space, is_reserved};
 use crate::slot_id::{Generation, SlotId};
 use crate::write::Request;
 
-/// Entries looked at under one lock.
-const CHUNK_COUNT: usize = 64;
+/// About the most keys that a walk holds in memory.
+const CHUNK_COUNT: usize = 1024;
 
 /// A record with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,16 +42,14 @@ pub struct Records {
     has_reserved: bool,
     /// The only database whose records are wanted, if any.
     database: Option<u8>,
-    at: Option<usize>,
-    chunk: VecDeque<(Vec<u8>, Entry)>,
+    walk: Walk,
+    chunk: VecDeque<Vec<u8>>,
     buf: Vec<u8>,
 }
 
 impl Records {
     pub(crate) fn new(engine: Arc<Engine>, slot: SlotId, above: Lsn) -> Result<Self> {
-        let (generation, mut locked) = engine.keydir.lock_living(slot)?;
-        locked.table.begin_walk();
-        drop(locked);
+        let generation = engine.keydir.generation(slot).ok_or(Error::NoSlot { slot })?;
         let (chunk, buf) = (VecDeque::new(), Vec::new());
         Ok(Self {
             engine,
@@ -58,7 +57,7 @@ impl Records {
             above,
             has_reserved: true,
             database: None,
-            at: Some(0),
+            walk: Walk::of(generation),
             chunk,
             buf,
         })
@@ -80,34 +79,32 @@ impl Records {
         self
     }
 
-    /// Walks over the next `count` entries without reading a record, and shows `visit` the keys of the
-    /// collections' pages among them. It holds the slot's lock. Returns whether there may be more.
+    /// Walks over the next part of the slot without reading a record, and shows `visit` the keys of
+    /// the collections' pages in it. It holds the slot's lock. Returns whether there may be more.
     #[doc(hidden)]
-    pub fn visit_pages(&mut self, count: usize, mut visit: impl FnMut(&[u8])) -> bool {
-        self.at = self.at.and_then(|from| {
-            self.engine.keydir.lock_current(self.generation)?.table.walk(from, count, |key, it| {
-                if it.space == Space::Page && !it.is_tombstone {
+    pub fn visit_pages(&mut self, mut visit: impl FnMut(&[u8])) -> bool {
+        if let Some((slot, at)) = self.walk.step(&self.engine.keydir) {
+            for (key, entry) in slot.table.entries(at) {
+                if entry.space == Space::Page && !entry.is_tombstone {
                     visit(key);
                 }
-            })
-        });
-        self.at.is_some()
+            }
+        }
+        self.walk.next.is_some()
     }
 
     /// Fills the chunk; leaves it empty at the end.
     fn fill(&mut self) {
-        while let Some(from) = self.at.filter(|_| self.chunk.is_empty()) {
-            let Some(slot) = self.engine.keydir.lock_current(self.generation) else {
-                self.at = None;
-                return;
-            };
-            self.at = slot.table.walk(from, CHUNK_COUNT, |key, entry| {
-                let is_wanted = (self.has_reserved || !is_reserved(key))
-                    && self.database.is_none_or(|it| entry.space == Space::Database(it));
-                if entry.lsn > self.above && is_wanted {
-                    self.chunk.push_back((key.to_vec(), *entry));
-                }
-            });
+        let is_wanted = |key: &[u8], entry: &Entry, _| {
+            entry.lsn > self.above
+                && (self.has_reserved || !is_reserved(key))
+                && self.database.is_none_or(|it| entry.space == Space::Database(it))
+        };
+        while self.chunk.is_empty()
+            && let Some((slot, at)) = self.walk.step(&self.engine.keydir)
+        {
+            let keep = |key: &[u8], _: &Entry| self.chunk.push_back(key.to_vec());
+            self.walk.next = slot.table.page(at, CHUNK_COUNT, is_wanted, keep);
         }
     }
 }
@@ -184,8 +181,15 @@ pub(crate) fn page(
     count_max: usize,
     len_max: usize,
 ) -> Result<Page> {
-    let (generation, mut locked) = engine.keydir.lock_living(slot)?;
-    let chosen = locked.table.lowest_above(above, (count_max, len_max));
+    let (generation, mut locked) = loop {
+        let (generation, mut locked) = engine.keydir.lock_living(slot)?;
+        if locked.unmarked_table().prepare_order(above, ORDERED_PART_COUNT_MAX) {
+            break (generation, locked);
+        }
+        drop(locked);
+        let_others_in();
+    };
+    let chosen = locked.unmarked_table().lowest_above(above, (count_max, len_max));
     drop(locked);
     let (mut page, mut buf) = (Page::default(), Vec::new());
     for (key, entry) in chosen {
@@ -211,19 +215,15 @@ impl Iterator for Records {
             if self.chunk.is_empty() {
                 self.fill();
             }
-            let (key, entry) = self.chunk.pop_front()?;
+            // The key may have been written or cleared since it was listed.
+            let key = self.chunk.pop_front()?;
+            let keydir = &self.engine.keydir;
+            let found = keydir.lock_current(self.generation)?.table.find(keydir.hash(&key), &key);
+            let Some(entry) = found else { continue };
             let read = read(&self.engine, self.generation, &key, entry, &mut self.buf);
             if let Some(read) = read {
                 return Some(read);
             }
-        }
-    }
-}
-
-impl Drop for Records {
-    fn drop(&mut self) {
-        if let Some(mut slot) = self.engine.keydir.lock_current(self.generation) {
-            slot.table.end_walk(self.engine.keydir.hasher());
         }
     }
 }

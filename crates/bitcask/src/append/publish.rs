@@ -39,7 +39,7 @@ struct Effect {
     twin: Option<Entry>,
     /// The file with an older record of the request alone, which is dead now.
     freed_in: Option<FileId>,
-    /// The records that a clearing has ended.
+    /// The records that a clearing has ended and removed.
     cleared: Vec<Entry>,
 }
 
@@ -96,7 +96,11 @@ impl Engine {
             let hash = self.keydir.hash(info.key);
             let new = (&info.entry, info.expires_at_ms);
             match slot.table.publish(hash, info.key, new, info.bytes, self.keydir.hasher()) {
-                Published::Inserted => effect.is_live = true,
+                Published::Inserted => {
+                    effect.is_live = true;
+                    let count_max = self.keydir.part_count_max;
+                    slot.table.split_if_large(info.key, count_max, self.keydir.hasher());
+                }
                 Published::Outdated => {}
                 Published::Twin(twin) => effect.twin = Some(twin),
                 Published::Replaced(old) => {
@@ -109,7 +113,7 @@ impl Engine {
                 && info.entry.space == Space::Internal
                 && let Some(database) = cleared_database(info.key)
             {
-                effect.cleared = slot.table.clear(database, info.entry.lsn, self.keydir.hasher());
+                effect.cleared = self.clear(slot, info, database);
             }
         } else {
             slot.table.note_lsn(info.entry.lsn);
@@ -123,7 +127,7 @@ impl Engine {
     }
 
     /// Counts records that the table pointed to as dead.
-    fn count_dead(&self, entries: impl IntoIterator<Item = Entry>) {
+    pub(crate) fn count_dead(&self, entries: impl IntoIterator<Item = Entry>) {
         for entry in entries {
             self.files.with(entry.file, |file| file.uncount_newest(&entry));
         }
@@ -234,7 +238,7 @@ impl Store {
         else {
             return false;
         };
-        let is_cached = || locked.table.cached(self.engine.keydir.hash(key)).is_some();
+        let is_cached = || locked.table.cached(self.engine.keydir.hash(key), key).is_some();
         let bytes =
             value.filter(|value| value.len() < CACHED_LEN_MAX && is_cached()).map(|value| {
                 let Pending { expires_at_ms, request, .. } = pending;

@@ -8,18 +8,15 @@ use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::format::data_file::DataFile;
 use crate::format::hint_file;
-use crate::keydir::Table;
 use crate::merge::choice;
 use crate::merge::mass_deletes::MassDeletes;
 use crate::merge::run;
 
-/// Entries of a dropped slot that are counted in one go.
-const UNCOUNT_MAX: usize = 1024;
-
-/// Does all that is due: counts dropped slots' bytes as dead, trims memory, writes hint files, merges.
+/// Does all that is due: counts dropped and cleared records as dead, trims memory, writes hint files, merges.
 /// A caller that comes again soon passes `deletes`, so that merges wait for the end of a mass delete.
 pub(crate) fn run(engine: &Engine, mut deletes: Option<&mut MassDeletes>) -> Result<()> {
     count_dropped_as_dead(engine);
+    engine.remove_cleared();
     // One failing file must not keep the others from their hints, nor the store from its merges.
     let mut outcome = write_hints(engine, is_lasting);
     let merged = loop {
@@ -48,20 +45,11 @@ fn count_dropped_as_dead(engine: &Engine) {
     let dropped =
         std::mem::take(&mut *engine.dropped_slots.lock().unwrap_or_else(PoisonError::into_inner));
     for slot in dropped {
-        uncount(engine, &slot.table);
+        engine.count_dead(slot.table.all_stored());
         for (_, pending) in slot.pending.iter() {
             engine.files.with(pending.entry.file, |file| file.sub_live(pending.entry.live_len()));
         }
         slot.requests.request_only_files().for_each(|file| engine.count_dead_request(Some(file)));
-    }
-}
-
-fn uncount(engine: &Engine, table: &Table) {
-    let mut at = Some(0);
-    while let Some(from) = at {
-        at = table.walk(from, UNCOUNT_MAX, |_, entry| {
-            engine.files.with(entry.file, |file| file.uncount_newest(entry));
-        });
     }
 }
 

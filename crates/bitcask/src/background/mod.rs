@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `threads`, `signals` | start the threads, wake them and stop them |
 //! | `maintain` | writes hint files, and starts merges and sweeps |
+//! | `clearings` | removes the entries that a clearing has ended |
 //! | `trim` | gives back memory, and shares the cache's among the slots |
 //! | `rate_limit` | limits the bytes that a merge moves in a second |
 //!
@@ -11,6 +12,7 @@
 //!
 //! **May call** `append/`, `damage/`, `format/`, `keydir/` and `merge/`.
 
+mod clearings;
 pub(crate) mod maintain;
 pub(crate) mod rate_limit;
 pub(crate) mod signals;

@@ -3,10 +3,10 @@
 //! Caches grow while their common budget lasts. When some were refused, a hand goes round the slots and halves each cache that it passes, until
 //! as much is free as was refused. A slot that is still read fills its cache again, and the others do not.
 
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use crate::background::rate_limit::LastRun;
-use crate::keydir::Keydir;
+use crate::keydir::{Keydir, ScanHash, Slot, Walk};
 use crate::slot_id::{SLOT_COUNT, SlotId};
 
 /// Time between two looks at all slots, in milliseconds. Each may read the heads of all cached records.
@@ -16,8 +16,14 @@ const TRIM_EVERY_MS: u64 = 10_000;
 #[derive(Debug, Default)]
 pub(crate) struct Trimmer {
     last_run: LastRun,
-    /// The slot whose cache is halved next, modulo the number of slots.
-    hand: AtomicU16,
+    hand: Mutex<Hand>,
+}
+
+/// Whose cache is halved next.
+#[derive(Debug, Default)]
+struct Hand {
+    slot_index: u16,
+    part: ScanHash,
 }
 
 impl Trimmer {
@@ -25,7 +31,7 @@ impl Trimmer {
     pub(crate) fn run(&self, keydir: &Keydir, now_ms: u64) {
         if self.last_run.is_due(TRIM_EVERY_MS, now_ms) {
             for slot in SlotId::all() {
-                keydir.lock(slot).change_memory(|slot| slot.trim(now_ms));
+                trim(keydir, slot, now_ms);
             }
         }
         let budget = keydir.cache_budget();
@@ -35,13 +41,34 @@ impl Trimmer {
 
     /// Halves caches until `missing_len` bytes are freed, each cache at most once.
     pub(crate) fn free_caches(&self, keydir: &Keydir, mut missing_len: usize) {
-        for _ in 0..SLOT_COUNT {
-            if missing_len == 0 {
+        let mut hand = self.hand.lock().unwrap_or_else(PoisonError::into_inner);
+        // A hand in the middle of a slot comes back to that slot's first parts.
+        for _ in 0..SLOT_COUNT + u16::from(hand.part > ScanHash::FIRST) {
+            let Some(slot) = SlotId::new(hand.slot_index) else { return };
+            let mut walk = Walk::from(slot, hand.part);
+            while missing_len > 0
+                && let Some((mut locked, at)) = walk.step(keydir)
+            {
+                missing_len = missing_len.saturating_sub(locked.table.halve_cache(at));
+            }
+            if let Some(part) = walk.next {
+                hand.part = part;
                 return;
             }
-            let index = self.hand.fetch_add(1, Ordering::Relaxed) % SLOT_COUNT;
-            let Some(slot) = SlotId::new(index) else { continue };
-            missing_len = missing_len.saturating_sub(keydir.lock(slot).table.halve_cache());
+            *hand = Hand { slot_index: (hand.slot_index + 1) % SLOT_COUNT, part: ScanHash::FIRST };
+        }
+    }
+}
+
+/// Gives back the memory that a slot no longer needs.
+fn trim(keydir: &Keydir, slot: SlotId, now_ms: u64) {
+    let mut walk = Walk::new(slot);
+    while let Some((mut locked, at)) = walk.step(keydir) {
+        if locked.unmarked_table().trim(at, now_ms) {
+            locked.mark();
+        }
+        if walk.next.is_none() {
+            locked.change_memory(Slot::trim);
         }
     }
 }

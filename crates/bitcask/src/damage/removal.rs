@@ -12,6 +12,7 @@ use crate::engine::Engine;
 use crate::error::{Context, Error, Result};
 use crate::format::data_file::DataFile;
 use crate::format::record_info::Content;
+use crate::keydir::Walk;
 use crate::keydir::entry::Entry;
 use crate::merge::copy::Salvage;
 use crate::merge::run;
@@ -26,9 +27,6 @@ pub(crate) const SET_ASIDE_SUFFIX: &str = ".damaged";
 /// An inspection lists no more records when so many are listed, which takes about 10 MB. It goes on
 /// when those are repaired.
 const LISTED_COUNT_MAX: usize = 1 << 16;
-
-/// Entries that are looked at under one lock.
-const CHUNK_COUNT: usize = 1024;
 
 /// Notes, also for the next opening, that a file with unnamed damage is about to be set aside.
 pub(crate) fn mark_unnamed(engine: &Engine) -> Result<()> {
@@ -179,21 +177,12 @@ fn published_where(
     is_wanted: impl Fn(&Entry) -> bool,
 ) -> Vec<(Vec<u8>, Entry)> {
     let mut found = Vec::new();
-    let mut at = 0;
-    while let Some(mut slot) = engine.keydir.lock_current(generation) {
-        if at == 0 {
-            slot.table.begin_walk();
-        }
-        let next = slot.table.walk(at, CHUNK_COUNT, |key, entry| {
-            if is_wanted(entry) {
-                found.push((key.to_vec(), *entry));
-            }
-        });
-        let Some(next) = next.filter(|_| found.len() < LISTED_COUNT_MAX) else {
-            slot.table.end_walk(engine.keydir.hasher());
-            break;
-        };
-        at = next;
+    let mut walk = Walk::of(generation);
+    while found.len() < LISTED_COUNT_MAX
+        && let Some((slot, at)) = walk.step(&engine.keydir)
+    {
+        let wanted = slot.table.entries(at).filter(|(_, entry)| is_wanted(entry));
+        found.extend(wanted.map(|(key, entry)| (key.to_vec(), entry)));
     }
     found
 }

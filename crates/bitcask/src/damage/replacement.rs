@@ -93,7 +93,7 @@ impl Engine {
         let Some(slot) = self.keydir.lock_current(generation) else { return Ok(()) };
         let is_published = slot.table.find(hash, key) == Some(entry);
         let until_ms = slot.table.lives_until_ms(hash, key).filter(|_| is_published);
-        let cached = slot.table.cached(hash).map(<[u8]>::to_vec).unwrap_or_default();
+        let cached = slot.table.cached(hash, key).map(<[u8]>::to_vec).unwrap_or_default();
         drop(slot);
 
         let now_ms = self.config.clock.merge_ms();

@@ -100,8 +100,9 @@ impl SlotGuard<'_> {
         result
     }
 
+    /// Notes that a total has changed.
     #[cold]
-    fn mark(&mut self) {
+    pub(crate) fn mark(&mut self) {
         self.slot.is_marked = true;
         let Changes { totals, key_counts, ledgers, usage } = self.changed;
         for changed in [totals, key_counts, ledgers, usage] {

@@ -1,7 +1,7 @@
 //! The keydir: where the newest record of each key is.
 //!
 //! Each of the 4,096 slots has a small table and a lock of its own. So threads seldom wait for each other, a slot is dropped by
-//! removing its table, and no large table ever has to double.
+//! removing its table, and no large table ever has to double. A table that grows large is divided into parts.
 //!
 //! Each life of a slot has a number, its *generation*. It stands in every record, and the manifest names the current one. So the
 //! records of a dropped slot are dead at once, even if the slot is created again (R6).
@@ -21,7 +21,9 @@ mod slot_index;
 mod table;
 mod totals;
 mod usage_sums;
+mod walk;
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -44,11 +46,29 @@ pub use record_cache::CACHED_LEN_MAX;
 pub(crate) use request_table::RequestTable;
 pub(crate) use slot_index::Holding;
 pub(crate) use table::{ENTRY_LEN, INDEX_ENTRY_LEN, Published, Table};
-pub use table::{HeadSummary, Sampled, Usage};
+pub use table::{HeadSummary, Sampled, ScanHash, Usage};
 use totals::{KeptKeyCounts, KeptTotals};
 use usage_sums::KeptUsage;
 pub(crate) use usage_sums::Measuring;
 pub use usage_sums::UsageSums;
+pub(crate) use walk::{Walk, let_others_in};
+
+/// The most entries of a part. A walk over them, or their rehash, takes about a millisecond.
+const PART_COUNT_MAX: usize = 1 << 14;
+
+/// The most parts that are sorted by lsn under one lock, which takes a few milliseconds.
+pub(crate) const ORDERED_PART_COUNT_MAX: usize = 32;
+
+thread_local! {
+    static NEXT_PART_COUNT_MAX: Cell<usize> = const { Cell::new(PART_COUNT_MAX) };
+}
+
+/// Gives the stores that this thread opens from now on parts of at most so many entries.
+#[cfg(any(test, feature = "sim"))]
+#[doc(hidden)]
+pub fn limit_parts(count_max: usize) {
+    NEXT_PART_COUNT_MAX.set(count_max.min(PART_COUNT_MAX));
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
@@ -118,9 +138,8 @@ impl Slot {
         self.table.highest().max(self.pending.highest().unwrap_or_default())
     }
 
-    /// Gives back the memory of expired records in the cache, and of pending records and requests that are gone.
-    pub(crate) fn trim(&mut self, now_ms: u64) {
-        self.table.trim_cache(now_ms);
+    /// Gives back the memory of pending records and requests that are gone.
+    pub(crate) fn trim(&mut self) {
         self.pending.trim();
         self.requests.trim();
     }
@@ -145,6 +164,8 @@ impl Slot {
 pub(crate) struct Keydir {
     slots: Box<[Mutex<Slot>]>,
     hasher: RandomState,
+    /// The most entries of a table's part.
+    pub(crate) part_count_max: usize,
     cache_budget: Arc<CacheBudget>,
     /// The slots whose shares in the sums below are outdated.
     changed: Changes,
@@ -162,6 +183,7 @@ impl Keydir {
         Self {
             slots,
             hasher: RandomState::default(),
+            part_count_max: NEXT_PART_COUNT_MAX.get(),
             cache_budget: CacheBudget::new(cache_len),
             changed: Changes::default(),
             totals: Mutex::default(),
@@ -223,8 +245,21 @@ impl Keydir {
         let is_here = |slot: &SlotId| self.generation(*slot).is_some();
         let slot_count = SlotId::all().filter(is_here).count().max(1) as u64;
         let share = |total: u64| to_usize(total.div_ceil(slot_count) * 17 / 16);
+        // A table that will split gains nothing from room for more than one part.
+        let part_count = share(count).div_ceil(self.part_count_max).max(1);
         for slot in SlotId::all().filter(is_here) {
-            self.lock(slot).table.reserve(share(count), share(len), &self.hasher);
+            let table = &mut self.lock(slot).table;
+            table.reserve(share(count) / part_count, share(len) / part_count, &self.hasher);
+        }
+    }
+
+    /// Frees a slot's vacant places sooner than usual, because memory is full.
+    pub(crate) fn compact_early(&self, slot: SlotId) {
+        let mut walk = Walk::new(slot);
+        while let Some((mut locked, at)) = walk.step(self) {
+            if locked.unmarked_table().compact_early(at, &self.hasher) {
+                locked.mark();
+            }
         }
     }
 

@@ -28,7 +28,7 @@ pub enum Intent {
 struct Lookup<'a> {
     slot: MutexGuard<'a, Slot>,
     hash: u64,
-    key_len: usize,
+    key: &'a [u8],
     needs_entry: bool,
     place: Option<u32>,
 }
@@ -59,30 +59,30 @@ impl Keydir {
         let mut lookups = keys.map(|key| {
             let (slot, key) = key?;
             let (hash, slot) = (self.hash(key), self.mutex(slot).try_lock().ok()?);
-            Some(Lookup { slot, hash, key_len: key.len(), needs_entry: true, place: None })
+            Some(Lookup { slot, hash, key, needs_entry: true, place: None })
         });
-        for Lookup { slot, hash, .. } in lookups.iter().flatten() {
+        for Lookup { slot, hash, key, .. } in lookups.iter().flatten() {
             black_box(slot.generation);
             match intent {
-                Intent::Read | Intent::Write => slot.table.prefetch_cache_set(*hash),
+                Intent::Read | Intent::Write => slot.table.prefetch_cache_set(*hash, key),
                 Intent::Merge => _ = black_box(slot.pending.count()),
             }
         }
         let cached = lookups.iter_mut().flatten().take_while(|_| intent != Intent::Merge);
-        for Lookup { slot, hash, needs_entry, .. } in cached {
-            if let Some([first, .., last]) = slot.table.cached(*hash) {
+        for Lookup { slot, hash, key, needs_entry, .. } in cached {
+            if let Some([first, .., last]) = slot.table.cached(*hash, key) {
                 black_box((*first, *last));
                 *needs_entry = intent == Intent::Write;
             }
         }
         for lookup in lookups.iter_mut().flatten().filter(|lookup| lookup.needs_entry) {
-            lookup.place = lookup.slot.table.guess_place(lookup.hash);
+            lookup.place = lookup.slot.table.guess_place(lookup.hash, lookup.key);
         }
-        for Lookup { slot, hash, key_len, place, .. } in lookups.iter().flatten() {
+        for Lookup { slot, hash, key, place, .. } in lookups.iter().flatten() {
             if let Some(place) = place {
-                slot.table.prefetch_entry(*place, *key_len);
+                slot.table.prefetch_entry(*place, key);
             } else if intent == Intent::Write {
-                slot.table.prefetch_insert(*hash);
+                slot.table.prefetch_insert(*hash, key);
             }
         }
     }

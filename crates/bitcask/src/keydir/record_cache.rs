@@ -1,4 +1,4 @@
-//! A cache of one slot's records. A get that finds its record here makes no system call.
+//! A cache of the records of one slot, or of one part of a large slot. A get that finds its record here makes no system call.
 //!
 //! ```text
 //! ring   | record | dead | record | … | free  |     records are appended

@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use smallvec::SmallVec;
 
 use super::slot_index::{Holding, SlotIndex};
-use super::{Keydir, Slot};
+use super::{Keydir, Slot, Walk};
 use crate::slot_id::{SLOT_COUNT, SlotId};
 use crate::stats::KeyCounts;
 
@@ -103,6 +103,17 @@ pub(super) struct SlotKeyCounts {
 }
 
 impl SlotKeyCounts {
+    /// Adds live keys of a database, none of which expires before `until_ms`.
+    pub(super) fn add(&mut self, database: u8, counts: KeyCounts, until_ms: u64) {
+        let index = usize::from(database);
+        self.databases.resize(self.databases.len().max(index + 1), KeyCounts::default());
+        if let Some(sum) = self.databases.get_mut(index) {
+            sum.live += counts.live;
+            sum.expiring += counts.expiring;
+        }
+        self.until_ms = self.until_ms.min(until_ms);
+    }
+
     fn add_to(&self, sums: &mut Vec<KeyCounts>) {
         if sums.len() < self.databases.len() {
             sums.resize(self.databases.len(), KeyCounts::default());
@@ -183,11 +194,22 @@ impl Keydir {
         changed.drain(|slot| {
             let Some(share) = shares.get_mut(usize::from(slot.index())) else { return };
             share.take_from(sums);
-            *share = self.lock_changed(slot).table.count_all_live(now_ms);
+            *share = self.count_live(slot, now_ms);
             share.add_to(sums);
             *until_ms = share.until_ms.min(*until_ms);
         });
         kept
+    }
+
+    /// Counts the live keys of a slot that has changed.
+    fn count_live(&self, slot: SlotId, now_ms: u64) -> SlotKeyCounts {
+        let mut counts = SlotKeyCounts { databases: SmallVec::new(), until_ms: u64::MAX };
+        drop(self.lock_changed(slot));
+        let mut walk = Walk::new(slot);
+        while let Some((mut locked, at)) = walk.step(self) {
+            locked.unmarked_table().count_all_live(at, now_ms, &mut counts);
+        }
+        counts
     }
 
     /// Counts the keys that have not expired, by database, up to the highest that was used.
@@ -215,8 +237,10 @@ mod tests {
     use super::*;
     use crate::Lsn;
     use crate::format::file_id::FileId;
+    use crate::keydir::ScanHash;
     use crate::keydir::entry::Entry;
     use crate::reserved::Space;
+    use crate::slot_id::Generation;
 
     #[test]
     fn a_trim_marks_only_the_slots_whose_memory_it_changes() {
@@ -224,7 +248,7 @@ mod tests {
         let reserving = SlotId::new(7).unwrap();
         keydir.totals();
         for slot in SlotId::all() {
-            keydir.lock(slot).change_memory(|slot| slot.trim(0));
+            keydir.lock(slot).change_memory(Slot::trim);
         }
         keydir.lock(reserving).change_memory(|slot| slot.table.reserve(9, 99, keydir.hasher()));
         assert!(SlotId::all().filter(|slot| keydir.lock(*slot).is_marked).eq([reserving]));
@@ -249,6 +273,7 @@ mod tests {
                 space: Space::of(&key),
             };
             let new = (&entry, expires_at_ms);
+            keydir.lock(slot).generation = Some(Generation::new(slot, 1));
             keydir.lock(slot).table.publish(keydir.hash(&key), &key, new, None, keydir.hasher());
             // The clock goes back now and then. A slot that never changes must not be waited for.
             let now_ms = lsn + rng.u64(..3);
@@ -259,8 +284,11 @@ mod tests {
             let mut expected = (0, 0);
             for index in 0..5 {
                 let slot = keydir.lock(SlotId::new(index * 1000).unwrap());
-                expected.0 +=
-                    slot.table.lives(0).filter(|(_, until_ms)| *until_ms > now_ms).count();
+                expected.0 += slot
+                    .table
+                    .lives(ScanHash::FIRST, 0)
+                    .filter(|(_, until_ms)| *until_ms > now_ms)
+                    .count();
                 expected.1 += slot.table.tombstone_count() as u64;
             }
             assert_eq!((counted.live, totals.tombstone_count), expected, "after {lsn}");

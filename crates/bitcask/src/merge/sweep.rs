@@ -19,10 +19,8 @@ use std::sync::atomic::Ordering;
 
 use crate::engine::Engine;
 use crate::format::codec::to_usize;
-use crate::keydir::Holding;
-use crate::keydir::Slot;
-use crate::lsn::Lsn;
-use crate::slot_id::{Generation, SlotId};
+use crate::keydir::{Holding, Slot, Walk};
+use crate::slot_id::SlotId;
 
 /// Time between two sweeps, in milliseconds: each may look at all entries of the slots where something changed.
 const SWEEP_EVERY_MS: u64 = 20_000;
@@ -34,8 +32,6 @@ const FULL_SPEEDUP: u64 = 10;
 const KEYS_PER_MS: u64 = 500;
 /// While memory is full, one waiting tombstone for this many keys is worth any merge.
 const FULL_PRESSURE_PART: usize = 64;
-/// Entries looked at under one lock.
-const CHUNK_COUNT: usize = 1024;
 /// Waiting tombstones are many when there is one for this many keys.
 const PRESSURE_PART: usize = 4;
 /// So many waiting tombstones, 3 MB or so, are no reason to copy more for each than usual.
@@ -66,7 +62,7 @@ pub(crate) fn run(engine: &Engine, now_ms: u64) -> u64 {
         }
         if wants_memory {
             for slot in SlotId::all() {
-                engine.keydir.lock(slot).table.compact_early(engine.keydir.hasher());
+                engine.keydir.compact_early(slot);
             }
         }
     }
@@ -107,27 +103,17 @@ pub(crate) fn sweep(engine: &Engine, slot: SlotId) {
     let mut locked = engine.keydir.lock(slot);
     let Some(generation) = locked.generation else { return };
     let Some(below) = locked.change_memory(Slot::begin_sweep) else { return };
-    locked.table.begin_walk();
     drop(locked);
-    let mut at = Some(0);
-    while let Some(from) = at {
-        at = sweep_some(engine, generation, below, from);
+    let keydir = &engine.keydir;
+    let mut walk = Walk::of(generation);
+    while let Some((mut locked, at)) = walk.step(keydir) {
+        let swept = locked.table.sweep(at, below, keydir.hasher());
+        if walk.next.is_none() {
+            locked.table.join_if_small(keydir.part_count_max, keydir.hasher());
+        }
+        drop(locked);
+        engine.count_dead(swept);
     }
-}
-
-/// Sweeps some entries from the place `from` on, and ends the walk at the last.
-fn sweep_some(engine: &Engine, generation: Generation, below: Lsn, from: usize) -> Option<usize> {
-    let mut slot = engine.keydir.lock_current(generation)?;
-    let (hasher, mut gone) = (engine.keydir.hasher(), Vec::new());
-    let next = slot.table.sweep(from, CHUNK_COUNT, below, hasher, |entry| gone.push(*entry));
-    if next.is_none() {
-        slot.table.end_walk(hasher);
-    }
-    drop(slot);
-    for entry in gone {
-        engine.files.with(entry.file, |file| file.uncount_newest(&entry));
-    }
-    next
 }
 
 #[cfg(test)]

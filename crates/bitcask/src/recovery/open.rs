@@ -185,10 +185,11 @@ fn load_in_passes(engine: &Engine, sealed: &[SealedFile], keys_len_max: u64) -> 
         if pass.is_first() {
             recovery = loaded;
         }
+        engine.remove_cleared();
         for slot in pass.slots() {
             if !estimate.fits(keys_len_max) {
                 sweep::sweep(engine, slot);
-                engine.keydir.lock(slot).table.compact_early(engine.keydir.hasher());
+                engine.keydir.compact_early(slot);
             }
             engine.keydir.shrink(slot);
         }

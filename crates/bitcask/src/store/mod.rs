@@ -17,6 +17,7 @@
 //! `recovery/` and `rules/`.
 
 mod client_requests;
+mod listing;
 mod memory;
 mod pending;
 mod reading;
@@ -143,6 +144,7 @@ impl Store {
             version: AtomicU8::new(manifest.state.version as u8),
             counts_are_low: AtomicBool::new(false),
             dropped_slots: Mutex::default(),
+            cleared_slots: Mutex::default(),
             deferred_edits: manifest.deferred.clone(),
             manifest: Mutex::new(manifest),
             merging: Mutex::default(),

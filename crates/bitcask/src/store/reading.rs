@@ -220,7 +220,7 @@ impl Store {
     /// their lsns**: about `count_max`, and no more once they have `len_max` bytes. A key that is overwritten between two
     /// pages comes again, none is missed.
     ///
-    /// It looks at every entry of the slot under the slot's lock, once for many pages in a row.
+    /// It looks at every entry of the slot, once for many pages in a row.
     ///
     /// # Errors
     /// `NoSlot`.
@@ -293,37 +293,6 @@ impl Store {
         let hash = self.engine.keydir.hash(key);
         let until_ms = self.engine.keydir.lock(slot).table.lives_until_ms(hash, key);
         until_ms.filter(|until_ms| *until_ms != u64::MAX)
-    }
-
-    /// Does the same for any database. The keys have their [prefix](crate::reserved::DATABASE).
-    #[must_use]
-    pub fn keys_in(&self, database: u8, slot: SlotId) -> Vec<Vec<u8>> {
-        let now_ms = self.engine.config.clock.now_ms();
-        let slot = self.engine.keydir.lock(slot);
-        let alive = slot.table.lives(database).filter(|(_, until_ms)| *until_ms > now_ms);
-        alive.map(|(key, _)| key.to_vec()).collect()
-    }
-
-    /// Returns up to `count_max` keys of the slot, of any database, whose values have expired by
-    /// `now_ms` and are still stored. It reads no file.
-    #[must_use]
-    pub fn expired_keys(&self, slot: SlotId, now_ms: u64, count_max: usize) -> Vec<Vec<u8>> {
-        self.engine.keydir.lock(slot).table.expired_keys(now_ms, count_max)
-    }
-
-    /// Does the same for any database.
-    pub fn key_counts_in(
-        &self,
-        database: u8,
-        slots: impl IntoIterator<Item = SlotId>,
-    ) -> KeyCounts {
-        let (mut sum, now_ms) = (KeyCounts::default(), self.engine.config.clock.now_ms());
-        for slot in slots {
-            let counts = self.engine.keydir.lock(slot).table.count_live(database, now_ms);
-            sum.live += counts.live;
-            sum.expiring += counts.expiring;
-        }
-        sum
     }
 
     /// Counts the live keys of all slots by database, up to the highest that was used. It looks only

@@ -9,6 +9,7 @@ use crate::damage::ledger::{DamageCounts, Finding, RecordName};
 use crate::error::Result;
 use crate::format::file_id::FileId;
 use crate::format::record::{Head, Kind};
+use crate::keydir::ORDERED_PART_COUNT_MAX;
 use crate::lsn::Lsn;
 use crate::slot_id::SlotId;
 use crate::store::Store;
@@ -164,6 +165,14 @@ impl Store {
     /// another copy. The files with unnamed damage may go.
     pub fn note_compared(&self) {
         self.engine.damage.has_unnamed.store(false, Ordering::Release);
+    }
+
+    /// Does a bounded part of the work that [`list`](Self::list) needs in a large slot. Returns
+    /// whether that will be quick now.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn prepare_list(&self, slot: SlotId, above: Lsn) -> bool {
+        self.engine.keydir.lock(slot).unmarked_table().prepare_order(above, ORDERED_PART_COUNT_MAX)
     }
 
     /// Lists about `count_max` published records above an lsn, in the order of their lsns. Records of

@@ -3,7 +3,7 @@
 
 use std::cell::Cell;
 
-use crate::keydir::{HeadSummary, Measuring, Sampled, SlotGuard, Usage, UsageSums};
+use crate::keydir::{HeadSummary, Measuring, Sampled, SlotGuard, Usage, UsageSums, Walk};
 use crate::reserved::{ANCHOR, PREFIX, Space};
 use crate::slot_id::SlotId;
 use crate::store::Store;
@@ -44,7 +44,10 @@ impl Store {
         let keydir = &self.engine.keydir;
         if keydir.advance_use_time(now_s) / AGEING_EVERY_S < now_s / AGEING_EVERY_S {
             for slot in SlotId::all() {
-                keydir.lock(slot).unmarked_table().age_stamps(now_s);
+                let mut walk = Walk::new(slot);
+                while let Some((mut locked, at)) = walk.step(keydir) {
+                    locked.unmarked_table().age_stamps(at, now_s);
+                }
             }
         }
     }
@@ -70,15 +73,24 @@ impl Store {
 
     fn measure_slot(&self, slot: SlotId, measuring: Measuring, summarize: Summarize) {
         let keydir = &self.engine.keydir;
-        let Ok((_, mut locked)) = keydir.lock_living(slot) else { return };
+        // Cleared keys are no live data, so they must not count until the background removes them.
+        if keydir.lock(slot).table.has_cleared() {
+            self.engine.remove_cleared_in(slot);
+        }
         // The tombstone of an evicted key takes another place than its value had.
         if measuring.is_memory_short {
-            locked.change_memory(|slot| slot.table.compact_early(keydir.hasher()));
+            keydir.compact_early(slot);
         }
-        let table = locked.unmarked_table();
-        table.count_uses_of(measuring.counted_databases, keydir.use_time_s());
-        let new_anchors = table.open_ledger();
-        drop(locked);
+        let mut new_anchors = Vec::new();
+        let mut walk = Walk::new(slot);
+        while let Some((mut locked, at)) = walk.step(keydir) {
+            let table = locked.unmarked_table();
+            table.count_uses_of(at, measuring.counted_databases, keydir.use_time_s());
+            table.add_to_ledger(at);
+            if walk.next.is_none() {
+                new_anchors = table.take_new_anchors();
+            }
+        }
 
         // The readers of a damaged record report that. Its repair lists it again.
         let value_of = |key: &[u8]| self.record(slot, key).ok().flatten()?.value;
@@ -98,9 +110,11 @@ impl Store {
     pub fn stop_measuring(&self) {
         let keydir = &self.engine.keydir;
         for slot in SlotId::all() {
-            let mut locked = keydir.lock(slot);
-            locked.table.count_uses_of(0, keydir.use_time_s());
-            locked.table.close_ledger();
+            keydir.lock(slot).table.close_ledger();
+            let mut walk = Walk::new(slot);
+            while let Some((mut locked, at)) = walk.step(keydir) {
+                locked.unmarked_table().count_uses_of(at, 0, keydir.use_time_s());
+            }
         }
         keydir.forget_usage();
     }

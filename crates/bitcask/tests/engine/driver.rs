@@ -79,6 +79,7 @@ pub(crate) struct Driver {
 
 impl Driver {
     pub(crate) fn new(seed: u64, trouble: Trouble) -> Self {
+        crate::small::limit_parts_for(seed);
         let mut rng = Rng::with_seed(seed);
         let world = SimWorld::new(rng.u64(..));
         let config = Config {

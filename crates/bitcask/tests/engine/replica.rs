@@ -39,6 +39,7 @@ pub(crate) struct Replica {
 
 impl Replica {
     pub(crate) fn new(seed: u64, trouble: Trouble) -> Self {
+        crate::small::limit_parts_for(seed);
         let mut rng = Rng::with_seed(seed);
         let world = SimWorld::new(rng.u64(..));
         let config = Config {

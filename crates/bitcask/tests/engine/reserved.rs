@@ -163,7 +163,7 @@ fn each_database_is_listed_and_counted_by_itself_and_pages_by_none() {
         (2, 2, vec![7])
     );
     let (mut walk, mut pages) = (store.records(slot(), Lsn(0)).unwrap(), Vec::new());
-    while walk.visit_pages(2, |name| pages.push(name.to_vec())) {}
+    while walk.visit_pages(|name| pages.push(name.to_vec())) {}
     assert_eq!(pages, [key("p2")]);
     write(&store, Write::delete(slot(), Lsn(5), &anchor)).unwrap();
     assert_eq!((store.page_count(), store.anchors(slot())), (1, Vec::new()));

@@ -18,6 +18,11 @@ pub(crate) fn config() -> Config {
     }
 }
 
+/// Lets the tables of every third history split into parts of a few entries (R108).
+pub(crate) fn limit_parts_for(seed: u64) {
+    bitcask::limit_parts(if seed.is_multiple_of(3) { 4 } else { usize::MAX });
+}
+
 pub(crate) fn slot() -> SlotId {
     SlotId::new(5).unwrap()
 }

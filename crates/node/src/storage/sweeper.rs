@@ -33,8 +33,8 @@ const CHECK_PAUSE: Duration = Duration::from_micros(10);
 /// The pause for a live collection whose anchor and head were read: 5,000 a second.
 const READ_PAUSE: Duration = Duration::from_micros(200);
 
-/// The pause for walking over [`PAGE_COUNT_MAX`] entries of a slot: 4 million entries a second.
-const WALK_PAUSE: Duration = Duration::from_micros(50);
+/// The pause for walking over one part of a slot, which has up to 16,384 entries.
+const WALK_PAUSE: Duration = Duration::from_micros(500);
 
 /// The pause for a tombstone: 50,000 a second.
 const TOMBSTONE_PAUSE: Duration = Duration::from_micros(20);
@@ -296,7 +296,7 @@ impl Sweeper<'_> {
         let mut has_more = true;
         while has_more && !gone.is_empty() {
             let mut full = Vec::new();
-            has_more = walk.visit_pages(PAGE_COUNT_MAX, |name| {
+            has_more = walk.visit_pages(|name| {
                 let Some(id) = PagesId::in_name(name) else { return };
                 let Some(pages) = gone.get_mut(&id) else { return };
                 pages.push(name.to_vec());

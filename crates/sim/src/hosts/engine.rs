@@ -157,7 +157,10 @@ impl EngineStorage {
     /// Opens the store in a new life and takes what it has into the ledger.
     fn open(&mut self) {
         // The store draws its id from the thread's generator.
-        fastrand::seed(self.rng.u64(..));
+        let seed = self.rng.u64(..);
+        fastrand::seed(seed);
+        // Half of the lives have tables that split into tiny parts (R108).
+        bitcask::limit_parts(if seed.is_multiple_of(2) { 4 } else { usize::MAX });
         let disk = Arc::new(self.world.folder("/store"));
         let opened = Store::open_on(disk, config(&mut self.rng));
         let (store, recovery) = opened.unwrap_or_else(|error| panic!("the store: {error}"));

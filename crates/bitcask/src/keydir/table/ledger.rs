@@ -16,9 +16,9 @@ use std::hash::BuildHasher as _;
 use foldhash::HashMap;
 use foldhash::quality::FixedState;
 
-use super::Table;
-use super::counts::id_in;
+use super::editor::id_in;
 use super::usage::Usage;
+use super::{ScanHash, Table};
 use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
 use crate::reserved::{PREFIX, Space};
@@ -257,33 +257,41 @@ impl Ledger {
 }
 
 impl Table {
-    /// Keeps a ledger from now on, and returns the ids whose owners it must be told.
-    pub(crate) fn open_ledger(&mut self) -> Vec<u128> {
-        let mut ledger = self.ledger.take().unwrap_or_else(|| {
-            let mut ledger = Box::<Ledger>::default();
-            for (_, placed) in self.entries() {
+    /// Counts a part in the ledger from now on.
+    pub(crate) fn add_to_ledger(&mut self, at: ScanHash) {
+        let ledger = self.sums.ledger.get_or_insert_default();
+        let part = self.parts.at_mut(at);
+        if !std::mem::replace(&mut part.progress.is_in_ledger, true) {
+            for (_, placed) in part.stored() {
                 ledger.add(&placed.entry, placed.key);
             }
-            ledger
-        });
+        }
+    }
+
+    /// Returns the ids whose owners the ledger must be told.
+    pub(crate) fn take_new_anchors(&mut self) -> Vec<u128> {
+        let Some(ledger) = &mut self.sums.ledger else { return Vec::new() };
         ledger.measured_upto = self.highest;
-        std::mem::take(&mut self.ledger.insert(ledger).new_anchors)
+        std::mem::take(&mut ledger.new_anchors)
     }
 
     pub(crate) fn close_ledger(&mut self) {
-        self.ledger = None;
+        self.sums.ledger = None;
+        for part in self.parts.all_mut() {
+            part.progress.is_in_ledger = false;
+        }
     }
 
     /// Notes the value of an id's anchor.
     pub(crate) fn note_owner(&mut self, id: u128, owner: &[u8]) {
-        if let Some(ledger) = &mut self.ledger {
+        if let Some(ledger) = &mut self.sums.ledger {
             ledger.set_owner(id, Some(owner));
         }
     }
 
     /// Returns the keys whose heads the ledger must be told.
     pub(crate) fn take_changed_owners(&mut self) -> Vec<Box<[u8]>> {
-        let Some(ledger) = &mut self.ledger else { return Vec::new() };
+        let Some(ledger) = &mut self.sums.ledger else { return Vec::new() };
         let key_of = |hash| {
             let owner = ledger.owners.get_mut(&hash)?;
             owner.has_changed = false;
@@ -295,13 +303,13 @@ impl Table {
     /// Notes what the value of an owner says, if that is a head.
     pub(crate) fn note_head(&mut self, hash: u64, key: &[u8], head: Option<HeadSummary>) {
         let entry = self.find(hash, key).filter(|entry| !entry.is_tombstone);
-        if let Some(ledger) = &mut self.ledger {
+        if let Some(ledger) = &mut self.sums.ledger {
             ledger.note_head(key, entry.as_ref(), head);
         }
     }
 
     /// Returns what each database takes, if there is a ledger.
     pub(crate) fn usage(&self) -> &[Usage] {
-        self.ledger.as_ref().map_or(&[], |ledger| &ledger.databases)
+        self.sums.ledger.as_ref().map_or(&[], |ledger| &ledger.databases)
     }
 }

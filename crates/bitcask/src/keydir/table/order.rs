@@ -1,95 +1,204 @@
-//! Finds a slot's entries in the order of their lsns, for those who copy the slot part by part (R55).
+//! Finds a slot's entries in the order of their lsns, for those who copy or compare it (R55, R108).
 //!
-//! One walk sorts the places of many entries, and the following parts are taken from that *order*. An
-//! entry that has changed since then is left out: its lsn is above the order's end, so a later walk
-//! finds it. The order is dropped if a record arrives below its end, and when entries move.
+//! One walk over a part sorts the places of its next entries into an *order*. A page is a k-way
+//! merge of the parts' orders, and a part is walked again only when its order is used up. An entry
+//! that has changed since the walk is skipped: its new lsn comes later. An order is dropped if a
+//! record arrives in its middle, and when entries move.
 
-use super::{Table, read_entry};
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use super::Table;
+use super::layout::read_entry;
+use super::part::Part;
 use crate::format::codec::to_u32;
 use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
 
-/// About the most entries in an order. They take 8 MiB, and some tens of milliseconds to sort.
-const COUNT_MAX: usize = 1 << 19;
+/// About the most entries in one reader's orders of all parts. They take 8 MiB.
+const ORDERED_COUNT_MAX: usize = 1 << 19;
 
-/// The entries whose lsns were above `above` and up to `upto` at a walk.
+/// An order may have this many entries, however many parts there are.
+const ORDER_COUNT_MIN: usize = 256;
+
+/// The most orders of one part. Replicas and learners read at different places, and each needs one.
+const READER_COUNT_MAX: usize = 8;
+
+/// The end of an order that has all later entries too.
+const OPEN_END: Lsn = Lsn(u64::MAX);
+
+/// The entries of a part whose lsns are above `above` and up to `upto`.
 #[derive(Debug)]
-pub(super) struct Order {
+struct Order {
     above: Lsn,
     upto: Lsn,
     /// Their lsns and places, sorted.
     places: Vec<(Lsn, u32)>,
+    /// New records are appended until it has so many.
+    count_max: usize,
+    /// Whether it was read since the last trim.
+    was_used: bool,
 }
 
+/// The orders of a part, the one that was read last at the end.
+#[derive(Debug, Default)]
+pub(super) struct Orders(Vec<Order>);
+
 impl Order {
-    /// Returns whether a new record would belong into it.
-    pub(super) fn would_miss(&self, lsn: Lsn) -> bool {
-        lsn <= self.upto
+    /// Sorts about `count_max` entries of a part: those with the lowest lsns above `above`.
+    fn new(part: &Part, above: Lsn, count_max: usize) -> Self {
+        let all = part.stored().map(|(at, placed)| (placed.entry.lsn, to_u32(at)));
+        let mut places: Vec<(Lsn, u32)> = all.filter(|(lsn, _)| *lsn > above).collect();
+        let mut upto = OPEN_END;
+        if places.len() > count_max {
+            // The entries of the last lsn stay together.
+            let (_, (last, _), _) = places.select_nth_unstable(count_max - 1);
+            upto = *last;
+            places.retain(|(lsn, _)| *lsn <= upto);
+        }
+        places.sort_unstable();
+        places.shrink_to_fit();
+        let count_max = 2 * places.len().max(ORDER_COUNT_MIN);
+        Self { above, upto, places, count_max, was_used: true }
     }
 
-    /// Keeps the `count` lowest entries, and all others of the last lsn among them.
-    fn cut(&mut self, count: usize) {
-        if self.places.len() > count {
-            let (_, &mut (upto, _), _) = self.places.select_nth_unstable(count - 1);
-            self.places.retain(|(lsn, _)| *lsn <= upto);
-            self.upto = upto;
+    fn covers(&self, above: Lsn) -> bool {
+        (self.above..self.upto).contains(&above)
+    }
+
+    /// Adds a new record, if it belongs here. Returns `false` if it belongs into the middle.
+    fn note(&mut self, lsn: Lsn, place: u32) -> bool {
+        if lsn <= self.above || lsn > self.upto {
+            return true;
+        }
+        let last = self.places.last().map_or(self.above, |(last, _)| *last);
+        if lsn > last && self.places.len() >= self.count_max {
+            self.upto = last;
+        } else {
+            self.places.push((lsn, place));
+        }
+        lsn >= last
+    }
+}
+
+impl Orders {
+    /// Notes that the entry at a place has a new record.
+    #[inline]
+    pub(super) fn note(&mut self, lsn: Lsn, place: u32) {
+        if !self.0.is_empty() {
+            self.note_in_all(lsn, place);
+        }
+    }
+
+    #[cold]
+    fn note_in_all(&mut self, lsn: Lsn, place: u32) {
+        self.0.retain_mut(|order| order.note(lsn, place));
+    }
+
+    /// Drops the orders that nobody has read since the last call.
+    pub(super) fn drop_unused(&mut self) {
+        self.0.retain_mut(|order| std::mem::take(&mut order.was_used));
+        self.0.shrink_to_fit();
+    }
+}
+
+impl Part {
+    /// Makes the last order one that goes on above an lsn. Returns whether that took a walk.
+    fn order_above(&mut self, above: Lsn, count_max: usize) -> bool {
+        let orders = &mut self.orders.0;
+        if let Some(index) = orders.iter().rposition(|order| order.covers(above)) {
+            let order = orders.remove(index);
+            orders.push(Order { was_used: true, ..order });
+            return false;
+        }
+        if orders.len() == READER_COUNT_MAX {
+            orders.remove(0);
+        }
+        let order = Order::new(self, above, count_max);
+        self.orders.0.push(order);
+        true
+    }
+
+    /// Returns the lsn of the last order's next entry above `above`. If that order is used up, it is
+    /// the lowest lsn that the next one can have.
+    fn next_lsn(&self, above: Lsn) -> Option<Lsn> {
+        let order = self.orders.0.last()?;
+        match order.places.get(order.places.partition_point(|(lsn, _)| *lsn <= above)) {
+            Some((lsn, _)) => Some(*lsn),
+            None if order.upto < self.highest => Some(Lsn(order.upto.0 + 1)),
+            None => None,
         }
     }
 }
 
 impl Table {
+    fn order_count_max(&self) -> usize {
+        (ORDERED_COUNT_MAX / self.parts.all().len()).max(ORDER_COUNT_MIN)
+    }
+
+    /// Prepares [`lowest_above`](Self::lowest_above) by walks over at most `part_count_max` parts.
+    /// Returns whether no other needs one.
+    pub(crate) fn prepare_order(&mut self, above: Lsn, part_count_max: usize) -> bool {
+        let count_max = self.order_count_max();
+        let mut walked_count = 0;
+        for part in self.parts.all_mut().iter_mut().filter(|part| part.highest > above) {
+            let is_ordered = part.orders.0.iter().any(|order| order.covers(above));
+            if !is_ordered && walked_count == part_count_max {
+                return false;
+            }
+            walked_count += usize::from(part.order_above(above, count_max));
+        }
+        true
+    }
+
     /// Returns the entries with the lowest lsns above `above`, in their order: about `count_max`, and
     /// no more once their records have `len_max` bytes. Entries of one lsn stay together.
     pub(crate) fn lowest_above(
         &mut self,
         above: Lsn,
-        limits: (usize, usize),
-    ) -> Vec<(Vec<u8>, Entry)> {
-        let known = self.order.take().filter(|order| order.above <= above);
-        let found = known.map(|order| self.take_from(order, above, limits));
-        found
-            .filter(|found| !found.is_empty())
-            .unwrap_or_else(|| self.take_from(self.sort_above(above, COUNT_MAX), above, limits))
-    }
-
-    fn sort_above(&self, above: Lsn, count_max: usize) -> Box<Order> {
-        let mut order = Box::new(Order { above, upto: self.highest, places: Vec::new() });
-        let mut cut_count = 2 * count_max;
-        for (at, placed) in self.entries() {
-            if above < placed.entry.lsn && placed.entry.lsn <= order.upto {
-                order.places.push((placed.entry.lsn, to_u32(at)));
-            }
-            if order.places.len() >= cut_count {
-                order.cut(count_max);
-                cut_count = 2 * order.places.len();
-            }
-        }
-        order.cut(count_max);
-        order.places.sort_unstable();
-        order.places.shrink_to_fit();
-        order
-    }
-
-    /// Returns the next entries of an order, and keeps it if it has more.
-    fn take_from(
-        &mut self,
-        order: Box<Order>,
-        above: Lsn,
         (count_max, len_max): (usize, usize),
     ) -> Vec<(Vec<u8>, Entry)> {
-        let (mut found, mut len) = (Vec::<(_, Entry)>::new(), 0);
-        let first = order.places.partition_point(|(lsn, _)| *lsn <= above);
-        for (lsn, place) in order.places.iter().skip(first) {
+        let order_count_max = self.order_count_max();
+        let parts = self.parts.all_mut();
+        let mut heads = BinaryHeap::new();
+        for (index, part) in parts.iter_mut().enumerate().filter(|(_, part)| part.highest > above) {
+            part.order_above(above, order_count_max);
+            heads.extend(part.next_lsn(above).map(|lsn| Reverse((lsn, index))));
+        }
+
+        let mut found: Vec<(Vec<u8>, Entry)> = Vec::new();
+        let mut len = 0;
+        while let Some(Reverse((lsn, index))) = heads.pop() {
             let is_enough = found.len() >= count_max || len >= len_max;
-            if is_enough && found.last().is_some_and(|(_, last)| last.lsn < *lsn) {
-                self.order = Some(order);
-                break;
+            if is_enough && found.last().is_some_and(|(_, last)| last.lsn < lsn) {
+                return found;
             }
-            let placed = read_entry(&self.arena, *place as usize);
-            if let Some(placed) = placed.filter(|it| !it.is_vacant && it.entry.lsn == *lsn) {
-                len += placed.entry.record_len as usize;
-                found.push((placed.key.to_vec(), placed.entry));
+            let Some(part) = parts.get_mut(index) else { continue };
+
+            // Replace an order that is used up.
+            if let Some(used) = part.orders.0.pop_if(|order| order.upto < lsn) {
+                part.order_above(used.upto, order_count_max);
             }
+
+            // Take the part's entries of this lsn that have not changed.
+            let places = part.orders.0.last().map_or(&[][..], |order| &order.places);
+            let later =
+                places.get(places.partition_point(|(it, _)| *it < lsn)..).unwrap_or_default();
+            for (_, place) in later.iter().take_while(|(it, _)| *it == lsn) {
+                let Some(placed) = read_entry(&part.arena, *place as usize) else { continue };
+                let is_current = !placed.is_vacant && placed.entry.lsn == lsn;
+                if is_current && !part.is_cleared(&placed.entry, &self.clearings) {
+                    len += placed.entry.record_len as usize;
+                    found.push((placed.key.to_vec(), placed.entry));
+                }
+            }
+            heads.extend(part.next_lsn(lsn).map(|next| Reverse((next, index))));
+        }
+
+        // The reader has reached the end.
+        for part in parts.iter_mut().filter(|part| part.highest > above) {
+            part.orders.0.pop();
+            part.orders.0.shrink_to_fit();
         }
         found
     }
@@ -97,29 +206,29 @@ impl Table {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::{BTreeMap, BTreeSet};
+    use std::collections::BTreeMap;
 
     use foldhash::fast::RandomState;
 
-    use super::super::tests::{entry, publish, sweep};
+    use super::super::tests::{all_entries, entry, publish, publish_in_parts, sweep};
     use super::*;
 
     #[test]
-    fn a_slot_that_is_written_while_it_is_copied_is_walked_once_for_many_parts_r55() {
+    fn a_slot_that_is_written_while_it_is_copied_is_walked_once_for_many_pages_r55() {
         let (mut table, hasher, count) = (Table::default(), RandomState::default(), 20_000_u64);
         for lsn in 1..=count {
             publish(&mut table, &hasher, &lsn.to_le_bytes(), &entry(lsn, false));
         }
-        let (mut above, mut walks, mut part_count) = (Lsn(0), BTreeSet::new(), 0);
+        let (mut above, mut page_count) = (Lsn(0), 0);
         while let Some((_, last)) = table.lowest_above(above, (4096, 6400)).pop() {
-            walks.insert(table.order.as_ref().map_or(above, |order| order.above));
-            (above, part_count) = (last.lsn, part_count + 1);
+            (above, page_count) = (last.lsn, page_count + 1);
             if above.0 < count {
-                publish(&mut table, &hasher, b"head", &entry(count + part_count, false));
+                publish(&mut table, &hasher, b"head", &entry(count + page_count, false));
+                assert!(table.prepare_order(above, 0), "page {page_count} needs a walk");
             }
         }
-        assert_eq!((part_count, walks.len()), (314, 3));
-        assert!(table.order.is_none());
+        assert_eq!(page_count, 313);
+        assert!(table.parts.all()[0].orders.0.is_empty());
     }
 
     #[test]
@@ -128,34 +237,65 @@ mod tests {
         for index in (0..90_u64).rev() {
             publish(&mut table, &hasher, &index.to_le_bytes(), &entry(1 + index / 3, false));
         }
-        for (count_max, expected) in [(6, (6, 3)), (7, (9, 4)), (87, (87, 30))] {
-            let order = table.sort_above(Lsn(1), count_max);
+        for (count_max, expected) in [(6, (6, 3)), (7, (9, 4)), (87, (87, u64::MAX))] {
+            let order = Order::new(&table.parts.all()[0], Lsn(1), count_max);
             assert_eq!((order.places.len(), order.upto.0), expected);
         }
     }
 
     #[test]
-    fn parts_miss_no_entry_through_late_records_sweeps_and_compactions_r55() {
-        let (hasher, mut random) = (RandomState::default(), fastrand::Rng::with_seed(3));
-        let (mut table, mut above) = (Table::default(), Lsn(0));
-        for step in 1..3_000_u64 {
-            let lsn = if random.u8(..20) == 0 { random.u64(1..=step) } else { step / 2 + 1 };
-            publish(&mut table, &hasher, &[random.u8(..100)], &entry(lsn, random.bool()));
-            let key = [random.u8(..100)];
-            table.remove_older_value(std::hash::BuildHasher::hash_one(&hasher, &key[..]), &key);
-            if random.u8(..30) == 0 {
-                sweep(&mut table, &hasher, u64::MAX);
+    fn readers_at_different_places_prepare_few_parts_at_a_time_and_do_not_undo_each_other_r108() {
+        let (mut table, hasher) = (Table::default(), RandomState::default());
+        for lsn in 1..=600_000_u64 {
+            publish_in_parts(&mut table, &hasher, &lsn.to_le_bytes(), &entry(lsn, false), 16_384);
+        }
+        assert_eq!(table.parts.all().len(), 64);
+        for round in 1..=8 {
+            for above in [Lsn(590_000), Lsn(0)] {
+                assert_eq!(table.prepare_order(above, 8), round == 8);
             }
-            let part: BTreeMap<_, _> = table.lowest_above(above, (4, 1000)).into_iter().collect();
-            let upto = part.values().map(|entry| entry.lsn).max();
-            let mut expected = BTreeMap::new();
-            table.walk(0, usize::MAX, |key, entry| {
-                if above < entry.lsn && upto.is_none_or(|upto| entry.lsn <= upto) {
-                    expected.insert(key.to_vec(), *entry);
+        }
+
+        // Orders that are used up are replaced on the way.
+        let mut above = Lsn(0);
+        while let page @ [_, ..] = &table.lowest_above(above, (5_000, usize::MAX))[..] {
+            assert!(page.iter().map(|(_, entry)| entry.lsn.0).eq(above.0 + 1..=above.0 + 5_000));
+            above.0 += 5_000;
+            assert!(above.0 == 600_000 || table.prepare_order(above, 1));
+        }
+        assert_eq!(above.0, 600_000);
+    }
+
+    #[test]
+    fn pages_miss_no_entry_through_late_records_sweeps_compactions_and_splits_r55() {
+        for part_count_max in [usize::MAX, 8] {
+            let (hasher, mut random) = (RandomState::default(), fastrand::Rng::with_seed(3));
+            let (mut table, mut above) = (Table::default(), Lsn(0));
+            for step in 1..3_000_u64 {
+                for _ in 0..random.u8(..4) {
+                    let lsn = if random.u8(..20) == 0 { random.u64(1..=step) } else { step };
+                    let new = entry(lsn, random.bool());
+                    publish_in_parts(
+                        &mut table,
+                        &hasher,
+                        &[random.u8(..100)],
+                        &new,
+                        part_count_max,
+                    );
                 }
-            });
-            assert_eq!(part, expected);
-            above = upto.unwrap_or_default();
+                let key = [random.u8(..100)];
+                table.remove_older_value(std::hash::BuildHasher::hash_one(&hasher, &key[..]), &key);
+                if random.u8(..30) == 0 {
+                    sweep(&mut table, &hasher, u64::MAX);
+                }
+                let page: BTreeMap<_, _> =
+                    table.lowest_above(above, (4, 1000)).into_iter().collect();
+                let upto = page.values().map(|entry| entry.lsn).max();
+                let mut expected = all_entries(&table);
+                expected.retain(|_, it| above < it.lsn && upto.is_none_or(|upto| it.lsn <= upto));
+                assert_eq!(page, expected);
+                above = upto.unwrap_or_default();
+            }
         }
     }
 }

@@ -1,7 +1,9 @@
 //! Tests of one slot's table.
 
 use super::*;
+use crate::reserved::Space;
 use std::collections::BTreeMap;
+use std::hash::BuildHasher;
 
 pub(super) fn entry(lsn: u64, is_tombstone: bool) -> Entry {
     Entry {
@@ -22,6 +24,26 @@ pub(super) fn publish(
     new: &Entry,
 ) -> Published {
     table.publish(hasher.hash_one(key), key, (new, None), None, hasher)
+}
+
+pub(super) fn publish_in_parts(
+    table: &mut Table,
+    hasher: &RandomState,
+    key: &[u8],
+    new: &Entry,
+    part_count_max: usize,
+) {
+    publish(table, hasher, key, new);
+    table.split_if_large(key, part_count_max, hasher);
+}
+
+fn part_starts(table: &Table) -> Vec<ScanHash> {
+    std::iter::successors(Some(ScanHash::FIRST), |at| table.after(*at)).collect()
+}
+
+pub(super) fn all_entries(table: &Table) -> BTreeMap<Vec<u8>, Entry> {
+    let entries = part_starts(table).into_iter().flat_map(|at| table.entries(at));
+    entries.map(|(key, entry)| (key.to_vec(), entry)).collect()
 }
 
 #[test]
@@ -60,13 +82,7 @@ fn the_highest_lsn_wins_in_any_order_r1() {
 
 /// Sweeps the whole table; returns how many tombstones went.
 pub(super) fn sweep(table: &mut Table, hasher: &RandomState, floor: u64) -> usize {
-    let (mut count, mut at) = (0, Some(0));
-    table.begin_walk();
-    while let Some(from) = at {
-        at = table.sweep(from, 3, Lsn(floor), hasher, |_| count += 1);
-    }
-    table.end_walk(hasher);
-    count
+    part_starts(table).into_iter().map(|at| table.sweep(at, Lsn(floor), hasher).len()).sum()
 }
 
 #[test]
@@ -126,29 +142,96 @@ fn a_count_of_stale_records_that_reached_its_top_stays_there() {
 }
 
 #[test]
-fn a_table_agrees_with_a_map_through_inserts_removals_and_compactions() {
-    let hasher = RandomState::default();
-    let mut random = fastrand::Rng::with_seed(7);
-    let (mut table, mut model) = (Table::default(), BTreeMap::new());
-    for lsn in 1..20_000 {
-        let key = format!("key{}", random.u32(..500)).into_bytes();
-        let hash = hasher.hash_one(&key[..]);
-        let new = entry(lsn, random.bool());
-        publish(&mut table, &hasher, &key, &new);
-        table.remove_older_value(hash, &key);
-        model.insert(key, new);
-        if random.u8(..50) == 0 {
-            sweep(&mut table, &hasher, u64::MAX);
-            model.retain(|_, entry| !entry.is_tombstone);
+fn a_table_agrees_with_a_map_through_removals_clearings_splits_and_joins_r108() {
+    for part_count_max in [usize::MAX, 16] {
+        let hasher = RandomState::default();
+        let mut random = fastrand::Rng::with_seed(7);
+        let (mut table, mut model) = (Table::default(), BTreeMap::<Vec<u8>, Entry>::new());
+        let mut clearing = 0;
+        for lsn in 10..20_000 {
+            let key = format!("key{}", random.u32(..500)).into_bytes();
+            let hash = hasher.hash_one(&key[..]);
+            assert_eq!(table.find(hash, &key), model.get(&key).copied());
+            let new = entry(lsn, random.bool());
+            publish_in_parts(&mut table, &hasher, &key, &new, part_count_max);
+            table.remove_older_value(hash, &key);
+            model.insert(key, new);
+            match random.u16(..500) {
+                0..10 => {
+                    sweep(&mut table, &hasher, u64::MAX);
+                    model.retain(|_, entry| !entry.is_tombstone);
+                    let is_compact = |part: &Part| part.vacant_len <= part.arena.len() / 4;
+                    assert!(table.parts.all().iter().all(is_compact));
+                }
+                10 => {
+                    // A clearing comes after some later records, or before all.
+                    clearing = clearing.max(lsn + 1 - random.u64(..3));
+                    table.clear(0, Lsn(clearing));
+                    model.retain(|_, entry| entry.lsn.0 >= clearing);
+                }
+                11..100 => drop(table.remove_cleared(ScanHash(random.u32(..)), &hasher)),
+                100..110 => table.join_if_small(part_count_max.saturating_mul(8), &hasher),
+                _ => {}
+            }
+            assert_eq!(table.key_count(), model.values().filter(|it| !it.is_tombstone).count());
         }
-        assert!(table.vacant_len <= table.arena.len() / 4 || table.arena.len() < 1024 + 40);
+        assert_eq!(all_entries(&table), model);
+        for at in part_starts(&table) {
+            table.remove_cleared(at, &hasher);
+        }
+        assert_eq!(table.key_count() + table.sums.tombstone_count, model.len());
     }
-    let (mut walked, mut at) = (BTreeMap::new(), Some(0));
-    while let Some(from) = at {
-        at = table.walk(from, 7, |key, entry| {
-            walked.insert(key.to_vec(), *entry);
-        });
+}
+
+#[test]
+fn a_part_splits_one_entry_past_its_limit_and_a_clearing_visits_no_entry_r108() {
+    let hasher = RandomState::default();
+    let mut table = Table::default();
+    for lsn in 1..=100_000_u64 {
+        publish_in_parts(&mut table, &hasher, &lsn.to_le_bytes(), &entry(lsn, false), 1_000);
+        assert_eq!(table.parts.all().len() > 1, lsn > 1_000);
     }
-    assert_eq!(walked, model);
-    assert_eq!(table.key_count() + table.tombstone_count(), model.len());
+    assert!(part_starts(&table).into_iter().all(|at| table.entries(at).count() <= 1_000));
+
+    table.clear(0, Lsn(100_001));
+    assert_eq!((table.key_count(), all_entries(&table).len()), (0, 0));
+    assert_eq!(table.all_stored().count(), 100_000);
+    for at in part_starts(&table) {
+        assert!(table.remove_cleared(at, &hasher).len() <= 1_000);
+    }
+    table.join_if_small(1_000, &hasher);
+    assert_eq!((table.live_len(), table.memory_len()), (0, 0));
+}
+
+#[test]
+fn a_scan_meets_each_lasting_key_once_over_splits_joins_and_other_copies_r108() {
+    let hasher = RandomState::default();
+    let mut random = fastrand::Rng::with_seed(1);
+    let mut copies = [usize::MAX, 64, 8].map(|part_count_max| (Table::default(), part_count_max));
+    let mut lsn = 0;
+    let mut write = |copies: &mut [(Table, usize)], key: String| {
+        lsn += 1;
+        for (table, count_max) in copies {
+            publish_in_parts(table, &hasher, key.as_bytes(), &entry(lsn, false), *count_max);
+        }
+    };
+    (0..1_000).for_each(|number| write(&mut copies, format!("lasting{number}")));
+
+    let mut met = Vec::new();
+    let mut cursor = Some(ScanHash::FIRST);
+    while let Some(from) = cursor {
+        write(&mut copies, format!("new{}", random.u32(..)));
+        let (table, _) = &mut copies[random.usize(..3)];
+        if random.u8(..40) == 0 {
+            table.join_if_small(usize::MAX, &hasher);
+        }
+        let old_count = met.len();
+        cursor = table.page(from, 5, |_, _, _| true, |key, _| met.push(key.to_vec()));
+        assert!(met.len() <= old_count + 5);
+    }
+    met.retain(|key| key.starts_with(b"lasting"));
+    let count = met.len();
+    met.sort();
+    met.dedup();
+    assert_eq!((count, met.len()), (1_000, 1_000));
 }

@@ -12,15 +12,18 @@
 //! A count rises and falls as in Redis with its default settings.
 
 use std::hash::BuildHasher as _;
+use std::hint::black_box;
 
 use foldhash::fast::RandomState;
 use smallvec::SmallVec;
 
-use super::{Placed, STAMP_AT, Table, read_entry};
-use crate::format::codec::put_at;
+use super::layout::{Placed, STAMP_AT, read_entry};
+use super::part::Part;
+use super::{ScanHash, Table};
+use crate::format::codec::{put_at, to_usize};
 use crate::keydir::PREFETCH_COUNT;
 use crate::lsn::Lsn;
-use crate::reserved::{PREFIX, Space};
+use crate::reserved::Space;
 
 const OLD: u16 = 1 << 15;
 
@@ -39,6 +42,9 @@ const COUNT_FACTOR: u32 = 10;
 /// A sample looks at so many entries for each that it should find. The others are tombstones, pages
 /// and keys of other databases.
 const LOOKS_PER_KEY: usize = 256;
+
+/// The most entries that one sample looks at, which takes a few milliseconds.
+const LOOK_COUNT_MAX: usize = 1 << 16;
 
 /// A key of a random sample.
 #[doc(hidden)]
@@ -85,11 +91,46 @@ fn has_bit(databases: u32, space: Space) -> bool {
     matches!(space, Space::Database(number) if databases.checked_shr(number.into()).unwrap_or(0) & 1 == 1)
 }
 
-impl Table {
+impl Part {
     pub(super) fn set_stamp(&mut self, at: usize, stamp: u16) {
         put_at(&mut self.arena, at + STAMP_AT, &stamp.to_le_bytes());
     }
 
+    fn count_use(&mut self, at: usize, now_s: u32, count_min: u8, dice: &mut u32) {
+        let Some(Placed { entry, stamp, .. }) = read_entry(&self.arena, at) else { return };
+        let count = count_in(stamp, now_s);
+        // The constants are those of Numerical Recipes. The high bits are the good ones.
+        *dice = dice.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+        let odds = u32::from(count.saturating_sub(FIRST_COUNT)) * COUNT_FACTOR + 1;
+        let count = if entry.is_tombstone {
+            0
+        } else if count < count_min {
+            count_min
+        } else {
+            count.saturating_add(u8::from(*dice <= u32::MAX / odds))
+        };
+        self.set_stamp(at, counted_stamp(count, now_s));
+    }
+
+    fn coldness_of(&self, placed: &Placed<'_>, now_s: u32) -> u32 {
+        if has_bit(self.progress.counted_databases, placed.entry.space) {
+            (u8::MAX - count_in(placed.stamp, now_s)).into()
+        } else {
+            idle_s(placed.stamp, now_s)
+        }
+    }
+
+    fn restamp(&mut self, new_stamp: impl Fn(&Placed<'_>) -> u16) {
+        let mut at = 0;
+        while let Some(placed) = read_entry(&self.arena, at) {
+            let next = at + placed.len();
+            self.set_stamp(at, new_stamp(&placed));
+            at = next;
+        }
+    }
+}
+
+impl Table {
     /// Notes that a user's key is read.
     #[inline]
     pub(crate) fn note_read(&mut self, hash: u64, key: &[u8], now_s: u32) {
@@ -107,52 +148,32 @@ impl Table {
 
     #[inline]
     fn note_use(&mut self, hash: u64, key: &[u8], now_s: u32, count_min: u8) {
-        let Some(at) = self.place(hash, key) else { return };
-        if self.counted_databases != 0 && has_bit(self.counted_databases, Space::of(key)) {
-            self.count_use(at, now_s, count_min);
+        let part = self.parts.of_mut(key);
+        let Some(at) = part.place(hash, key) else { return };
+        let counted_databases = part.progress.counted_databases;
+        if counted_databases != 0 && has_bit(counted_databases, Space::of(key)) {
+            part.count_use(at, now_s, count_min, &mut self.dice);
         } else {
-            self.set_stamp(at, time_bits(now_s));
-        }
-    }
-
-    fn count_use(&mut self, at: usize, now_s: u32, count_min: u8) {
-        let Some(Placed { entry, stamp, .. }) = read_entry(&self.arena, at) else { return };
-        let count = count_in(stamp, now_s);
-        // The constants are those of Numerical Recipes. The high bits are the good ones.
-        self.dice = self.dice.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-        let odds = u32::from(count.saturating_sub(FIRST_COUNT)) * COUNT_FACTOR + 1;
-        let count = if entry.is_tombstone {
-            0
-        } else if count < count_min {
-            count_min
-        } else {
-            count.saturating_add(u8::from(self.dice <= u32::MAX / odds))
-        };
-        self.set_stamp(at, counted_stamp(count, now_s));
-    }
-
-    fn coldness_of(&self, placed: &Placed<'_>, now_s: u32) -> u32 {
-        if has_bit(self.counted_databases, placed.entry.space) {
-            (u8::MAX - count_in(placed.stamp, now_s)).into()
-        } else {
-            idle_s(placed.stamp, now_s)
+            part.set_stamp(at, time_bits(now_s));
         }
     }
 
     /// Returns how little a key is used, if it has a value.
     pub(crate) fn coldness(&self, hash: u64, key: &[u8], now_s: u32) -> Option<u32> {
-        let placed = read_entry(&self.arena, self.place(hash, key)?)?;
-        placed.lives_until_ms().map(|_| self.coldness_of(&placed, now_s))
+        let placed = self.placed(hash, key)?;
+        placed.lives_until_ms().map(|_| self.parts.of(key).coldness_of(&placed, now_s))
     }
 
-    /// Lets the stamps of these databases count uses, and those of all others tell the last one.
-    /// Where that is a change, all keys start again as new ones.
-    pub(crate) fn count_uses_of(&mut self, databases: u32, now_s: u32) {
-        let changed = std::mem::replace(&mut self.counted_databases, databases) ^ databases;
+    /// Lets a part's stamps of these databases count uses, and those of all others tell the last
+    /// one. Where that is a change, all keys start again as new ones.
+    pub(crate) fn count_uses_of(&mut self, at: ScanHash, databases: u32, now_s: u32) {
+        let part = self.parts.at_mut(at);
+        let changed =
+            std::mem::replace(&mut part.progress.counted_databases, databases) ^ databases;
         if changed == 0 {
             return;
         }
-        self.restamp(|&Placed { entry, stamp, .. }| {
+        part.restamp(|&Placed { entry, stamp, .. }| {
             match (has_bit(changed, entry.space), has_bit(databases, entry.space)) {
                 (false, _) => stamp,
                 (true, true) if entry.is_tombstone => counted_stamp(0, now_s),
@@ -162,10 +183,11 @@ impl Table {
         });
     }
 
-    /// Rewrites the stamps whose times would wrap around in the next hours.
-    pub(crate) fn age_stamps(&mut self, now_s: u32) {
-        let counted_databases = self.counted_databases;
-        self.restamp(|&Placed { entry, stamp, .. }| {
+    /// Rewrites a part's stamps whose times would wrap around in the next hours.
+    pub(crate) fn age_stamps(&mut self, at: ScanHash, now_s: u32) {
+        let part = self.parts.at_mut(at);
+        let counted_databases = part.progress.counted_databases;
+        part.restamp(|&Placed { entry, stamp, .. }| {
             if has_bit(counted_databases, entry.space) {
                 return counted_stamp(count_in(stamp, now_s), now_s);
             }
@@ -178,15 +200,6 @@ impl Table {
         });
     }
 
-    fn restamp(&mut self, new_stamp: impl Fn(&Placed<'_>) -> u16) {
-        let mut at = 0;
-        while let Some(placed) = read_entry(&self.arena, at) {
-            let next = at + placed.len();
-            self.set_stamp(at, new_stamp(&placed));
-            at = next;
-        }
-    }
-
     /// Returns up to `count` random keys that have a value, and that `is_wanted` accepts by their
     /// database and by whether they have a time to live.
     pub(crate) fn sample(
@@ -197,25 +210,35 @@ impl Table {
         hasher: &RandomState,
         is_wanted: impl Fn(u8, bool) -> bool,
     ) -> Vec<Sampled> {
-        let look_count = count.saturating_mul(LOOKS_PER_KEY);
-        let mut places = self.index.shuffled(random).take(look_count);
+        // Begin at a random bucket of a random part.
+        let parts = self.parts.all();
+        let look_count = count.saturating_mul(LOOKS_PER_KEY).min(LOOK_COUNT_MAX);
+        let first = to_usize((random >> u32::BITS) % parts.len() as u64);
+        let turned = parts.iter().cycle().skip(first).take(parts.len());
+        let places =
+            turned.flat_map(|part| part.shuffled(random).map(move |at| (part, at as usize)));
+        let mut places = places.take(look_count);
+
         // Each entry misses the processor's cache, so several are fetched together.
         let fetched = std::iter::from_fn(move || {
-            let next: SmallVec<[u32; PREFETCH_COUNT]> =
+            let next: SmallVec<[(&Part, usize); PREFETCH_COUNT]> =
                 places.by_ref().take(PREFETCH_COUNT).collect();
-            for place in &next {
-                self.prefetch_entry(*place, PREFIX.len());
+            for (part, at) in &next {
+                black_box([*at, at + STAMP_AT].map(|offset| part.arena.get(offset).copied()));
             }
             if next.is_empty() { None } else { Some(next) }
         });
-        let sampled_at = |at| self.sampled_at(at, now_s, &is_wanted);
-        let mut sample = Vec::with_capacity(count.min(self.value_count()));
-        sample.extend(fetched.flatten().filter_map(|at| sampled_at(at as usize)).take(count));
+        let sampled_at = |(part, at)| self.sampled_at(part, at, now_s, &is_wanted);
+        let mut sample = Vec::with_capacity(count.min(self.key_count()));
+        sample.extend(fetched.flatten().filter_map(sampled_at).take(count));
 
         // The pages of a large collection hide the slot's few keys, but the ledger knows its owner.
-        if sample.len() < count && look_count < self.index.count() {
-            let keys = self.ledger.iter().flat_map(|ledger| ledger.owner_keys()).take(look_count);
-            let owners = keys.filter_map(|key| sampled_at(self.place(hasher.hash_one(key), key)?));
+        if sample.len() < count && look_count < self.value_count() + self.sums.tombstone_count {
+            let keys = self.sums.ledger.iter().flat_map(|it| it.owner_keys()).take(look_count);
+            let owners = keys.filter_map(|key| {
+                let part = self.parts.of(key);
+                sampled_at((part, part.place(hasher.hash_one(key), key)?))
+            });
             sample.extend(owners.take(count - sample.len()));
             sample.sort_unstable_by(|one, other| one.key.cmp(&other.key));
             sample.dedup();
@@ -225,21 +248,25 @@ impl Table {
 
     fn sampled_at(
         &self,
+        part: &Part,
         at: usize,
         now_s: u32,
         is_wanted: impl Fn(u8, bool) -> bool,
     ) -> Option<Sampled> {
-        let placed @ Placed { entry, key, .. } = read_entry(&self.arena, at)?;
+        let placed @ Placed { entry, key, .. } = read_entry(&part.arena, at)?;
         let Space::Database(database) = entry.space else { return None };
         let lives_until_ms = placed.lives_until_ms()?;
-        let ledger = self.ledger.as_deref();
+        let ledger = self.sums.ledger.as_deref();
         let expires = ledger.is_some_and(|ledger| ledger.is_known_to_expire(&entry, key));
-        is_wanted(database, expires).then(|| Sampled {
+        if part.is_cleared(&entry, &self.clearings) || !is_wanted(database, expires) {
+            return None;
+        }
+        Some(Sampled {
             key: SmallVec::from_slice(key),
             lsn: entry.lsn,
             len: entry.live_len() + ledger.map_or(0, |ledger| ledger.pages_len(key)),
             lives_until_ms,
-            coldness: self.coldness_of(&placed, now_s),
+            coldness: part.coldness_of(&placed, now_s),
         })
     }
 }

@@ -1,0 +1,117 @@
+//! Removes many entries at once: those that a clearing has ended, and tombstones that nobody needs.
+//!
+//! A [clearing](crate::reserved::CLEARING) takes effect at once, however large the table is: its
+//! entries are no longer found, listed or counted as keys. They are removed afterwards, part by part,
+//! and with them their counts of older values. If a clearing is published after a later record of a
+//! key, that key's count stays too high until the next opening, which only keeps a tombstone longer.
+
+use std::hash::BuildHasher as _;
+
+use foldhash::fast::RandomState;
+
+use super::layout::read_entry;
+use super::{ARENA_FULL_LEN, ScanHash, Table, VACANT_SHARE};
+use crate::keydir::entry::Entry;
+use crate::keydir::record_cache::RecordCache;
+use crate::lsn::Lsn;
+use crate::reserved::Space;
+
+/// While memory is full, an arena is compacted when one in so many of its bytes is vacant.
+const EARLY_VACANT_SHARE: usize = 64;
+
+/// A table becomes one part again when it would fill one in so many of a part's entries. So a
+/// table near the limit does not split and join all the time.
+const JOINED_SHARE: usize = 4;
+
+impl Table {
+    /// Ends a database's entries below an lsn. [`remove_cleared`](Self::remove_cleared) must follow.
+    pub(crate) fn clear(&mut self, database: u8, lsn: Lsn) {
+        let index = usize::from(database);
+        self.clearings.resize(self.clearings.len().max(index + 1), Lsn(0));
+        if let Some(clearing) = self.clearings.get_mut(index) {
+            *clearing = lsn;
+        }
+        for part in self.parts.all_mut() {
+            part.progress.has_cleared = true;
+            part.cache = RecordCache::default();
+            self.sums.key_count -= part.databases.reset(database);
+            // Later records come before their clearing only at an opening, or on a learner.
+            if part.highest >= lsn {
+                let mut counts = std::mem::take(&mut part.databases);
+                for (_, placed) in part.entries(&self.clearings) {
+                    if placed.entry.space == Space::Database(database) && !placed.entry.is_tombstone
+                    {
+                        counts.add(&placed.entry);
+                        self.sums.key_count += 1;
+                    }
+                }
+                part.databases = counts;
+            }
+        }
+    }
+
+    /// Returns whether cleared entries may wait for their removal.
+    pub(crate) fn has_cleared(&self) -> bool {
+        self.parts.all().iter().any(|part| part.progress.has_cleared)
+    }
+
+    /// Removes a part's cleared entries, and returns them.
+    pub(crate) fn remove_cleared(&mut self, at: ScanHash, hasher: &RandomState) -> Vec<Entry> {
+        let mut editor = self.editor_at(at);
+        if !editor.part.progress.has_cleared {
+            return Vec::new();
+        }
+        let mut ended = Vec::with_capacity(editor.part.index.len());
+        let mut place = 0;
+        while let Some(placed) = read_entry(&editor.part.arena, place) {
+            let len = placed.len();
+            if !placed.is_vacant && editor.part.is_cleared(&placed.entry, editor.clearings) {
+                ended.push(placed.entry);
+                editor.vacate(place);
+            }
+            place += len;
+        }
+        let part = editor.part;
+        let arena = &part.arena;
+        part.index
+            .retain(|place| read_entry(arena, *place as usize).is_some_and(|it| !it.is_vacant));
+        part.progress.has_cleared = false;
+        part.compact_beyond(VACANT_SHARE, hasher);
+        ended
+    }
+
+    /// Removes a part's tombstones that nobody needs (R5), and returns them. Their records may stay
+    /// in their files, where they are dead.
+    pub(crate) fn sweep(&mut self, at: ScanHash, floor: Lsn, hasher: &RandomState) -> Vec<Entry> {
+        let mut editor = self.editor_at(at);
+        let mut swept = Vec::new();
+        let mut place = 0;
+        while let Some(placed) = read_entry(&editor.part.arena, place) {
+            let len = placed.len();
+            if placed.is_unneeded(floor) {
+                swept.push(placed.entry);
+                editor.remove(hasher.hash_one(placed.key), place);
+            }
+            place += len;
+        }
+        editor.part.compact_beyond(VACANT_SHARE, hasher);
+        swept
+    }
+
+    /// Returns whether, since this was last asked, there is a tombstone more that hides nothing.
+    pub(crate) fn take_has_unneeded(&mut self) -> bool {
+        std::mem::take(&mut self.sums.has_unneeded)
+    }
+
+    /// Frees a part's vacant places sooner than usual, because memory is full. Returns whether it
+    /// had enough of them.
+    pub(crate) fn compact_early(&mut self, at: ScanHash, hasher: &RandomState) -> bool {
+        self.parts.at_mut(at).compact_beyond(EARLY_VACANT_SHARE, hasher)
+    }
+
+    /// Makes one part of a table that has become small. A part may have `count_max` entries.
+    pub(crate) fn join_if_small(&mut self, count_max: usize, hasher: &RandomState) {
+        self.parts.join(count_max / JOINED_SHARE, &self.clearings, hasher);
+        self.is_full &= self.parts.all().iter().any(|part| part.arena.len() >= ARENA_FULL_LEN);
+    }
+}
