@@ -19,8 +19,7 @@ fn numbers(reply: &str) -> Vec<i64> {
 }
 
 #[test]
-fn a_transaction_beyond_a_limit_is_refused_whole_and_long_reads_and_deletes_go_in_parts() {
-    const BYTES: &str = "-ERR too many bytes change together: in a cluster at most 15 MiB in one slot; split the request, or use fewer keys with one tag\r\n";
+fn a_transaction_is_the_same_on_both_sides_of_the_sizes_at_which_it_goes_in_parts() {
     const FILL: &str = "for n = 1, ARGV[1] do redis.call('incr', 'filled' .. n) end return 1";
     let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
     let mut client = Resp::connect(cluster.servers[0].address());
@@ -31,7 +30,7 @@ fn a_transaction_beyond_a_limit_is_refused_whole_and_long_reads_and_deletes_go_i
         (command("MSET", "key", 1024, Some("1")), "+OK\r\n", 1024),
         (command("MSET", "key", 1025, Some("1")), "+OK\r\n", 1025),
         (["EVAL", FILL, "0", "1025"].map(str::to_owned).to_vec(), ":1\r\n", 2050),
-        (command("MSET", "{large}", 5, Some(&format!("{value}v"))), BYTES, 2050),
+        (command("MSET", "{large}", 5, Some(&format!("{value}v"))), "+OK\r\n", 2055),
         (command("MSET", "{large}", 5, Some(&value)), "+OK\r\n", 2055),
         (command("EXISTS", "key", 3000, None), ":1025\r\n", 2055),
         (command("DEL", "key", 3000, None), ":1025\r\n", 1030),

@@ -53,6 +53,8 @@ pub struct Budget {
     pub commit_count: usize,
     /// Most bytes of those records, without the largest.
     pub commit_len: usize,
+    /// Most bytes of a vote in a cluster that is one record. A larger one has parts.
+    pub vote_len: usize,
     /// Reads after which a run is long: about 20 ms of them.
     pub long_read_count: usize,
     /// Most bytes of keys and values in a cluster.
@@ -94,6 +96,7 @@ impl Budget {
         wave_len: 1 << 20,
         commit_count: 16_384,
         commit_len: 8 << 20,
+        vote_len: 15 << 20,
         long_read_count: 4096,
         used_len: USED_LEN_MAX,
         memory_len: usize::MAX,
@@ -112,6 +115,7 @@ impl Budget {
         wave_count: 4,
         wave_len: 2000,
         commit_count: 2,
+        vote_len: 300,
         long_read_count: 8,
         ..Self::USUAL
     };

@@ -77,7 +77,7 @@
 //! | one attempt to connect, without looking up the name | 1 s ([`CONNECT_TIMEOUT_DEFAULT`]) |
 //! | one attempt on a server that sends nothing | 2 s ([`ATTEMPT_TIMEOUT_DEFAULT`]), less if another server can be asked |
 //! | a key, a value, a line of a reply | those of the protocol ([`Limits`]) |
-//! | a transaction | 16,384 clauses, and in a cluster 15 MiB of changes in each slot |
+//! | a transaction | 16,384 clauses, and in a cluster 15 MiB of changes in the slot of its first key |
 //! | a snapshot | 64 MiB of values, and 16,384 keys |
 //! | requests in a pipeline | 4,096, and 4 MiB of keys and values ([`WINDOW_COUNT`], [`WINDOW_LEN`]) |
 

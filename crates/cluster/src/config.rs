@@ -47,6 +47,8 @@ pub struct Config {
     pub transfer_count_max: usize,
     /// Approximate bytes in one chunk of a transfer.
     pub chunk_len: usize,
+    /// The copy of a slot with more bytes sends chunks ahead, and reports its progress (R109).
+    pub large_slot_len: u64,
     /// About how many records are in one part of a comparison of two copies (R81).
     pub compared_count_max: usize,
     /// How many writes of one slot may wait for their commit; an atomic batch is one. Further ones are refused.
@@ -113,6 +115,7 @@ impl Default for Config {
             compared_count_max: 1024,
             transfer_count_max: 64,
             chunk_len: 64 << 10,
+            large_slot_len: 1 << 20,
             pending_count_max: 16_384,
             // Four values of the greatest length. All of them may be read at once for a learner.
             pending_len_max: 64 << 20,

@@ -356,6 +356,15 @@ pub enum ToEcs {
         /// The number of keys.
         key_count: u64,
     },
+    /// A large slot's learner has stored more of its copy (R109). It needs no answer.
+    Copying {
+        /// The slot's primary.
+        server: ServerId,
+        /// The slot.
+        slot: SlotId,
+        /// Its epoch, which names the learner.
+        epoch: Epoch,
+    },
     /// Requests changes. It also serves as a sign of life.
     Request {
         /// The server.
@@ -384,6 +393,7 @@ impl ToEcs {
             Self::Register { server, .. }
             | Self::Request { server, .. }
             | Self::Counted { server, .. }
+            | Self::Copying { server, .. }
             | Self::UnanimousSuspects { server, .. } => *server,
         }
     }

@@ -386,6 +386,10 @@ pub const FORM_MUTANTS: &[(&str, &str)] = &[
     ("a vote in a closed database", "R106"),
     ("a form changed after the first count", "R106"),
     ("a new leader that leaves a database closed", "R106"),
+    ("parts cast before the home is locked", "R110"),
+    ("parts without the keys that were read", "R110"),
+    ("a commit before the last part", "R110"),
+    ("later parts lost at a failover", "R110"),
 ];
 
 /// Every defect of group commit that can be planted, with the rule that it breaks.

@@ -229,6 +229,11 @@ pub trait Storage {
     /// Notes that all slots have been compared with other copies, so no such record is missing.
     /// Durable later, and after all earlier repairs and floors.
     fn note_compared(&mut self) {}
+    /// Does a bounded part of the work that [`list`](Self::list) needs in a large slot. Returns
+    /// whether that will be quick now.
+    fn prepare_list(&self, _slot: SlotId, _above: Lsn) -> bool {
+        true
+    }
     /// Returns about `count_max` published records above an lsn, in lsn order and without their
     /// request ids. Values are left empty, so this only reads memory. Records of one lsn stay together.
     fn list(&self, _slot: SlotId, _above: Lsn, _count_max: usize) -> Vec<Record> {

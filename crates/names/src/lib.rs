@@ -14,6 +14,8 @@
 //! type (1 byte) and the id of its pages follow. The id is zero if it has no anchor. A large string that
 //! has been edited has a head too (R91).
 
+#[doc(hidden)]
+pub mod cursors;
 mod cut;
 mod field_expiry;
 mod forms;

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bitcask::reserved::DATABASE_PREFIX_LEN;
+use names::cursors::ScanOrder;
 use names::{PagedString, Pinned};
 use resp::{Arg, Protocol, Writer, parse_integer};
 
@@ -133,6 +134,9 @@ pub struct CallContext {
     /// Whether all servers check the rights that a forwarded script brings (R107).
     #[doc(hidden)]
     pub has_forwarded_rights: bool,
+    /// The order in which the keys of a slot are scanned (R108).
+    #[doc(hidden)]
+    pub scan_order: ScanOrder,
     /// The bytes of a chunk of a string that moves into pages. Tests use less (R91).
     #[doc(hidden)]
     pub chunk_len: u16,
@@ -142,7 +146,8 @@ pub struct CallContext {
     /// A removal of so many whole pages leaves them to the sweep (R64).
     #[doc(hidden)]
     pub cut_count_min: u16,
-    /// Most bytes of the changes in one slot that are not staged. Only a cluster has a limit.
+    /// Most bytes of the changes in one slot that are not staged. Only a cluster below format level 7
+    /// has a limit.
     #[doc(hidden)]
     pub slot_len_max: usize,
     /// The bits of the databases that have their own channels (R104).
@@ -195,6 +200,7 @@ impl CallContext {
             has_newer_commands: true,
             has_redis_74_replies: true,
             has_forwarded_rights: true,
+            scan_order: ScanOrder::NEWEST,
             chunk_len: CHUNK_LEN,
             plain_len_max: PLAIN_LEN_MAX,
             cut_count_min: CUT_COUNT_MIN,

@@ -135,6 +135,9 @@ pub fn to_ecs(message: &ToEcs) -> String {
         ToEcs::Counted { version, key_count, .. } => {
             format!("the closed database has {key_count} keys here, in map {version}")
         }
+        ToEcs::Copying { slot, epoch, .. } => {
+            format!("the copy of slot {} e{epoch} advances", slot.index())
+        }
         ToEcs::Request { incarnation, number, version, changes, .. } => {
             let changes: Vec<_> = changes.iter().map(change).collect();
             format!("request {number} of life {incarnation}, map {version}: {}", changes.join(", "))

@@ -3,6 +3,7 @@
 mod changes;
 mod costs;
 mod data;
+mod large;
 mod lines;
 
 use harness::resp::Resp;

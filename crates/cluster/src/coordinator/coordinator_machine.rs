@@ -27,7 +27,8 @@ pub struct Coordinator {
     pub(super) started_at: Option<Time>,
     pub(super) peers: Peers,
     pub(super) ring_planner: RingPlanner,
-    /// When each learner was named. For learners from before a restart of the ECS, the time of the restart.
+    /// When each learner was named, or its large copy last advanced. For learners from before a
+    /// restart of the ECS, the time of the restart.
     pub(super) named_at: BTreeMap<SlotId, Time>,
     /// How often each slot's learners were given up.
     pub(super) learner_backoff: BTreeMap<SlotId, LearnerBackoff>,
@@ -289,6 +290,10 @@ impl Coordinator {
                     let count = Count { version, key_count };
                     self.note_count(now, (server, incarnation), count, actions);
                 }
+                None
+            }
+            ToEcs::Copying { server, slot, epoch } => {
+                self.note_copy_progress(now, server, slot, epoch);
                 None
             }
             ToEcs::Request { server, incarnation, number, version, is_full, changes, loads } => {

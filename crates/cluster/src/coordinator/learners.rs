@@ -7,7 +7,7 @@
 //! ```text
 //! a slot lacks a member ──name──▶ learner ──the primary requests it──▶ backup
 //!      ▲                             │
-//!      └── no longer wanted, absent, failed, or a learner for longer than `learner_max`
+//!      └── no longer wanted, absent, failed, or without progress for longer than `learner_max`
 //! ```
 //!
 //! **Order.** Slots with the fewest members come first, so that lost copies are replaced before data moves for balance. Each
@@ -33,7 +33,7 @@ use super::event::{Action, Entry};
 use super::slot_changes::{self, Life};
 use crate::map::listed::{Server, Slot, Standing};
 use crate::signs_of_life::patience;
-use crate::types::{ServerId, SlotId, Time};
+use crate::types::{Epoch, ServerId, SlotId, Time};
 
 /// How long a slot waits after its second failure, as a part of `learner_max`. The wait doubles each time.
 const WAIT_DIVISOR: u32 = 16;
@@ -179,6 +179,21 @@ impl Coordinator {
         let time_max =
             self.settings.learner_max * (1 << overdue_count.min(TIME_DOUBLING_COUNT_MAX));
         (now.since(named_at) > time_max).then_some(End::Overdue)
+    }
+
+    /// Gives a learner its time anew, because its primary says that the copy advances (R109).
+    pub(super) fn note_copy_progress(
+        &mut self,
+        now: Time,
+        primary: ServerId,
+        slot: SlotId,
+        epoch: Epoch,
+    ) {
+        let Some((_, listed)) = self.map.slots().nth(slot.index().into()) else { return };
+        if listed.epoch == epoch && listed.primary_id() == Some(primary) && listed.learner.is_some()
+        {
+            self.named_at.insert(slot, now);
+        }
     }
 
     /// Ends the learner roles of a server that has restarted.

@@ -51,6 +51,12 @@ pub fn write_to_ecs(out: &mut Vec<u8>, message: &ToEcs) {
             text::number(out, version.0);
             text::number(out, *key_count);
         }
+        ToEcs::Copying { server, slot, epoch } => {
+            out.extend_from_slice(b"copying");
+            text::server(out, *server);
+            text::number(out, u64::from(slot.index()));
+            text::number(out, u64::from(epoch.0));
+        }
         ToEcs::Request { server, incarnation, number, version, is_full, changes, loads } => {
             out.extend_from_slice(b"request");
             text::server(out, *server);
@@ -169,6 +175,11 @@ pub fn read_to_ecs(line: &[u8]) -> Result<ToEcs, LineError> {
             version: Version(words.number("version")?),
             key_count: words.number("keys")?,
         },
+        b"copying" => {
+            let server = words.server("server")?;
+            let (slot, epoch) = super::peer_lines::slot(&mut words)?;
+            ToEcs::Copying { server, slot, epoch }
+        }
         b"request" => {
             let server = words.server("server")?;
             let incarnation = Incarnation(words.number("incarnation")?);

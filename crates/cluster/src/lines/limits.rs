@@ -19,7 +19,7 @@ pub const LEASE_COUNT_MAX: usize = 4096;
 /// [`RECORDS_LEN_MAX`].
 pub const RECORD_COUNT_MAX: usize = 262_144;
 
-/// The most bytes, counted by [`Record::byte_len`](crate::Record::byte_len), of all records except the last in a chunk or one part
+/// The most bytes, counted by [`Record::byte_len`](crate::Record::byte_len), of all records except the last and the largest in a chunk or one part
 /// of a report. This is many times what senders use: they end one at about 64 KiB.
 pub const RECORDS_LEN_MAX: usize = 16 << 20;
 

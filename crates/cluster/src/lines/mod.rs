@@ -67,6 +67,7 @@
 //! | `request <server> <incarnation> <number> <version> <marks> <changes> <loads>` | `full` | `Request` |
 //! | `doubts <server> <incarnation> <servers>`, sorted | | `UnanimousSuspects` |
 //! | `counted <server> <incarnation> <version> <keys>` | | `Counted` |
+//! | `copying <server> <slot> <epoch>` | | `Copying` |
 //!
 //! A change is `depose:<slot>:<epoch>`, `remove:<slot>:<epoch>:<server>`, `promote:<slot>:<epoch>:<server>:<incarnation>`,
 //! `hand_over:<slot>:<epoch>:<server>`, `resign:<slot>:<epoch>`, `check:<slot>:<epoch>:<lsn>` or `check_cut:…`, `give_way:<slot>:<epoch>`,

@@ -254,7 +254,7 @@ fn read_commit_point(words: &mut Words<'_>) -> Result<CommitPoint, LineError> {
 }
 
 #[inline]
-fn slot(words: &mut Words<'_>) -> Result<(SlotId, Epoch), LineError> {
+pub(super) fn slot(words: &mut Words<'_>) -> Result<(SlotId, Epoch), LineError> {
     let slot = words.slot()?;
     words.close("slot")?;
     let epoch = words.epoch()?;

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Each record has its own line. So no line is longer than one record, the connection's buffer needs to hold only one, and people
-//! can read a trace. The records kept between lines are limited by [`RECORD_COUNT_MAX`], and by [`RECORDS_LEN_MAX`] plus one
+//! can read a trace. The records kept between lines are limited by [`RECORD_COUNT_MAX`], and by [`RECORDS_LEN_MAX`] plus two
 //! record. No memory is allocated for records before they arrive.
 //!
 //! A value may come unescaped before its record's line. [`Reader::read_bytes`] takes it piece by piece, as it arrives.
@@ -52,6 +52,8 @@ struct Partial {
     records: Vec<Record>,
     /// The bytes of its records so far.
     len: usize,
+    /// Those of the largest, which counts for no limit: a vote's part may have a whole value (R110).
+    largest_len: usize,
 }
 
 impl Reader {
@@ -146,7 +148,8 @@ impl Reader {
                 Begun::Whole(message) => Ok(Some(message)),
                 Begun::Owing(message, owed_count) => {
                     let records = Vec::new();
-                    self.partial = Some(Partial { message, owed_count, records, len: 0 });
+                    self.partial =
+                        Some(Partial { message, owed_count, records, len: 0, largest_len: 0 });
                     Ok(None)
                 }
             },
@@ -168,12 +171,14 @@ impl Reader {
             b"error" => return Err(refusal(line)),
             _ => return Err(before.error(Fault::Missing, "record")),
         }
-        if partial.len > RECORDS_LEN_MAX {
-            let fault = Fault::TooLong { len: partial.len, len_max: RECORDS_LEN_MAX };
+        let len = partial.len - partial.largest_len;
+        if len > RECORDS_LEN_MAX {
+            let fault = Fault::TooLong { len, len_max: RECORDS_LEN_MAX };
             return Err(before.error(fault, "records"));
         }
         let record = record::read(&mut words, &self.limits, &mut self.value)?;
         partial.len += record.byte_len();
+        partial.largest_len = partial.largest_len.max(record.byte_len());
         partial.records.push(record);
         partial.owed_count -= 1;
         if partial.owed_count == 0 {

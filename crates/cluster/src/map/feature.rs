@@ -68,6 +68,9 @@ pub enum Feature {
     PinnedDatabases,
     /// A forwarded script brings its user's rights, and may use any keys of its slot (R107).
     ForwardedRights,
+    /// Scans go by scan hashes, a large copy reports its progress, and a vote may have parts (R108
+    /// to R110).
+    LargeSlots,
 }
 
 impl Level {
@@ -104,7 +107,8 @@ impl Level {
             Feature::CopyMarks
             | Feature::OwnChannels
             | Feature::PinnedDatabases
-            | Feature::ForwardedRights => Self::COPY_MARKS,
+            | Feature::ForwardedRights
+            | Feature::LargeSlots => Self::COPY_MARKS,
         }
     }
 }

@@ -1,25 +1,28 @@
 //! The second half of an attempt: the run that counts is checked, or staged, voted on and committed
 //! (R40, R41, R45).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use budget::Budget;
 use names::token_of;
 use smallvec::SmallVec;
 
 use super::event::TxnAction;
 use super::keys::KeyNeed;
 use super::limits::Setting;
-use super::machine::{Phase, Transaction, TxnContext};
+use super::machine::{Phase, Transaction, TxnAttempt, TxnContext};
 use super::round::{Piece, Weight};
 use super::run::Results;
 use super::settlement::Settlement;
 use super::staging::{self, StagedEdits};
-use super::steps::{CHANGES_LEN_MAX, Commit, Edit, Name, Step};
+use super::steps::{CHANGES_LEN_MAX, Commit, Edit, Name, Step, VotePart};
 use super::vote_parts;
 use crate::event::{Refusal, Reply};
 use crate::feed::{self, Announcement};
 use crate::map::feature::Feature;
+use crate::map::listed::Slot;
 use crate::router::TryOutcome;
+use crate::rules::pages;
 use crate::types::{Bytes, SlotId};
 
 /// Smaller differences between the changes of two slots do not decide which is the home.
@@ -36,12 +39,40 @@ pub(super) struct Share {
     announcement: Option<Announcement>,
     /// Its keys there, and the bytes of its changes.
     weight: Weight,
-    /// The same for each part of its vote.
+    /// Whether its vote has parts (R69, R110).
+    has_parts: bool,
+    /// The same as `weight` for each part of its vote.
     part_weights: SmallVec<[Weight; 1]>,
+}
+
+/// Which slot records the decision.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum HomeChoice {
+    /// The one with the most changes, because those of the home are written only once.
+    Largest,
+    /// The one with the fewest, usually none, because those of the home are one step.
+    Smallest,
 }
 
 fn len_of(edits: &[Edit]) -> usize {
     edits.iter().map(Edit::byte_len).sum()
+}
+
+impl Share {
+    /// Returns its changes and the keys that were only `read` as the parts of a vote.
+    fn take_parts(&mut self, read: Vec<Bytes>, budget: &Budget) -> Vec<(VotePart, Weight)> {
+        let announcement = self.announcement.take();
+        let weigh = |mut part: VotePart| {
+            if let Some(whole) = announcement.as_ref().filter(|_| !part.edits.is_empty()) {
+                part.edits.push(feed::edit_of(&feed::part_about(whole, &part.edits)));
+            }
+            let count = self.weight.count.max(part.edits.len());
+            let weight = Weight { count, len: part.byte_len() };
+            (part, weight)
+        };
+        let parts = vote_parts::split(read, std::mem::take(&mut self.edits), budget);
+        parts.into_iter().map(weigh).collect()
+    }
 }
 
 impl Transaction {
@@ -113,6 +144,7 @@ impl Transaction {
         }
         self.attempt.has_votes =
             self.setting != Setting::Standalone || fits_votes && self.is_large_commit();
+        self.plan_parts(cx);
         match self.check_shares() {
             Ok(()) => self.begin_round(Phase::Staging, cx),
             Err(refusal) => self.refuse(refusal, cx),
@@ -127,8 +159,36 @@ impl Transaction {
         self.budget.is_large_commit(key_count, lens)
     }
 
-    fn has_votes_in_parts(&self) -> bool {
-        self.setting == Setting::Standalone && self.attempt.has_votes
+    /// Decides which slots vote in parts. If any do, it chooses the home and has that locked.
+    fn plan_parts(&mut self, cx: &mut TxnContext<'_>) {
+        let slots = match self.setting {
+            Setting::Standalone if self.attempt.has_votes => {
+                self.attempt.shares.keys().copied().collect()
+            }
+            Setting::Cluster if cx.view.map.allows(Feature::LargeSlots) => {
+                let fits = |edit: &Edit| edit.byte_len() <= vote_parts::EDIT_LEN_MAX;
+                let mut slots = self.slots_beyond(self.budget.vote_len);
+                slots.retain(|slot| {
+                    self.attempt.shares.get(slot).is_some_and(|it| it.edits.iter().all(fits))
+                });
+                slots
+            }
+            _ => Vec::new(),
+        };
+        if slots.is_empty() {
+            return;
+        }
+        let Some(home) = self.choose_home(HomeChoice::Smallest, cx) else { return };
+        for (slot, share) in &mut self.attempt.shares {
+            share.has_parts = *slot != home && slots.binary_search(slot).is_ok();
+        }
+        self.become_long(cx);
+        self.attempt.locked_home = Some(home);
+        // A home without the attempt's lock says that it has failed (R41). A slot that heard this
+        // before the lock would drop its first part, and still take the others.
+        if !mutant!("parts cast before the home is locked") {
+            self.round.push_read(home, Piece::default(), 1);
+        }
     }
 
     fn changes_an_expired_value(&self, edits: &[(SlotId, Edit)]) -> bool {
@@ -142,42 +202,56 @@ impl Transaction {
         keys.used().any(|key| key.has_expired) && edits.iter().any(|(_, edit)| is_forbidden(edit))
     }
 
-    /// Checks that each vote and the commit fit into one record or message.
+    /// Checks that the commit, and each vote without parts, fits into one record or message.
     fn check_shares(&self) -> Result<(), Refusal> {
         let shares = &self.attempt.shares;
+        match self.setting {
+            Setting::Standalone => Ok(()),
+            Setting::OldCluster => {
+                let len: usize = shares.values().map(|share| share.weight.len).sum();
+                let is_too_long = len > CHANGES_LEN_MAX && !self.is_one_record();
+                if is_too_long { Err(Refusal::TooManyBytes) } else { Ok(()) }
+            }
+            Setting::Cluster => {
+                let large = self.slots_beyond(CHANGES_LEN_MAX);
+                let fit = large.iter().all(|slot| shares.get(slot).is_some_and(|it| it.has_parts));
+                if fit { Ok(()) } else { Err(Refusal::SlotOverflow) }
+            }
+        }
+    }
+
+    /// Returns whether the commit is one change. That may be as large as any value, unless the record
+    /// of the reply shares its batch.
+    fn is_one_record(&self) -> bool {
+        self.attempt.keys.used().nth(1).is_none()
+            && self.attempt.shares.values().all(|share| share.edits.len() <= 1)
+            && self.plan.reply_until_ms.is_none()
+    }
+
+    /// Returns the slots whose votes or commits would have over `len_max` bytes, in order.
+    fn slots_beyond(&self, len_max: usize) -> Vec<SlotId> {
+        let shares = &self.attempt.shares;
         let keys = &self.attempt.keys;
-        // One change may be as large as any value, unless the record of the reply shares its batch.
-        let is_one_record = keys.used().nth(1).is_none()
-            && shares.values().all(|share| share.edits.len() <= 1)
-            && self.plan.reply_until_ms.is_none();
         let len: usize = shares.values().map(|share| share.weight.len).sum();
-        if is_one_record || self.setting == Setting::Standalone {
-            return Ok(());
-        }
-        if self.setting == Setting::OldCluster {
-            return if len > CHANGES_LEN_MAX { Err(Refusal::TooManyBytes) } else { Ok(()) };
-        }
-        if len == 0 || len + keys.keys_len <= CHANGES_LEN_MAX {
-            return Ok(());
+        if len == 0 || len + keys.keys_len <= len_max || self.is_one_record() {
+            return Vec::new();
         }
         // A vote also names the keys that are locked and do not change.
         let mut locked_lens = BTreeMap::<SlotId, usize>::new();
         for key in keys.all() {
             *locked_lens.entry(key.slot).or_default() += READ_KEY_HEAD_LEN + key.name.len();
         }
-        for (slot, share) in shares {
+        let is_beyond = |(slot, share): &(&SlotId, &Share)| {
             let locked_len = locked_lens.get(slot).copied().unwrap_or(0);
-            if share.weight.len + locked_len <= CHANGES_LEN_MAX {
-                continue;
+            if share.weight.len + locked_len <= len_max {
+                return false;
             }
             let changed = share.edits.iter().filter(|edit| keys.get(&edit.key).is_some());
             let changed_len: usize = changed.map(|edit| READ_KEY_HEAD_LEN + edit.key.len()).sum();
             let read_len = if shares.len() > 1 { locked_len - changed_len } else { 0 };
-            if share.weight.len + read_len > CHANGES_LEN_MAX {
-                return Err(Refusal::SlotOverflow);
-            }
-        }
-        Ok(())
+            share.weight.len + read_len > len_max
+        };
+        shares.iter().filter(is_beyond).map(|(slot, _)| *slot).collect()
     }
 
     /// Reads the versions of a run's keys again. One key is a moment by itself, because each of its
@@ -202,7 +276,7 @@ impl Transaction {
     }
 
     /// Returns the slot that records the decision; `None` if there is nothing to record.
-    fn choose_home(&self, cx: &TxnContext<'_>) -> Option<SlotId> {
+    fn choose_home(&self, choice: HomeChoice, cx: &TxnContext<'_>) -> Option<SlotId> {
         let map = cx.view.map;
         if self.plan.reply_until_ms.is_some()
             && !mutant!("a repetition with another home")
@@ -210,75 +284,92 @@ impl Transaction {
         {
             return Some(map.ring().slot_of(token_of(first)));
         }
-        // The home's changes are written once, and those of a vote twice. A home at this server saves
-        // two messages.
+        // A home at this server saves two messages.
         let merit = |(slot, share): &(&SlotId, &Share)| {
             (share.weight.len / HOME_LEN_UNIT, map.slot(**slot).primary_id() == self.plan.own)
         };
         let changed = self.attempt.shares.iter().filter(|(_, share)| !share.edits.is_empty());
         let (&best, _) = changed.max_by_key(merit)?;
-        if !self.has_votes_in_parts() {
+        if choice == HomeChoice::Largest {
             return Some(best);
         }
-        // The home's changes are one step, so it is the slot with the fewest, and usually has none.
-        let len_in = |slot: &SlotId| self.attempt.shares.get(slot).map(|share| share.weight.len);
-        map.slots().map(|(slot, _)| slot).min_by_key(len_in)
+        // With the primary of the largest slot, the transaction needs no further server.
+        let primary = map.slot(best).primary_id();
+        let demerit = |(slot, listed): &(SlotId, &Slot)| {
+            let len = self.attempt.shares.get(slot).map(|share| share.weight.len);
+            (listed.primary.is_none(), len, listed.primary_id() != primary)
+        };
+        map.slots().min_by_key(demerit).map(|(slot, _)| slot)
     }
 
     /// Has all slots but the home vote.
     pub(super) fn ask_for_votes(&mut self, cx: &mut TxnContext<'_>) {
         let name = self.name();
-        let Some(home) = self.choose_home(cx) else { return self.confirm_reads(cx) };
-        let has_parts = self.has_votes_in_parts();
-        if has_parts {
-            self.become_long(cx);
-            // A commit needs a lock in its home, if only one without keys.
-            self.round.push_read(home, Piece::default(), 1);
-        }
+        let home = self.attempt.locked_home.or_else(|| self.choose_home(HomeChoice::Largest, cx));
+        let Some(home) = home else { return self.confirm_reads(cx) };
+        let mut read = self.only_read_in_parts();
+        let TxnAttempt { shares, has_votes, purpose, shown_us, .. } = &mut self.attempt;
         let mut others = Vec::new();
         let mut edits = Vec::new();
-        for (&slot, share) in &mut self.attempt.shares {
+        for (&slot, share) in shares {
             if share.edits.is_empty() && mutant!("no vote for what was read") {
                 continue;
             }
             if slot != home {
                 others.push(slot);
             }
-            let mut own = std::mem::take(&mut share.edits);
-            let announcement = share.announcement.take();
-            if slot == home || !has_parts {
-                own.extend(announcement.as_ref().map(feed::edit_of));
-            }
-            if slot == home || !self.attempt.has_votes {
-                edits.extend(own.into_iter().map(|edit| (slot, edit)));
-                continue;
-            }
-            let mut cast = |part, weight| {
-                let vote = Step::Vote(name, home, part)
-                    .with_time(self.attempt.purpose, self.attempt.shown_us);
-                self.round.push_step(slot, vote, weight);
-                share.part_weights.push(weight);
+            let votes: SmallVec<[_; 1]> = if share.has_parts {
+                let parts = share.take_parts(read.remove(&slot).unwrap_or_default(), &self.budget);
+                let step_of = |(part, weight)| (Step::VotePart(name, home, part), weight);
+                parts.into_iter().map(step_of).collect()
+            } else {
+                let mut own = std::mem::take(&mut share.edits);
+                own.extend(share.announcement.take().as_ref().map(feed::edit_of));
+                if slot == home || !*has_votes {
+                    edits.extend(own.into_iter().map(|edit| (slot, edit)));
+                    continue;
+                }
+                SmallVec::from_buf([(Step::Vote(name, home, own), share.weight)])
             };
-            if !has_parts {
-                cast(own, share.weight);
-                continue;
-            }
-            for mut part in vote_parts::split(own, &self.budget) {
-                part.extend(
-                    announcement
-                        .as_ref()
-                        .map(|whole| feed::edit_of(&feed::part_about(whole, &part))),
-                );
-                let weight =
-                    Weight { count: share.weight.count.max(part.len()), len: len_of(&part) };
-                cast(part, weight);
+            let is_cut = votes.len() > 1 && mutant!("a commit before the last part");
+            let count = votes.len() - usize::from(is_cut);
+            for (vote, weight) in votes.into_iter().take(count) {
+                self.round.push_step(slot, vote.with_time(*purpose, *shown_us), weight);
+                share.part_weights.push(weight);
             }
         }
         let kept = |until_ms| (self.attempt.reply[..].into(), until_ms);
         let reply = self.plan.reply_until_ms.map(kept);
         let commit = Commit { name, request: self.plan.request, others, edits, reply };
         self.attempt.commit = Some((home, commit));
+        if self.attempt.locked_home.is_some() && mutant!("parts cast before the home is locked") {
+            self.round.push_read(home, Piece::default(), 1);
+        }
         self.begin_round(Phase::Voting, cx);
+    }
+
+    /// Returns the keys that the run has only read, in the slots whose votes have parts. They must
+    /// stay locked after a failover too. No attempt commits after the restart of a standalone server.
+    fn only_read_in_parts(&self) -> BTreeMap<SlotId, Vec<Bytes>> {
+        let mut read = BTreeMap::<SlotId, Vec<Bytes>>::new();
+        if self.attempt.locked_home.is_none()
+            || self.setting == Setting::Standalone
+            || mutant!("parts without the keys that were read")
+        {
+            return read;
+        }
+        let in_parts = self.attempt.shares.iter().filter(|(_, share)| share.has_parts);
+        let mut changed = BTreeSet::new();
+        for (slot, share) in in_parts {
+            read.insert(*slot, Vec::new());
+            changed.extend(share.edits.iter().map(|edit| &edit.key));
+        }
+        for key in self.attempt.keys.used().filter(|key| pages::stands_for_itself(&key.name)) {
+            if let Some(read) = read.get_mut(&key.slot).filter(|_| !changed.contains(&key.name)) {
+                read.push(key.name.clone());
+            }
+        }
+        read
     }
 
     /// Waits until what a run without changes has read is committed. Until then others read the

@@ -104,6 +104,8 @@ pub(super) struct TxnAttempt {
     pub(super) purpose: Purpose,
     /// Whether the slots vote. Otherwise the commit has the changes of all.
     pub(super) has_votes: bool,
+    /// Its home slot, if that was locked early because a vote has parts.
+    pub(super) locked_home: Option<SlotId>,
     pub(super) commit: Option<(SlotId, Commit)>,
 }
 
@@ -443,7 +445,8 @@ impl Transaction {
                 self.take_large(slot, sent, usize::try_from(len).unwrap_or(usize::MAX));
             }
             // It has the lock of its home, or a vote has more parts (R69).
-            (Answer::Found(..), Phase::Voting) if self.plan.is_standalone => {}
+            (Answer::Found(..), Phase::Staging | Phase::Voting)
+                if self.attempt.locked_home == Some(slot) => {}
             (Answer::Undecided, Phase::Resolving) => {}
             // The slot has nothing of the attempt any more.
             (Answer::Yes, Phase::Checking) | (_, Phase::Resolving) => {

@@ -69,7 +69,7 @@ pub use run::{Ran, RunHost, Runner};
 pub use settlement::Settlement;
 pub use steps::{
     Answer, CHANGES_LEN_MAX, Commit, Edit, Found, Grant, KEY_COUNT_MAX, Lock, Name, READ_LEN_MAX,
-    Read, Step, WaitReport,
+    Read, Step, VotePart, WaitReport,
 };
 pub use stored_votes::committed_edits;
 #[doc(hidden)]

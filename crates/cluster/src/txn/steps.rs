@@ -12,8 +12,9 @@ use crate::update::{Extent, Purpose};
 /// Most keys of a transaction in a cluster below format level 4.
 pub const KEY_COUNT_MAX: usize = 1024;
 
-/// Most bytes that change together in one slot of a cluster; below format level 4, in all slots.
-/// They are sent in one message of up to 16 MiB, and may have others beside them.
+/// Most bytes of one atomic batch in a cluster. Below format level 7 that is all that can change
+/// together in a slot, and below level 4 in all slots. They are sent in one message of up to
+/// 16 MiB, and may have others beside them.
 pub const CHANGES_LEN_MAX: usize = 15 << 20;
 
 /// Most bytes of the values that an update reads at its primary, where leases wait meanwhile. Below
@@ -88,6 +89,15 @@ pub struct Lock {
     pub read: Read,
 }
 
+/// A part of a large vote.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct VotePart {
+    /// Keys that stay locked and do not change.
+    pub read: Vec<Bytes>,
+    /// Changes.
+    pub edits: Vec<Edit>,
+}
+
 /// The decision, which the home slot records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commit {
@@ -134,8 +144,7 @@ pub enum Step {
     /// Makes an attempt's locks, and its request that waits for some, last for another lifetime. The answer
     /// says that all which it has read in the slot is committed.
     Renew(Name),
-    /// Makes an attempt's locks and these changes durable, until the home slot has decided. On a
-    /// standalone server each further one adds a part to the vote (R69).
+    /// Makes an attempt's locks and these changes durable, until the home slot has decided.
     Vote(Name, SlotId, Vec<Edit>),
     /// Commits an attempt, if it still has its locks in this slot, its home.
     Commit(Commit),
@@ -158,6 +167,8 @@ pub enum Step {
     Wait(WaitReport),
     /// Ends that wait.
     EndWait(WaitReport),
+    /// Adds a part to an attempt's vote (R69, R110). The attempt must have its lock in the home slot.
+    VotePart(Name, SlotId, VotePart),
 }
 
 /// The answer to a step.
@@ -184,6 +195,7 @@ wire!(struct Read { keys, len_max, now_ms });
 wire!(struct Found { version, is_live, value, expires_at_ms });
 wire!(struct Edit { key, value, expires_at_ms });
 wire!(struct Lock { name, age, lifetime_ms, is_first, read });
+wire!(struct VotePart { read, edits });
 wire!(struct Commit { name, request, others, edits, reply });
 wire!(struct WaitReport { run, key, condition });
 wire!(struct Grant { shown_us, awaited });
@@ -193,6 +205,7 @@ wire!(enum Step {
     4 => Commit(commit), 5 => Resolve(name, is_committed), 6 => Decide(name), 7 => Forget(name),
     8 => Prolong(name), 9 => Stage(name, owner, pages), 10 => Drain(step),
     11 => Timed(shown_us, purpose, step), 12 => Wait(report), 13 => EndWait(report),
+    14 => VotePart(name, home, part),
 });
 wire!(enum Answer {
     0 => Found(found, age), 1 => Large(len), 2 => Yes, 3 => No, 4 => Undecided, 5 => Repeated(reply),
@@ -205,9 +218,13 @@ impl Wire for Box<Step> {
         Step::put(self, out);
     }
 
-    /// Takes only `Vote`, `Commit` and `Stage`, so that no input nests steps without end.
+    /// Takes only votes, `Commit` and `Stage`, so that no input nests steps without end.
     fn take(input: &mut &[u8]) -> Option<Self> {
-        if matches!(input.first()?, 3 | 4 | 9) { Step::take(input).map(Self::new) } else { None }
+        if matches!(input.first()?, 3 | 4 | 9 | 14) {
+            Step::take(input).map(Self::new)
+        } else {
+            None
+        }
     }
 }
 
@@ -252,6 +269,14 @@ impl Edit {
     }
 }
 
+impl VotePart {
+    /// Returns the bytes of its keys and changes.
+    pub(super) fn byte_len(&self) -> usize {
+        let read_len: usize = self.read.iter().map(|key| key.len()).sum();
+        read_len + self.edits.iter().map(Edit::byte_len).sum::<usize>()
+    }
+}
+
 impl Step {
     /// Returns a step that writes, with the mark of its purpose.
     pub(super) fn with(self, purpose: Purpose) -> Self {
@@ -276,6 +301,7 @@ impl Step {
             Self::Vote(_, _, edits) | Self::Stage(_, _, edits) => {
                 edits.iter().map(Edit::byte_len).sum()
             }
+            Self::VotePart(_, _, part) => part.byte_len(),
             Self::Commit(commit) => commit.edits.iter().map(|(_, edit)| edit.byte_len()).sum(),
             Self::Drain(step) | Self::Timed(_, _, step) => step.byte_len(),
             _ => 0,
@@ -287,7 +313,12 @@ impl Step {
     pub fn is_write(&self) -> bool {
         matches!(
             self,
-            Self::Vote(..) | Self::Commit(_) | Self::Stage(..) | Self::Drain(_) | Self::Timed(..)
+            Self::Vote(..)
+                | Self::VotePart(..)
+                | Self::Commit(_)
+                | Self::Stage(..)
+                | Self::Drain(_)
+                | Self::Timed(..)
         )
     }
 }

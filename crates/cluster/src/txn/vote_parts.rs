@@ -1,4 +1,4 @@
-//! Cuts a slot's changes into the parts of its vote, on a standalone server (R69).
+//! Cuts a slot's changes into the parts of its vote (R69, R110).
 //!
 //! Each part is a record of its own. It is cast in one step and resolved in another, which frees
 //! its keys. Pages come first, then anchors and cuts, and heads last. So neither a reader nor the
@@ -7,14 +7,15 @@
 use budget::Budget;
 use names::PagesId;
 
-use super::steps::Edit;
+use super::steps::{Edit, VotePart};
+use crate::types::Bytes;
 
 /// A part has at least this fraction of its slot's records or bytes. So a vote takes about a
-/// quarter of the slot's places at most.
+/// quarter of the slot's places at most, and as many for the keys that were only read.
 const FRACTION_MIN: usize = 128;
 
 /// A larger change might not fit into one record with the rest of its part.
-const EDIT_LEN_MAX: usize = bitcask::Config::VALUE_LEN_CEILING / 2;
+pub(super) const EDIT_LEN_MAX: usize = bitcask::Config::VALUE_LEN_CEILING / 2;
 
 /// Changes are written twice, and other clients go on writing meanwhile.
 const SPACE_FACTOR: u64 = 3;
@@ -41,25 +42,42 @@ pub(super) fn fit(mut lens: impl Iterator<Item = usize> + Clone, free_len: u64) 
     total_len.saturating_mul(SPACE_FACTOR) <= free_len && lens.all(|len| len <= EDIT_LEN_MAX)
 }
 
-/// Returns the parts in their order. A slot without changes has an empty one.
-pub(super) fn split(mut edits: Vec<Edit>, budget: &Budget) -> Vec<Vec<Edit>> {
-    let total_len: usize = edits.iter().map(Edit::byte_len).sum();
-    let full_len = budget.piece_len.max(total_len.div_ceil(FRACTION_MIN));
-    let full_count = budget.piece_count.max(edits.len().div_ceil(FRACTION_MIN));
+/// Returns the parts in their order: first the keys that were only read, then the changes. A slot
+/// without either has an empty one.
+pub(super) fn split(read: Vec<Bytes>, mut edits: Vec<Edit>, budget: &Budget) -> Vec<VotePart> {
     edits.sort_by_cached_key(kind_of);
-    let mut parts = Vec::new();
-    let mut part = Vec::new();
-    let mut len = 0;
-    for edit in edits {
-        if len >= full_len || part.len() >= full_count {
-            parts.push(std::mem::take(&mut part));
-            len = 0;
-        }
-        len += edit.byte_len();
-        part.push(edit);
+    let read = cut(read, |key| key.len(), budget).map(|read| VotePart { read, edits: Vec::new() });
+    let edits =
+        cut(edits, Edit::byte_len, budget).map(|edits| VotePart { read: Vec::new(), edits });
+    let mut parts: Vec<VotePart> = read.chain(edits).collect();
+    if parts.is_empty() {
+        parts.push(VotePart::default());
     }
-    parts.push(part);
     parts
+}
+
+/// Cuts items into pieces. Each ends with the item that fills it.
+fn cut<T>(
+    items: Vec<T>,
+    len_of: impl Fn(&T) -> usize,
+    budget: &Budget,
+) -> impl Iterator<Item = Vec<T>> {
+    let total_len: usize = items.iter().map(&len_of).sum();
+    let full_len = budget.piece_len.max(total_len.div_ceil(FRACTION_MIN));
+    let full_count = budget.piece_count.max(items.len().div_ceil(FRACTION_MIN));
+    let mut items = items.into_iter();
+    std::iter::from_fn(move || {
+        let mut piece = Vec::new();
+        let mut len = 0;
+        while len < full_len
+            && piece.len() < full_count
+            && let Some(item) = items.next()
+        {
+            len += len_of(&item);
+            piece.push(item);
+        }
+        if piece.is_empty() { None } else { Some(piece) }
+    })
 }
 
 /// Returns what sorts stored parts back into that order. Their places do not tell it.

@@ -121,6 +121,26 @@ fn a_slot_that_takes_long_to_copy_gets_more_time_with_each_try() {
 }
 
 #[test]
+fn a_learner_is_given_up_only_when_its_copy_has_stopped_advancing_r109() {
+    let mut play = Play::with_servers(&[1]);
+    play.start(id(2));
+    let (slot, listed) = play.map().slots().find(|(_, slot)| slot.learner.is_some()).unwrap();
+    let epoch = listed.epoch;
+    let connection = play.actor(id(1)).connection.unwrap();
+    let tell = |play: &mut Play, epoch| {
+        let message = cluster::ToEcs::Copying { server: id(1), slot, epoch };
+        play.step(cluster::coordinator::Event::Received(connection, message));
+        play.wait(play.settings.learner_max * 2 / 3);
+    };
+    for _ in 0..6 {
+        tell(&mut play, epoch);
+        assert_eq!(play.map().slot(slot).epoch, epoch);
+    }
+    tell(&mut play, cluster::Epoch(epoch.0 - 1));
+    assert!(play.map().slot(slot).epoch > epoch, "an old report counts for nothing");
+}
+
+#[test]
 fn a_learner_that_the_ring_wants_no_longer_is_given_up_at_once() {
     let mut play = Play::with_servers(&[1]);
     play.start(id(2));

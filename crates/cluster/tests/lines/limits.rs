@@ -95,7 +95,7 @@ fn a_chunk_announces_records_up_to_the_limit() {
 }
 
 #[test]
-fn all_records_but_the_last_are_of_bytes_up_to_the_limit() {
+fn all_records_but_the_last_and_the_largest_are_of_bytes_up_to_the_limit() {
     let record = |len: usize| {
         let value = Some(Arc::from(vec![b'v'; len]));
         let (key, lsn) = (Arc::from(*b"k"), Lsn::new(1, 1));
@@ -103,7 +103,7 @@ fn all_records_but_the_last_are_of_bytes_up_to_the_limit() {
     };
     let head_len = record(0).byte_len();
     let taken = |first_len: usize| {
-        let records = vec![record(first_len - head_len), record(0)];
+        let records = vec![record(first_len - head_len), record(RECORDS_LEN_MAX + 1), record(0)];
         let body = SlotMessage::Chunk { records, upto: Lsn::new(1, 1) };
         let message = Message::Slot { slot: slot(1), epoch: Epoch(1), body };
         refusal(&written(&message), Limits { key_len_max: 1, value_len_max: RECORDS_LEN_MAX + 1 })

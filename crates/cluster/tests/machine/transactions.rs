@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cluster::txn::{CHANGES_LEN_MAX, Edit, Event, KEY_COUNT_MAX, Plan};
+use cluster::txn::{CHANGES_LEN_MAX, Edit, Event, KEY_COUNT_MAX, Plan, Step};
 use cluster::{Ask, Level, Refusal, Reply, Update};
 
 use crate::heard::assert_caught;
@@ -47,13 +47,38 @@ fn below_format_level_4_changes_of_several_keys_have_15_mib_and_not_one_byte_mor
 }
 
 #[test]
-fn each_slot_changes_15_mib_and_not_one_byte_more_r62() {
+fn below_format_level_7_each_slot_changes_15_mib_and_not_one_byte_more_r62() {
     let empty = Edit { key: key_of(0), value: None, expires_at_ms: None };
     let len = CHANGES_LEN_MAX - empty.byte_len();
     for (more, refusal) in [(0, None), (1, Some(Refusal::SlotOverflow))] {
         let script = Script(vec![key_of(0), key_of(1)], vec![len, len + more]);
-        assert_eq!(refusal_of(Level::OWN, script), refusal);
+        assert_eq!(refusal_of(Level::REPAIRS, script), refusal);
     }
+}
+
+#[test]
+fn a_vote_of_one_byte_over_15_mib_has_parts_and_its_home_is_locked_before_them_r110() {
+    let empty = Edit { key: key_of(0), value: None, expires_at_ms: None };
+    let len = CHANGES_LEN_MAX / 2 - empty.byte_len();
+    let steps_with = |more| {
+        let keys: Vec<_> = keys_of(0).take(3).collect();
+        let mut rounds = Rounds::new();
+        rounds.begin(0, Script(keys.clone(), vec![len, len + more]));
+        let (_, reply) = (0..20).find_map(|_| rounds.play().pop()).unwrap();
+        assert_eq!(refusal_in(&reply), None);
+        let kind_of = |step: &Step| match step {
+            Step::Lock(_) => Some("lock"),
+            Step::VotePart(_, _, part) if part.read == keys[2..] => Some("read"),
+            Step::VotePart(..) => Some("part"),
+            Step::Commit(_) => Some("commit"),
+            _ => None,
+        };
+        let waves = rounds.waves.iter().map(|wave| wave.iter().filter_map(kind_of).collect());
+        waves.filter(|wave: &String| !wave.is_empty()).collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(steps_with(0), "lock commit");
+    let defects = ["parts cast before the home is locked", "parts without the keys that were read"];
+    assert_caught(&defects, || steps_with(1) == "lock lock read part part commit");
 }
 
 #[test]

@@ -141,3 +141,44 @@ fn no_beacon_is_sent_and_nobody_accused_while_no_connection_is_taken_r16() {
     host.wait(Duration::from_millis(500));
     assert!(beacons(&mut host) >= 4);
 }
+
+#[test]
+fn the_copy_of_a_large_slot_fills_its_window_and_tells_the_ecs_of_its_progress_r109() {
+    const CHUNK_LEN: usize = 64 << 10;
+    // The window is what the rate sends in a fiftieth of a second.
+    for (slot_len, on_way_count) in [(1 << 20, 1), ((1 << 20) + 1, 4)] {
+        let config = Config { move_rate: 50 * 4 * CHUNK_LEN as u64, ..Config::default() };
+        let mut host =
+            Host::with(config, Standing::Serving, vec![(slot(0), held(1, ME, &[], Some(B)))]);
+        host.raise_level();
+        host.storage.lens = [(slot(0), slot_len)].into();
+        host.wait(Duration::from_millis(20));
+        host.connect_all();
+        for number in 0..20 {
+            host.ask(&format!("k{number}"), crate::host::put(b"v"));
+        }
+        let link = host.out(B);
+        let (commit, held, is_empty, is_last) = (Lsn(0), Lsn(0), true, true);
+        let body = SlotMessage::State(State { commit, held, is_empty, records: vec![], is_last });
+        host.step(Event::Received(link, Message::Slot { slot: slot(0), epoch: Epoch(1), body }));
+        host.wait(Duration::from_millis(200));
+
+        let mut counter = 0;
+        let mut read_all = |host: &mut Host| {
+            let old_counter = counter;
+            while let [ticket] = pages(host)[..] {
+                host.actions.clear();
+                counter += 1;
+                let records = vec![record(1, counter, "k", 100)];
+                let page = Page { records, next: Some(Epoch(1).lsn(counter)), ..Page::default() };
+                host.step(Event::PageDone(ticket, page));
+            }
+            counter - old_counter
+        };
+        assert_eq!(read_all(&mut host), on_way_count);
+        host.ack(link);
+        let is_progress = |action: &&Action| matches!(action, Action::ToEcs(ToEcs::Copying { .. }));
+        assert_eq!(host.actions.iter().filter(is_progress).count(), usize::from(on_way_count > 1));
+        assert_eq!(read_all(&mut host), on_way_count);
+    }
+}

@@ -1,6 +1,7 @@
 //! Tells Redis's commands what the cluster's format level allows (R48).
 
 use cluster::{Feature, Map};
+use names::cursors::ScanOrder;
 use node::{Node, wall_clock};
 use redis::CallContext;
 
@@ -15,6 +16,13 @@ pub(crate) fn set_level(cx: &mut CallContext, map: &Map) {
     cx.has_newer_commands = map.allows(Feature::NewerCommands);
     cx.has_redis_74_replies = map.allows(Feature::Redis74Replies);
     cx.has_forwarded_rights = map.allows(Feature::ForwardedRights);
+    cx.scan_order = ScanOrder {
+        is_by_hash: map.allows(Feature::LargeSlots),
+        slot_bits: map.slot_count().ilog2().try_into().unwrap_or(u8::MAX),
+    };
+    if map.allows(Feature::LargeSlots) {
+        cx.slot_len_max = usize::MAX;
+    }
     if cx.has_redis_74_replies {
         cx.allow_longer_keys();
     }

@@ -1,9 +1,11 @@
-//! Released functions, traits and names that the servers no longer use.
+//! Released functions, traits and names that the servers no longer use, and what only lower format
+//! levels need.
 //!
 //! **Owns** nothing.
 //!
 //! **May call** `host/` and `request/`.
 
+pub(crate) mod ring_pages;
 pub(crate) mod routable;
 
 use std::time::Duration;

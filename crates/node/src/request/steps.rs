@@ -225,7 +225,7 @@ impl Node {
 fn is_bulk_write(step: &Step) -> bool {
     match step {
         Step::Drain(step) | Step::Timed(_, _, step) => is_bulk_write(step),
-        Step::Stage(..) | Step::Vote(..) | Step::Resolve(_, true) => true,
+        Step::Stage(..) | Step::Vote(..) | Step::VotePart(..) | Step::Resolve(_, true) => true,
         _ => false,
     }
 }

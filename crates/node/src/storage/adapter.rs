@@ -843,6 +843,10 @@ impl Storage for NodeStorage {
         self.store.note_compared();
     }
 
+    fn prepare_list(&self, slot: SlotId, above: Lsn) -> bool {
+        self.store.prepare_list(engine_slot(slot), above)
+    }
+
     fn list(&self, slot: SlotId, above: Lsn, count_max: usize) -> Vec<Record> {
         self.flush();
         let empty = Bytes::from([]);

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use bitcask::{Clock, Config, Record, Result, SlotId, Snapshot, Store};
+use bitcask::{Clock, Config, Record, Result, ScanHash, SlotId, Snapshot, Store};
 use names::DATABASE_COUNT;
 
 use super::backups::Turn;
@@ -13,6 +13,9 @@ use super::copies;
 
 /// The number of passes. A backup then takes about an eighth of the keydir's memory again.
 const PASS_COUNT: usize = 8;
+
+/// About the most names that a pass lists at once.
+const NAME_COUNT_MAX: usize = 1 << 14;
 
 /// A server's data at the moment of a cut. No other cut can begin while it exists.
 #[doc(hidden)]
@@ -33,8 +36,18 @@ pub struct Pass {
     /// A store with these slots.
     pub store: Store,
     unread_slots: BTreeSet<SlotId>,
-    /// The names that are left of the slot that is being read.
+    /// The next page of the slot that is being read.
+    next_page: Option<NamePage>,
+    /// The names that are left of the last page.
     unread_names: Vec<(SlotId, Vec<u8>)>,
+}
+
+/// Where a page of names begins.
+#[derive(Clone, Copy, Debug)]
+struct NamePage {
+    slot: SlotId,
+    database: u8,
+    from: ScanHash,
 }
 
 impl HeldCopy {
@@ -75,7 +88,12 @@ impl Pass {
                 opened.extend(copies::settle(&store, *slot)?);
             }
             if opened.len() == opened_count {
-                return Ok(Self { store, unread_slots: slots, unread_names: Vec::new() });
+                return Ok(Self {
+                    store,
+                    unread_slots: slots,
+                    next_page: None,
+                    unread_names: Vec::new(),
+                });
             }
         }
     }
@@ -93,9 +111,19 @@ impl Pass {
                     return Ok(Some((slot, record)));
                 }
             }
-            let Some(slot) = self.unread_slots.pop_first() else { return Ok(None) };
-            let names = (0..DATABASE_COUNT).flat_map(|database| self.store.keys_in(database, slot));
-            self.unread_names = names.map(|name| (slot, name)).collect();
+            let first_of = |slot| NamePage { slot, database: 0, from: ScanHash::FIRST };
+            let page =
+                self.next_page.take().or_else(|| self.unread_slots.pop_first().map(first_of));
+            let Some(NamePage { slot, database, from }) = page else { return Ok(None) };
+            let (names, next) = self.store.keys_from(database, slot, from, NAME_COUNT_MAX);
+            self.unread_names = names.into_iter().map(|name| (slot, name)).collect();
+            self.next_page = match next {
+                Some(from) => Some(NamePage { slot, database, from }),
+                None if database + 1 < DATABASE_COUNT => {
+                    Some(NamePage { database: database + 1, ..first_of(slot) })
+                }
+                None => None,
+            };
         }
     }
 }

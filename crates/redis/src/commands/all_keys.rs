@@ -6,8 +6,9 @@
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-use bitcask::SLOT_COUNT;
 use bitcask::reserved::clearing_of;
+use bitcask::{SLOT_COUNT, ScanHash};
+use names::cursors::{at_scan_hash, scan_hash_in};
 use resp::{Writer, parse_integer};
 
 use crate::call::{Call, CallContext, Failure, Outcome, RESULT_GONE, count};
@@ -241,19 +242,33 @@ fn keys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
 }
 
 fn randomkey(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    for from in [fastrand::u64(..CURSOR_END), 0] {
+    match random_key(&mut cx.inquiry(), call.cx)? {
+        Some(key) => out.bulk(key),
+        None => out.null(),
+    }
+    Ok(())
+}
+
+/// Returns a key of the first slot with keys from a random one on.
+fn random_key(cx: &mut Inquiry<'_>, of: CallContext) -> Outcome<Option<Vec<u8>>> {
+    let mut first_from = |from| {
         let mut found = None;
-        walk(&mut cx.inquiry(), (call.cx.database, from, 1), |page, _| {
-            found = fastrand::choice(page.keys);
+        walk(cx, (of.database, from, 1), |page, _| {
+            found = fastrand::choice(page.keys).map(|key| (key, page.next));
             if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
-        if let Some(key) = found {
-            out.bulk(key);
-            return Ok(());
+        Outcome::Ok(found)
+    };
+    for from in [of.scan_order.slot_start(fastrand::u64(..CURSOR_END)), 0] {
+        let Some((key, next)) = first_from(from)? else { continue };
+        if scan_hash_in(next).is_none() {
+            return Ok(Some(key));
         }
+        // The page is only the beginning of a large slot.
+        let inside = first_from(at_scan_hash(next, ScanHash(fastrand::u32(..))))?;
+        return Ok(Some(inside.map_or(key, |(key, _)| key)));
     }
-    out.null();
-    Ok(())
+    Ok(None)
 }
 
 fn flushall(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {

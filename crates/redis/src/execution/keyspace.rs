@@ -284,12 +284,13 @@ impl<'a> Keyspace<'a> {
     }
 
     /// Tells the view of the keys that have changed since the last call.
-    fn report_changes(&mut self, view: &mut RunView<'_>, now_ms: u64) -> Outcome<()> {
+    fn report_changes(&mut self, view: &mut RunView<'_>, cx: CallContext) -> Outcome<()> {
+        let now_ms = cx.now_ms;
         while let Some(name) = self.unreported.pop_first() {
             let version = self.source.records.version(&name, now_ms);
             let was_live = self.or_refuse(version)?.is_live;
             let is_live = self.is_live(&name, now_ms)?;
-            view.note_change(&ListedChange { name, was_live, is_live });
+            view.note_change(&ListedChange { name, was_live, is_live }, cx.scan_order);
         }
         Ok(())
     }
@@ -521,7 +522,7 @@ impl Keyspace<'_> {
                 Box::new(RunView::new(self.asker.ok_or(NO_SERVERS)?))
             }
         };
-        let reported = self.report_changes(&mut view, call.cx.now_ms);
+        let reported = self.report_changes(&mut view, call.cx);
         // The query checks the user's permissions by itself.
         let guarded = self.guard.suspend();
         let ran = reported.and_then(|()| run(&mut view, call, self, out));

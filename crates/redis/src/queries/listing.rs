@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bitcask::SLOT_COUNT;
 use names::Pinned;
+use names::cursors::ScanOrder;
 
 use super::answers::{AnswerCost, ITEM_HEAD_LEN};
 use super::inquiry::Inquiry;
-use crate::call::{Call, Outcome};
+use crate::call::{Call, CallContext, Outcome};
 use crate::commands::all_keys::{PAGE_COUNT, keep_type};
 use crate::glob;
 use crate::host::CURSOR_END;
@@ -29,13 +30,20 @@ const SLOT_SPAN: u64 = CURSOR_END / SLOT_COUNT as u64;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Filter {
     pub(super) database: u8,
-    /// The pinned databases, which decide the cursors of keys.
+    /// The pinned databases and the order, which decide the cursors of keys.
     pub(super) pinned: Pinned,
+    pub(super) order: ScanOrder,
     pub(super) pattern: Option<Vec<u8>>,
     pub(super) kind: Option<Vec<u8>>,
 }
 
 impl Filter {
+    /// Returns the filter that passes all keys of a call's database.
+    pub(super) fn all(cx: CallContext) -> Self {
+        let CallContext { database, pinned, scan_order: order, .. } = cx;
+        Self { database, pinned, order, pattern: None, kind: None }
+    }
+
     pub(super) fn matches(&self, key: &[u8]) -> bool {
         self.pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, key))
     }
@@ -49,11 +57,8 @@ pub(super) struct Placed {
 }
 
 impl Placed {
-    pub(super) fn new(pinned: Pinned, database: u8, key: Vec<u8>) -> Self {
-        let token = names::token_of(&pinned.name(database, &key));
-        let cursor =
-            u64::try_from(token.0 >> (u128::BITS - CURSOR_END.ilog2())).unwrap_or_default();
-        Self { cursor, key }
+    pub(super) fn new(order: ScanOrder, name: &[u8]) -> Self {
+        Self { cursor: order.cursor_of(name), key: names::key_of(name).to_vec() }
     }
 
     /// Returns what sorts before all keys of a cursor.
@@ -110,7 +115,7 @@ impl Listing {
         cx: &mut Inquiry<'_>,
         footprint: &mut AnswerCost,
     ) -> Outcome<()> {
-        let Filter { database, pinned, .. } = self.filter;
+        let Filter { database, pinned, order, .. } = self.filter;
         cx.check_database(database)?;
 
         let goal = self.seen_count.saturating_add(count).max(self.seen_count * GROWTH);
@@ -124,10 +129,16 @@ impl Listing {
             // List one page, up to the next known part.
             let page =
                 cx.servers.keys_from(database, cursor, PAGE_COUNT.min(goal - self.seen_count))?;
+            if order.adopt(page.next) != page.next {
+                return Err("TRYAGAIN the cluster's format level is just being raised".into());
+            }
             let known = self.parts.range(cursor..).next().map_or(CURSOR_END, |(start, _)| *start);
             let end = if page.next == 0 { known } else { page.next.min(known) };
-            let mut seen: Vec<_> =
-                page.keys.into_iter().map(|key| Placed::new(pinned, database, key)).collect();
+            let mut seen: Vec<_> = page
+                .keys
+                .iter()
+                .map(|key| Placed::new(order, &pinned.name(database, key)))
+                .collect();
             seen.retain(|placed| placed.cursor < end);
             seen.sort_unstable();
 

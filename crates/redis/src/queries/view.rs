@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::MutexGuard;
 
 use access::Login;
+use bitcask::ScanHash;
+use names::cursors::{ScanOrder, at_scan_hash, scan_hash_in};
 use resp::Writer;
 
 use super::answers::{Answers, CachedAnswers, Wording};
@@ -61,17 +63,16 @@ impl<'a> RunView<'a> {
         Self { login: asker.login, answers, databases: BTreeMap::new(), random }
     }
 
-    pub(crate) fn note_change(&mut self, change: &ListedChange) {
+    pub(crate) fn note_change(&mut self, change: &ListedChange, order: ScanOrder) {
         let Some((database, key)) = names::key_in(&change.name) else { return };
-        let pinned = names::Pinned::NONE.matching(&change.name);
         let own = self.databases.entry(database).or_default();
         let added = i64::from(change.is_live) - i64::from(change.was_live);
         let earlier = own.written.insert(key.to_vec(), added);
         own.added_count += added - earlier.unwrap_or(0);
         if change.is_live && self.login.is_none_or(|login| login.may_read(key)) {
-            own.live.insert(Placed::new(pinned, database, key.to_vec()));
+            own.live.insert(Placed::new(order, &change.name));
         } else if earlier.is_some() {
-            own.live.remove(&Placed::new(pinned, database, key.to_vec()));
+            own.live.remove(&Placed::new(order, &change.name));
         }
     }
 
@@ -99,12 +100,7 @@ impl<'a> RunView<'a> {
         out: &mut Writer<'_>,
     ) -> Outcome<()> {
         let database = call.cx.database;
-        let filter = Filter {
-            database,
-            pinned: call.cx.pinned,
-            pattern: Some(call.arg(1).to_vec()),
-            kind: None,
-        };
+        let filter = Filter { pattern: Some(call.arg(1).to_vec()), ..Filter::all(call.cx) };
         self.answers.ask(keyspace, |answers, cx| answers.fetch_keys(&filter, call, cx))?;
         let Some(stored) = self.answers.keys.get(&filter) else { unreachable!("it was fetched") };
         let own = self.databases.entry(database).or_default();
@@ -122,13 +118,12 @@ impl<'a> RunView<'a> {
         out: &mut Writer<'_>,
     ) -> Outcome<()> {
         let ScanOptions { cursor, count, pattern, kind } = ScanOptions::parse(call)?;
-        let database = call.cx.database;
         let filter = Filter {
-            database,
-            pinned: call.cx.pinned,
             pattern: pattern.map(Vec::from),
             kind: kind.map(Vec::from),
+            ..Filter::all(call.cx)
         };
+        let cursor = filter.order.adopt(cursor);
         let (found, end) = self.step(&filter, cursor, count, call, keyspace)?;
         out.array(2);
         out.bulk(if end < CURSOR_END { end } else { 0 }.to_string());
@@ -143,16 +138,19 @@ impl<'a> RunView<'a> {
         keyspace: &mut Keyspace<'_>,
         out: &mut Writer<'_>,
     ) -> Outcome<()> {
-        let filter = Filter {
-            database: call.cx.database,
-            pinned: call.cx.pinned,
-            pattern: None,
-            kind: None,
-        };
-        for mut cursor in [self.random.u64(..CURSOR_END), 0] {
+        let filter = Filter::all(call.cx);
+        for mut cursor in [filter.order.slot_start(self.random.u64(..CURSOR_END)), 0] {
             while cursor < CURSOR_END {
-                let found;
+                let mut found;
                 (found, cursor) = self.step(&filter, cursor, 1, call, keyspace)?;
+                // The step may be only the beginning of a large slot.
+                if scan_hash_in(cursor).is_some() {
+                    let inside = at_scan_hash(cursor, ScanHash(self.random.u32(..)));
+                    let (later, _) = self.step(&filter, inside, 1, call, keyspace)?;
+                    if !later.is_empty() {
+                        found = later;
+                    }
+                }
                 if let Some(key) = self.random.choice(found) {
                     out.bulk(key);
                     return Ok(());
@@ -181,7 +179,7 @@ impl<'a> RunView<'a> {
         let until = |end| Placed::before(cursor)..Placed::before(end);
         // The listing's parts do not count the keys that the run has made.
         if let Some(placed) = own.live.range(until(end)).nth(count.max(PART_KEY_COUNT_MAX)) {
-            end = placed.cursor.max(cursor + 1);
+            end = placed.cursor.max(filter.order.after(cursor));
         }
         let mut found = matching(own.live.range(until(end)), filter)?;
         if let Some(kind) = &filter.kind {

@@ -57,10 +57,20 @@ fn form_of(name: &[u8]) -> Option<Form> {
 
 impl Plan {
     /// Returns the plan of a seed in which a database changes its form. Every third has a replicated
-    /// ECS. Without syncs, a committed key could be lost and so not be counted.
+    /// ECS, and every second has transactions whose votes have parts. Without syncs, a committed key could be lost and so not be counted.
     pub fn with_forms(seed: u64) -> Self {
         let plan = if seed.is_multiple_of(3) { Self::with_group(seed) } else { Self::new(seed) };
-        Self { has_forms: true, policy: Policy::Always, ..plan }
+        // Each slot with a few keys counts as large, so that its copy sends chunks ahead (R109).
+        let config = cluster::Config { large_slot_len: 100, ..plan.config };
+        let has_transactions = seed.is_multiple_of(2);
+        Self {
+            has_forms: true,
+            has_transactions,
+            has_lists: seed.is_multiple_of(4),
+            policy: Policy::Always,
+            config,
+            ..plan
+        }
     }
 }
 

@@ -17,7 +17,10 @@ fn no_key_is_left_under_a_name_of_the_other_form_r106() {
 
 #[test]
 fn every_planted_defect_of_changes_of_form_is_found() {
-    let by_hand = include_str!("../../../cluster/tests/machine/votes.rs");
+    let by_hand = concat!(
+        include_str!("../../../cluster/tests/machine/votes.rs"),
+        include_str!("../../../cluster/tests/machine/transactions.rs")
+    );
     for (name, _) in FORM_MUTANTS.iter().filter(|(name, _)| !by_hand.contains(name)) {
         let _planted = Planted::new(name);
         let is_found = |seed| run::run(&Plan::with_forms(seed)).violation.is_some();

@@ -256,6 +256,9 @@ impl Server {
             comparison.restart(Some(source));
         }
         let Comparison { above, wants_names, .. } = *comparison;
+        if !cx.storage.prepare_list(slot, above) {
+            return false;
+        }
         let floor = cx.storage.tombstone_floor(slot);
         let request = ListRequest { above, floor, wants_names, is_unverified };
         self.send_repair_message(source, slot, RepairMessage::List(request), cx)

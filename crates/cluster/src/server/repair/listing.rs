@@ -104,7 +104,8 @@ impl Server {
             // The primary verifies its copy first, with all replicas if need be.
             None => !is_unverified && self.tell_commit_point(slot, asker, cx),
         };
-        if !is_ready {
+        // A large slot is sorted over several requests, so that no step holds up the clients (R108).
+        if !is_ready || !cx.storage.prepare_list(slot, request.above) {
             return None;
         }
 

@@ -372,6 +372,7 @@ impl Server {
         if let Some(follower) = self.follower_mut(slot, id) {
             follower.replacements = replacements;
             follower.sent_above = commit;
+            follower.unstored_chunk_count = 0;
         }
         self.replication.throttle.enqueue(slot, id);
         self.send_requests(id, at, base, cx);

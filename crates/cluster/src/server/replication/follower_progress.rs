@@ -46,6 +46,10 @@ pub(crate) struct Follower {
     pub(super) replacements: BTreeSet<Lsn>,
     /// The commit point when a learner's copy began. It is sent all later records as new ones.
     pub(super) sent_above: Lsn,
+    /// How many chunks of its copy are sent, and not acknowledged.
+    pub(super) unstored_chunk_count: u64,
+    /// When the ECS was last told that its copy advances.
+    pub(super) progress_told_at: Option<Time>,
 }
 
 /// How far a follower has been brought up to date.

@@ -1,16 +1,20 @@
 //! Copies the committed records of a slot to a learner, in pages and at a limited rate.
 //!
-//! Each transfer has one page under way at a time. The next page is read when the learner has
-//! stored the one before, so a slow learner is never flooded. All transfers of a server share the
-//! rate `move_rate`, and at most `transfer_count_max` run at a time. Together they have little more
-//! under way than what is sent in 1/[`ON_WAY_PART`] of a second, because clients' writes go to the
-//! learner on the same connections.
+//! All transfers of a server share the rate `move_rate`, and at most `transfer_count_max` run at a
+//! time. Together they have little more under way than what is sent in 1/[`ON_WAY_PART`] of a second,
+//! because clients' writes go to the learner on the same connections.
+//!
+//! A small slot has one page under way, and the next is read when the learner has stored that. The
+//! other slots fill the time. A large slot may be the only one, so it sends pages ahead (R109).
+
+use std::time::Duration;
 
 use super::follower_progress::{Follower, Stage, Transfer};
 use super::session_state::Meaning;
 use super::window::Credit;
 use crate::event::{Action, PageTicket};
-use crate::message::SlotMessage;
+use crate::map::feature::Feature;
+use crate::message::{SlotMessage, ToEcs};
 use crate::rules::complete_copies;
 use crate::server::server_machine::{Context, Server};
 use crate::storage_types::Page;
@@ -20,7 +24,26 @@ use crate::types::{Record, ServerId, SlotId};
 /// at least two chunks.
 const ON_WAY_PART: u64 = 50;
 
+/// How often the ECS is told that a large copy advances: many times within its limit for a learner.
+const TELL_PROGRESS_EVERY: Duration = Duration::from_secs(1);
+
 impl Server {
+    fn is_large(&self, slot: SlotId, cx: &Context<'_>) -> bool {
+        cx.storage.slot_len(slot) > self.config.large_slot_len
+    }
+
+    /// Returns how many pages of a transfer are being read, or are sent and not stored.
+    fn on_way_count(&self, slot: SlotId, id: ServerId) -> u64 {
+        let Some(follower) = self.primary(slot).and_then(|it| it.followers.get(&id)) else {
+            return 0;
+        };
+        let is_reading = matches!(
+            follower.stage,
+            Stage::Live { transfer: Transfer::At { is_reading: true, .. } }
+        );
+        follower.unstored_chunk_count + u64::from(is_reading)
+    }
+
     fn transfer_of(&self, slot: SlotId, id: ServerId) -> Option<Transfer> {
         let follower = self.replica(slot)?.primary()?.followers.get(&id)?;
         match follower.stage {
@@ -43,17 +66,18 @@ impl Server {
         let on_way_max = (self.config.move_rate / ON_WAY_PART).max(2 * chunk_len);
         let expected_len = chunk_len.max(self.replication.throttle.page_len);
         let page_len = |slot: SlotId| cx.storage.slot_len(slot).min(expected_len);
-        let is_on_way = |(slot, id): &&(SlotId, ServerId)| {
-            matches!(self.transfer_of(*slot, *id), Some(Transfer::At { is_reading: true, .. }))
-        };
-        let on_way = queue.iter().filter(is_on_way);
-        let mut on_way_len: u64 = on_way.map(|(slot, _)| page_len(*slot)).sum();
+        let on_way = queue.iter().map(|(slot, id)| (*slot, self.on_way_count(*slot, *id)));
+        let on_way = on_way.filter(|(_, count)| *count > 0);
+        let mut on_way_len: u64 = on_way.map(|(slot, count)| count * page_len(slot)).sum();
         for (slot, id) in queue.iter().take(self.config.transfer_count_max) {
             let Some(Transfer::At { number, above, is_reading: false }) =
                 self.transfer_of(*slot, *id)
             else {
                 continue;
             };
+            if self.on_way_count(*slot, *id) > 0 && !self.is_large(*slot, cx) {
+                continue;
+            }
             if self.replication.throttle.budget <= 0 || on_way_len >= on_way_max {
                 break;
             }
@@ -113,8 +137,11 @@ impl Server {
         let upto = page.next.unwrap_or(commit).min(commit);
         let meaning = match page.next {
             Some(next) => {
-                let transfer = Transfer::At { number, above: next, is_reading: true };
+                let transfer = Transfer::At { number, above: next, is_reading: false };
                 self.set_stage(slot, id, Stage::Live { transfer });
+                if let Some(follower) = self.follower_mut(slot, id) {
+                    follower.unstored_chunk_count += 1;
+                }
                 Meaning::Chunk
             }
             None => {
@@ -136,20 +163,35 @@ impl Server {
         cx: &mut Context<'_>,
     ) {
         let Some(transfer) = self.transfer_of(slot, id) else { return };
-        let next = match (meaning, transfer) {
-            (Meaning::Chunk, Transfer::At { number, above, .. }) => {
-                Transfer::At { number, above, is_reading: false }
+        let Some(follower) = self.follower_mut(slot, id) else { return };
+        match (meaning, transfer) {
+            (Meaning::Chunk, _) => {
+                follower.unstored_chunk_count = follower.unstored_chunk_count.saturating_sub(1);
+                self.tell_progress(slot, id, cx);
             }
             (Meaning::LastChunk(upto), Transfer::Sent) => {
-                if let Some(follower) = self.follower_mut(slot, id) {
-                    follower.acked = follower.acked.max(upto);
-                }
-                Transfer::Done
+                follower.acked = follower.acked.max(upto);
+                follower.stage = Stage::Live { transfer: Transfer::Done };
             }
-            (_, transfer) => transfer,
-        };
-        self.set_stage(slot, id, Stage::Live { transfer: next });
+            _ => {}
+        }
         self.request_pages(cx);
+    }
+
+    /// Tells the ECS that a large copy advances, so that its learner is not given up (R109).
+    fn tell_progress(&mut self, slot: SlotId, id: ServerId, cx: &mut Context<'_>) {
+        let may_tell =
+            self.map.allows(Feature::LargeSlots) && self.membership.can_request_changes();
+        if !may_tell || !self.is_large(slot, cx) {
+            return;
+        }
+        let server = self.me();
+        let epoch = self.map.slot(slot).epoch;
+        let Some(follower) = self.follower_mut(slot, id) else { return };
+        if follower.progress_told_at.is_none_or(|at| cx.now.since(at) >= TELL_PROGRESS_EVERY) {
+            follower.progress_told_at = Some(cx.now);
+            cx.actions.push(Action::ToEcs(ToEcs::Copying { server, slot, epoch }));
+        }
     }
 
     /// Tells a learner that its copy is complete: all records are there, and its leftovers are

@@ -176,6 +176,9 @@ impl LockTable {
         let mut placed: Vec<_> = placed.collect();
         placed.sort_by_cached_key(|(_, vote)| vote_parts::rank(&vote.edits));
         for (place, vote) in placed {
+            if table.vote_of(vote.name).is_some() && mutant!("later parts lost at a failover") {
+                continue;
+            }
             table.has_contradiction |= !table.admits(&vote);
             table.add_part(OpenVote::new(vote, place, now, now));
         }

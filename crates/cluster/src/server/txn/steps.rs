@@ -3,7 +3,7 @@
 //! | step | it appends, as one atomic batch |
 //! |---|---|
 //! | stage | pages to which no head leads yet |
-//! | vote | the vote |
+//! | vote | the vote, or a part of it |
 //! | commit | the home slot's changes, the commit record and the request id |
 //! | resolve | the vote's changes if it is committed, and the vote's end |
 //!
@@ -14,7 +14,8 @@ use super::vote_resolution::Decision;
 use crate::event::{Ask, OpId, Refusal, Reply};
 use crate::server::requests::{Begun, ClientOperation};
 use crate::server::server_machine::{Context, Server};
-use crate::txn::steps::{Answer, Step};
+use crate::txn::ledger::Vote;
+use crate::txn::steps::{Answer, Step, VotePart};
 use crate::types::{Bytes, Lsn, SlotId, Time};
 use crate::update::Purpose;
 
@@ -103,6 +104,9 @@ impl Server {
             }
             Step::Stage(name, owner, pages) => self.stage(slot, name, &owner, pages, purpose, cx),
             Step::Vote(name, home, edits) => self.vote(slot, name, home, edits, purpose, cx),
+            Step::VotePart(name, home, VotePart { read, edits }) => {
+                self.vote_part(slot, Vote { name, home, read, edits }, purpose, cx)
+            }
             Step::Commit(commit) => self.commit_attempt(slot, commit, purpose, cx),
             Step::Drain(step) => self.execute_step(slot, op, *step, Purpose::Drain, cx),
             Step::Timed(shown_us, purpose, step) => {

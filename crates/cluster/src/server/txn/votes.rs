@@ -14,12 +14,12 @@ use crate::storage::Storage;
 use crate::txn::codec::Wire as _;
 use crate::txn::ledger::{Vote, vote_key};
 use crate::txn::steps::{Answer, Edit, Name};
-use crate::types::SlotId;
+use crate::types::{Bytes, Lsn, SlotId, Time};
 use crate::update::Purpose;
 
 impl Server {
     /// Appends a vote, if the attempt still has its locks. They then stand until the vote is
-    /// resolved. On a standalone server it is a part, which others may follow (R69).
+    /// resolved.
     pub(super) fn vote(
         &mut self,
         slot: SlotId,
@@ -30,26 +30,62 @@ impl Server {
         cx: &mut Context<'_>,
     ) -> Result<Done, Refusal> {
         self.may_write(slot)?;
-        let is_paused = cx.now < self.transactions.votes_paused_until;
-        let is_part = self.config.is_standalone;
-        let table = self.transactions.tables.get(&slot);
-        let holder = table.and_then(|table| table.holder(name));
-        let holder = holder.filter(|holder| is_part || holder.open.is_none());
-        if is_paused || !self.may_change(slot, holder, edits.iter(), cx.storage) {
+        let holder = self.transactions.tables.get(&slot).and_then(|table| table.unvoted(name));
+        if self.are_votes_paused(cx.now) || !self.may_change(slot, holder, edits.iter(), cx.storage)
+        {
             return Ok(Done::Now(reply_without_record(Answer::No)));
         }
-        let place = table.map_or(Ok(0), |table| table.votes().first_free())?;
         edits.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         let mut vote = Vote { name, home, read: Vec::new(), edits };
-        let is_long =
-            holder.is_some_and(Holder::is_long) && self.map.allows(Feature::LargeRequests);
-        // The keys that were only read must stay locked after a failover too. No attempt commits
-        // after the restart of a standalone server.
-        if let Some(holder) = holder
-            && !is_part
-        {
+        // The keys that were only read must stay locked after a failover too.
+        if let Some(holder) = holder {
             vote.read = holder.keys.keys().filter(|key| !vote.writes(key)).cloned().collect();
         }
+        let (open, lsn) = self.append_vote(slot, vote, purpose, cx)?;
+        self.transactions.tables.get_or_add(slot).open(open);
+        Ok(Done::Written(lsn))
+    }
+
+    /// Appends a part of a vote, if the attempt still has the locks of its keys (R69, R110). After a
+    /// failover it has only those of the stored parts, so it cannot finish its vote.
+    pub(super) fn vote_part(
+        &mut self,
+        slot: SlotId,
+        mut part: Vote,
+        purpose: Purpose,
+        cx: &mut Context<'_>,
+    ) -> Result<Done, Refusal> {
+        self.may_write(slot)?;
+        let holder = self.transactions.tables.get(&slot).and_then(|table| table.holder(part.name));
+        let is_locked = |key: &Bytes| holder.is_some_and(|holder| holder.keys.contains_key(key));
+        let has_locks = part.read.iter().all(is_locked)
+            && self.may_change(slot, holder, part.edits.iter(), cx.storage);
+        if !has_locks || self.are_votes_paused(cx.now) {
+            return Ok(Done::Now(reply_without_record(Answer::No)));
+        }
+        part.edits.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+        let (open, lsn) = self.append_vote(slot, part, purpose, cx)?;
+        self.transactions.tables.get_or_add(slot).add_part(open);
+        Ok(Done::Written(lsn))
+    }
+
+    fn are_votes_paused(&self, now: Time) -> bool {
+        now < self.transactions.votes_paused_until
+    }
+
+    /// Writes the record of a vote or a part into a free place.
+    fn append_vote(
+        &mut self,
+        slot: SlotId,
+        vote: Vote,
+        purpose: Purpose,
+        cx: &mut Context<'_>,
+    ) -> Result<(OpenVote, Lsn), Refusal> {
+        let table = self.transactions.tables.get(&slot);
+        let place = table.map_or(Ok(0), |table| table.votes().first_free())?;
+        let holder = table.and_then(|table| table.holder(vote.name));
+        let is_long =
+            holder.is_some_and(Holder::is_long) && self.map.allows(Feature::LargeRequests);
         // The changes are written twice: in the vote, and when it is resolved.
         let record = vote.to_bytes();
         let sizes = vote.records().map(|edit| ChangeSize::of(slot, edit));
@@ -59,14 +95,8 @@ impl Server {
         if is_long {
             open.prolong(cx.now);
         }
-        let table = self.transactions.tables.get_or_add(slot);
-        if is_part {
-            table.add_part(open);
-        } else {
-            table.open(open);
-        }
         self.transactions.counts.vote_count += 1;
-        Ok(Done::Written(lsn))
+        Ok((open, lsn))
     }
 
     /// Returns whether an attempt has its locks in a slot, and no value that it changes has expired

@@ -86,7 +86,12 @@ impl World {
         let kind = CallKind::of(all.workload.command(&all.requests[request]).shape, &[b""; 0]);
         let mut program = all.program(request, self.now, false);
         program.is_apart = self.plan.has_lists;
-        let budget = all.budget_of(request);
+        let mut budget = all.budget_of(request);
+        // Where databases are pinned, most votes have a part for each key or page (R110).
+        if self.plan.has_forms && request % 3 < 2 {
+            budget.vote_len = 0;
+            budget.piece_count = 1;
+        }
         let connection = all.connections[index].as_ref().unwrap();
         let node = connection.node;
         let client = connection.router.ids().0;

@@ -1,0 +1,114 @@
+//! The cursors of `SCAN`. They mean the same at every server, and after a restart.
+//!
+//! ```text
+//! in the order of the ring   | slot 12 | the next bits of a key's token 39 | 0 |
+//! by scan hashes             | slot 12 | scan hash 32 | 0x01 |
+//! ```
+//!
+//! The start of a slot is a cursor of both orders. The second order needs format level 7 (R108). A
+//! cursor inside a slot shows its order, so a scan may run while the level rises.
+
+use bitcask::ScanHash;
+
+use crate::token_of;
+
+/// The bits of a cursor.
+const CURSOR_BITS: u32 = 52;
+
+/// The bits of a cursor below those of the slot on a full ring.
+const INNER_MASK: u64 = (1 << 40) - 1;
+
+/// The last byte of a cursor that has a scan hash.
+const SCAN_HASH_MARK: u64 = 1;
+
+/// The order in which a cluster scans the keys of a slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ScanOrder {
+    /// Whether it is that of scan hashes.
+    pub is_by_hash: bool,
+    /// The binary logarithm of the number of slots.
+    pub slot_bits: u8,
+}
+
+impl ScanOrder {
+    /// The order on a full ring at the newest format level.
+    pub const NEWEST: Self = Self { is_by_hash: true, slot_bits: 12 };
+
+    /// Returns the cursor of a name.
+    #[must_use]
+    pub fn cursor_of(self, name: &[u8]) -> u64 {
+        let cursor = ring_cursor_of(name);
+        if self.is_by_hash {
+            at_scan_hash(self.slot_start(cursor), ScanHash::of(name))
+        } else {
+            cursor
+        }
+    }
+
+    /// Returns the cursor at which the slot of a cursor begins.
+    #[must_use]
+    pub fn slot_start(self, cursor: u64) -> u64 {
+        let inner_bits = CURSOR_BITS - u32::from(self.slot_bits);
+        cursor >> inner_bits << inner_bits
+    }
+
+    /// Returns a cursor as it is, or the start of its slot if it is one of the other order.
+    #[must_use]
+    pub fn adopt(self, cursor: u64) -> u64 {
+        match scan_hash_in(cursor) {
+            Some(hash) if self.is_by_hash => at_scan_hash(self.slot_start(cursor), hash),
+            None if !self.is_by_hash => cursor,
+            _ => self.slot_start(cursor),
+        }
+    }
+
+    /// Returns a cursor just behind the keys of another.
+    #[must_use]
+    pub fn after(self, cursor: u64) -> u64 {
+        if self.is_by_hash { (cursor | SCAN_HASH_MARK) + (1 << u8::BITS) } else { (cursor | 1) + 1 }
+    }
+}
+
+/// Returns the cursor of a name in the order of the ring.
+#[must_use]
+pub fn ring_cursor_of(name: &[u8]) -> u64 {
+    let cursor = u64::try_from(token_of(name).0 >> (u128::BITS - CURSOR_BITS)).unwrap_or_default();
+    cursor & !SCAN_HASH_MARK
+}
+
+/// Returns the cursor of a scan hash in the slot that another cursor begins, or has a scan hash of.
+#[must_use]
+pub fn at_scan_hash(cursor: u64, hash: ScanHash) -> u64 {
+    cursor & !INNER_MASK | u64::from(hash.0) << u8::BITS | SCAN_HASH_MARK
+}
+
+/// Returns the scan hash in a cursor, if it has one.
+#[must_use]
+pub fn scan_hash_in(cursor: u64) -> Option<ScanHash> {
+    if cursor & u64::from(u8::MAX) != SCAN_HASH_MARK {
+        return None;
+    }
+    u32::try_from((cursor & INNER_MASK) >> u8::BITS).ok().map(ScanHash)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cursor_of_the_other_order_begins_its_slot_again_r108() {
+        for slot_bits in [4, 12] {
+            let [ring, hashed] =
+                [false, true].map(|is_by_hash| ScanOrder { is_by_hash, slot_bits });
+            for number in 0..1000_u32 {
+                let name = number.to_le_bytes();
+                let start = ring.slot_start(ring.cursor_of(&name));
+                for (own, other) in [(ring, hashed), (hashed, ring)] {
+                    let cursor = own.cursor_of(&name);
+                    assert_eq!((own.adopt(cursor), other.adopt(cursor)), (cursor, start));
+                    assert_eq!(own.adopt(own.after(cursor)), own.after(cursor));
+                }
+            }
+        }
+    }
+}
