@@ -1,5 +1,8 @@
 //! Chooses the way of a request, before anything runs (R87).
 
+use std::borrow::Borrow;
+use std::ops::Deref;
+
 use budget::{Budget, Exit, Way};
 
 use crate::map::Map;
@@ -45,26 +48,32 @@ pub struct Choice {
     pub may_share: bool,
 }
 
-/// Chooses the way of a request.
+/// Chooses the way of a request. Only a script needs the `map`, so that is fetched on demand.
 #[must_use]
-#[inline]
-pub fn choose(profile: Profile, map: &Map, settings: Settings, budget: &Budget) -> Choice {
+#[inline(always)]
+pub fn choose<M: Deref<Target: Borrow<Map>>>(
+    profile: Profile,
+    map: impl Fn() -> M,
+    settings: Settings,
+    budget: &Budget,
+) -> Choice {
+    let allows = |feature| (*map()).borrow().allows(feature);
+    let primary = || (*map()).borrow().slot(profile.slot).primary_id();
     if profile.nature == Nature::Internal {
         return Choice { way: Way::ShortWrite, fallback: Way::ShortWrite, may_share: false };
     }
     // The exit of the last call predicts that of this one.
-    let is_foreign =
-        || !settings.is_standalone && map.slot(profile.slot).primary_id() != Some(settings.own);
+    let is_foreign = || !settings.is_standalone && primary() != Some(settings.own);
     let would_leave_primary = match profile.expected_exit {
         None | Some(Exit::Expiry | Exit::Held) => false,
-        Some(Exit::UndeclaredKey) => !map.allows(Feature::ForwardedRights) && is_foreign(),
+        Some(Exit::UndeclaredKey) => !allows(Feature::ForwardedRights) && is_foreign(),
         Some(Exit::OtherSlot | Exit::Subscribers) => !settings.is_standalone,
         Some(Exit::Size | Exit::Time | Exit::Listing | Exit::LongScript) => true,
     };
     // An older primary would give a script that lists keys an error, and not send it back.
     let may_meet_old_primary = profile.has_script
-        && map.allows(Feature::Transactions)
-        && !map.allows(Feature::ScriptsThatAsk)
+        && allows(Feature::Transactions)
+        && !allows(Feature::ScriptsThatAsk)
         && !settings.is_standalone;
     let needs_batch = profile.needs_batch
         || would_leave_primary

@@ -1,5 +1,6 @@
 //! Which databases are pinned, and which one is closed because its form is about to change (R106).
 
+use bitcask::reserved::is_reserved;
 use names::{DATABASE_COUNT, Pinned, database_and_form};
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +22,9 @@ impl Forms {
     #[must_use]
     #[inline]
     pub fn admits(self, name: &[u8]) -> bool {
+        if self.pinned == Pinned::NONE && self.closed.is_none() && !is_reserved(name) {
+            return true;
+        }
         let Some((database, form)) = database_and_form(name) else { return true };
         (self.closed != Some(database) || mutant!("a closed database that takes requests"))
             && (self.pinned.form_of(database) == form || mutant!("a name of the other form taken"))

@@ -180,6 +180,7 @@ impl<'w> Output<'w> {
         let begun_at = self.node.begin_reads(keys);
         // Each reply is sent before the next read, unless it is short. So each has the whole quota.
         let quota = Quota { round_len: self.replies.quota_len(), ..Quota::default() };
+        let len_max = quota.large_len() - 1;
         for (index, job) in jobs.iter_mut().take(count).enumerate() {
             self.send_texts_up_to(job.text_end);
 
@@ -189,7 +190,7 @@ impl<'w> Output<'w> {
             let (is_answered, tally) = Tally::of(|| {
                 if job.route.access == Access::Read {
                     let read = KeyRead { slot: job.route.slot, key: job.key(), begun_at };
-                    job.read_by_permit(self.node, read, quota.large_len() - 1, buf, out)
+                    job.read_by_permit(self.node, read, len_max, buf, out)
                 } else {
                     let ran =
                         self.node.run_as_read(job, Attempt { quota, ..Attempt::default() }, buf);

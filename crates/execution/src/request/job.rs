@@ -90,6 +90,7 @@ pub(crate) fn without_tally(reply: &[u8]) -> &[u8] {
 }
 
 /// Returns what decides the way of a request.
+#[inline(always)]
 fn profile_of(request: &Request<'_>, slot: SlotId, shape: u64, node: &Node) -> Profile {
     let nature = if request.is_for_primary() {
         Nature::Internal
@@ -107,6 +108,17 @@ fn profile_of(request: &Request<'_>, slot: SlotId, shape: u64, node: &Node) -> P
             expected_exit: None,
         };
     }
+    profile_of_complex(request, nature, slot, shape, node)
+}
+
+/// Returns the profile of a script, a transaction, or a command for a collection or several keys.
+fn profile_of_complex(
+    request: &Request<'_>,
+    nature: Nature,
+    slot: SlotId,
+    shape: u64,
+    node: &Node,
+) -> Profile {
     // Predict whether a short write would have to leave.
     let has_script = request.has_script();
     let expected_exit = if request.has_listing() {

@@ -258,9 +258,9 @@ impl Node {
 #[doc(hidden)]
 impl Node {
     /// Chooses the way of a request at this server.
-    #[inline]
+    #[inline(always)]
     pub fn choose_way(&self, profile: Profile, budget: &Budget) -> Choice {
-        execution::choose(profile, &self.borrow_map(), self.requests.routing, budget)
+        execution::choose(profile, || self.borrow_map(), self.requests.routing, budget)
     }
 
     /// Returns why the last call of a script would not have fitted into a short write.

@@ -61,6 +61,12 @@ impl<'a> MultiStep<'a> {
     }
 }
 
+/// Returns a number that differs for each row of the table of commands.
+#[inline]
+fn row_of(call: &Call<'_>) -> u64 {
+    std::ptr::from_ref::<Command>(call.command).addr() as u64
+}
+
 impl<'a> Request<'a> {
     /// Returns a command whose keys are all among its arguments.
     pub(crate) fn of(call: Call<'a>) -> Self {
@@ -206,11 +212,11 @@ impl<'a> Request<'a> {
     #[must_use]
     #[inline]
     pub fn key(&self) -> &[u8] {
-        if self.is_simple() && self.names.is_empty() {
-            self.call.key()
-        } else {
-            self.only_key().or_else(|| self.all_keys().next()).unwrap_or_default()
-        }
+        if self.is_simple() && self.names.is_empty() { self.call.key() } else { self.first_name() }
+    }
+
+    fn first_name(&self) -> &[u8] {
+        self.only_key().or_else(|| self.all_keys().next()).unwrap_or_default()
     }
 
     /// Returns which of 4,096 positions on the ring is in the slot that it clears, if it clears one. Its key
@@ -226,9 +232,10 @@ impl<'a> Request<'a> {
     #[must_use]
     #[inline]
     pub fn has_one_key(&self) -> bool {
-        if self.is_simple() || self.only_key_index.is_some() {
-            return true;
-        }
+        self.is_simple() || self.only_key_index.is_some() || self.are_all_keys_equal()
+    }
+
+    fn are_all_keys_equal(&self) -> bool {
         let mut keys = self.all_keys();
         keys.next().is_none_or(|first| keys.all(|key| key == first))
     }
@@ -283,13 +290,17 @@ impl<'a> Request<'a> {
     #[must_use]
     #[inline]
     pub fn shape(&self) -> u64 {
-        let row = |call: &Call<'_>| std::ptr::from_ref::<Command>(call.command).addr() as u64;
         if self.is_simple() || self.call.command.has_fixed_key() {
-            return row(&self.call);
+            row_of(&self.call)
+        } else {
+            self.hash_of_calls()
         }
+    }
+
+    fn hash_of_calls(&self) -> u64 {
         let mut hasher = FixedState::default().build_hasher();
         for call in self.calls() {
-            (row(call), call.script.as_ref().map(|script| &script.sha)).hash(&mut hasher);
+            (row_of(call), call.script.as_ref().map(|script| &script.sha)).hash(&mut hasher);
             if call.command.is(Flag::Function) {
                 call.arg(1).hash(&mut hasher);
             }
