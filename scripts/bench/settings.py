@@ -16,13 +16,17 @@ class Settings:
 
     rounds: int = 3
     # The length of one side's turn in a round.
-    seconds: float = 0.7
+    seconds: float = 3
     # Divides the numbers of keys, elements and operations.
     divisor: int = 1
     # Values of 1,000 bytes in the rows `data-*`.
     data_keys: int = 1_000_000
     # Replaces the delay of syncs in the rows of rates.
     sync_delay_ms: float | None = None
+
+    def warm_up_seconds(self) -> float:
+        """Returns how long a side works before its turn is measured."""
+        return self.seconds / 3
 
     def scaled(self, count: int) -> int:
         return max(1, count // self.divisor)

@@ -41,11 +41,16 @@ def ratio_to(heading: str, side: str, suffix: str = "") -> Column:
     return Column(heading, lambda row: ratio(row.ratio(side)), suffix)
 
 
+def spread(suffix: str = "") -> Column:
+    return Column("its rounds", lambda row: f"{number(min(row.values()))} to {number(max(row.values()))}", suffix)
+
+
 def names(prefix: str, endings: str) -> tuple[str, ...]:
     return tuple(prefix + ending for ending in endings.split())
 
 
 BESIDE_REDIS = (median_of("Ringcask"), median_of("Redis", "redis"), ratio_to("÷ Redis", "redis"))
+RATE_BESIDE_REDIS = (BESIDE_REDIS[0], spread(), *BESIDE_REDIS[1:])
 BESIDE_VALKEY = (median_of("Ringcask"), median_of("Valkey", "valkey"), ratio_to("÷ Valkey", "valkey"))
 
 TABLES = {
@@ -56,19 +61,21 @@ TABLES = {
             *names("w1-", "lpush zadd script enqueue job"),
             *names("line-", "get-16 set-100k"),
         ),
-        BESIDE_REDIS,
+        RATE_BESIDE_REDIS,
     ),
     "cluster": Table(
         "operations a second",
         names("resp3-", "set-1 set-16 mset lpush script enqueue job"),
         (
             median_of("Ringcask"),
+            spread(),
             ratio_to("÷ Valkey", "valkey"),
             median_of("with syncs 2 ms slower", suffix="-2ms"),
+            spread("-2ms"),
             ratio_to("÷ Valkey", "valkey", "-2ms"),
         ),
     ),
-    "queues": Table("jobs a second", ("w3-job-2ms", "w3-300-job-2ms", "w6-job-2ms", "w3-sidekiq-2ms", "w3-bullmq-2ms"), BESIDE_VALKEY),
+    "queues": Table("jobs a second", ("w3-job-2ms", "w3-300-job-2ms", "w6-job-2ms", "w3-sidekiq-2ms", "w3-bullmq-2ms"), (BESIDE_VALKEY[0], spread(), *BESIDE_VALKEY[1:])),
     "failover": Table(
         "outage, ms",
         names("failover-", "term kill stop"),

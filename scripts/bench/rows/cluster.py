@@ -63,8 +63,11 @@ class Rate:
         prefix = new_prefix(is_tag=self.has_tag)
         ports = self.ports(turn.store, prefix)
         load = Load(turn.store, self.workload, ports=ports, connection_count=self.connection_count, depth=self.depth, prefix=prefix)
-        with load, metered(turn.store) as usage:
-            outcome = load.run(count=self.connection_count) if self.is_burst else load.run(seconds=turn.settings.seconds)
+        with load:
+            if not self.is_burst:
+                load.run(seconds=turn.settings.warm_up_seconds())
+            with metered(turn.store) as usage:
+                outcome = load.run(count=self.connection_count) if self.is_burst else load.run(seconds=turn.settings.seconds)
         latencies = sorted(outcome.latencies)
         count = len(latencies) * self.depth
         percentiles = {f"p{percent}_us": latencies[len(latencies) * percent // 100] * 1e6 for percent in (50, 99)}
@@ -85,7 +88,7 @@ def node_modules() -> Path:
 def library_rate(library: str, turn: Turn) -> Figures:
     """One process at one server runs 50 jobs at a time, and each job enqueues the next."""
     queue = new_prefix().rstrip(":")
-    variables = {"RUN_SECONDS": str(turn.settings.seconds)}
+    variables = {"RUN_SECONDS": str(turn.settings.seconds), "WARM_UP_SECONDS": str(turn.settings.warm_up_seconds())}
     if library == "sidekiq":
         command = ["sidekiq", "--require", WORKERS / "sidekiq_chains.rb", "--concurrency", 50, "--queue", queue]
     else:

@@ -59,8 +59,8 @@ async function main() {
         counts.operations++;
         closeJob();
     });
-    // This opens the connections and loads the scripts.
-    await run(1, 0.3);
+    // This opens the connections, loads the scripts, and lets the worker fetch its first jobs.
+    await run(CHAIN_COUNT, Number(process.env.WARM_UP_SECONDS ?? 0.3));
     console.log('ready');
     await input.next();
     console.log(JSON.stringify(await run(CHAIN_COUNT, Number(process.env.RUN_SECONDS))));

@@ -71,7 +71,7 @@ Sidekiq.error_handlers << ->(error, _context) { Chains.failed(error) }
 Sidekiq.on(:startup) do
   Thread.new do
     # This opens the connections.
-    Chains.run(0)
+    Chains.run(Float(ENV.fetch("WARM_UP_SECONDS", "0")))
     puts "ready"
     $stdin.gets
     puts Chains.run(Float(ENV.fetch("RUN_SECONDS"))).to_json
