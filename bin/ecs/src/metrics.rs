@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use access::Security;
 use cluster::Standing;
-use cluster::coordinator::{GroupStatus, NodeRole, NodeStatus, ServerStatus, Status, ZoneStatus};
+use cluster::coordinator::{
+    DatabaseStatus, GroupStatus, NodeRole, NodeStatus, ServerStatus, Status, ZoneStatus,
+};
 use net::MetricsText;
 
 /// A figure of a server.
@@ -192,6 +194,7 @@ pub(crate) fn metrics(
         add_group(&mut text, group);
         add_cluster(&mut text, status);
         add_pinned(&mut text, status);
+        add_databases(&mut text, status);
     }
     text.into_text()
 }
@@ -204,6 +207,28 @@ fn add_pinned(text: &mut MetricsText, status: &Status) {
     );
     for pinned in &status.pinned {
         text.sample(&[("database", &pinned.database.to_string())], pinned.bytes);
+    }
+}
+
+/// Adds the keys and bytes of each database that is in use, with its form and its policy.
+fn add_databases(text: &mut MetricsText, status: &Status) {
+    type Figure = fn(&DatabaseStatus) -> u64;
+    let figures: [(_, Figure, _); 2] = [
+        ("ringcask_cluster_database_keys", |it| it.keys, "Keys of a database that is in use."),
+        (
+            "ringcask_cluster_database_bytes",
+            |it| it.bytes,
+            "About how many bytes one copy of it has.",
+        ),
+    ];
+    for (name, figure, help) in figures {
+        text.metric(name, help);
+        for database in &status.databases {
+            let number = database.database.to_string();
+            let labels =
+                [("database", &*number), ("form", database.form()), ("policy", &database.policy)];
+            text.sample(&labels, figure(database));
+        }
     }
 }
 

@@ -50,7 +50,17 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
             let old = before.remove(&run);
             let is_due = old.as_ref().is_none_or(|old| old.answered_at.elapsed() >= every);
             let info = (is_due || is_report_due).then(|| queries.info(&run.2)).flatten();
-            let mut new = info.map(|info| ServerFacts::new(&run.2, &info, old.as_ref()));
+            let mut new = info.map(|info| {
+                // Servers have had this field as long as they know that request.
+                let databases = if info.contains_key("votes_cast") {
+                    queries.json(&run.2, "databases").ok()
+                } else {
+                    None
+                };
+                let mut facts = ServerFacts::new(&run.2, &info, old.as_ref());
+                facts.databases = databases;
+                facts
+            });
             if is_page_open && let Some(new) = &mut new {
                 new.key_counts = queries.json(&run.2, "keycounts").ok();
             }

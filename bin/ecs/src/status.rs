@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::coordinator::Status;
+use cluster::coordinator::{ServerStatus, Status};
 
 use crate::host::{Host, Unanswered};
 use crate::server_facts::certificate_warning;
@@ -25,6 +25,12 @@ pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswer
         server.program.clone_from(&facts.program);
         server.lacks_records = facts.lacks_records;
         status.hints.extend_from_slice(&facts.warnings);
+    }
+    let has_reported = |server: &ServerStatus| {
+        server.primary == 0 || facts.get(&server.id).is_some_and(|it| it.databases.is_some())
+    };
+    if status.servers.iter().all(has_reported) {
+        status.add_databases(facts.values().flat_map(|it| it.databases.iter().flatten()));
     }
     for pinned in &status.pinned {
         let mut members = status.servers.iter().filter(|it| pinned.members.contains(&it.id));

@@ -127,6 +127,7 @@ impl Running {
             idle_timeouts: IdleTimeouts::new(args.idle_timeout_s),
             redis: Arc::new(redis_state(args, &sizes)),
             key_counts: KeyCountCache::default(),
+            databases: execution::DatabaseUse::default(),
             memory: Arc::default(),
             counts: Counts::default(),
             latencies: Latencies::default(),

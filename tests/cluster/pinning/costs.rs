@@ -1,8 +1,9 @@
 //! What a request costs in a pinned database, and what a forwarded script may do there (R107).
 
-use harness::Setup;
 use harness::resp::Resp;
 use harness::secrets::Secrets;
+use harness::tool::kvclient_succeeds;
+use harness::{Setup, eventually};
 
 use super::{client_of, pinned, sum_of};
 
@@ -61,6 +62,11 @@ fn a_pipeline_of_different_writes_shares_its_commits_and_needs_no_vote_r105() {
         (0..90).for_each(|_| assert!(!client.gist().starts_with('-')));
         let commit_count = sum_of(&cluster, "transactions_committed") - before;
         assert!((1..=3).contains(&commit_count), "{commit_count} commits");
+
+        let before = sum_of(&cluster, "transactions_committed");
+        client.send_together(&["SET a v".to_owned(), "SADD b member".to_owned()]);
+        (0..2).for_each(|_| assert!(!client.gist().starts_with('-')));
+        assert_eq!(sum_of(&cluster, "transactions_committed") - before, 1, "two writes");
     }
     assert_eq!(sum_of(&cluster, "votes_cast"), 0);
 }
@@ -102,4 +108,35 @@ fn the_primary_checks_the_rights_that_a_forwarded_script_brings_r107() {
         }
     }
     assert_eq!(login(0, "root").last_of("DBSIZE"), ":2");
+}
+
+#[test]
+fn the_status_shows_each_database_in_use_and_names_one_whose_writes_need_votes() {
+    let cluster = pinned(4, "1,3");
+    for database in [1, 2] {
+        let client = &mut client_of(&cluster.servers[0], database);
+        let writes: Vec<_> = (0..1000).map(|it| format!("MSET a{it} v b{it} v")).collect();
+        client.send_together(&writes);
+        (0..1000).for_each(|_| assert_eq!(client.gist(), "+OK"));
+    }
+    // Nearly all bytes of a large list lie in its pages.
+    let elements = format!(" {}", "e".repeat(1000)).repeat(1000);
+    assert_eq!(
+        client_of(&cluster.servers[1], 4).last_of(&format!("RPUSH list{elements}")),
+        ":1000"
+    );
+    kvclient_succeeds(&cluster.servers[0], &["cache", "--database=2", "--policy=allkeys-lru"]);
+
+    let expected = "1 pinned 2000 noeviction,2 spread 2000 allkeys-lru,3 pinned 0 noeviction,4 spread 1 noeviction";
+    eventually("the status has all databases", || {
+        let databases = cluster.status().databases;
+        let rows = databases.iter();
+        let rows =
+            rows.map(|it| format!("{} {} {} {}", it.database, it.form(), it.keys, it.policy));
+        rows.collect::<Vec<_>>().join(",") == expected
+            && (900_000..1_200_000).contains(&databases[3].bytes)
+    });
+    let shown = kvclient_succeeds(&cluster.servers[0], &["cluster", "status"]).stdout;
+    assert!(shown.contains("allkeys-lru") && shown.contains("cluster pin 2"), "{shown}");
+    assert!(!shown.contains("cluster pin 1"), "{shown}");
 }

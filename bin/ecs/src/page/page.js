@@ -5,6 +5,7 @@
 const REFRESH_MS = 2000;
 const ANSWER_MS = 8000;
 const HEADS = ['Server', 'State', 'Share', 'Data', 'Free disk', 'Requests/s', 'Slots'];
+const DATABASE_HEADS = ['Database', 'Form', 'Keys', 'Data', 'Policy'];
 const NODE_HEADS = ['Node', 'State', 'Role', 'Decisions behind', 'Version'];
 // Class and advice of each state of a server.
 const STATES = {
@@ -241,7 +242,14 @@ function showCluster(status) {
   find('moves').replaceChildren(...status.moves.map((move) => moveOf(move, names)));
   find('copying').hidden = status.moves.length === 0;
   find('servers').replaceChildren(...servers.map((server) => row(server, all, status.free_disk_bytes[server.id])));
+  showDatabases(status.databases ?? []);
   find('state').classList.remove('old');
+}
+
+function showDatabases(databases) {
+  const cellsOf = (one) => [String(one.database), one.is_pinned ? 'pinned' : 'spread', number(one.keys), bytes(one.bytes), one.policy];
+  find('in-use').hidden = databases.length === 0;
+  find('databases').replaceChildren(...databases.map((one) => rowOf(DATABASE_HEADS, cellsOf(one))));
 }
 
 // Changes only what differs, so that screen readers do not repeat it.
@@ -280,7 +288,7 @@ async function keepRefreshing() {
   setTimeout(keepRefreshing, REFRESH_MS);
 }
 
-for (const [id, heads] of [['heads', HEADS], ['node-heads', NODE_HEADS]]) {
+for (const [id, heads] of [['heads', HEADS], ['database-heads', DATABASE_HEADS], ['node-heads', NODE_HEADS]]) {
   find(id).append(...heads.map((head) => make('th', { role: 'columnheader', scope: 'col' }, head)));
 }
 find('pause').addEventListener('click', () => {

@@ -14,6 +14,7 @@ use std::time::Instant;
 
 use access::CertificateTerms;
 use cluster::SKEW_MAX_MS;
+use cluster::coordinator::DatabaseStatus;
 
 use memory::ServerMemory;
 pub(crate) use memory::room;
@@ -42,6 +43,8 @@ pub(crate) struct ServerFacts {
     pub(crate) last_backup_at_s: Option<u64>,
     /// The keys of each database in the slots that it leads, if it was asked for them.
     pub(crate) key_counts: Option<Vec<u64>>,
+    /// Its share of the databases. `None` from a server before version 0.1.14.
+    pub(crate) databases: Option<Vec<DatabaseStatus>>,
 }
 
 impl ServerFacts {
@@ -68,6 +71,7 @@ impl ServerFacts {
             warnings: warnings(address, info),
             last_backup_at_s: number(info, "last_backup_at_s"),
             key_counts: None,
+            databases: None,
         }
     }
 }

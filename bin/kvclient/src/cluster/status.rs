@@ -29,6 +29,7 @@ pub(super) fn lines(status: &Status, hints: Vec<String>) -> Vec<String> {
         add_part(&mut lines, nodes::node_table(group).into_iter().chain([nodes::verdict(group)]));
     }
     add_part(&mut lines, zones(status, &names));
+    add_part(&mut lines, databases(status));
     add_part(&mut lines, pinned_databases(status, &names));
     add_part(&mut lines, versions(status));
     add_part(&mut lines, level_obstacles(status));
@@ -79,6 +80,23 @@ fn zones(status: &Status, names: &Names) -> Vec<String> {
         vec![printable(&zone.name), number(zone.voter_count), servers.join(" ")]
     });
     table(&["<zone", ">ECS voters", "<servers"], rows)
+}
+
+/// Returns a table of the databases that are in use, if there are any.
+fn databases(status: &Status) -> Vec<String> {
+    if status.databases.is_empty() {
+        return Vec::new();
+    }
+    let rows = status.databases.iter().map(|database| {
+        vec![
+            database.database.to_string(),
+            database.form().to_owned(),
+            number(database.keys),
+            bytes(database.bytes),
+            printable(&database.policy),
+        ]
+    });
+    table(&["<database", "<form", ">keys", ">data", "<policy"], rows)
 }
 
 /// Returns a table of the pinned databases, if there are any.

@@ -71,6 +71,18 @@ impl Store {
         keys
     }
 
+    /// Adds the bytes of each database's records in a slot to `lens`, by its number. Those of expired
+    /// values count, and the pages of collections do not.
+    pub fn add_database_lens(&self, slot: SlotId, lens: &mut [u64]) {
+        self.engine.keydir.lock(slot).table.add_database_lens(lens);
+    }
+
+    /// Returns the mean bytes of the pages in a slot.
+    #[must_use]
+    pub fn mean_page_len(&self, slot: SlotId) -> u64 {
+        self.engine.keydir.lock(slot).table.mean_page_len()
+    }
+
     /// Counts a database's keys in these slots whose values have not expired.
     pub fn key_counts_in(
         &self,

@@ -88,6 +88,7 @@ pub use moves::Moves;
 pub use recover::{Holder, Recovery};
 pub use register::Objection;
 pub use scale::{Decided, Next};
+pub use status::databases::DatabaseStatus;
 pub use status::group::{GroupStatus, NodeRole, NodeStatus};
 pub use status::pinned::PinnedStatus;
 pub use status::{

@@ -73,8 +73,9 @@ pub(super) fn candidates(
     let candidates = waiting.get(..count)?;
     let sync_count: usize =
         candidates.chunk_by(|a, b| a.series == b.series).map(sync_count_of).sum();
-    let saves_syncs =
-        sync_count > TRANSACTION_SYNC_COUNT && count < sync_count * COMMANDS_PER_SYNC_MAX;
+    let is_longer =
+        sync_count > TRANSACTION_SYNC_COUNT || sync_count > 1 && are_pinned(candidates, map);
+    let saves_syncs = is_longer && count < sync_count * COMMANDS_PER_SYNC_MAX;
     // A script that has left a short write may be long, and would then start a third time.
     let is_group = (saves_syncs || rewrite_count_of(candidates) >= REWRITE_COUNT_MIN)
         && !waiting.first()?.has_left;
@@ -89,6 +90,13 @@ pub(super) fn candidates(
     }
     let is_for_primary = !settings.is_standalone && !waiting.first()?.is_batch();
     Some(Candidates { indexes: first..first + count, is_group, is_for_primary, request: None })
+}
+
+/// Returns whether all commands go to the slot of one pinned database. Their group needs no vote, so
+/// it waits for one sync.
+fn are_pinned(commands: &[Routed], map: &Map) -> bool {
+    let mut slots = map.forms().pinned.iter().map(|database| map.pinned_slot(database));
+    slots.any(|slot| commands.iter().all(|routed| routed.route.slot == slot))
 }
 
 /// Returns how many commands edit a string that an earlier one edits too.

@@ -4,7 +4,9 @@
 //! Reads at its beginning are answered by permits, straight into the connection's buffer. All from the
 //! first other request on goes through the node's [`Pipeline`](node::Pipeline).
 
+use cluster::execution::Way;
 use cluster::execution::batch::MEMBER_COUNT_MAX;
+use cluster::router::Access;
 use net::{LARGE_REPLY_LEN, Replies, SMALL_REPLY_LEN};
 use node::request_counts::Kind;
 use node::{BATCH_COUNT_MAX, Pool};
@@ -14,6 +16,7 @@ use resp::Arg;
 use super::connection::ClientConnection;
 use super::key_by_key::execute_by_key;
 use super::output::{Executed, Message, Output};
+use crate::context::database_use::DatabaseUse;
 use crate::recycle::recycle;
 use crate::request::job::Job;
 
@@ -209,6 +212,9 @@ impl<'a, 'c> Window<'a, 'c> {
         let read_count = output.answer_first_reads(&mut self.jobs, &mut self.read_buf);
         let (_, rest) = self.jobs.split_at_mut(read_count);
         if !rest.is_empty() {
+            if !server.node.is_standalone() {
+                note_writes(&server.context.databases, rest);
+            }
             pipeline.run(rest, &mut output);
         }
         let executed = output.finish();
@@ -242,6 +248,21 @@ impl<'a, 'c> Window<'a, 'c> {
             jobs: recycle(jobs),
             args: spare_args,
         });
+    }
+}
+
+/// Counts the writes among some jobs, for the status of the cluster.
+fn note_writes(databases: &DatabaseUse, jobs: &[Job<'_>]) {
+    for run in jobs.chunk_by(|one, next| one.request.database() == next.request.database()) {
+        let mut count = 0;
+        let mut batch_count = 0;
+        for job in run.iter().filter(|job| job.route.access == Access::Write) {
+            count += 1;
+            batch_count += u64::from(job.choice.fallback == Way::Batch);
+        }
+        if let Some(first) = run.first().filter(|_| count > 0) {
+            databases.note_writes(first.request.database(), count, batch_count);
+        }
     }
 }
 

@@ -7,6 +7,7 @@
 //! | `idle_timeouts` | how long connections may be idle |
 //! | `memory` | the last reading of the memory |
 //! | `process_usage` | what the process uses of the machine |
+//! | `database_use` | what the ECS is told of each database |
 //! | `key_count_cache` | the last counts of keys |
 //! | `shared_rounds` | the state of eviction |
 //!
@@ -14,6 +15,7 @@
 //!
 //! **May call** no other folder.
 
+pub(crate) mod database_use;
 pub(crate) mod facts;
 pub(crate) mod idle_timeouts;
 pub(crate) mod key_count_cache;

@@ -9,6 +9,7 @@ use node::latencies::Latencies;
 use node::request_counts::Counts;
 use protocol::{Dialect, Limits};
 
+use super::database_use::DatabaseUse;
 use super::facts::ServerFacts;
 use super::idle_timeouts::IdleTimeouts;
 use super::key_count_cache::KeyCountCache;
@@ -32,6 +33,8 @@ pub struct ServerContext {
     pub redis: Arc<redis::Shared>,
     /// The last counts for `INFO keyspace`.
     pub key_counts: KeyCountCache,
+    /// How the databases are used.
+    pub databases: DatabaseUse,
     /// The state of eviction.
     pub rounds: SharedRounds,
     /// Whether the server has once had all the copies that the ring asks of it, since its start.

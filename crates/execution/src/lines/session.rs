@@ -26,6 +26,7 @@ use super::requests::{ClientRequest, ClientRequests, Kind, answer};
 use super::scan::{Scanner, Source};
 use super::unsettled_keys::UnsettledKeys;
 use super::{backups, multi_key, permissions, read_replies};
+use crate::context::database_use::write_databases;
 use crate::context::server_context::ServerContext;
 use crate::recycle::recycle;
 
@@ -56,6 +57,9 @@ const COPIES_REQUEST: &[u8] = b"copies";
 
 /// The request for the number of keys in each database; the ECS's page shows them.
 const KEY_COUNTS_REQUEST: &[u8] = b"keycounts";
+
+/// The request for this server's share of each database; the status of the cluster adds them up.
+const DATABASES_REQUEST: &[u8] = b"databases";
 
 /// What a browser is told.
 const NOT_HTTP: &str = "this port is for clients of Ringcask and Redis, not for browsers";
@@ -205,17 +209,18 @@ impl LineSession {
             self.read_all(reads, requests, replies);
         }
         let commands = [
-            (MAP_REQUEST, Node::write_map as fn(&Node, &mut Vec<u8>)),
-            (COPIES_REQUEST, Node::write_copies),
-            (MEMBERS_REQUEST, Node::write_members),
-            (KEY_COUNTS_REQUEST, Node::write_key_counts),
+            (DATABASES_REQUEST, write_databases as fn(&ServerContext, &Node, &mut Vec<u8>)),
+            (MAP_REQUEST, |_, node, out| node.write_map(out)),
+            (COPIES_REQUEST, |_, node, out| node.write_copies(out)),
+            (MEMBERS_REQUEST, |_, node, out| node.write_members(out)),
+            (KEY_COUNTS_REQUEST, |_, node, out| node.write_key_counts(out)),
         ];
         // Without a cluster these requests are unknown.
         let commands = if self.node.cluster().is_some() { &commands[..] } else { &[] };
         if let Some((_, show)) = commands.iter().find(|(name, _)| line.eq_ignore_ascii_case(name)) {
             self.submit(requests, replies);
             match self.login.check(Need::Login) {
-                Ok(()) => show(&self.node, replies.buffer()),
+                Ok(()) => show(&self.context, &self.node, replies.buffer()),
                 Err(denial) => {
                     permissions::error(denial).encode_into(context.dialect, replies.buffer())
                 }

@@ -124,6 +124,15 @@ impl Node {
         (0..names::DATABASE_COUNT).map(count).collect()
     }
 
+    /// Returns about how many bytes each database has in the slots that this server leads.
+    pub fn own_database_lens(&self) -> Vec<u64> {
+        let mut lens = self.disk.pages_lens();
+        for slot in self.map().slots_led_by(self.id).iter() {
+            self.store.add_database_lens(crate::engine_slot(slot), &mut lens);
+        }
+        lens
+    }
+
     /// Appends, as one line, how many keys each database has in the slots that this server leads.
     pub fn write_key_counts(&self, out: &mut Vec<u8>) {
         let map = self.map();

@@ -56,6 +56,8 @@ pub(crate) struct Disk {
     /// Whether the server takes part in a cluster's backup.
     is_cutting: AtomicBool,
     swept_count: AtomicU64,
+    /// About how many bytes the pages of each database have in the slots that this server leads.
+    pages_lens: [AtomicU64; names::DATABASE_COUNT as usize],
     field_remover: OnceLock<Box<dyn RemoveFields>>,
 }
 
@@ -72,6 +74,7 @@ impl Disk {
             metadata: metadata.map(|metadata| Arc::new(Mutex::new(metadata))),
             is_cutting: AtomicBool::new(false),
             swept_count: AtomicU64::new(0),
+            pages_lens: Default::default(),
             field_remover: OnceLock::new(),
         }
     }
@@ -79,6 +82,11 @@ impl Disk {
     /// Returns whether writes are committed before their sync, so that their replies wait for it.
     pub(crate) fn holds_replies(&self) -> bool {
         self.unsynced_replies.is_some()
+    }
+
+    /// Returns the sweeper's last estimate of what the pages of each database take.
+    pub(crate) fn pages_lens(&self) -> Vec<u64> {
+        self.pages_lens.iter().map(|len| len.load(Ordering::Relaxed)).collect()
     }
 
     /// Returns how many pages and anchors the sweeper has deleted.

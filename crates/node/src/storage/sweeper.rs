@@ -16,7 +16,7 @@ use std::time::Duration;
 use bitcask::Store;
 use cluster::{CutSweep, Epoch, Lsn, Owner, Reply, SlotId, Sweep, Time, Update};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
-use names::{Cut, FieldExpiry, PagesId};
+use names::{Cut, DATABASE_COUNT, FieldExpiry, PagesId};
 
 use crate::node::Node;
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
@@ -62,6 +62,7 @@ struct Live {
     until_ms: u64,
     /// The earliest deadline of its fields.
     first_field_ms: Option<u64>,
+    page_count: u64,
 }
 
 /// What an anchor seems to stand for.
@@ -174,9 +175,28 @@ impl Sweeper<'_> {
                 all.push((slot, epoch, garbage));
             }
         }
+        self.post_pages_lens();
         self.remove_expired_fields()?;
         self.looked_at = clock::now();
         Some(all)
+    }
+
+    /// Estimates what the pages of each database take. Only their owners tell whose they are, and this
+    /// thread has read those anyway.
+    fn post_pages_lens(&self) {
+        let mut lens = [0; DATABASE_COUNT as usize];
+        for (slot, collections) in &self.live {
+            let page_len = self.node.store.mean_page_len(engine_slot(*slot));
+            for live in collections.values() {
+                let database = names::key_in(&live.owner).map(|(database, _)| database);
+                if let Some(len) = database.and_then(|it| lens.get_mut(usize::from(it))) {
+                    *len += live.page_count * page_len;
+                }
+            }
+        }
+        for (posted, len) in self.node.disk.pages_lens.iter().zip(lens) {
+            posted.store(len, Ordering::Relaxed);
+        }
     }
 
     /// Pauses between two deletions. These can go on for minutes, so expired fields get their turn
@@ -263,7 +283,15 @@ impl Sweeper<'_> {
             Owner::Live { until_ms } => {
                 let expiry = head.value.as_deref().and_then(FieldExpiry::in_head);
                 let first_field_ms = expiry.map(|expiry| expiry.first_ms);
-                Anchored::Live(Live { owner, version: head.lsn, until_ms, first_field_ms })
+                let summary = head.value.as_deref().and_then(names::summarize_head);
+                let page_count = summary.map_or(0, |summary| summary.page_count);
+                Anchored::Live(Live {
+                    owner,
+                    version: head.lsn,
+                    until_ms,
+                    first_field_ms,
+                    page_count,
+                })
             }
             Owner::Expired | Owner::Gone => Anchored::Gone,
         })

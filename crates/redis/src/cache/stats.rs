@@ -96,7 +96,7 @@ impl EvictionStats {
     }
 
     /// Returns the rule of a database.
-    pub(crate) fn rule_of(&self, database: u8) -> Rule {
+    pub fn rule_of(&self, database: u8) -> Rule {
         self.lock().settings.rule_of(database)
     }
 

@@ -17,6 +17,8 @@ pub(super) struct DatabaseCounts(SmallVec<[Database; 1]>);
 #[derive(Clone, Copy, Debug, Default)]
 struct Database {
     value_count: usize,
+    /// The bytes of their records.
+    len: u64,
     /// Those that have an expiry time, and a time before which none of them expires.
     expiring_count: usize,
     unexpired_until_ms: u64,
@@ -43,6 +45,11 @@ impl DatabaseCounts {
         self.get(number).value_count
     }
 
+    /// Returns the bytes of a database's records.
+    pub(super) fn len_mut(&mut self, number: u8) -> &mut u64 {
+        &mut self.get_mut(number).len
+    }
+
     /// Counts an entry, if it is the value of a user's key.
     pub(super) fn add(&mut self, entry: &Entry) {
         if let Space::Database(number) = entry.space
@@ -50,6 +57,7 @@ impl DatabaseCounts {
         {
             let database = self.get_mut(number);
             database.value_count += 1;
+            database.len += entry.live_len();
             database.expiring_count += usize::from(entry.has_expiry);
         }
     }
@@ -60,6 +68,7 @@ impl DatabaseCounts {
         {
             let database = self.get_mut(number);
             database.value_count -= 1;
+            database.len -= entry.live_len();
             database.expiring_count -= usize::from(entry.has_expiry);
         }
     }
@@ -167,6 +176,20 @@ impl Table {
     pub(in crate::keydir) fn unexpired_until_ms(&self) -> Option<u64> {
         let all = self.parts.all().iter().flat_map(|part| &part.databases.0);
         all.filter(|it| it.expiring_count > 0).map(|it| it.unexpired_until_ms).min()
+    }
+
+    /// Adds the bytes of each database's records to `lens`, by its number. Pages are left out.
+    pub(crate) fn add_database_lens(&self, lens: &mut [u64]) {
+        for part in self.parts.all() {
+            for (sum, database) in lens.iter_mut().zip(&part.databases.0) {
+                *sum += database.len;
+            }
+        }
+    }
+
+    /// Returns the mean bytes of a page.
+    pub(crate) fn mean_page_len(&self) -> u64 {
+        self.sums.pages_len.checked_div(self.sums.page_count as u64).unwrap_or(0)
     }
 
     /// Returns the databases that have values, expired or not. One may come several times.

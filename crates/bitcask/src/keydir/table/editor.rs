@@ -23,6 +23,7 @@ pub(super) struct Sums {
     /// when its entries are removed.
     pub(super) key_count: usize,
     pub(super) page_count: usize,
+    pub(super) pages_len: u64,
     /// Kept apart, so that nobody walks over a million pages to find them.
     pub(super) anchors: BTreeSet<u128>,
     pub(super) tombstone_count: usize,
@@ -122,8 +123,22 @@ impl Editor<'_> {
         {
             self.uncount(at, &entry, old_count);
             self.count(at, new, older_count);
-        } else {
-            self.sums.live_len = self.sums.live_len - entry.live_len() + new.live_len();
+        } else if entry.record_len != new.record_len {
+            self.resize(&entry, new);
+        }
+    }
+
+    /// Counts a value that differs from the old one only by its length.
+    fn resize(&mut self, old: &Entry, new: &Entry) {
+        let resized = |len: u64| len - old.live_len() + new.live_len();
+        self.sums.live_len = resized(self.sums.live_len);
+        match new.space {
+            Space::Database(number) => {
+                let len = self.part.databases.len_mut(number);
+                *len = resized(*len);
+            }
+            Space::Page => self.sums.pages_len = resized(self.sums.pages_len),
+            Space::Anchor | Space::Internal => {}
         }
     }
 
@@ -141,7 +156,10 @@ impl Editor<'_> {
                 sums.key_count += 1;
                 part.databases.add(entry);
             }
-            Space::Page => sums.page_count += 1,
+            Space::Page => {
+                sums.page_count += 1;
+                sums.pages_len += entry.live_len();
+            }
             Space::Anchor => _ = sums.anchors.insert(id_in(key())),
             Space::Internal => {}
         }
@@ -165,7 +183,10 @@ impl Editor<'_> {
                 sums.key_count -= 1;
                 part.databases.remove(entry);
             }
-            Space::Page => sums.page_count -= 1,
+            Space::Page => {
+                sums.page_count -= 1;
+                sums.pages_len -= entry.live_len();
+            }
             Space::Anchor => _ = sums.anchors.remove(&id_in(key())),
             Space::Internal => {}
         }

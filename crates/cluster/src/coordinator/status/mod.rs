@@ -17,6 +17,7 @@
 //!
 //! **May call** `coordinator/` and `map/`.
 
+pub(super) mod databases;
 pub(super) mod group;
 pub(super) mod pinned;
 
@@ -25,6 +26,7 @@ use std::collections::BTreeMap;
 use hashring::Ring;
 use serde::{Deserialize, Serialize};
 
+use self::databases::DatabaseStatus;
 use self::group::GroupStatus;
 use self::pinned::PinnedStatus;
 use super::coordinator_machine::Coordinator;
@@ -100,6 +102,9 @@ pub struct Status {
     /// The pinned databases. All others are spread.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pinned: Vec<PinnedStatus>,
+    /// The databases that have keys or are pinned. Empty until all primaries have reported theirs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub databases: Vec<DatabaseStatus>,
 }
 
 impl Status {
@@ -383,6 +388,7 @@ impl Coordinator {
             slots_to_spread,
             differences,
             pinned,
+            databases: Vec::new(),
         }
     }
 

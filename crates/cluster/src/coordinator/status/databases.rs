@@ -1,0 +1,85 @@
+//! What the status says of each database that is in use.
+
+use serde::{Deserialize, Serialize};
+
+use super::Status;
+
+/// The status names a spread database that needs votes only after so many writes.
+const JUDGED_WRITE_COUNT_MIN: u64 = 1000;
+
+/// A database. A server reports its own share in the same form.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DatabaseStatus {
+    /// Its number.
+    pub database: u8,
+    /// Whether all its keys lie in one slot.
+    pub is_pinned: bool,
+    /// Its keys that have not expired.
+    pub keys: u64,
+    /// About how many bytes one copy of its records has.
+    pub bytes: u64,
+    /// Its policy of eviction.
+    pub policy: String,
+    /// The writes of Redis's clients since the start of their servers.
+    pub writes: u64,
+    /// Those of them that were batches from the start, which in a spread database need votes.
+    pub voted_writes: u64,
+}
+
+impl DatabaseStatus {
+    /// Returns the name of its form.
+    #[must_use]
+    pub fn form(&self) -> &'static str {
+        if self.is_pinned { "pinned" } else { "spread" }
+    }
+
+    fn hint(&self) -> Option<String> {
+        let Self { database, writes, voted_writes, .. } = *self;
+        if self.is_pinned || writes < JUDGED_WRITE_COUNT_MIN || voted_writes <= writes / 2 {
+            return None;
+        }
+        Some(format!(
+            "{} % of the writes to database {database} span several slots, and need votes. If it fits on one server, `kvclient cluster pin {database}` makes them faster",
+            u128::from(voted_writes) * 100 / u128::from(writes)
+        ))
+    }
+}
+
+impl Status {
+    /// Adds up the shares of all servers, and names the databases that should be pinned.
+    pub fn add_databases<'s>(&mut self, shares: impl Iterator<Item = &'s DatabaseStatus> + Clone) {
+        for database in 0..names::DATABASE_COUNT {
+            let is_pinned = self.pinned.iter().any(|pinned| pinned.database == database);
+            let mut sum = DatabaseStatus { database, is_pinned, ..DatabaseStatus::default() };
+            for share in shares.clone().filter(|share| share.database == database) {
+                sum.keys = sum.keys.saturating_add(share.keys);
+                sum.bytes = sum.bytes.saturating_add(share.bytes);
+                sum.writes = sum.writes.saturating_add(share.writes);
+                sum.voted_writes = sum.voted_writes.saturating_add(share.voted_writes);
+                sum.policy.clone_from(&share.policy);
+            }
+            self.hints.extend(sum.hint());
+            if is_pinned || sum.keys > 0 {
+                self.databases.push(sum);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_spread_database_is_named_when_over_half_of_a_thousand_writes_need_votes() {
+        for (is_pinned, writes, voted_writes, is_named) in [
+            (false, 1000, 501, true),
+            (false, 1000, 500, false),
+            (false, 999, 999, false),
+            (true, 1000, 1000, false),
+        ] {
+            let status = DatabaseStatus { is_pinned, writes, voted_writes, ..Default::default() };
+            assert_eq!(status.hint().is_some(), is_named, "{status:?}");
+        }
+    }
+}
