@@ -2,12 +2,13 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::format::record::Head;
 use crate::keydir::entry::Entry;
-use crate::keydir::{ORDERED_PART_COUNT_MAX, Walk, let_others_in};
+use crate::keydir::{ORDERED_PART_COUNT_MAX, Walk};
 use crate::lsn::Lsn;
 use crate::reserved::{Space, is_reserved};
 use crate::slot_id::{Generation, SlotId};
@@ -161,6 +162,10 @@ pub(crate) fn newest(engine: &Engine, slot: SlotId, key: &[u8]) -> Result<Option
     read(engine, generation, key, entry, &mut Vec::new()).transpose()
 }
 
+/// How long a reader pauses while it sorts a large slot. A write needs the slot's lock several times,
+/// and would wait for some parts each time if the pause were shorter.
+const ORDERING_PAUSE: Duration = Duration::from_millis(3);
+
 /// A page of a slot's records, in the order of their lsns.
 #[derive(Debug, Default)]
 pub struct Page {
@@ -187,9 +192,13 @@ pub(crate) fn page(
             break (generation, locked);
         }
         drop(locked);
-        let_others_in();
+        std::thread::sleep(ORDERING_PAUSE);
     };
-    let chosen = locked.unmarked_table().lowest_above(above, (count_max, len_max));
+    let chosen = locked.unmarked_table().lowest_above_within(
+        above,
+        (count_max, len_max),
+        ORDERED_PART_COUNT_MAX,
+    );
     drop(locked);
     let (mut page, mut buf) = (Page::default(), Vec::new());
     for (key, entry) in chosen {

@@ -51,13 +51,13 @@ use totals::{KeptKeyCounts, KeptTotals};
 use usage_sums::KeptUsage;
 pub(crate) use usage_sums::Measuring;
 pub use usage_sums::UsageSums;
-pub(crate) use walk::{Walk, let_others_in};
+pub(crate) use walk::Walk;
 
 /// The most entries of a part. A walk over them, or their rehash, takes about a millisecond.
 const PART_COUNT_MAX: usize = 1 << 14;
 
 /// The most parts that are sorted by lsn under one lock, which takes a few milliseconds.
-pub(crate) const ORDERED_PART_COUNT_MAX: usize = 32;
+pub(crate) const ORDERED_PART_COUNT_MAX: usize = 16;
 
 thread_local! {
     static NEXT_PART_COUNT_MAX: Cell<usize> = const { Cell::new(PART_COUNT_MAX) };

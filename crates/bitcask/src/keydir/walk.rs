@@ -57,13 +57,8 @@ impl Walk {
 
     fn pause_if_due(&mut self) {
         if self.paused_at.get_or_insert_with(Instant::now).elapsed() >= PAUSE_EVERY {
-            let_others_in();
+            std::thread::sleep(PAUSE);
             self.paused_at = Some(Instant::now());
         }
     }
-}
-
-/// Pauses a thread that has released a slot's lock, and wants it again.
-pub(crate) fn let_others_in() {
-    std::thread::sleep(PAUSE);
 }

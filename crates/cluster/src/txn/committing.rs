@@ -307,6 +307,8 @@ impl Transaction {
         let name = self.name();
         let home = self.attempt.locked_home.or_else(|| self.choose_home(HomeChoice::Largest, cx));
         let Some(home) = home else { return self.confirm_reads(cx) };
+
+        // Ask for each slot's vote, in parts if it is large. Other edits go with the commit.
         let mut read = self.only_read_in_parts();
         let TxnAttempt { shares, has_votes, purpose, shown_us, .. } = &mut self.attempt;
         let mut others = Vec::new();
@@ -338,6 +340,8 @@ impl Transaction {
                 share.part_weights.push(weight);
             }
         }
+
+        // Keep the commit until all have voted.
         let kept = |until_ms| (self.attempt.reply[..].into(), until_ms);
         let reply = self.plan.reply_until_ms.map(kept);
         let commit = Commit { name, request: self.plan.request, others, edits, reply };

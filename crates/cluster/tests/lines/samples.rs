@@ -292,6 +292,8 @@ pub(crate) fn to_ecs() -> Vec<(ToEcs, &'static str)> {
         incarnation: Incarnation(4),
         suspects: suspects.iter().map(|id| server(*id)).collect(),
     };
+    let copying =
+        ToEcs::Copying { server: server(1), slot: SlotId::new(128).unwrap(), epoch: Epoch(5) };
     vec![
         (
             ToEcs::Counted {
@@ -302,10 +304,7 @@ pub(crate) fn to_ecs() -> Vec<(ToEcs, &'static str)> {
             },
             "counted 00000000000000000000000000000001 4 8 2\n",
         ),
-        (
-            ToEcs::Copying { server: server(1), slot: SlotId::new(128).unwrap(), epoch: Epoch(5) },
-            "copying 00000000000000000000000000000001 128 5\n",
-        ),
+        (copying, "copying 00000000000000000000000000000001 128 5\n"),
         (
             register("127.0.0.1:5153", true, true),
             "register 00000000000000000000000000000001 77 8 complete,standby 127.0.0.1:5153\n",

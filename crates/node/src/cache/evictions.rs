@@ -16,6 +16,9 @@ use crate::wall_clock;
 /// Most keys of one update, so that it holds the lock for a fraction of a millisecond.
 const UPDATE_COUNT_MAX: usize = 256;
 
+/// Most keys of one slot that are evicted at a time. Its other writes wait behind them.
+const WAVE_COUNT_MAX: usize = 8 * UPDATE_COUNT_MAX;
+
 /// A round gives up waiting for its updates after this time. Their lease has long ended by then.
 const OUTCOME_MAX: Duration = Duration::from_secs(2);
 
@@ -30,11 +33,25 @@ impl Node {
     /// Evicts keys, which come slot by slot, unless the time is `until_ms` or later. It waits for the
     /// commits, and returns whether there was any.
     pub fn evict(self: &Arc<Self>, victims: &[Candidate], until_ms: u64) -> bool {
+        let by_slot = victims.chunk_by(|one, next| one.slot == next.slot);
+        let mut waves: Vec<_> = by_slot.map(|all| all.chunks(WAVE_COUNT_MAX)).collect();
+        let mut has_written = false;
+        loop {
+            let wave: Vec<&[Candidate]> = waves.iter_mut().filter_map(Iterator::next).collect();
+            if wave.is_empty() || !self.evict_at_once(&wave, until_ms) {
+                return has_written;
+            }
+            has_written = true;
+        }
+    }
+
+    /// Does that for some keys of each slot.
+    fn evict_at_once(self: &Arc<Self>, by_slot: &[&[Candidate]], until_ms: u64) -> bool {
         let classes = self.event_classes();
         // A tombstone is final, so a clock that has jumped forward must not call a value expired.
         let now_ms = wall_clock::merge_ms();
-        let by_slot = victims.chunk_by(|one, next| one.slot == next.slot);
-        let updates = by_slot.flat_map(|all| all.chunks(UPDATE_COUNT_MAX)).filter_map(|some| {
+        let chunks = by_slot.iter().flat_map(|all| all.chunks(UPDATE_COUNT_MAX));
+        let updates = chunks.filter_map(|some| {
             let victims = some.iter().map(|it| (it.key.key.to_vec(), it.key.lsn)).collect();
             Some((
                 SlotId::new(some.first()?.slot)?,

@@ -706,6 +706,10 @@ impl Storage for EngineStorage {
         self.adapter_mut().note_compared();
     }
 
+    fn prepare_list(&self, slot: SlotId, above: Lsn) -> bool {
+        self.adapter().prepare_list(slot, above)
+    }
+
     fn list(&self, slot: SlotId, above: Lsn, count_max: usize) -> Vec<Record> {
         self.adapter().list(slot, above, count_max)
     }

@@ -269,6 +269,10 @@ impl Storage for Watch<'_> {
         self.disk.note_compared();
     }
 
+    fn prepare_list(&self, slot: SlotId, above: Lsn) -> bool {
+        self.disk.prepare_list(slot, above)
+    }
+
     fn list(&self, slot: SlotId, above: Lsn, count_max: usize) -> Vec<Record> {
         self.disk.list(slot, above, count_max)
     }

@@ -18,8 +18,9 @@ use crate::lsn::Lsn;
 /// About the most entries in one reader's orders of all parts. They take 8 MiB.
 const ORDERED_COUNT_MAX: usize = 1 << 19;
 
-/// An order may have this many entries, however many parts there are.
-const ORDER_COUNT_MIN: usize = 256;
+/// The longest order may have this many entries, however many parts there are. So a reader walks a
+/// part 16 times at most.
+const ORDER_COUNT_MIN: usize = 2048;
 
 /// The most orders of one part. Replicas and learners read at different places, and each needs one.
 const READER_COUNT_MAX: usize = 8;
@@ -131,22 +132,27 @@ impl Part {
     }
 }
 
-impl Table {
-    fn order_count_max(&self) -> usize {
-        (ORDERED_COUNT_MAX / self.parts.all().len()).max(ORDER_COUNT_MIN)
-    }
+/// Returns how many entries an order of a part may have. The parts differ in that, so that their
+/// orders are not all used up within a few pages.
+fn order_count_max(index: usize, part_count: usize) -> usize {
+    let half = (ORDERED_COUNT_MAX / part_count).max(ORDER_COUNT_MIN) / 2;
+    half + half * index / part_count
+}
 
+impl Table {
     /// Prepares [`lowest_above`](Self::lowest_above) by walks over at most `part_count_max` parts.
     /// Returns whether no other needs one.
     pub(crate) fn prepare_order(&mut self, above: Lsn, part_count_max: usize) -> bool {
-        let count_max = self.order_count_max();
+        let parts = self.parts.all_mut();
+        let part_count = parts.len();
         let mut walked_count = 0;
-        for part in self.parts.all_mut().iter_mut().filter(|part| part.highest > above) {
+        for (index, part) in parts.iter_mut().enumerate().filter(|(_, part)| part.highest > above) {
             let is_ordered = part.orders.0.iter().any(|order| order.covers(above));
             if !is_ordered && walked_count == part_count_max {
                 return false;
             }
-            walked_count += usize::from(part.order_above(above, count_max));
+            walked_count +=
+                usize::from(part.order_above(above, order_count_max(index, part_count)));
         }
         true
     }
@@ -156,20 +162,31 @@ impl Table {
     pub(crate) fn lowest_above(
         &mut self,
         above: Lsn,
-        (count_max, len_max): (usize, usize),
+        limits: (usize, usize),
     ) -> Vec<(Vec<u8>, Entry)> {
-        let order_count_max = self.order_count_max();
+        self.lowest_above_within(above, limits, usize::MAX)
+    }
+
+    /// Does the same, but may return fewer once it has walked `part_count_max` parts.
+    pub(crate) fn lowest_above_within(
+        &mut self,
+        above: Lsn,
+        (count_max, len_max): (usize, usize),
+        part_count_max: usize,
+    ) -> Vec<(Vec<u8>, Entry)> {
         let parts = self.parts.all_mut();
+        let part_count = parts.len();
         let mut heads = BinaryHeap::new();
         for (index, part) in parts.iter_mut().enumerate().filter(|(_, part)| part.highest > above) {
-            part.order_above(above, order_count_max);
+            part.order_above(above, order_count_max(index, part_count));
             heads.extend(part.next_lsn(above).map(|lsn| Reverse((lsn, index))));
         }
 
         let mut found: Vec<(Vec<u8>, Entry)> = Vec::new();
-        let mut len = 0;
+        let (mut len, mut walked_count) = (0, 0);
         while let Some(Reverse((lsn, index))) = heads.pop() {
-            let is_enough = found.len() >= count_max || len >= len_max;
+            let is_enough =
+                found.len() >= count_max || len >= len_max || walked_count >= part_count_max;
             if is_enough && found.last().is_some_and(|(_, last)| last.lsn < lsn) {
                 return found;
             }
@@ -177,7 +194,8 @@ impl Table {
 
             // Replace an order that is used up.
             if let Some(used) = part.orders.0.pop_if(|order| order.upto < lsn) {
-                part.order_above(used.upto, order_count_max);
+                let count_max = order_count_max(index, part_count);
+                walked_count += usize::from(part.order_above(used.upto, count_max));
             }
 
             // Take the part's entries of this lsn that have not changed.
@@ -256,7 +274,12 @@ mod tests {
             }
         }
 
-        // Orders that are used up are replaced on the way.
+        // A page ends early where many orders are used up.
+        let page = table.lowest_above_within(Lsn(0), (600_000, usize::MAX), 4);
+        assert!((240_000..300_000).contains(&page.len()), "{}", page.len());
+        assert!(page.iter().map(|(_, entry)| entry.lsn.0).eq(1..=page.len() as u64));
+
+        // Otherwise they are replaced on the way.
         let mut above = Lsn(0);
         while let page @ [_, ..] = &table.lowest_above(above, (5_000, usize::MAX))[..] {
             assert!(page.iter().map(|(_, entry)| entry.lsn.0).eq(above.0 + 1..=above.0 + 5_000));

@@ -36,7 +36,6 @@ impl ScanHash {
 
 /// The parts of a table. Most tables have one, and never compute a scan hash.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "the usual table needs no second allocation")]
 pub(super) enum Parts {
     Whole(Part),
     Split {

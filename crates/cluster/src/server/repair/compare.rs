@@ -53,6 +53,9 @@ pub struct Verification {
     pub skipped: BTreeSet<u16>,
     /// Those that differ, each with the primary's address.
     pub differing: BTreeMap<u16, String>,
+    /// The parts that were equal. It shows progress within a large slot.
+    #[serde(default)]
+    pub equal_part_count: u64,
 }
 
 /// The comparisons of one server.
@@ -370,6 +373,9 @@ impl Server {
             }
         }
 
+        if own.upto > comparison.above {
+            self.repairs.comparisons.verification.equal_part_count += 1;
+        }
         comparison.wants_names = false;
         comparison.above = own.upto;
         comparison.floor = comparison.floor.max(listing.floor.min(listing.commit));

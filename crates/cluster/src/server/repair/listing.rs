@@ -38,8 +38,10 @@ impl Part {
         let mut last = above;
         // The storage may return fewer records than there are.
         loop {
-            let listed =
-                storage.list(slot, last, count_max + 1 - part.records.len().min(count_max));
+            // It asks for half at a time: the part often ends there, and a large slot would have
+            // to sort again what was read ahead.
+            let left_count = count_max.saturating_sub(part.records.len());
+            let listed = storage.list(slot, last, left_count.min(count_max / 2) + 1);
             if listed.is_empty() {
                 return part;
             }
