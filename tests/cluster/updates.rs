@@ -1,6 +1,7 @@
 //! What a supervisor needs to update and shrink a cluster, and an operator to take an upgrade back.
 
 use cluster::Level;
+use harness::cluster::free_address;
 use harness::http::{get, site_of};
 use harness::resp::Resp;
 use harness::tool::kvclient_succeeds;
@@ -32,6 +33,29 @@ fn a_server_has_caught_up_when_it_has_all_its_copies_and_stays_so() {
     cluster.servers.iter_mut().for_each(Server::kill);
     cluster.servers.iter_mut().for_each(Server::start_again);
     eventually("a cluster that starts at once is ready", || cluster.running().all(caught_up));
+}
+
+#[test]
+fn a_server_that_has_lost_its_disk_has_caught_up_when_all_slots_have_their_copies_r85() {
+    let flags = ["--metrics-port=0", "--sync=never", "--move-rate=1MiB"];
+    let caught_up = |server: &Server| status_code(server, "/readyz?caught-up") == 200;
+    for count in [3, 5] {
+        let launch = Launch::new(&[]).at(free_address());
+        let setup = Setup::of(count).with_servers(&flags).with_launch(2, launch.clone());
+        let mut cluster = setup.with_ecs(&["--rejoin-grace-ms=3600000"]).start();
+        let client = &mut Resp::connect(cluster.servers[0].address());
+        for number in 0..300 {
+            let request = format!("SET k{number} {}", "v".repeat(10_000));
+            eventually("it is stored", || client.last_of(&request) == "+OK");
+        }
+
+        cluster.servers[2].kill();
+        let successor = cluster.start_server(launch);
+        eventually("it has caught up", || caught_up(&cluster.servers[successor]));
+        let key_count = |server: &Server| harness::figure(&server.ask("info"), "keys");
+        let copy_count: u64 = cluster.running().map(key_count).sum();
+        assert!(copy_count >= 900, "{copy_count} copies on {count} servers");
+    }
 }
 
 #[test]

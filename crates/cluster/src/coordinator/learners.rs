@@ -139,12 +139,12 @@ impl Coordinator {
                 self.join(id, &mut draft);
             }
         }
-        for id in unseen.into_iter().filter(is_absent) {
+        for id in unseen.into_iter().filter(|id| is_absent(id) || self.has_successor(now, *id)) {
             if self.leave(id, Standing::Away, &mut draft) {
                 draft.accuse(id);
             }
         }
-        draft.finish("away for longer than the rejoin grace")
+        draft.finish("away for longer than the rejoin grace, or replaced")
     }
 
     /// Returns the leaving servers that are seen and still hold slots.

@@ -36,6 +36,18 @@ impl Coordinator {
         }
     }
 
+    /// Returns whether a server need not be awaited for the rejoin grace, because another one runs in
+    /// its place and no slot needs it. An address counts only for servers without a host name: those
+    /// with one may swap their addresses.
+    pub(super) fn has_successor(&self, now: Time, id: ServerId) -> bool {
+        let servers = self.map.servers();
+        let Some(place) = servers.get(&id).map(Server::place) else { return false };
+        let mut others = servers.iter().filter(|(other, _)| **other != id);
+        others.any(|(other, server)| self.is_seen(now, *other) && server.place() == place)
+            && self.is_unheard(now, id, self.settings.unseen_after)
+            && !self.holds(id)
+    }
+
     /// Returns the servers that are off the ring and absent, while another is seen at their address.
     fn replaced_servers(&self, now: Time) -> Vec<ServerId> {
         let servers = self.map.servers();
@@ -59,8 +71,7 @@ impl Coordinator {
     /// Returns whether every slot has all its copies. A cluster with few addresses has fewer.
     fn has_all_copies(&self) -> bool {
         let servers = self.map.servers().values().filter(|server| server.is_on_ring_or_away());
-        let addresses: BTreeSet<_> =
-            servers.filter_map(|server| places_of(server).next()).collect();
+        let addresses: BTreeSet<_> = servers.map(Server::place).collect();
         let copy_count = self.map.replica_count().min(addresses.len());
         self.map.slots().all(|(_, slot)| slot.members().count() >= copy_count)
             || mutant!("a replaced server forgotten while copies are missing")

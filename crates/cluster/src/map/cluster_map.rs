@@ -142,6 +142,17 @@ impl Delta {
 }
 
 impl Map {
+    /// Returns the other servers at a server's host name or address that have not left (R85).
+    #[must_use]
+    pub fn predecessors_of(&self, id: ServerId) -> Vec<ServerId> {
+        let Some(place) = self.servers().get(&id).map(|server| server.place()) else {
+            return Vec::new();
+        };
+        let others = self.servers().iter().filter(|(other, _)| **other != id);
+        let found = others.filter(|(_, it)| it.is_on_ring_or_away() && it.place() == place);
+        found.map(|(other, _)| *other).collect()
+    }
+
     /// Returns the map of a cluster that has no servers yet.
     #[must_use]
     pub fn new(slot_count: u16, replica_count: usize) -> Self {

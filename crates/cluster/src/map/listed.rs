@@ -53,6 +53,12 @@ impl Server {
         self.zone.as_ref().map_or_else(|| host_of(&self.address), Zone::as_str)
     }
 
+    /// Returns what a server that replaces it would have too: its host name with its port, or else
+    /// its address.
+    pub(crate) fn place(&self) -> String {
+        self.names.own.as_ref().map_or_else(|| self.address.clone(), ToString::to_string)
+    }
+
     /// Returns whether the server is on the ring, or joins it when it comes back.
     pub(crate) fn is_on_ring_or_away(&self) -> bool {
         matches!(self.standing, Standing::Serving | Standing::Away)

@@ -107,13 +107,22 @@ impl Node {
     }
 
     /// Returns how many copies the ring asks of this server that it lacks, and that a running primary
-    /// can supply.
+    /// can supply. If it replaces a server, the copies that others must make for that one count too.
     pub fn awaited_copy_count(&self) -> usize {
         let map = self.map();
         let dead = self.dead_servers();
+        let predecessors = map.predecessors_of(self.id);
         let awaited = map.slots().filter(|(id, slot)| {
             let can_be_supplied = slot.primary_id().is_some_and(|it| !dead.contains(&it));
-            map.ideal(*id).contains(&self.id) && !slot.is_member(self.id) && can_be_supplied
+            let ideal = map.ideal(*id);
+            let is_own = ideal.contains(&self.id) && !slot.is_member(self.id);
+            let is_inherited = !predecessors.is_empty() && {
+                // A predecessor counts as long as it is on the ring, because another will take its seat.
+                let is_counted = |it: &&ServerId| predecessors.contains(it) || !dead.contains(it);
+                let copies = slot.members().filter(|it| !predecessors.contains(it));
+                copies.count() < ideal.iter().filter(is_counted).count()
+            };
+            can_be_supplied && (is_own || is_inherited)
         });
         awaited.count()
     }
