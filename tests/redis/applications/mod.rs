@@ -5,6 +5,8 @@
 //! `all`, or names with commas between them, such as `celery,rq/own`. `RINGCASK_BINARIES` names a
 //! folder with other programs than those of this build, such as optimized ones.
 
+mod pinned;
+
 use crate::operations::moving::Redis;
 use crate::redis::clients::install_clients;
 use harness::binaries::scratch;

@@ -1,0 +1,133 @@
+//! Real applications in pinned databases.
+
+use super::{Application, draw, launch, wait_until, with_binaries};
+use harness::cluster::free_address;
+use harness::resp::Resp;
+use harness::tool::Group;
+use harness::{Cluster, Setup};
+use std::io::Write as _;
+use std::net::SocketAddr;
+use std::process::Stdio;
+use std::thread;
+
+const BACKLOG_COUNT: usize = 100_000;
+const PRODUCER_COUNT: usize = 4;
+
+/// The cache's limit, and the length of its values.
+const CACHE_LEN_MAX: usize = 2 << 20;
+const CACHED_LEN: usize = 10_000;
+
+/// A queue's worker, which a supervisor starts again if it ends.
+struct Worker {
+    program: Group,
+    address: SocketAddr,
+    queue: Application,
+}
+
+impl Worker {
+    /// Fills a queue, and starts its worker.
+    fn behind_backlog(name: &'static str, address: SocketAddr) -> Self {
+        let queue = Application::new(name);
+        thread::scope(|scope| {
+            for first in 0..PRODUCER_COUNT {
+                let queue = &queue;
+                scope.spawn(move || {
+                    let (producer, mut input) = queue.start_producer("send", address);
+                    for job in (first..BACKLOG_COUNT).step_by(PRODUCER_COUNT) {
+                        writeln!(input, "{job}").unwrap();
+                    }
+                    drop(input);
+                    queue.wait_for_success(producer);
+                });
+            }
+        });
+        Self { program: queue.start("work", &[address], Stdio::null()), address, queue }
+    }
+
+    fn run_count(&mut self) -> usize {
+        if self.program.ended().is_some() {
+            self.program = self.queue.start("work", &[self.address], Stdio::null());
+        }
+        self.queue.read("runs").lines().count()
+    }
+
+    /// Waits until so many percent of the jobs have run, and writes to the cache meanwhile.
+    fn run_percent(&mut self, percent: usize) {
+        let mut count = 0;
+        while count < BACKLOG_COUNT * percent / 100 {
+            let goal = BACKLOG_COUNT.min(count + BACKLOG_COUNT / 200);
+            wait_until(&format!("{goal} jobs of {} run", self.queue.name), || {
+                count = self.run_count();
+                count >= goal
+            });
+            add_to_cache(self.address, count);
+        }
+    }
+}
+
+fn add_to_cache(address: SocketAddr, number: usize) {
+    let client = &mut Resp::connect(address);
+    client.last_of("SELECT 1");
+    for index in 0..20 {
+        client.ask(&["SET", &format!("cached:{number}:{index}"), &"v".repeat(CACHED_LEN)]);
+    }
+}
+
+fn primary_of_queues(cluster: &Cluster) -> usize {
+    let status = cluster.status();
+    let primary = status.servers.iter().find(|it| it.id == status.pinned[0].members[0]).unwrap();
+    cluster.addresses().iter().position(|address| *address == primary.address).unwrap()
+}
+
+#[test]
+#[ignore = "heavy: installs applications from their registries"]
+fn queues_work_off_a_backlog_through_a_kill_a_join_and_a_rolling_restart_beside_a_cache() {
+    for name in draw(&["bullmq", "sidekiq"], 2) {
+        let fixed = |setup: Setup, index| setup.with_launch(index, launch().at(free_address()));
+        let setup = (0..3).fold(with_binaries(Setup::of(3)), fixed);
+        let mut cluster = setup.with_ecs(&["--pin=0"]).start();
+        let primary = primary_of_queues(&cluster);
+        let address = cluster.servers[(primary + 1) % 3].address();
+        let limit = format!("CACHE SET 1 {CACHE_LEN_MAX} allkeys-lru");
+        assert_eq!(Resp::connect(address).last_of(&limit), "+OK");
+        let mut worker = Worker::behind_backlog(name, address);
+
+        worker.run_percent(10);
+        cluster.servers[primary].kill();
+        worker.run_percent(20);
+        cluster.servers[primary].start_again();
+        cluster.start_server(launch().at(free_address()));
+        worker.run_percent(30);
+        cluster.wait_until_settled();
+        for index in 0..cluster.servers.len() {
+            assert!(cluster.servers[index].terminate().success());
+            cluster.servers[index].start_again();
+            cluster.wait_until_settled();
+        }
+        let restarted_count = worker.run_count();
+        worker.run_percent(100);
+        wait_until("all jobs run", || worker.queue.times("runs").len() == BACKLOG_COUNT);
+        assert!(restarted_count < BACKLOG_COUNT, "{name} had ended before the restarts");
+        assert_eq!(worker.run_count(), BACKLOG_COUNT, "jobs of {name} ran twice");
+
+        // The cache has had many times its limit.
+        let client = &mut Resp::connect(address);
+        client.last_of("SELECT 1");
+        let counts = CACHE_LEN_MAX / CACHED_LEN / 2..=CACHE_LEN_MAX / CACHED_LEN;
+        wait_until("the cache keeps its limit", || {
+            let count = client.number("DBSIZE").and_then(|count| usize::try_from(count).ok());
+            count.is_some_and(|count| counts.contains(&count))
+        });
+    }
+}
+
+#[test]
+#[ignore = "heavy: installs applications from their registries"]
+fn applications_that_are_no_queues_work_in_a_pinned_database() {
+    for name in draw(&super::OTHERS, 1) {
+        let cluster = with_binaries(Setup::steady(5)).with_ecs(&["--pin=0"]).start();
+        let addresses = [0, 1].map(|index| cluster.servers[index].address());
+        let application = Application::new(name);
+        application.wait_for_success(application.start("check", &addresses, Stdio::null()));
+    }
+}
