@@ -241,6 +241,15 @@ groups:
           description: >-
             Replace the files of --tls-cert and --tls-key. No restart is needed.
 
+      - alert: RingcaskBackupOld
+        expr: time() - max without (instance) (ringcask_last_backup_timestamp_seconds) > 2 * 24 * 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: "the last backup is {{ $value | humanizeDuration }} old"
+          description: >-
+            Look at the output of the job that makes the backups, and run it again.
+
       - alert: RingcaskDiskSlow
         expr: ringcask_disk_slow == 1
         for: 5m

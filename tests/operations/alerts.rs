@@ -123,6 +123,17 @@ fn a_wrong_clock_and_a_slow_disk_are_warnings() {
 }
 
 #[test]
+fn a_backup_that_is_two_days_old_is_a_warning_until_the_next_one() {
+    let server = Server::start(&METRICS);
+    let Some(prometheus) = Prometheus::watch([&server], None) else { return };
+    prometheus.expect(&[]);
+    fs::write(server.dir().join("LAST_BACKUP"), "1700000000\n").unwrap();
+    prometheus.expect(&["BackupOld"]);
+    harness::tool::kvclient_succeeds(&server, &["backup", "--to", "/dev/null"]);
+    prometheus.expect(&[]);
+}
+
+#[test]
 fn a_damaged_file_is_critical() {
     let mut server = Server::start(&METRICS);
     (0..100).for_each(|number| drop(server.ask(&format!("put key{number} value"))));

@@ -13,6 +13,7 @@ mod every_command;
 mod json_collections;
 mod monitoring;
 pub(crate) mod moving;
+mod object_storage;
 mod packages;
 mod page;
 mod programs;

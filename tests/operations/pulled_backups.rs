@@ -1,9 +1,11 @@
 //! Backups that are pulled into one file, and restores into a store that has data.
 
 use harness::binaries::{binary, top};
+use harness::cluster::free_address;
 use harness::resp::Resp;
 use harness::secrets::Secrets;
-use harness::{Ended, Server, eventually, figure, folder, kvclient, run, run_fed};
+use harness::throttle::Throttle;
+use harness::{Ended, Launch, Server, eventually, figure, folder, kvclient, run, run_fed};
 use std::fs;
 use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
@@ -108,6 +110,31 @@ fn a_pull_that_is_killed_or_loses_its_pipe_leaves_nothing_on_the_server_r75() {
         assert_eq!(line.ask("cut read ?"), "error the step's argument is malformed");
     }
     assert_eq!(own_files(), before);
+}
+
+#[test]
+#[ignore = "heavy: waits for the pause before a retry"]
+fn a_pull_into_a_file_begins_again_when_its_server_dies() {
+    let mut server = Launch::new(&FLAGS).at(free_address()).start();
+    fill(&mut Resp::connect(server.address()), "old");
+    let slow = Throttle::new(500_000);
+    slow.lead_to(server.address());
+    let home = folder();
+    let mut command = Command::new(binary("kvclient"));
+    command.args(["-s", &slow.flags()[1], "backup", "--to", "all"]).current_dir(home.path());
+    let ended = std::thread::scope(|scope| {
+        let pull = scope.spawn(|| run(&mut command));
+        eventually("a part is written", || {
+            let mut files = fs::read_dir(home.path()).unwrap().flatten();
+            files.any(|file| file.metadata().is_ok_and(|it| it.len() > 0))
+        });
+        server.kill();
+        server.start_again();
+        pull.join().unwrap().succeeded()
+    });
+    assert!(ended.stderr.contains("begins again") && ended.stderr.contains("saved 100 keys"));
+    assert_eq!(fs::read_dir(home.path()).unwrap().count(), 1);
+    kvclient(&server, &["verify", home.path().join("all").to_str().unwrap()]).succeeded();
 }
 
 #[test]

@@ -37,6 +37,8 @@ pub(super) struct Part {
     first_step: String,
     /// The slots that are whole in its copy, or why it has dropped out.
     pub(super) slots: Result<Slots, String>,
+    /// Whether it has dropped out without an answer.
+    pub(super) is_lost: bool,
 }
 
 /// The bytes of a server's copy and the slots that are whole in it, or why it has made none.
@@ -88,7 +90,7 @@ impl Part {
     pub(super) fn new(server: &str, first_step: String, config: &Config) -> Self {
         let config = Config { timeout: STEP_TIMEOUT, ..config.clone() };
         let link = Coordinator::new(server.to_owned(), config);
-        Self { link, first_step, slots: Ok(Slots::new()) }
+        Self { link, first_step, slots: Ok(Slots::new()), is_lost: false }
     }
 
     pub(super) fn address(&self) -> &str {
@@ -109,6 +111,7 @@ impl Part {
     pub(super) fn ask<T: DeserializeOwned>(&mut self, step: &str) -> Option<T> {
         self.slots.as_ref().ok()?;
         let answer = self.link.ask(&format!("cut {step}")).map_err(|error| explain(&error));
+        self.is_lost = answer.is_err();
         let result = answer.and_then(|answer| {
             let json = answer.strip_prefix("cut_success ");
             json.and_then(|json| serde_json::from_str(json).ok()).ok_or_else(|| {

@@ -4,8 +4,10 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::os::fd::AsFd as _;
 use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant};
 
-use client::Client;
+use client::{Client, Interrupt};
 use indicatif::HumanBytes;
 
 use crate::data::entry::{Entry, Found};
@@ -17,10 +19,18 @@ use crate::signals::Signals;
 use crate::{progress, show};
 
 use super::backup_file::BackupWriter;
-use super::pulled_copy::PulledCopy;
+use super::pulled_copy::{PulledCopy, SERVER_LOST};
 
 /// How many bytes are collected for one write.
 const WRITE_LEN: usize = 256 * 1024;
+
+/// How often a backup begins again after a server has failed, and the pause in which the others
+/// take over its slots.
+const RETRY_COUNT: usize = 2;
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+
+/// How often that pause looks for a signal.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Pulls a backup to `path`, and reports on standard error. A file is replaced when it is complete.
 pub(crate) fn run(client: &mut Client, path: &Path) -> io::Result<Status> {
@@ -39,13 +49,43 @@ pub(crate) fn run(client: &mut Client, path: &Path) -> io::Result<Status> {
         return Ok(report(output.and_then(|output| pull(client, &output)), &name));
     }
     let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
-    signals.finish(|| Ok(report(replace_file(client, path), &name)))
+    signals.finish(|| Ok(report(replace_file_with_retries(client, path), &name)))
 }
 
 /// A backup that is written.
 struct Pulled {
     copy: PulledCopy,
     len: u64,
+}
+
+fn replace_file_with_retries(client: &mut Client, path: &Path) -> io::Result<Pulled> {
+    let mut error = match replace_file(client, path) {
+        Err(error) if error.kind() == SERVER_LOST => error,
+        pulled => return pulled,
+    };
+    for _ in 0..RETRY_COUNT {
+        if !pause(client.config().interrupt.as_ref()) {
+            break;
+        }
+        complain(&format!("{error}; the backup begins again"));
+        error = match replace_file(client, path) {
+            Err(error) => error,
+            pulled => return pulled,
+        };
+    }
+    Err(error)
+}
+
+/// Waits before a retry. Returns `false` if a signal comes first.
+fn pause(interrupt: Option<&Interrupt>) -> bool {
+    let begun_at = Instant::now();
+    while !interrupt.is_some_and(Interrupt::is_raised) {
+        if begun_at.elapsed() >= RETRY_AFTER {
+            return true;
+        }
+        thread::sleep(LOOK_EVERY);
+    }
+    false
 }
 
 fn replace_file(client: &mut Client, path: &Path) -> io::Result<Pulled> {

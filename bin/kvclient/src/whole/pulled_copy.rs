@@ -26,6 +26,9 @@ use super::pulled_keys::{Next, PulledKeys};
 /// How often the servers that wait for their turn get a request. They wait eleven minutes for one.
 const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(60);
 
+/// The kind of error when a server has failed while it was read.
+pub(super) const SERVER_LOST: io::ErrorKind = io::ErrorKind::ConnectionAborted;
+
 /// A consistent copy of all data. Each key comes once, and whole; otherwise reading fails.
 pub(crate) struct PulledCopy {
     /// The servers that are still to be read, each with the time of its cut.
@@ -152,7 +155,10 @@ impl PulledCopy {
 
 impl Source for PulledCopy {
     fn next(&mut self) -> io::Result<Found> {
-        let found = self.find().map_err(io::Error::other)?;
+        let found = self.find().map_err(|why| {
+            let is_lost = self.unread.front().is_some_and(|(part, _)| part.is_lost);
+            io::Error::new(if is_lost { SERVER_LOST } else { io::ErrorKind::Other }, why)
+        })?;
         self.position += match &found {
             Found::Entry(_) => 1,
             Found::Piece(piece) => piece.is_last.into(),
