@@ -181,7 +181,7 @@ make_tar() {
     install_programs "$root/bin"
     install_documents "$root"
     install_man_pages "$root/man/man1"
-    mkdir -p "$root/completions" "$root/volume/data"
+    mkdir -p "$root/completions" "$root"/volume/{data,tmp}
     cp "$dir"/made/{*.bash,_*,*.fish} "$root/completions"
     cp "$sources"/container/* "$root"
     write_licences "$root/LICENSES"
@@ -197,7 +197,7 @@ make_image() {
     build
     ask_programs
     install_programs "$root/bin"
-    mkdir -p "$root/volume/data"
+    mkdir -p "$root"/volume/{data,tmp}
     for library in $(ldd "$root"/bin/* 2>/dev/null | grep -oP '\s\K/\S+' | sort -u); do
         install -D "$library" "$root/volume$library"
     done

@@ -82,7 +82,7 @@ install_changed() {
 lint() {
     cd "$here"
     "$clients/requirements/bin/ruff" check --no-cache --quiet
-    "$clients/requirements/bin/ruff" check --no-cache --quiet --config ruff.toml ../../docs/examples
+    "$clients/requirements/bin/ruff" check --no-cache --quiet --config ruff.toml ../../docs/examples ../containers
     (
         cd ../../scripts/bench
         "$clients/requirements/bin/ruff" check --no-cache --quiet . run

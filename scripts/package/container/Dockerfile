@@ -3,7 +3,7 @@
 #   docker build --tag ringcask .
 FROM scratch
 COPY bin/ /usr/bin/
-# The empty folder /data, for a volume. It belongs to the user that the programs run as.
+# The empty folders /data, for a volume, and /tmp. They belong to the user that the programs run as.
 COPY --chown=65532:65532 volume/ /
 ENV PATH=/usr/bin
 # Published ports do not reach a container's loopback. Flags and `docker run -e` take precedence.

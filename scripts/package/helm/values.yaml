@@ -12,6 +12,30 @@ image:
 spread: hard
 clusterDomain: cluster.local
 
+# The chart refuses changes that would break a running cluster. This lets them pass.
+skipChecks: false
+
+# On OpenShift set this, so that the chart names no user and no group.
+platformChoosesUser: false
+# For all pods and all containers. They add to the chart's own settings, or replace them.
+podSecurityContext: {}
+securityContext: {}
+priorityClassName: ""
+
+# The service for clients.
+service:
+  type: ClusterIP
+  annotations: {}
+  labels: {}
+
+# Only the release's own pods reach all ports. Each list has peers as a NetworkPolicy names them.
+networkPolicy:
+  enabled: false
+  # Who reaches the data and Sentinel ports. If it is empty, all pods of the namespace do.
+  clients: []
+  # Who reaches the metrics.
+  monitors: []
+
 servers:
   # Change it only with `helm upgrade`. The chart then lets surplus servers leave first.
   replicas: 3
@@ -29,6 +53,11 @@ servers:
   extraArgs: []
   nodeSelector: {}
   tolerations: []
+  podLabels: {}
+  podAnnotations: {}
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
 
 ecs:
   replicas: 3
@@ -47,6 +76,11 @@ ecs:
   extraArgs: []
   nodeSelector: {}
   tolerations: []
+  podLabels: {}
+  podAnnotations: {}
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
 
 auth:
   # The user `default` may read and write all keys, and `admin` may do anything.
@@ -64,8 +98,16 @@ monitoring:
   enabled: false
   labels: {}
 
+# The pods of backups, and of the hook.
+jobs:
+  resources: {}
+  nodeSelector: {}
+  tolerations: []
+
 # A CronJob that writes one file for each backup to a claim of yours. It deletes none.
 backup:
   enabled: false
   schedule: "0 3 * * *"
   existingClaim: ""
+  # A backup that takes longer is stopped, so that the next one can begin.
+  deadlineSeconds: 21600

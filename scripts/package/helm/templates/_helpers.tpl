@@ -1,3 +1,5 @@
+{{/* `helm upgrade --reuse-values` leaves out the values that an older chart lacked, so templates must do without them. */}}
+
 {{/* The start of all names. A pod's name and its revision's hash must fit into a label. */}}
 {{- define "ringcask.name" -}}
 {{- $name := ternary .Release.Name (printf "%s-ringcask" .Release.Name) (contains "ringcask" .Release.Name) -}}
@@ -47,28 +49,62 @@ enableServiceLinks: false
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets: {{ toJson . }}
 {{- end }}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
+{{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- if not .Values.platformChoosesUser }}
+{{- $context = merge $context (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532) }}
+{{- end }}
+securityContext: {{ mergeOverwrite $context (.Values.podSecurityContext | default dict) | toJson }}
 {{- end }}
 
 {{/* What every container has. */}}
 {{- define "ringcask.container" -}}
 image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+{{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+securityContext: {{ mergeOverwrite $context (.Values.securityContext | default dict) | toJson }}
+{{- end }}
+
+{{/* Takes a list: the chart, the component, and its values. The chart's own labels win. */}}
+{{- define "ringcask.memberMetadata" -}}
+{{- $values := last . -}}
+labels: {{ merge (include "ringcask.selector" (initial .) | fromYaml) ($values.podLabels | default dict) | toJson }}
+annotations: {{ $values.podAnnotations | default dict | toJson }}
+{{- end }}
+
+{{/* Takes a list of a component's values, and writes its items. */}}
+{{- define "ringcask.items" -}}
+{{- range . }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* What the pod of every job has. */}}
+{{- define "ringcask.jobPod" -}}
+metadata:
+  labels: {app.kubernetes.io/name: ringcask-job, ringcask/release: {{ .Release.Name | quote }}}
+spec:
+  {{- include "ringcask.pod" . | nindent 2 }}
+  restartPolicy: Never
+  nodeSelector: {{ (.Values.jobs).nodeSelector | default dict | toJson }}
+  tolerations: {{ (.Values.jobs).tolerations | default list | toJson }}
+{{- end }}
+
+{{/* What the containers of every job have. */}}
+{{- define "ringcask.jobContainer" -}}
+{{ include "ringcask.container" . }}
+resources: {{ (.Values.jobs).resources | default dict | toJson }}
+{{- end }}
+
+{{/* The variable with which kvclient finds the servers that are ready. */}}
+{{- define "ringcask.serviceEnv" -}}
+- {name: RINGCASK_SERVERS, value: "{{ include "ringcask.host" . }}:6379"}
 {{- end }}
 
 {{/* The variables with which kvclient is the administrator. */}}
 {{- define "ringcask.clientEnv" -}}
-- {name: RINGCASK_SERVERS, value: "{{ include "ringcask.host" . }}:6379"}
 {{- if .Values.auth.enabled }}
 - {name: RINGCASK_USER, value: admin}
 - name: RINGCASK_PASSWORD
@@ -131,6 +167,7 @@ securityContext:
 
 {{- define "ringcask.memberMounts" -}}
 - {name: data, mountPath: /data}
+- {name: tmp, mountPath: /tmp}
 - {name: secret, mountPath: /secret, readOnly: true}
 - {name: users, mountPath: /users, readOnly: true}
 {{- if .Values.tls.enabled }}
@@ -144,6 +181,8 @@ securityContext:
     secretName: {{ include "ringcask.secret" . | quote }}
     defaultMode: 0440
     items: [{key: cluster-secret, path: cluster-secret}]
+- name: tmp
+  emptyDir: {}
 - name: users
   emptyDir: {medium: Memory, sizeLimit: 1Mi}
 {{- if .Values.tls.enabled }}

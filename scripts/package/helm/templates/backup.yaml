@@ -10,18 +10,17 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
+      activeDeadlineSeconds: {{ .Values.backup.deadlineSeconds | default 21600 | int }}
       template:
-        metadata:
-          labels: {app.kubernetes.io/name: ringcask-job}
-        spec:
-          {{- include "ringcask.pod" . | nindent 10 }}
-          restartPolicy: Never
+        {{- include "ringcask.jobPod" . | nindent 8 }}
           containers:
             - name: backup
-              {{- include "ringcask.container" . | nindent 14 }}
+              {{- include "ringcask.jobContainer" . | nindent 14 }}
               # The pod's name has the minute of its schedule, so the files sort by age.
               command: [kvclient, backup, "--to=/backups/$(POD_NAME).backup"]
-              env: {{- include "ringcask.memberEnv" . | nindent 16 }}
+              env:
+                {{- include "ringcask.memberEnv" . | nindent 16 }}
+                {{- include "ringcask.serviceEnv" . | nindent 16 }}
               volumeMounts:
                 - {name: backups, mountPath: /backups}
                 - {name: tls, mountPath: /tls, readOnly: true}

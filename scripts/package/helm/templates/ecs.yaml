@@ -12,8 +12,7 @@ spec:
   selector:
     matchLabels: {{- include "ringcask.selector" (list . "ecs") | nindent 6 }}
   template:
-    metadata:
-      labels: {{- include "ringcask.selector" (list . "ecs") | nindent 8 }}
+    metadata: {{- include "ringcask.memberMetadata" (list . "ecs" .Values.ecs) | nindent 6 }}
     spec:
       {{- include "ringcask.pod" . | nindent 6 }}
       {{- include "ringcask.placement" (list . "ecs" .Values.ecs) | nindent 6 }}
@@ -38,14 +37,21 @@ spec:
             {{- range .Values.ecs.extraArgs }}
             - {{ quote . }}
             {{- end }}
-          env: {{- include "ringcask.memberEnv" . | nindent 12 }}
+          env:
+            {{- include "ringcask.memberEnv" . | nindent 12 }}
+            {{- include "ringcask.serviceEnv" . | nindent 12 }}
+            {{- include "ringcask.items" .Values.ecs.extraEnv | indent 12 }}
           ports:
             - {name: ecs, containerPort: 5152}
             - {name: metrics, containerPort: 9152}
           {{- include "ringcask.probes" (list . "/readyz") | nindent 10 }}
           resources: {{ toJson .Values.ecs.resources }}
-          volumeMounts: {{- include "ringcask.memberMounts" . | nindent 12 }}
-      volumes: {{- include "ringcask.memberVolumes" . | nindent 8 }}
+          volumeMounts:
+            {{- include "ringcask.memberMounts" . | nindent 12 }}
+            {{- include "ringcask.items" .Values.ecs.extraVolumeMounts | indent 12 }}
+      volumes:
+        {{- include "ringcask.memberVolumes" . | nindent 8 }}
+        {{- include "ringcask.items" .Values.ecs.extraVolumes | indent 8 }}
   volumeClaimTemplates: {{- include "ringcask.claim" .Values.ecs.storage | nindent 4 }}
 ---
 apiVersion: policy/v1

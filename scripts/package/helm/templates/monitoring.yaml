@@ -14,6 +14,8 @@ spec:
       relabelings:
         - {action: replace, targetLabel: job, replacement: ringcask}
         - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+        # The alerts take `instance` for the only label that tells the pods apart.
+        - {action: labeldrop, regex: pod|container}
       {{- if .Values.tls.enabled }}
       scheme: https
       tlsConfig:

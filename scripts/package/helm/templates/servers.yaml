@@ -12,8 +12,7 @@ spec:
   selector:
     matchLabels: {{- include "ringcask.selector" (list . "server") | nindent 6 }}
   template:
-    metadata:
-      labels: {{- include "ringcask.selector" (list . "server") | nindent 8 }}
+    metadata: {{- include "ringcask.memberMetadata" (list . "server" .Values.servers) | nindent 6 }}
     spec:
       {{- include "ringcask.pod" . | nindent 6 }}
       {{- include "ringcask.placement" (list . "server" .Values.servers) | nindent 6 }}
@@ -38,15 +37,23 @@ spec:
             {{- range .Values.servers.extraArgs }}
             - {{ quote . }}
             {{- end }}
-          env: {{- include "ringcask.memberEnv" . | nindent 12 }}
+          env:
+            {{- include "ringcask.memberEnv" . | nindent 12 }}
+            # Its own server answers also while none is ready.
+            - {name: RINGCASK_SERVERS, value: "$(POD_NAME).{{ include "ringcask.domain" . }}:5153,{{ include "ringcask.host" . }}:6379"}
+            {{- include "ringcask.items" .Values.servers.extraEnv | indent 12 }}
           ports:
             - {name: data, containerPort: 5153}
             - {name: sentinel, containerPort: 26379}
             - {name: metrics, containerPort: 9153}
           {{- include "ringcask.probes" (list . "/readyz?caught-up") | nindent 10 }}
           resources: {{ toJson .Values.servers.resources }}
-          volumeMounts: {{- include "ringcask.memberMounts" . | nindent 12 }}
-      volumes: {{- include "ringcask.memberVolumes" . | nindent 8 }}
+          volumeMounts:
+            {{- include "ringcask.memberMounts" . | nindent 12 }}
+            {{- include "ringcask.items" .Values.servers.extraVolumeMounts | indent 12 }}
+      volumes:
+        {{- include "ringcask.memberVolumes" . | nindent 8 }}
+        {{- include "ringcask.items" .Values.servers.extraVolumes | indent 8 }}
   volumeClaimTemplates: {{- include "ringcask.claim" .Values.servers.storage | nindent 4 }}
 ---
 apiVersion: policy/v1

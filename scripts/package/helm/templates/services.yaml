@@ -3,8 +3,10 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "ringcask.name" . }}
-  labels: {{- include "ringcask.labels" . | nindent 4 }}
+  labels: {{ merge (include "ringcask.labels" . | fromYaml) ((.Values.service).labels | default dict) | toJson }}
+  annotations: {{ (.Values.service).annotations | default dict | toJson }}
 spec:
+  type: {{ (.Values.service).type | default "ClusterIP" }}
   selector: {{- include "ringcask.selector" (list . "server") | nindent 4 }}
   ports:
     - {name: data, port: 6379, targetPort: data}
