@@ -29,6 +29,8 @@ fn objects_types_databases_and_an_early_expiry_are_read_as_meant() {
         (&[TYPED], "LRANGE k 0 -1", "a b", "ttl has no unit"),
         (&[r#"{"key":"k","type":"list","db":"crm","value":"a"}"#], "GET k", "a", "db, type"),
         (&[r#"{"key":"k","type":"set","value":{"on":1}}"#], "GET k", r#"{"on":1}"#, "not fit"),
+        (&[r#"{"key":"k","type":" hash ","value":{"a":"1"}}"#], "HGETALL k", "a 1", ""),
+        (&[r#"{"key":"k","type":"map","value":{"a":1}}"#], "GET k", r#"{"a":1}"#, "none of hash"),
         (&[r#"{"key":"k","type":"list","db":-3,"value":[]}"#], "GET k", "[]", "db, type"),
         (&[r#"{"key":"k","db":"crm","list":["a"]}"#], "LPOP k", "a", "db"),
         (&[r#"{"key":"k","hash":{"name":"Ann"}}"#], "HGETALL k", "name Ann", ""),

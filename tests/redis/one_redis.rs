@@ -197,6 +197,52 @@ fn check_hits_and_misses(server: &Server) {
 }
 
 #[test]
+fn info_counts_traffic_errors_and_the_rate_and_config_names_the_flags_values() {
+    let server = Server::start(&["--sync", "never", "--idle-timeout-s", "77"]);
+    let client = &mut Resp::connect(server.address());
+    let number = |client: &mut Resp, name| field(client, name).parse::<u64>().unwrap();
+    client.last_of("CONFIG RESETSTAT");
+    client.ask(&["SET", "k", &"v".repeat(1_000_000)]);
+    for request in ["GET k", "GET k", "LLEN k", "LPUSH k a", "NOSUCH", "INCR k", "EVALSHA 0 0"] {
+        client.words(request);
+    }
+    assert!((1_000_000..1_001_000).contains(&number(client, "total_net_input_bytes")));
+    assert!((2_000_000..2_010_000).contains(&number(client, "total_net_output_bytes")));
+    assert_eq!(number(client, "total_error_replies"), 5);
+    let counts = ["errorstat_WRONGTYPE", "errorstat_ERR", "errorstat_NOSCRIPT"];
+    assert_eq!(counts.map(|name| field(client, name)), ["count=2", "count=2", "count=1"]);
+    eventually("a rate", || number(client, "instantaneous_ops_per_sec") > 0);
+    client.last_of("CONFIG RESETSTAT");
+    assert_eq!(number(client, "total_error_replies"), 0);
+    assert_eq!(client.last_of("CONFIG GET appendfsync timeout"), "appendfsync no timeout 77");
+
+    assert!(
+        client.last_of("CLIENT NO-TOUCH ON,CLIENT NO-EVICT ON,CLIENT INFO").contains("flags=eT ")
+    );
+    assert!(client.last_of("RESET,CLIENT INFO").contains("flags=N "));
+    assert!(client.last_of("SETBIT bits 200000000 1").contains("--max-value-bytes is 16777216"));
+}
+
+#[test]
+fn a_script_learns_what_its_user_may_do_at_every_server() {
+    let secrets = Secrets::new(&["app read=app: write=app:"]);
+    let setup = Setup::steady(3).with_all(secrets.flags("TLS USERS SECRET"));
+    let cluster = setup.with_clients(secrets.config()).start();
+    let tls = cluster.config.tls.as_ref().unwrap();
+    let script = "local function may(...) return server.acl_check_cmd(...) and 1 or 0 end \
+        redis.call('SET', KEYS[1], 1) \
+        return {may('set', KEYS[1], 1), may('set', 'foreign', 1), may('flushall'), may('config', 'get', 'a')}";
+    for server in &cluster.servers {
+        for (user, expected) in [("root", ":1 :1 :1 :0"), ("app", ":1 :0 :0 :0")] {
+            let client = &mut Resp::open_encrypted(server.address(), tls).unwrap();
+            assert_eq!(client.last_of(&format!("AUTH {user} {user}-word")), "+OK");
+            client.send(&["EVAL", script, "1", "app:k"]);
+            assert_eq!(client.gist(), expected, "{user}");
+        }
+    }
+}
+
+#[test]
 fn a_monitor_sees_commands_without_passwords_while_it_may_read_all_keys() {
     let users = ["plain read", "part admin read=a", "one admin read db=0", "eye admin read"];
     let secrets = Secrets::new(&users);

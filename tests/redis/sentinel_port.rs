@@ -30,6 +30,7 @@ fn the_port_is_only_a_sentinel_without_a_password_and_the_others_are_none() {
         ("ROLE", "sentinel mymaster"),
         ("SENTINEL CKQUORUM mymaster", "+OK 1 usable Sentinels"),
         ("CLIENT SETNAME app", "+OK"),
+        ("CLIENT TRACKING ON OPTIN", "+OK"),
         ("GET k", "-ERR unknown command"),
         ("CONFIG GET *", "-ERR unknown command"),
         ("PUBLISH news x", "-ERR unknown command"),

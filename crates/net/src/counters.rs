@@ -25,6 +25,16 @@ pub struct Counters {
     /// What the process has memory for, whatever the settings allow.
     pub(crate) buffer_cap: Cap,
     pub(crate) connection_cap: Cap,
+    pub(crate) traffic: Traffic,
+}
+
+/// The bytes of clients' requests and replies. They change with each request, so they share their
+/// cache line with nothing else.
+#[derive(Debug, Default)]
+#[repr(align(128))]
+pub(crate) struct Traffic {
+    pub(crate) received_len: AtomicU64,
+    pub(crate) sent_len: AtomicU64,
 }
 
 /// A limit that follows the free memory. At first there is none.
@@ -117,6 +127,18 @@ impl Counters {
     #[inline]
     pub(crate) fn buffer_len_max(&self, pool: Pool, setting: usize) -> usize {
         self.buffer_cap.apply(setting).min(SPARE.left_for(pool))
+    }
+
+    /// Returns the bytes that clients have sent since the start, without those of TLS.
+    #[must_use]
+    pub fn received_len(&self) -> u64 {
+        self.traffic.received_len.load(Relaxed)
+    }
+
+    /// Returns the bytes that were sent to clients.
+    #[must_use]
+    pub fn sent_len(&self) -> u64 {
+        self.traffic.sent_len.load(Relaxed)
     }
 
     /// Returns all counts. They are read one after the other, so they may differ by a moment.

@@ -52,6 +52,7 @@ mod listener;
 mod metrics_text;
 mod outbox;
 mod pause;
+mod peer_ends;
 mod push_backlog;
 mod read_ahead;
 mod refusal;

@@ -40,6 +40,7 @@ use tls::Socket;
 use crate::config::{Config, STACK_LEN};
 use crate::counters::{Counters, count};
 use crate::pause::{Pause, TooSlow, next_wait, wait_for};
+use crate::peer_ends::PeerEndWatch;
 use crate::push_backlog::Push;
 use crate::read_ahead::{READ_AHEAD_AFTER, ReadAhead};
 use crate::reply_budget::{ReplyAccount, ReplyBudget, ReplyClaim};
@@ -246,6 +247,20 @@ impl Outbox {
         wait_for(&self.socket, ended, Duration::ZERO).is_ok_and(|found| !found.is_empty())
     }
 
+    pub(crate) fn watch_peer_end(&self, callback: Box<dyn FnOnce() + Send>) -> PeerEndWatch {
+        PeerEndWatch::begin(self.socket.tcp(), callback)
+    }
+
+    pub(crate) fn count_received(&self, len: usize) {
+        self.counters.traffic.received_len.fetch_add(len as u64, Ordering::Relaxed);
+    }
+
+    fn count_sent(&self, len: usize) {
+        if self.is_client.load(Ordering::Relaxed) {
+            self.counters.traffic.sent_len.fetch_add(len as u64, Ordering::Relaxed);
+        }
+    }
+
     /// Returns whether the socket has bytes to read.
     pub(crate) fn has_input(&self) -> bool {
         rustix::io::ioctl_fionread(self.socket.tcp()).is_ok_and(|len| len > 0)
@@ -255,6 +270,7 @@ impl Outbox {
     pub(crate) fn send_direct(&self, pieces: &mut [IoSlice<'_>], ahead: &mut ReadAhead) {
         debug_assert!(self.is_idle(), "replies would overtake each other");
         let (len, mut is_counted) = (send::len_of(pieces), false);
+        self.count_sent(len);
         let outcome = self.send(pieces, |since| {
             if !std::mem::replace(&mut is_counted, true) {
                 self.account.note(0, len);
@@ -439,6 +455,7 @@ impl Outbox {
             state.is_writing = true;
             drop(state);
             let len = len_of(&batch);
+            self.count_sent(len);
             match send_ready(&self.socket, &mut slices_of(&batch)) {
                 Ok(sent) if sent < len => {
                     self.update_ready_len(&mut self.lock());
@@ -486,6 +503,7 @@ impl Outbox {
             state.paused_since = None;
             batch = state.take_ready();
             sent = 0;
+            self.count_sent(len_of(&batch));
             if batch.is_empty() {
                 return self.settle(&mut state);
             }

@@ -9,6 +9,7 @@ use crate::ending::Ending;
 use crate::input::START_LEN;
 use crate::input_budget::InputClaim;
 use crate::outbox::{Outbox, Pusher, Ticket};
+use crate::peer_ends::PeerEndWatch;
 use crate::read_ahead::ReadAhead;
 use crate::refusal::Refusal;
 use crate::reply_budget::ReplyClaim;
@@ -65,6 +66,7 @@ pub struct Replies {
     pub(crate) rest_len: usize,
     /// Bytes that the session would like from the next read.
     pub(crate) wanted_read_len: usize,
+    peer_end_watch: Option<PeerEndWatch>,
 }
 
 impl Replies {
@@ -99,6 +101,7 @@ impl Replies {
             is_unframed: false,
             rest_len: 0,
             wanted_read_len: 0,
+            peer_end_watch: None,
         }
     }
 
@@ -195,6 +198,17 @@ impl Replies {
     #[must_use]
     pub fn has_peer_ended(&self) -> bool {
         self.outbox.has_peer_ended()
+    }
+
+    /// Has another thread call `callback` as soon as the peer [has ended](Self::has_peer_ended), where
+    /// the system can tell. Only a connection's first callback counts.
+    pub fn on_peer_end(&mut self, callback: Box<dyn FnOnce() + Send>) {
+        self.peer_end_watch.get_or_insert_with(|| self.outbox.watch_peer_end(callback));
+    }
+
+    /// Adds bytes to the listener's count of those that clients have sent.
+    pub fn count_received(&self, len: usize) {
+        self.outbox.count_received(len);
     }
 
     /// Returns whether the peer has sent more than the session has been given. It costs a system call.

@@ -78,6 +78,14 @@ impl Session for Lines {
                     }
                     replies.push_value(&vec![b'v'; len], b"\n");
                 }
+                ("await-end", _) => {
+                    let (sender, ended) = std::sync::mpsc::channel();
+                    replies.on_peer_end(Box::new(move || sender.send(()).unwrap()));
+                    replies.buffer().extend_from_slice(b"waiting\n");
+                    replies.flush_all();
+                    ended.recv_timeout(PATIENCE).unwrap();
+                    replies.buffer().extend_from_slice(b"ended\n");
+                }
                 ("close", _) => return Next::Close,
                 (other, _) => assert_ne!(other, "panic", "asked for"),
             }
@@ -503,4 +511,15 @@ fn a_busy_port_and_a_foreign_address_are_clear_errors() {
     assert_eq!(error.to_string(), format!("address 127.0.0.1:{port} is in use by another process"));
     let error = Listener::bind("192.0.2.1", 0, Config::default()).unwrap_err();
     assert!(error.to_string().starts_with("cannot listen on 192.0.2.1:0: "), "{error}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_session_that_reads_nothing_is_told_when_its_peer_closes_the_sending_half() {
+    let fixture = start(Config::default());
+    let mut client = fixture.connect();
+    client.send("await-end\n");
+    assert_eq!(client.line().trim_end(), "waiting");
+    client.reader.get_ref().shutdown(std::net::Shutdown::Write).unwrap();
+    assert_eq!(client.line().trim_end(), "ended");
 }

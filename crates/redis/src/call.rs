@@ -64,6 +64,8 @@ impl Failure {
         Self(Cow::Borrowed("ERR this command needs Ringcask 0.1.11 or later on all servers"));
     const NO_NEWER_COMMANDS: Self =
         Self(Cow::Borrowed("ERR this command needs Ringcask 0.1.13 or later on all servers"));
+    const NO_CONDITIONS: Self =
+        Self(Cow::Borrowed("ERR this command needs Ringcask 0.1.14 or later on all servers"));
 
     /// Returns the error for a key or a value of more than `len_max` bytes.
     #[cold]
@@ -73,8 +75,14 @@ impl Failure {
 
     /// Returns whether the cluster's format level is too low (R48). That refuses a whole request.
     pub(crate) fn is_missing_level(&self) -> bool {
-        [Self::NO_COLLECTIONS, Self::NO_MESSAGES, Self::NO_REDIS_74, Self::NO_NEWER_COMMANDS]
-            .contains(self)
+        [
+            Self::NO_COLLECTIONS,
+            Self::NO_MESSAGES,
+            Self::NO_REDIS_74,
+            Self::NO_NEWER_COMMANDS,
+            Self::NO_CONDITIONS,
+        ]
+        .contains(self)
     }
 }
 
@@ -134,6 +142,9 @@ pub struct CallContext {
     /// Whether all servers check the rights that a forwarded script brings (R107).
     #[doc(hidden)]
     pub has_forwarded_rights: bool,
+    /// Whether all servers know the commands and options that delete or set on a condition (R48).
+    #[doc(hidden)]
+    pub has_conditions: bool,
     /// The order in which the keys of a slot are scanned (R108).
     #[doc(hidden)]
     pub scan_order: ScanOrder,
@@ -200,6 +211,7 @@ impl CallContext {
             has_newer_commands: true,
             has_redis_74_replies: true,
             has_forwarded_rights: true,
+            has_conditions: true,
             scan_order: ScanOrder::NEWEST,
             chunk_len: CHUNK_LEN,
             plain_len_max: PLAIN_LEN_MAX,
@@ -521,6 +533,12 @@ impl<'a> Call<'a> {
     /// Checks that all servers know its command (R48).
     #[inline]
     pub(crate) fn check_level(&self) -> Outcome<()> {
+        if !self.command.is_any(&[Flag::Conditional, Flag::Newer, Flag::NeedsRedis74]) {
+            return Ok(());
+        }
+        if self.command.is(Flag::Conditional) && !self.cx.has_conditions {
+            return Err(Failure::NO_CONDITIONS);
+        }
         if self.command.is(Flag::Newer) {
             self.cx.check_newer_commands()?;
         }

@@ -54,6 +54,8 @@ pub(crate) enum Flag {
     NeedsRedis74,
     /// All servers must know geo commands, and those of Redis 8.
     Newer,
+    /// All servers must know the commands that delete on a condition.
+    Conditional,
     /// Scripts may give it only since Redis 7.2.
     NoScriptInRedis70,
     /// Each of the keys that its arguments announce is followed by a value.

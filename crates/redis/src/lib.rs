@@ -91,7 +91,7 @@ pub use execution::keyspace::REPLY_LEN_MAX;
 pub use execution::request::Request;
 pub use execution::run_records::Version;
 pub use execution::run_time::RunTime;
-pub use host::{CURSOR_END, Facts, KeyPage, Member, ProcessorTimes};
+pub use host::{CURSOR_END, Facts, KeyPage, Member, ProcessorTimes, ServerSettings, Traffic};
 pub use peers::sentinel::Sentinel;
 pub use pubsub::envelope::Notices;
 pub use pubsub::exchange::{Exchange, Peers};

@@ -24,6 +24,13 @@ const FIELD_WRITES: &str = "HEXPIRE h 9000 NX FIELDS 2 a none, HEXPIRE h 8000 LT
     HSETEX h FNX EX 9000 FIELDS 2 d 1 e 2, HSETEX h KEEPTTL FIELDS 2 d 2 f 3, HGETEX h EX 6000 FIELDS 1 f,
     HGETDEL h FIELDS 1 e, SET a 9 IFEQ 3.5, MSETEX 2 x 1 y 2 EX 9000";
 
+const REDIS_8_WRITES: &str = "SET gone 1, DELEX gone IFNE 2, SET new 1 IFNE 2, SADD old a, DELEX old,
+    XADD jobs 1 a 1, XADD jobs 2 a 2, XADD jobs 3 a 3, XADD jobs 4 a 4, XADD jobs 5 a 5,
+    XGROUP CREATE jobs g 0, XREADGROUP GROUP g ann COUNT 4 STREAMS jobs >, XACKDEL jobs g ACKED IDS 1 1,
+    XDELEX jobs DELREF IDS 1 2, XACK jobs g 4, XADD jobs ACKED MAXLEN ~ 0 6 a 6, XTRIM jobs MAXLEN 2 DELREF";
+
+const VALKEY_9_WRITES: &str = "SET gone 1, DELIFEQ gone 1";
+
 const FLUSHES: &str = "SELECT 4, SET a 1, FLUSHDB, SET b 1, SELECT 5, SET a 1,
     MULTI, SET b 1, FLUSHDB, SET c 1, EXEC";
 
@@ -71,11 +78,13 @@ fn three_servers_follow_all_types_and_deadlines_of_redis_7() {
 }
 
 #[test]
-fn the_deadlines_of_fields_follow_from_redis_8_and_valkey_9_with_and_without_a_disk() {
-    for program in ["redis8", "valkey9"].into_iter().filter_map(peer) {
+fn the_newer_commands_follow_from_redis_8_and_valkey_9_with_and_without_a_disk() {
+    for (name, own_writes) in [("redis8", REDIS_8_WRITES), ("valkey9", VALKEY_9_WRITES)] {
+        let Some(program) = peer(name) else { continue };
         for flags in ["--repl-diskless-sync yes", "--repl-diskless-sync no"] {
             let mut redis = Redis::of(&program, flags, folder());
-            move_all(&mut redis, standalone().address(), &format!("{WRITES}, {FIELD_WRITES}"));
+            let writes = format!("{WRITES}, {FIELD_WRITES}, {own_writes}");
+            move_all(&mut redis, standalone().address(), &writes);
         }
     }
 }

@@ -47,6 +47,8 @@ pub(crate) struct JsonLines {
     labelled: LineCount,
     /// The lines whose value is stored as a string, although `type` names a collection.
     unfitting: LineCount,
+    /// The lines whose object or array is stored as a string, because `type` names no type.
+    unknown_typed: LineCount,
 }
 
 impl JsonLines {
@@ -58,6 +60,7 @@ impl JsonLines {
             unused: BTreeSet::new(),
             labelled: LineCount::default(),
             unfitting: LineCount::default(),
+            unknown_typed: LineCount::default(),
             line: Vec::new(),
             number: 0,
             other_value_count: 0,
@@ -76,6 +79,8 @@ impl JsonLines {
         let typed = named_type.map_or(Ok(None), |part| fields.typed_value(part))?;
         if named_type.is_some() && typed.is_none() {
             self.unfitting.add(self.number);
+        } else if has_labels && named_type.is_none() && fields.has_unknown_type(&self.form) {
+            self.unknown_typed.add(self.number);
         }
         let database_name = fields.database_name(&self.form);
         // Only a piece's `database` must be a number. Elsewhere anything else is the user's own data.
@@ -182,12 +187,16 @@ impl Source for JsonLines {
         let unfitting = self
             .unfitting
             .note("a value that does not fit its type, or is empty, and was stored as a string");
+        let unknown_typed = self.unknown_typed.note(
+            "an object or array whose type is none of hash, list, set, zset and stream, and which was stored as a string",
+        );
         let ttl = self.unused.contains(TTL).then(|| {
             format!("{TTL} has no unit and no start, so it lets no key expire; a time in {EXPIRES_AT} does")
         });
         note.into_iter()
             .chain(labelled)
             .chain(unfitting)
+            .chain(unknown_typed)
             .chain(self.expiries.notes())
             .chain(unused)
             .chain(ttl)
@@ -238,10 +247,18 @@ impl<'j> Fields<'j> {
 
     /// Returns the collection that `type` names.
     fn named_type(&self, form: &Form) -> Option<Part> {
-        let name = self.text(TYPE, "").ok()?;
+        let name = self.text(TYPE, "").ok()?.trim();
         let part = Part::ALL.into_iter().find(|part| part.name().eq_ignore_ascii_case(name))?;
         let is_collection = part != Part::String && part.name() == part.type_name();
         (is_collection && form.key != TYPE).then_some(part)
+    }
+
+    /// Returns whether the value is an object or an array, and `type` is another word than `string`.
+    fn has_unknown_type(&self, form: &Form) -> bool {
+        let name = self.text(TYPE, "").unwrap_or_default().trim();
+        let value = self.one(VALUE).ok().flatten().map_or("", RawValue::get);
+        let is_unknown = !name.is_empty() && !name.eq_ignore_ascii_case(Part::String.name());
+        form.key != TYPE && is_unknown && value.starts_with(['{', '['])
     }
 
     /// Returns the part and the rows if the value has the outer form of this collection. A wrong

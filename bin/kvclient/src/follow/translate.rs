@@ -117,6 +117,7 @@ impl Translator<'_> {
             (b"SETEX" | b"PSETEX", [key, time, value]) => {
                 self.set(key, value, &Expiry::At(self.deadline(name, time)?));
             }
+            (b"DELEX" | b"DELIFEQ", [key, ..]) => self.add(&[b"DEL", key]),
             (b"MSETEX", args) => {
                 let (pairs, options) = counted(args, 2)?;
                 let expiry = self.expiry_in(options)?;
@@ -312,7 +313,7 @@ fn plain_trim(mut words: Words<'_>) -> Vec<&[u8]> {
         let (count, is_kept) = match (option.to_ascii_uppercase().as_slice(), rest) {
             (b"MAXLEN" | b"MINID", [b"=" | b"~", _, ..]) => (3, true),
             (b"MAXLEN" | b"MINID", [_, ..]) => (2, true),
-            (b"NOMKSTREAM", _) => (1, true),
+            (b"NOMKSTREAM" | b"DELREF" | b"ACKED", _) => (1, true),
             (b"LIMIT", [_, ..]) => (2, false),
             (b"KEEPREF", _) => (1, false),
             _ => (words.len(), true),

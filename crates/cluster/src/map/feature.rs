@@ -71,6 +71,8 @@ pub enum Feature {
     /// Scans go by scan hashes, a large copy reports its progress, and a vote may have parts (R108
     /// to R110).
     LargeSlots,
+    /// The commands that delete or set on a condition, such as `DELEX` and `XACKDEL`.
+    Conditions,
 }
 
 impl Level {
@@ -108,7 +110,8 @@ impl Level {
             | Feature::OwnChannels
             | Feature::PinnedDatabases
             | Feature::ForwardedRights
-            | Feature::LargeSlots => Self::COPY_MARKS,
+            | Feature::LargeSlots
+            | Feature::Conditions => Self::COPY_MARKS,
         }
     }
 }

@@ -52,8 +52,9 @@ impl Connection for Window<'_, '_> {
         self.replies.claim(len)
     }
 
-    fn report_waits(&mut self, keys: Vec<AwaitedKey>) -> Box<dyn Any> {
+    fn report_waits(&mut self, keys: Vec<AwaitedKey>, on_end: redis::host::OnEnd) -> Box<dyn Any> {
         self.replies.end_input_turn();
+        self.replies.on_peer_end(on_end);
         let node = &self.connection.server.node;
         let wait_for = |AwaitedKey { name, condition }| ClientWait {
             slot: node.slot_of(token_of(&name)),

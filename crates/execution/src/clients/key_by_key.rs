@@ -74,6 +74,9 @@ pub(super) fn execute_by_key(
         Writer::new(&mut merged.held, Protocol::Resp2).array(parts.len());
     }
     collect(connection, replies, parts, Retries::Usual, |part, replies| merged.add(part, replies));
+    if let Some(failure) = &merged.failure {
+        connection.meter.note_error(failure.0.as_bytes());
+    }
     connection.meter.note(call.command, merged.failure.is_some());
     connection.meter.charge(Some(call));
 

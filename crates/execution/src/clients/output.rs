@@ -206,7 +206,7 @@ impl<'w> Output<'w> {
                 return index;
             }
             tally.count();
-            let has_failed = out.get(start) == Some(&b'-');
+            let has_failed = self.meter.note_if_error(out.get(start..).unwrap_or_default());
             self.meter.note(job.request.call().command, has_failed);
             if job.is_silent {
                 out.truncate(start);
@@ -281,7 +281,8 @@ impl Client<Job<'_>> for Output<'_> {
             unsynced.is_none_or(|position| self.node.await_sync(position))
         };
         let reply = self.exchange.open(reply, await_sync);
-        self.meter.note(job.request.call().command, reply.starts_with(b"-"));
+        let has_failed = self.meter.note_if_error(&reply);
+        self.meter.note(job.request.call().command, has_failed);
         // No quota covers held replies, so this thread waits for the sync of any but a small amount.
         if let Some(held) = &self.held
             && held.bytes.len() + reply.len() >= SMALL_REPLY_LEN

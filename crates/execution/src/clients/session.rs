@@ -196,7 +196,7 @@ fn accept<'a>(
     let accepted = session.receive(args, window, text);
     // A command that is answered here may have asked other servers.
     let may_have_waited = matches!(accepted, Accepted::Answered(_));
-    let has_failed = text.starts_with(b"-");
+    let has_failed = window.connection.meter.note_if_error(text);
     if !session.is_silent() && !text.is_empty() {
         window.push_text(text);
     }
@@ -262,6 +262,7 @@ impl net::Session for RespSession {
             replies.widen_reads(LARGE_REPLY_LEN);
         }
         replies.keep_rest(rest.len());
+        replies.count_received(input.len() - rest.len());
         replies.extend_lines(self.reader.long_payload_len());
         if session.is_subscribed() || session.is_monitor() || session.is_tracking() {
             replies.limit_idle(None);

@@ -9,8 +9,6 @@ use cluster::coordinator::DatabaseStatus;
 use names::DATABASE_COUNT;
 use node::Node;
 
-use super::server_context::ServerContext;
-
 /// A count looks at all keys that lie near expired ones. One that took over 5 ms is used this
 /// many times as long, so that counts take half a percent of one processor.
 const KEPT_FACTOR: u32 = 200;
@@ -58,16 +56,21 @@ impl DatabaseUse {
 }
 
 /// Appends the answer to `databases`, as one line.
-pub(crate) fn write_databases(context: &ServerContext, node: &Node, out: &mut Vec<u8>) {
-    let key_counts = context.databases.key_counts(node);
+pub(crate) fn write_databases(
+    databases: &DatabaseUse,
+    shared: &redis::Shared,
+    node: &Node,
+    out: &mut Vec<u8>,
+) {
+    let key_counts = databases.key_counts(node);
     let pinned = node.forms().pinned;
-    let figures = node.own_database_lens().into_iter().zip(&context.databases.writes);
+    let figures = node.own_database_lens().into_iter().zip(&databases.writes);
     let share_of = |(database, (bytes, writes)): (u8, (u64, &Writes))| DatabaseStatus {
         database,
         is_pinned: pinned.has(database),
         keys: key_counts.get(usize::from(database)).map_or(0, |counts| counts.live as u64),
         bytes,
-        policy: context.redis.cache.rule_of(database).policy.name().to_owned(),
+        policy: shared.cache.rule_of(database).policy.name().to_owned(),
         writes: writes.count.load(Relaxed),
         voted_writes: writes.batch_count.load(Relaxed),
     };

@@ -26,7 +26,7 @@ use super::requests::{ClientRequest, ClientRequests, Kind, answer};
 use super::scan::{Scanner, Source};
 use super::unsettled_keys::UnsettledKeys;
 use super::{backups, multi_key, permissions, read_replies};
-use crate::context::database_use::write_databases;
+use crate::context::database_use;
 use crate::context::server_context::ServerContext;
 use crate::recycle::recycle;
 
@@ -135,6 +135,8 @@ impl LineSession {
 impl net::Session for LineSession {
     /// Answers whole lines.
     fn handle(&mut self, lines: &[u8], replies: &mut Replies) -> Next {
+        replies.count_received(lines.len());
+
         // Take up what has changed since the last lines.
         self.login.refresh();
         self.pinned = self.node.forms().pinned;
@@ -639,4 +641,8 @@ impl LineSession {
         reply.encode_into(context.dialect, replies.buffer());
         Next::Continue
     }
+}
+
+fn write_databases(context: &ServerContext, node: &Node, out: &mut Vec<u8>) {
+    database_use::write_databases(&context.databases, &context.redis, node, out);
 }

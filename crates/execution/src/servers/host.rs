@@ -105,8 +105,17 @@ impl Status for ServerHandle {
         !store.is_full() && store.poison_cause().is_none()
     }
 
-    fn is_syncing_each_write(&self) -> bool {
-        self.context.facts.sync == bitcask::SyncPolicy::Always
+    fn settings(&self) -> redis::ServerSettings {
+        let ServerContext { facts, idle_timeouts, .. } = &*self.context;
+        redis::ServerSettings { sync: Some(facts.sync), idle_timeout: idle_timeouts.redis }
+    }
+
+    fn traffic(&self) -> redis::Traffic {
+        let listeners = self.context.facts.listeners();
+        redis::Traffic {
+            received_len: listeners.iter().map(|counters| counters.received_len()).sum(),
+            sent_len: listeners.iter().map(|counters| counters.sent_len()).sum(),
+        }
     }
 
     fn recent_key_counts(&self) -> Vec<bitcask::KeyCounts> {

@@ -19,7 +19,7 @@ use crate::call::{Call, Outcome};
 use crate::command::Wait;
 use crate::connection::permissions;
 use crate::connection::session::Session;
-use crate::host::Connection;
+use crate::host::{Connection, OnEnd};
 use crate::memory_limits::Claim;
 use crate::shared::Shared;
 
@@ -267,7 +267,7 @@ impl Session {
                 Tried::Nothing | Tried::Refused => {}
             }
             // A worker that always finds a job costs no report.
-            reported.get_or_insert_with(|| connection.report_waits(call.waits()));
+            reported.get_or_insert_with(|| connection.report_waits(call.waits(), self.on_end()));
             let step = place.step(connection.now());
             let limit = if let WaitStep::Sleep(limit) = step { limit } else { Duration::ZERO };
             call.cx.now_ms = connection.await_alarm(&place.alarm, limit);
@@ -285,6 +285,12 @@ impl Session {
             };
         };
         Ok(Waited::Ended(end))
+    }
+
+    /// Returns what ends the client's wait at once when it has gone.
+    fn on_end(&self) -> OnEnd {
+        let (shared, client) = (Arc::clone(&self.shared), self.registration.info.id);
+        Box::new(move || _ = shared.blocked.end(client, End::Closed))
     }
 
     /// Ends a wait that has no result.

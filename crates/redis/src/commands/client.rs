@@ -23,7 +23,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("client|info", 2, &[NoScript, Loading, Stale], (0, 0, 0), Session(info), Group::Connection.since("6.2.0"), "Describes the connection"),
     command("client|kill", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(kill), Group::Connection.since("2.4.0"), "Closes connections"),
     command("client|list", -2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(list), Group::Connection.since("2.4.0"), "Describes all connections"),
-    command("client|no-evict", 3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(ignore_switch), Group::Connection.since("7.0.0"), "Has no effect"),
+    command("client|no-evict", 3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(no_evict), Group::Connection.since("7.0.0"), "Has no effect"),
     command("client|no-touch", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(no_touch), Group::Connection.since("7.2.0"), "Lets the connection's reads count as no uses of their keys"),
     command("client|reply", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(reply), Group::Connection.since("3.2.0"), "Switches replies on and off"),
     command("client|setinfo", 4, &[NoScript, Loading, Stale], (0, 0, 0), Session(setinfo), Group::Connection.since("7.2.0"), "Tells the name and version of the client"),
@@ -110,12 +110,17 @@ fn is_on(call: &Call<'_>) -> Outcome<bool> {
 }
 
 /// `CLIENT NO-EVICT`. It is about the eviction of clients, and none is evicted.
-fn ignore_switch(call: &Call<'_>, _: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    is_on(call).map(|_| out.simple("OK"))
+fn no_evict(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let is_on = is_on(call)?;
+    cx.session.registration.change(|info| info.is_no_evict = is_on);
+    out.simple("OK");
+    Ok(())
 }
 
 fn no_touch(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    cx.session.cx.is_no_touch = is_on(call)?;
+    let is_on = is_on(call)?;
+    cx.session.cx.is_no_touch = is_on;
+    cx.session.registration.change(|info| info.is_no_touch = is_on);
     out.simple("OK");
     Ok(())
 }

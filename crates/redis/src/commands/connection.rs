@@ -67,7 +67,11 @@ fn reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()
     cx.session.monitoring = None;
     cx.session.end_tracking();
     cx.session.cx.is_no_touch = false;
-    cx.session.registration.change(|info| info.is_monitor = false);
+    cx.session.registration.change(|info| {
+        info.is_monitor = false;
+        info.is_no_evict = false;
+        info.is_no_touch = false;
+    });
     set_protocol(cx, Protocol::Resp2);
     set_database(cx, 0);
     let session = &mut *cx.session;

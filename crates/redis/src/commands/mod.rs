@@ -12,6 +12,7 @@ mod arguments;
 mod bits;
 pub(crate) mod client;
 mod cluster;
+mod conditions;
 pub(crate) mod connection;
 mod copies;
 mod dumps;
@@ -47,6 +48,7 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     cache::commands::COMMANDS,
     client::COMMANDS,
     cluster::COMMANDS,
+    conditions::COMMANDS,
     connection::COMMANDS,
     copies::COMMANDS,
     dumps::COMMANDS,

@@ -48,7 +48,7 @@ pub(crate) const SENTINEL_COMMANDS: [&str; 14] = [
 /// Refuses the subcommands that concern other connections, because that port may have no login.
 pub(crate) fn check_at_sentinel(command: &Command) -> Outcome<()> {
     match command.name.strip_prefix("client|") {
-        None | Some("getname" | "id" | "setinfo" | "setname") => Ok(()),
+        None | Some("getname" | "id" | "setinfo" | "setname" | "tracking") => Ok(()),
         Some(name) => Err(format!("ERR unknown subcommand '{name}'. Try CLIENT HELP.").into()),
     }
 }

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use resp::Writer;
 
+use super::conditions::Comparison;
 use super::expiry::{ExpiryOption, Unit};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::One;
@@ -38,7 +39,21 @@ pub(super) static COMMANDS: &[Command] = &[
 #[rustfmt::skip]
 pub(super) static GET: Command = command("get", 2, &[ReadOnly, Fast], (1, 1, 1), One(get), Group::String.since("1.0.0"), "Returns the value of a key");
 
-pub(super) const TOO_LONG: &str = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
+/// The longest string of a Redis.
+const REDIS_LEN_MAX: usize = 512 << 20;
+
+/// Checks the length to which a command lets a string grow.
+pub(super) fn check_new_len(call: &Call<'_>, len: usize) -> Outcome<()> {
+    const TOO_LONG: &str = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
+    let len_max = call.cx.value_len_max;
+    if len > REDIS_LEN_MAX {
+        Err(TOO_LONG.into())
+    } else if len > len_max {
+        Err(format!("{TOO_LONG}: the servers' --max-value-bytes is {len_max}").into())
+    } else {
+        Ok(())
+    }
+}
 
 fn get(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
     match current {
@@ -91,8 +106,8 @@ pub(super) struct Options<'a> {
     expiry: Option<(ExpiryOption, &'a [u8])>,
     pub(super) is_nx: bool,
     pub(super) is_xx: bool,
-    /// The value that the key must have: `IFEQ`.
-    expected: Option<&'a [u8]>,
+    /// What the key's value must meet, such as `IFEQ`, with its argument.
+    condition: Option<(Comparison, &'a [u8])>,
     is_get: bool,
     pub(super) is_keepttl: bool,
     is_persist: bool,
@@ -102,19 +117,26 @@ impl<'a> Options<'a> {
     /// Parses the arguments from `index` on.
     pub(super) fn parse(call: &'a Call<'_>, index: usize, verb: Verb) -> Outcome<Self> {
         let is_set = verb != Verb::Get;
-        let has_ifeq = verb == Verb::Set && call.cx.has_newer_commands;
+        let is_known = |comparison: &Comparison| match comparison {
+            _ if verb != Verb::Set => false,
+            Comparison::Equal => call.cx.has_newer_commands,
+            _ => call.cx.has_conditions,
+        };
         let mut options = Self::default();
         let mut args = call.args_from(index).iter();
         while let Some(arg) = args.next() {
             let is = |name: &str| arg.eq_ignore_ascii_case(name.as_bytes());
             let given = options.expiry.map(|(option, _)| option);
-            let is_compared = options.expected.is_some();
+            let is_compared = options.condition.is_some();
             if is_set && is("nx") && !options.is_xx && !is_compared {
                 options.is_nx = true;
             } else if is_set && is("xx") && !options.is_nx && !is_compared {
                 options.is_xx = true;
-            } else if has_ifeq && is("ifeq") && !options.is_nx && !options.is_xx && !is_compared {
-                options.expected = Some(args.next().ok_or(Failure::SYNTAX)?);
+            } else if let Some(comparison) = Comparison::parse(arg).filter(is_known) {
+                if options.is_nx || options.is_xx || is_compared {
+                    return Err(Failure::SYNTAX);
+                }
+                options.condition = Some((comparison, args.next().ok_or(Failure::SYNTAX)?));
             } else if verb == Verb::Set && is("get") {
                 options.is_get = true;
             } else if is_set && is("keepttl") && given.is_none() {
@@ -134,7 +156,7 @@ impl<'a> Options<'a> {
     }
 
     fn reads_value(&self) -> bool {
-        self.is_get || self.expected.is_some()
+        self.is_get || self.condition.is_some()
     }
 
     pub(super) fn expires_at_ms(&self, call: &Call<'_>) -> Outcome<Option<u64>> {
@@ -150,16 +172,17 @@ fn set(
 ) -> Outcome<Change> {
     let options = Options::parse(call, 3, Verb::Set)?;
     let expires_at_ms = options.expires_at_ms(call)?;
-    let is_refused = match options.expected {
-        Some(expected) => current.is_none_or(|current| current.value != expected),
+    let value = current.map(|current| current.value);
+    if let Some(head) = value.filter(|it| options.reads_value() && names::is_head(it)) {
+        let is_string = names::is_paged_string(head);
+        return if is_string { Ok(Change::NeedsPages) } else { Err(Failure::WRONG_TYPE) };
+    }
+    let is_refused = match options.condition {
+        Some((comparison, given)) => !comparison.holds(value, given)?,
         None if current.is_some() => options.is_nx,
         None => options.is_xx,
     };
     match current {
-        Some(current) if options.reads_value() && names::is_head(current.value) => {
-            let is_string = names::is_paged_string(current.value);
-            return if is_string { Ok(Change::NeedsPages) } else { Err(Failure::WRONG_TYPE) };
-        }
         Some(current) if options.is_get => out.bulk(current.value),
         None if options.is_get => out.null(),
         _ if is_refused => out.null(),
@@ -279,9 +302,7 @@ fn append<'c>(
     out: &mut Writer<'_>,
 ) -> Outcome<Vec<Patch<'c>>> {
     let len = string.len().saturating_add(call.arg(2).len());
-    if len > call.cx.value_len_max {
-        return Err(TOO_LONG.into());
-    }
+    check_new_len(call, len)?;
     out.integer(count(len));
     Ok(vec![Patch { offset: string.len(), bytes: call.arg(2).into() }])
 }
@@ -299,9 +320,7 @@ fn setrange<'c>(
         return Ok(Vec::new());
     }
     let end = offset.saturating_add(piece.len());
-    if end > call.cx.value_len_max {
-        return Err(TOO_LONG.into());
-    }
+    check_new_len(call, end)?;
     out.integer(count(string.len().max(end)));
     Ok(vec![Patch { offset, bytes: piece.into() }])
 }

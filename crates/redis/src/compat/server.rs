@@ -127,7 +127,7 @@ impl Connection for Adapter<'_> {
         self.server.get_mut().execute(requests)
     }
 
-    fn report_waits(&mut self, _: Vec<AwaitedKey>) -> Box<dyn Any> {
+    fn report_waits(&mut self, _: Vec<AwaitedKey>, _: crate::host::OnEnd) -> Box<dyn Any> {
         Box::new(())
     }
 
@@ -215,8 +215,8 @@ impl Status for Adapter<'_> {
         true
     }
 
-    fn is_syncing_each_write(&self) -> bool {
-        false
+    fn settings(&self) -> crate::ServerSettings {
+        crate::ServerSettings::default()
     }
 
     fn recent_key_counts(&self) -> Vec<bitcask::KeyCounts> {

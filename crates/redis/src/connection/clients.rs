@@ -46,6 +46,8 @@ pub(crate) struct ClientInfo {
     pub(crate) subscription_counts: [usize; 3],
     pub(crate) is_monitor: bool,
     pub(crate) is_tracking: bool,
+    pub(crate) is_no_evict: bool,
+    pub(crate) is_no_touch: bool,
     pub(crate) last_pop: LastPop,
     pub(crate) activity: Arc<Activity>,
 }
@@ -70,7 +72,9 @@ impl ClientInfo {
             (false, true) => "b",
             (true, true) => "Pb",
         };
-        let flags = if self.is_tracking { flags.replace('N', "") + "t" } else { flags.to_owned() };
+        let switches = [(self.is_tracking, 't'), (self.is_no_evict, 'e'), (self.is_no_touch, 'T')];
+        let more: String = switches.iter().filter(|(is_on, _)| *is_on).map(|(_, it)| it).collect();
+        let flags = if flags == "N" && !more.is_empty() { more } else { flags.to_owned() + &more };
         let Endpoints { remote, local, .. } = endpoints;
         let age = begun_at.elapsed().as_secs();
         out.extend_from_slice(format!("id={id} addr={remote} laddr={local} fd=0 name=").as_bytes());
@@ -166,6 +170,8 @@ impl Registration {
             subscription_counts: [0; 3],
             is_monitor: false,
             is_tracking: false,
+            is_no_evict: false,
+            is_no_touch: false,
             last_pop: LastPop::default(),
             activity: Arc::default(),
         };

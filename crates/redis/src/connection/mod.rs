@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `session`, `permissions` | check each command, and answer it or make a request of it |
 //! | `reply_memory` | claims the memory of the commands that a session answers |
-//! | `clients`, `activity`, `monitors`, `stats`, `hits` | what `CLIENT LIST`, `MONITOR`, `SLOWLOG` and `INFO` show |
+//! | `clients`, `activity`, `monitors`, `stats`, `hits`, `rate`, `error_counts` | what `CLIENT LIST`, `MONITOR`, `SLOWLOG` and `INFO` show |
 //!
 //! **Owns** each connection's user, database, protocol and queued transaction.
 //!
@@ -13,9 +13,11 @@
 
 mod activity;
 pub(crate) mod clients;
+mod error_counts;
 pub(crate) mod hits;
 pub(crate) mod monitors;
 pub(crate) mod permissions;
+mod rate;
 mod reply_memory;
 pub(crate) mod session;
 pub(crate) mod stats;

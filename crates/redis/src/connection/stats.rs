@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 
 use crate::call::Call;
 use crate::command::Command;
+use crate::connection::error_counts::ErrorCounts;
+use crate::connection::rate::{Rate, SAMPLE_EVERY};
 use crate::flag::Flag;
 use crate::shared::Shared;
 use crate::table;
@@ -30,7 +32,7 @@ const ARG_LEN_MAX: usize = 128;
 type Counts = [u64; 4];
 
 /// The fields of `INFO stats` that only rise, with their values since the server's start.
-pub(crate) type Totals = [(&'static str, u64); 6];
+pub(crate) type Totals = [(&'static str, u64); 8];
 
 /// A server's statistics.
 #[derive(Debug)]
@@ -42,6 +44,8 @@ pub(crate) struct Stats {
     slow_count: AtomicU64,
     /// The totals at the last `CONFIG RESETSTAT`. Metrics share their counters, which must not fall.
     at_reset: Mutex<Totals>,
+    pub(crate) errors: ErrorCounts,
+    rate: Mutex<Rate>,
 }
 
 /// An entry of the slow log.
@@ -63,6 +67,8 @@ impl Default for Stats {
             slow: Mutex::default(),
             slow_count: AtomicU64::new(0),
             at_reset: Mutex::default(),
+            errors: ErrorCounts::default(),
+            rate: Mutex::default(),
         }
     }
 }
@@ -78,6 +84,21 @@ impl Stats {
         for count in self.counts.iter().flatten() {
             count.store(0, Relaxed);
         }
+        self.errors.reset();
+        *self.rate() = Rate::default();
+    }
+
+    fn rate(&self) -> MutexGuard<'_, Rate> {
+        self.rate.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn call_count(&self) -> u64 {
+        self.counts.iter().map(|[calls, ..]| calls.load(Relaxed)).sum()
+    }
+
+    /// Returns how many commands have lately been executed in a second.
+    pub(crate) fn calls_per_second(&self) -> u64 {
+        self.rate().per_second(Instant::now(), self.call_count())
     }
 
     /// Returns by how much the totals have risen since the last reset.
@@ -110,13 +131,16 @@ pub struct Meter {
     shared: Arc<Shared>,
     client: i64,
     since: Instant,
+    /// When it next offers a sample for the server's rate.
+    sample_at: Instant,
     /// The commands since then, with their positions in the table. The last entry stays, for its position.
     noted: Vec<(&'static Command, usize, Counts)>,
 }
 
 impl Meter {
     pub(crate) fn new(shared: &Arc<Shared>, client: i64) -> Self {
-        Self { shared: Arc::clone(shared), client, since: Instant::now(), noted: Vec::new() }
+        let now = Instant::now();
+        Self { shared: Arc::clone(shared), client, since: now, sample_at: now, noted: Vec::new() }
     }
 
     /// Begins to measure, because commands have arrived.
@@ -127,6 +151,25 @@ impl Meter {
     /// Counts a command that was executed.
     pub fn note(&mut self, command: &'static Command, has_failed: bool) {
         self.add(command, [1, 0, 0, has_failed.into()]);
+    }
+
+    /// Counts a reply if it is an error. Returns whether it is.
+    #[inline]
+    pub fn note_if_error(&self, reply: &[u8]) -> bool {
+        reply.strip_prefix(b"-").inspect(|text| self.note_error(text)).is_some()
+    }
+
+    /// Counts an error reply by its text.
+    #[cold]
+    pub fn note_error(&self, text: &[u8]) {
+        self.shared.stats.errors.add(text);
+    }
+
+    #[cold]
+    fn sample_rate(&mut self, now: Instant) {
+        self.sample_at = now + SAMPLE_EVERY;
+        let stats = &self.shared.stats;
+        stats.rate().sample(now, || stats.call_count());
     }
 
     /// Counts a command that was refused before it ran.
@@ -149,6 +192,9 @@ impl Meter {
         }
         let now = Instant::now();
         let took = now - std::mem::replace(&mut self.since, now);
+        if now >= self.sample_at {
+            self.sample_rate(now);
+        }
         let call_count: u64 = self.noted.iter().map(|(_, _, [calls, ..])| calls).sum();
         let each = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX) / call_count.max(1);
         for (_, position, counts) in &mut self.noted {

@@ -3,8 +3,9 @@
 use access::Login;
 
 use crate::call::{Call, Failure, Outcome};
-use crate::connection::permissions::{check_key, check_restrictions};
+use crate::connection::permissions::{self, check_key, check_restrictions};
 use crate::execution::drains::DrainCheck;
+use crate::flag::Flag;
 use crate::script;
 
 const NO_KEYS: &str = "ERR in a cluster, a script can only use a key that it declares";
@@ -87,6 +88,17 @@ impl<'r> Guard<'r> {
             None => Ok(()),
         };
         self.note(checked)
+    }
+
+    /// Returns whether the running script's user may have it give a command.
+    pub(crate) fn is_allowed(&mut self, given: &Call<'_>) -> Outcome<bool> {
+        if self.declared.is_some() {
+            self.note(Err(Failure::NOT_ONE_SLOT))?;
+        }
+        // A forwarded script does not say whether its user is an administrator.
+        let is_for_scripts =
+            !given.command.is_any(&[Flag::NoScript, Flag::Admin, Flag::NeedsAdmin]);
+        Ok(is_for_scripts && self.login.is_none_or(|it| permissions::check(it, given).is_ok()))
     }
 
     #[inline]

@@ -45,6 +45,24 @@ pub struct Facts {
     pub request_count: u64,
 }
 
+/// The settings of a server that Redis has too.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ServerSettings {
+    /// When writes are synced, if that is known.
+    pub sync: Option<bitcask::SyncPolicy>,
+    /// After what time an idle client is disconnected, if it is.
+    pub idle_timeout: Option<Duration>,
+}
+
+/// The bytes that a server has exchanged with clients.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Traffic {
+    /// Those of requests.
+    pub received_len: u64,
+    /// Those of replies and messages.
+    pub sent_len: u64,
+}
+
 /// The processor time of all threads of a process.
 #[derive(Clone, Copy, Debug)]
 pub struct ProcessorTimes {

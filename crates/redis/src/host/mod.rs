@@ -19,7 +19,9 @@ use std::any::Any;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-pub use facts::{CURSOR_END, Facts, KeyPage, Member, MemoryUsage, ProcessorTimes};
+pub use facts::{
+    CURSOR_END, Facts, KeyPage, Member, MemoryUsage, ProcessorTimes, ServerSettings, Traffic,
+};
 
 pub use crate::blocking::holds::AwaitedKey;
 use crate::blocking::wait::Alarm;
@@ -39,6 +41,9 @@ pub enum Retries {
     /// Only briefly: the client is blocked, and tries again by itself.
     Brief,
 }
+
+/// What is done when a client has closed its connection, or the sending half.
+pub type OnEnd = Box<dyn FnOnce() + Send>;
 
 /// One client's connection.
 pub trait Connection {
@@ -62,7 +67,8 @@ pub trait Connection {
     }
 
     /// Tells the primaries what the client waits for, until the result is dropped (R90).
-    fn report_waits(&mut self, keys: Vec<AwaitedKey>) -> Box<dyn Any>;
+    /// Any thread may call the `on_end` of the connection's first report when the client has ended.
+    fn report_waits(&mut self, keys: Vec<AwaitedKey>, on_end: OnEnd) -> Box<dyn Any>;
 
     /// Returns an outlet to the client, whose messages follow the replies so far.
     fn outlet(&mut self) -> Box<dyn Outlet>;
@@ -156,8 +162,13 @@ pub trait Status {
     /// Returns whether the disk has neither failed nor filled up.
     fn is_disk_writable(&self) -> bool;
 
-    /// Returns whether each write is synced before its reply.
-    fn is_syncing_each_write(&self) -> bool;
+    /// Returns the server's settings that Redis has too.
+    fn settings(&self) -> ServerSettings;
+
+    /// Returns the bytes that clients have sent and got.
+    fn traffic(&self) -> Traffic {
+        Traffic::default()
+    }
 
     /// Returns recent counts of all servers' keys, by database.
     fn recent_key_counts(&self) -> Vec<bitcask::KeyCounts>;

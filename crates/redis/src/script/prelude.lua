@@ -309,6 +309,8 @@ end
 for _, name in ipairs({"bit", "cjson", "cmsgpack", "os", "redis", "struct"}) do
     base[name] = read_only(host[name])
 end
+-- Valkey's name for it.
+base.server = base.redis
 base._G = globals
 
 -- The globals are a new table, which is quicker to search for leftovers than one that has been emptied.
@@ -394,10 +396,17 @@ local function described_function(...)
     return {name = name, callback = callback, flags = {}}
 end
 
+local function run_library(library, register_function)
+    redis.register_function, redis.call, base.KEYS, base.ARGV = register_function, nil, nil, nil
+    local is_done, cause = pcall(library)
+    redis.register_function = nil
+    return is_done, cause
+end
+
 -- Runs a library. Returns its functions in a list, which also has them by their names in small letters.
 local function register(library)
     local functions = {}
-    function redis.register_function(...)
+    local is_done, cause = run_library(library, function(...)
         local new = described_function(...)
         if not match(new.name, "^[%w_]+$") then
             refuse("Library names can only contain letters, numbers, or underscores(_) and must be at least one character long")
@@ -405,21 +414,27 @@ local function register(library)
             refuse("Function already exists in the library")
         end
         functions[#functions + 1], functions[lower(new.name)] = new, new
-    end
-    redis.call, base.KEYS, base.ARGV = nil, nil, nil
-    local is_done, cause = pcall(library)
-    redis.register_function = nil
+    end)
     return is_done, is_done and functions or cause
 end
 
 -- The library runs anew for each call, so its variables never carry anything from one call to another.
+-- Its functions were checked when it was loaded, so only the wanted one is looked for.
 local function call_function(library, name, keys, arguments)
-    local is_done, functions = register(library)
+    local wanted, name_len = nil, #name
+    local is_done, cause = run_library(library, function(given, callback)
+        if callback == nil then
+            given, callback = given.function_name, given.callback
+        end
+        if not wanted and #given == name_len and (given == name or lower(given) == name) then
+            wanted = callback
+        end
+    end)
     if not is_done then
-        return false, functions
+        return false, cause
     end
     redis.call = redis_call
-    return pcall(function() return functions[name].callback(keys, arguments) end)
+    return pcall(function() return wanted(keys, arguments) end)
 end
 
 -- After a script's time is over, every instruction fails and no memory is given, in this file too.

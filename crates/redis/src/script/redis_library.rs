@@ -28,11 +28,18 @@ const USUAL_ARG_COUNT: usize = 8;
 /// The first argument with which `redis.pcall` calls `redis.call`. No script can get this value.
 pub(super) const PROTECTED: LightUserData = LightUserData(std::ptr::dangling_mut());
 
-/// Executes a command of the running script, and returns its result.
-type Execute<'e> = dyn FnMut(&Lua, &Arguments<'_>, Protocol, OnError) -> mlua::Result<Value> + 'e;
+/// Executes or checks a command of the running script, and returns the result.
+type Execute<'e> = dyn FnMut(&Lua, &Arguments<'_>, Purpose) -> mlua::Result<Value> + 'e;
 
 // It is empty while a command runs, so a script that runs on this thread meanwhile cannot reach it.
 scoped_thread_local!(static mut EXECUTE: for<'e> &'e mut Execute<'e>);
+
+/// Why a script names a command.
+#[derive(Clone, Copy)]
+enum Purpose {
+    Call(Protocol, OnError),
+    CheckPermissions,
+}
 
 /// What becomes of a command's error reply.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -74,6 +81,8 @@ pub(super) fn library(lua: &Lua, protocol: &ScriptProtocol) -> mlua::Result<Tabl
     for (name, tag) in [("error_reply", "err"), ("status_reply", "ok")] {
         redis.set(name, function(lua, move |lua, args| tagged(lua, &args, tag))?)?;
     }
+    let check = |lua: &Lua, args: Arguments<'_>| in_script(lua, &args, Purpose::CheckPermissions);
+    redis.set("acl_check_cmd", function(lua, check)?)?;
     redis.set("sha1hex", function(lua, sha1hex)?)?;
     let log = function(lua, |_, args| {
         let text = args.text(2)?;
@@ -159,8 +168,9 @@ pub(super) fn with_keyspace<T>(
     keyspace: &mut Keyspace<'_>,
     run: impl FnOnce() -> T,
 ) -> T {
-    let mut execute = |lua: &Lua, args: &Arguments<'_>, protocol, on_error| {
-        call(lua, args, script, protocol, keyspace, on_error)
+    let mut execute = |lua: &Lua, args: &Arguments<'_>, purpose| match purpose {
+        Purpose::Call(protocol, on_error) => call(lua, args, script, protocol, keyspace, on_error),
+        Purpose::CheckPermissions => is_allowed(lua, args, script, keyspace).map(Value::Boolean),
     };
     EXECUTE.set(&mut execute, run)
 }
@@ -175,12 +185,31 @@ pub(super) fn call_function(lua: &Lua, protocol: &ScriptProtocol) -> mlua::Resul
             on_error = OnError::Return;
         }
         let args = Arguments::new(lua, args)?;
-        if !EXECUTE.is_set() {
-            // The `__tostring` of an error runs after its script.
-            return Err(mlua::Error::runtime("the script has ended"));
-        }
-        EXECUTE.with(|execute| execute(lua, &args, protocol.get(), on_error))
+        in_script(lua, &args, Purpose::Call(protocol.get(), on_error))
     })
+}
+
+fn in_script(lua: &Lua, args: &Arguments<'_>, purpose: Purpose) -> mlua::Result<Value> {
+    if !EXECUTE.is_set() {
+        // The `__tostring` of an error runs after its script.
+        return Err(mlua::Error::runtime("the script has ended"));
+    }
+    EXECUTE.with(|execute| execute(lua, args, purpose))
+}
+
+/// `redis.acl_check_cmd`.
+fn is_allowed(
+    lua: &Lua,
+    args: &Arguments<'_>,
+    script: &Script<'_>,
+    keyspace: &mut Keyspace<'_>,
+) -> mlua::Result<bool> {
+    let texts: Vec<_> =
+        args.all().iter().map(|it| it.as_string().map(LuaString::as_bytes)).collect();
+    limits::check_memory(lua, texts.iter().flatten().map(|text| text.len()).sum())?;
+    let cx = CallContext { database: script.database.get(), is_in_script: true, ..script.cx };
+    let call = call_of(args.all(), &texts, cx).map_err(|text| error_reply(lua, text))?;
+    keyspace.guard.is_allowed(&call).map_err(|Failure(text)| error_reply(lua, text.as_bytes()))
 }
 
 fn call(

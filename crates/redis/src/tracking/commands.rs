@@ -38,6 +38,11 @@ fn check_target(id: i64, shared: &Shared) -> Outcome<()> {
 fn tracking(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let session = &mut *cx.session;
     let given = Given::parse(call.args_from(2))?;
+    if session.is_sentinel {
+        // It has no keys, so there is nothing to tell. Some clients ask all the same.
+        out.simple("OK");
+        return Ok(());
+    }
     given.redirect.map_or(Ok(()), |id| check_target(id, &session.shared))?;
     session.settle_invalidations(cx.connection);
     if call.is(1, "on") {

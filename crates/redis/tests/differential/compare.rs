@@ -142,6 +142,7 @@ impl Sides<'_> {
             Mode::Pops if args.len() > 1 => self.pop_from_a_copy(args),
             _ => run(self.theirs, mode, args),
         };
+        let theirs = if args[0] == b"XINFO" { without_fields_of_redis_8(&theirs) } else { theirs };
         let is_alike = (ours.kind, ours.is_null, ours.items.len())
             == (theirs.kind, theirs.is_null, theirs.items.len());
         let is_same = match mode {
@@ -235,6 +236,15 @@ fn wrapped(reply: &Value) -> String {
 
 fn is_string(encoding: &Value) -> bool {
     matches!(&encoding.text[..], b"int" | b"embstr" | b"raw")
+}
+
+/// Drops what `XINFO` says about features that came after Redis 7.4.
+fn without_fields_of_redis_8(reply: &Value) -> Value {
+    let is_new = |name: &Value| {
+        ["idmp-", "pids-", "iids-", "nacked-"].iter().any(|it| name.text.starts_with(it.as_bytes()))
+    };
+    let kept = reply.items.chunks(2).filter(|pair| !is_new(&pair[0]));
+    Value { items: kept.flatten().map(without_fields_of_redis_8).collect(), ..reply.clone() }
 }
 
 /// Compares replies with times: a single number, one behind its name, or that of a pending entry.

@@ -37,7 +37,7 @@ impl Heard {
 impl Local {
     /// Executes a command, and returns the events of all its keys.
     pub(crate) fn events_of(&mut self, line: &str) -> Vec<String> {
-        self.heard = Some(Heard { classes: b"g$h".into(), events: Events::new() });
+        self.heard = Some(Heard { classes: b"g$ht".into(), events: Events::new() });
         self.ask(line);
         self.heard.take().unwrap().events.into_values().flatten().collect()
     }

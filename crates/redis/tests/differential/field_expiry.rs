@@ -241,6 +241,41 @@ fn below_format_level_6_a_script_with_a_newer_command_is_refused_whole() {
 }
 
 #[test]
+fn below_format_level_7_nothing_is_deleted_on_a_condition() {
+    let mut local = stopped(1024);
+    local.cx.has_conditions = false;
+    for line in ["DELEX k", "DELIFEQ k v", "DIGEST k", "XDELEX s IDS 1 1", "XACKDEL s g IDS 1 1"] {
+        let words = line.replace(' ', "','");
+        let reply = local.eval(&format!("redis.call('HSET','h','a',1) redis.pcall('{words}')"));
+        assert!(reply.starts_with("-ERR this command needs Ringcask 0.1.14"), "{line}: {reply}");
+        assert!(local.records.is_empty());
+    }
+    for line in ["SET k v IFNE w", "XTRIM s MAXLEN 0 ACKED"] {
+        assert_eq!(local.ask(line), "-ERR syntax error");
+    }
+}
+
+#[test]
+fn deletes_on_a_condition_announce_only_what_they_have_deleted() {
+    let mut local = stopped(1024);
+    for (line, events) in [
+        ("SET k v IFNE w", "set"),
+        ("DELEX k IFNE v", ""),
+        ("DELEX k IFEQ v", "del"),
+        ("SET k v", "set"),
+        ("DELIFEQ k v", "del"),
+        ("XADD s 1 a b", "xadd"),
+        ("XGROUP CREATE s g 0", "xgroup-create"),
+        ("XGROUP CREATE s h 0", "xgroup-create"),
+        ("XREADGROUP GROUP g c STREAMS s >", "xgroup-createconsumer"),
+        ("XACKDEL s g ACKED IDS 1 1", ""),
+        ("XDELEX s IDS 1 1", "xdel"),
+    ] {
+        assert_eq!(local.events_of(line).join(" "), events, "{line}");
+    }
+}
+
+#[test]
 fn commands_that_set_deadlines_announce_what_they_have_done() {
     let mut local = stopped(1024);
     local.cx.now_ms = 10;

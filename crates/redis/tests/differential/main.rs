@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `templates`, `templates/*.txt` | draws commands; describes the format |
 //! | `templates/7.4/*.txt` | the commands that are compared with Redis 7.4 instead of 7.0 |
-//! | `templates/valkey9/*.txt` | those that are compared with Valkey 9 |
+//! | `templates/valkey9/*.txt`, `templates/redis8/*.txt` | those that are compared with Valkey 9, and with Redis 8 |
 //! | `compare` | runs a sequence on two sides; lists the intended differences |
 //! | `remote` | a side behind a socket; starts `redis-server` |
 //! | `local` | the side in this process, on a map; checks its pages |
@@ -75,6 +75,10 @@ fn random_commands_get_the_replies_of_redis() {
             Replies::Newer,
         );
     }
+    if let Some(reference) = Reference::start_redis_8() {
+        let templates = Templates::load_redis_8();
+        compare_seeds(seeds(NEWER_SEED_COUNT), &templates, reference, Replies::Newer);
+    }
     if let Some(reference) = Reference::start() {
         compare_seeds(seeds(SEED_COUNT), &Templates::load(), reference, Replies::OfRedis70);
     }
@@ -90,7 +94,12 @@ fn compare_seeds(
     if let Some(name) = &family
         && !templates.has_family(name)
     {
-        let all = [Templates::load(), Templates::load_newer(), Templates::load_valkey()];
+        let all = [
+            Templates::load(),
+            Templates::load_newer(),
+            Templates::load_valkey(),
+            Templates::load_redis_8(),
+        ];
         return assert!(all.iter().any(|it| it.has_family(name)), "{name} is no family");
     }
     let address = env::var("DIFFERENTIAL_ADDRESS").ok();
@@ -126,7 +135,12 @@ fn compare_seeds(
 #[test]
 fn each_command_that_needs_keys_has_a_template() {
     let Some(mut reference) = Reference::start_valkey() else { return };
-    let templates = [Templates::load(), Templates::load_newer(), Templates::load_valkey()];
+    let templates = [
+        Templates::load(),
+        Templates::load_newer(),
+        Templates::load_valkey(),
+        Templates::load_redis_8(),
+    ];
     let has_template = |name: &str| templates.iter().any(|it| it.has(name));
     let all = reference.remote.say(&[b"COMMAND", b"LIST"]).items;
     let names = all.iter().map(|name| String::from_utf8_lossy(&name.text).replace('|', " "));

@@ -119,6 +119,11 @@ impl Reference {
         Self::of(&harness::peer("valkey9")?)
     }
 
+    /// Starts Redis 8.
+    pub(crate) fn start_redis_8() -> Option<Self> {
+        Self::of(&harness::peer("redis8")?)
+    }
+
     fn of(program: &Path) -> Option<Self> {
         let is_ci = env::var("CI").is_ok_and(|ci| ci == "true");
         for _ in 0..5 {

@@ -93,6 +93,11 @@ impl Templates {
         Self { families: BTreeMap::new(), ..Self::load() }.with_folder("templates/valkey9")
     }
 
+    /// Returns the templates for Redis 8.
+    pub(crate) fn load_redis_8() -> Self {
+        Self { families: BTreeMap::new(), ..Self::load() }.with_folder("templates/redis8")
+    }
+
     fn with_folder(mut self, name: &str) -> Self {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/differential").join(name);
         let paths = fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());

@@ -7,7 +7,7 @@ use resp::{Writer, parse_integer};
 
 use super::is_set;
 use crate::call::{Call, Failure, Outcome};
-use crate::commands::strings::TOO_LONG;
+use crate::commands::strings::check_new_len;
 use crate::flag::Flag;
 use crate::types::string::{Parts, Patch};
 
@@ -137,7 +137,7 @@ impl<'s> Draft<'s> {
 }
 
 fn check_len(call: &Call<'_>, len: usize) -> Outcome<()> {
-    if len > call.cx.value_len_max { Err(TOO_LONG.into()) } else { Ok(()) }
+    check_new_len(call, len)
 }
 
 pub(super) fn getbit<'c>(

@@ -1,6 +1,9 @@
 //! `CONFIG GET` and `CONFIG SET`. Keyspace notifications, eviction and the databases with their own
 //! channels can be changed while a server runs, and hold for the whole cluster.
 
+use std::time::Duration;
+
+use bitcask::SyncPolicy;
 use std::collections::BTreeSet;
 
 use eviction::{Policy, Rule, parse_len};
@@ -50,6 +53,7 @@ const FLAGS: [(&str, &str); 15] = [
 /// Returns the settings of Redis that have a true value here.
 fn settings(call: &Call<'_>, cx: &Context<'_>) -> Vec<(&'static str, String)> {
     let facts = cx.status().facts();
+    let own = cx.status().settings();
     let is_cluster_mode = cx.session.shared.appearance.is_cluster_mode;
     let mut settings = vec![
         ("activedefrag", "no".to_owned()),
@@ -68,11 +72,19 @@ fn settings(call: &Call<'_>, cx: &Context<'_>) -> Vec<(&'static str, String)> {
         ("save", String::new()),
         ("slowlog-log-slower-than", SLOW.as_micros().to_string()),
         ("slowlog-max-len", SLOW_COUNT_MAX.to_string()),
+        ("timeout", own.idle_timeout.unwrap_or_default().as_secs().to_string()),
     ];
-    if cx.status().is_syncing_each_write() {
-        settings.push(("appendfsync", "always".to_owned()));
-    }
+    settings.extend(own.sync.map(|it| ("appendfsync", sync_name(it).to_owned())));
     settings
+}
+
+/// Returns the strongest of Redis's promises that a policy keeps.
+fn sync_name(policy: SyncPolicy) -> &'static str {
+    match policy {
+        SyncPolicy::Always => "always",
+        SyncPolicy::Interval(interval) if interval <= Duration::from_secs(1) => "everysec",
+        SyncPolicy::Interval(_) | SyncPolicy::Never => "no",
+    }
 }
 
 fn get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {

@@ -15,7 +15,7 @@ use crate::queries::Inquiry;
 type Fields = Vec<(&'static str, String)>;
 
 /// Sections of `INFO`.
-const SECTIONS: [&str; 11] = [
+const SECTIONS: [&str; 12] = [
     "Server",
     "Clients",
     "Memory",
@@ -25,6 +25,7 @@ const SECTIONS: [&str; 11] = [
     "CPU",
     "Modules",
     COMMANDSTATS,
+    "Errorstats",
     "Cluster",
     "Keyspace",
 ];
@@ -51,6 +52,7 @@ pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> O
         text.extend(["# ", section, "\r\n"]);
         match section {
             COMMANDSTATS => write_fields(&cx.shared().stats.lines(), &mut text),
+            "Errorstats" => write_fields(&cx.shared().stats.errors.lines(), &mut text),
             "Keyspace" => write_fields(&keyspace(cx), &mut text),
             _ => write_fields(&fields(section, &facts, call, cx), &mut text),
         }
@@ -148,9 +150,12 @@ fn processor_fields(cx: &Inquiry<'_>) -> Fields {
 
 pub(super) fn totals(cx: &Inquiry<'_>) -> Totals {
     let facts = cx.status().facts();
+    let traffic = cx.status().traffic();
     [
         ("total_connections_received", cx.shared().clients.total().unsigned_abs()),
         ("total_commands_processed", facts.request_count),
+        ("total_net_input_bytes", traffic.received_len),
+        ("total_net_output_bytes", traffic.sent_len),
         ("rejected_connections", facts.refused_count),
         ("evicted_keys", cx.shared().cache.evicted_count()),
         ("keyspace_hits", hits::hit_count()),
@@ -165,6 +170,8 @@ fn stats_fields(cx: &Inquiry<'_>) -> Fields {
     let mut fields = Vec::from(totals.map(|(name, total)| (name, total.to_string())));
     let tracked = shared.tracking.size();
     fields.extend([
+        ("instantaneous_ops_per_sec", shared.stats.calls_per_second().to_string()),
+        ("total_error_replies", shared.stats.errors.total().to_string()),
         ("tracking_total_keys", tracked.key_count.to_string()),
         ("tracking_total_items", tracked.item_count.to_string()),
         ("tracking_total_prefixes", tracked.prefix_count.to_string()),

@@ -96,7 +96,7 @@ fn waitaof(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
     }
     let replica_count = call.at_least(2, 0, super::arguments::NOT_POSITIVE)?;
     check_timeout(call.arg(3))?;
-    let is_synced = cx.status().is_syncing_each_write();
+    let is_synced = cx.status().settings().sync == Some(bitcask::SyncPolicy::Always);
     if !is_synced && (local_count > 0 || replica_count > 0) {
         return Err("ERR WAITAOF needs servers with --sync always".into());
     }

@@ -3,6 +3,7 @@
 use resp::{Arg, Writer};
 
 use super::limit;
+use super::references::References;
 use crate::call::{Call, Failure, Outcome, count};
 use crate::types::collection::Database;
 use crate::types::stream::entries::{Stream, between, first};
@@ -30,6 +31,7 @@ struct Options {
     is_rough: bool,
     count_max: Option<usize>,
     must_exist: bool,
+    references: Option<References>,
     /// The position of the first argument that is no option.
     end: usize,
 }
@@ -56,6 +58,11 @@ impl Options {
                 2
             } else if is_adding && call.is(index, "nomkstream") {
                 options.must_exist = true;
+                1
+            } else if let Some(references) = References::parse(call, index)
+                && options.references.is_none()
+            {
+                options.references = Some(references);
                 1
             } else {
                 return Ok(options);
@@ -96,12 +103,12 @@ impl Options {
             Some(Kept::Count(count)) => stream.len().saturating_sub(count),
             Some(Kept::From(id)) => stream.trees.main.find(&id.to_bytes()).0,
         };
+        let end = if matches!(self.kept, Some(Kept::From(_))) { count } else { stream.len() };
         if self.is_rough {
             count = count.min(self.count_max.map_or(TRIM_COUNT_MAX, limit));
             count -= if count < stream.len() { count % TRIM_STEP } else { 0 };
         }
-        stream.trees.main.remove_range(0..count);
-        count
+        self.references.unwrap_or_default().trim(stream, count, end)
     }
 }
 

@@ -158,7 +158,7 @@ impl host::Connection for Host<'_> {
         requests.iter().map(|request| self.try_once(request)).collect()
     }
 
-    fn report_waits(&mut self, keys: Vec<AwaitedKey>) -> Box<dyn Any> {
+    fn report_waits(&mut self, keys: Vec<AwaitedKey>, _: host::OnEnd) -> Box<dyn Any> {
         Box::new(Reported::new(&self.peers.world, self.peers.server, keys))
     }
 
