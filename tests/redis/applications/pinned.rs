@@ -37,6 +37,11 @@ impl Worker {
                         writeln!(input, "{job}").unwrap();
                     }
                     drop(input);
+                    // It has its usual time for the last jobs.
+                    for percent in 1..100 {
+                        let goal = BACKLOG_COUNT * percent / 100;
+                        wait_until("jobs are sent", || queue.read("send.out").lines().count() > goal);
+                    }
                     queue.wait_for_success(producer);
                 });
             }
