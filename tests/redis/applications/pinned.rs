@@ -40,7 +40,9 @@ impl Worker {
                     // It has its usual time for the last jobs.
                     for percent in 1..100 {
                         let goal = BACKLOG_COUNT * percent / 100;
-                        wait_until("jobs are sent", || queue.read("send.out").lines().count() > goal);
+                        wait_until("jobs are sent", || {
+                            queue.read("send.out").lines().count() > goal
+                        });
                     }
                     queue.wait_for_success(producer);
                 });

@@ -4,9 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bitcask::SLOT_COUNT;
+use bitcask::{SLOT_COUNT, ScanHash};
 use names::Pinned;
-use names::cursors::ScanOrder;
+use names::cursors::{ScanOrder, at_scan_hash, scan_hash_in};
 
 use super::answers::{AnswerCost, ITEM_HEAD_LEN};
 use super::inquiry::Inquiry;
@@ -64,6 +64,17 @@ impl Placed {
     /// Returns what sorts before all keys of a cursor.
     pub(super) fn before(cursor: u64) -> Self {
         Self { cursor, key: Vec::new() }
+    }
+}
+
+/// Returns where a cursor's slot begins. A smaller ring's slots are divided, so that its steps are
+/// as fine as those of a full one.
+fn rounded_down(cursor: u64, order: ScanOrder) -> u64 {
+    let Some(hash) = scan_hash_in(cursor) else { return cursor / SLOT_SPAN * SLOT_SPAN };
+    let kept_bits = SLOT_COUNT.ilog2().saturating_sub(order.slot_bits.into());
+    match hash.0 & !(u32::MAX >> kept_bits) {
+        0 => order.slot_start(cursor),
+        start => at_scan_hash(cursor, ScanHash(start)),
     }
 }
 
@@ -170,6 +181,7 @@ impl Listing {
     /// Adds the keys between two cursors. A part begins with a slot or with a wanted key, so no cursor
     /// shows the hash of a key that the user may not read.
     fn add(&mut self, mut start: u64, end: u64, seen: Vec<Placed>, wanted: &[Vec<u8>]) {
+        let order = self.filter.order;
         self.seen_count += seen.len();
         let mut wanted = wanted.iter().peekable();
         let mut seen_count = 0;
@@ -178,7 +190,7 @@ impl Listing {
         for placed in seen {
             let is_wanted = wanted.next_if_eq(&&placed.key).is_some();
             let is_full = is_wanted && wanted_count >= PART_KEY_COUNT_MAX;
-            let cut = if is_full { placed.cursor } else { placed.cursor / SLOT_SPAN * SLOT_SPAN };
+            let cut = if is_full { placed.cursor } else { rounded_down(placed.cursor, order) };
             if cut > previous && seen_count > 0 {
                 self.parts.insert(start, Part { end: cut, seen_count });
                 start = cut;
