@@ -72,6 +72,7 @@ fn metrics_keep_to_the_conventions_of_prometheus() {
 #[test]
 fn dashboard_and_alerts_use_only_metrics_that_exist() {
     let cluster = cluster(Setup::steady(3));
+    harness::kvclient(&cluster.servers[0], &["backup", "--to", "/dev/null"]).succeeded();
     let mut known: BTreeSet<_> =
         names(&metrics(&cluster.ecs)).chain(names(&metrics(&cluster.servers[0]))).collect();
     // Only a process with TLS has it; `alerts.rs` sees its alert.

@@ -236,7 +236,7 @@ fn a_user_hears_only_of_its_own_keys_and_databases_in_a_cluster_with_tls() {
 fn other_settings_are_refused_with_their_flag() {
     let server = Server::start(&NO_SYNC);
     for (pairs, why) in [
-        ("appendfsync no", "start kvserver with --sync instead"),
+        ("appendfsync always", "start kvserver with --sync instead"),
         ("notify-keyspace-events KA hz 5", "'hz') - only maxmemory, maxmemory-policy,"),
         ("notify-keyspace-events KQ", "Invalid event class"),
         ("notify-keyspace-events Km", "'m' is not supported"),
