@@ -37,7 +37,7 @@ pub(super) struct Part {
     first_step: String,
     /// The slots that are whole in its copy, or why it has dropped out.
     pub(super) slots: Result<Slots, String>,
-    /// Whether it has dropped out without an answer.
+    /// Whether it has dropped out without an answer, or has forgotten the cut by a restart.
     pub(super) is_lost: bool,
 }
 
@@ -86,6 +86,10 @@ pub(super) fn find_moment(parts: &mut [Part]) -> Result<(), String> {
     Err(lines.join("\n"))
 }
 
+fn is_outside_cut(answer: &str) -> bool {
+    !answer.starts_with("cut_success ") && NO_CUT.iter().any(|text| answer.contains(text))
+}
+
 impl Part {
     pub(super) fn new(server: &str, first_step: String, config: &Config) -> Self {
         let config = Config { timeout: STEP_TIMEOUT, ..config.clone() };
@@ -111,7 +115,7 @@ impl Part {
     pub(super) fn ask<T: DeserializeOwned>(&mut self, step: &str) -> Option<T> {
         self.slots.as_ref().ok()?;
         let answer = self.link.ask(&format!("cut {step}")).map_err(|error| explain(&error));
-        self.is_lost = answer.is_err();
+        self.is_lost = answer.as_ref().map_or(true, |answer| is_outside_cut(answer));
         let result = answer.and_then(|answer| {
             let json = answer.strip_prefix("cut_success ");
             json.and_then(|json| serde_json::from_str(json).ok()).ok_or_else(|| {
@@ -125,7 +129,7 @@ impl Part {
 
     fn explain_refusal(&self, step: &str, why: &str) -> String {
         let server = self.link.address();
-        if self.first_step != PULL || !NO_CUT.iter().any(|text| why.contains(text)) {
+        if self.first_step != PULL || !is_outside_cut(why) {
             format!("{server} refused: {why}")
         } else if step == PULL {
             format!("{server} is too old: this needs servers of version 0.1.12 or later")
