@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use cluster::{
-    Action, Change, CopyReport, CopyState, Epoch, Event, FromEcs, Lsn, Mark, Marks, ServerId, Slot,
-    SlotMessage, State, Storage as _,
+    Action, Change, CopyReport, CopyState, Epoch, Event, FromEcs, Lsn, Mark, Marks, RepairMessage,
+    ServerId, Slot, SlotMessage, State, Storage as _,
 };
 use hashring::Ring;
+use sim::hosts::disk::{Crash, Disk as _};
 
 use crate::host::{B, C, Host, ME, held, record, slot};
-use crate::repairs::{assert_holds_unless_planted, replica, restarted};
+use crate::repairs::{assert_holds_unless_planted, replica, restarted, unverified};
 
 /// Returns a slot of `B` and `C`, in which this server's copy has a mark.
 fn marked(state: CopyState) -> Slot {
@@ -285,5 +286,48 @@ fn a_primary_gives_way_only_after_its_replicas_have_stopped_reading_r101() {
         host.tell(link, 3, SlotMessage::ReadsStopped);
         host.wait(Duration::from_millis(20));
         has_waited && has_given_way(&host)
+    });
+}
+
+fn lose_power(host: &mut Host) {
+    let position = host.storage.appended();
+    host.storage.inner.synced(position);
+    host.storage.inner.crash(Crash::Power);
+    host.restart();
+}
+
+#[test]
+fn an_unverified_old_image_knows_after_a_restart_that_its_records_are_no_log_r100() {
+    assert_holds_unless_planted("an unverified copy takes committed records for a log", || {
+        let mut host = unverified(held(1, B, &[ME, C], None));
+        let link = host.greet(B);
+        let committed = Epoch(1).lsn(9);
+        host.tell(link, 1, RepairMessage::Committed(committed).into());
+        host.tell(link, 1, SlotMessage::Prepare { commit: None, record: record(1, 9, "c", 9) });
+        lose_power(&mut host);
+        host.storage.commit_point(slot(0)) == committed && host.storage.pending(slot(0)).is_empty()
+    });
+}
+
+#[test]
+fn a_slot_s_first_record_is_never_stored_without_a_commit_point_r100() {
+    assert_holds_unless_planted("a first record without a commit point", || {
+        let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
+        host.raise_level();
+        let link = host.greet(B);
+        let commit = Epoch(1).lsn(0);
+        let floor = Lsn(0);
+        let begin = SlotMessage::Commit { commit, floor, request_floor: floor, has_reads: true };
+        host.tell(link, 1, begin);
+        host.tell(link, 1, SlotMessage::Prepare { commit: None, record: record(1, 1, "a", 9) });
+        // A crash may or may not take back a commit point that was only set. Setting it again changes
+        // only the disk's random numbers.
+        (0..20).all(|draw_count| {
+            let mut disk = host.storage.inner.clone();
+            (0..draw_count).for_each(|_| disk.set_commit_point(slot(0), commit));
+            disk.synced(disk.appended());
+            disk.crash(Crash::Power);
+            disk.commit_point(slot(0)) == commit
+        })
     });
 }

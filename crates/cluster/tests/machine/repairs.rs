@@ -149,7 +149,7 @@ fn a_primary_reads_its_own_copy_before_a_learner_drops_an_old_one_r80() {
 }
 
 /// Returns the replica of [`replica`] after a restart that has missed the record of `b`.
-fn unverified(listed: Slot) -> Host {
+pub fn unverified(listed: Slot) -> Host {
     restarted(listed, |host| {
         host.storage.inner.hide(slot(0), &record(1, 2, "b", 9));
     })

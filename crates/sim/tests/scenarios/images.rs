@@ -38,6 +38,10 @@ fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
         4_108_939_818_949_268_638,
         // A copy is restored after it has said that it is ahead.
         4_108_939_818_949_275_230,
+        // An unverified old image meets the good copy, restarts, and then meets another old image.
+        3_423_364_450_527_071_365,
+        // A member loses its first commit point, and the other member is unverified.
+        3_423_364_450_527_073_427,
     ];
     for seed in (1..=40).chain(rare) {
         let report = run::run(&Plan::with_images(seed));

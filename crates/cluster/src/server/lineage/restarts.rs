@@ -127,15 +127,32 @@ impl Server {
     }
 
     /// Handles another member's word that a record with this lsn is committed.
-    pub(crate) fn note_committed(&mut self, from: ServerId, slot: SlotId, lsn: Lsn) {
+    pub(crate) fn note_committed(
+        &mut self,
+        from: ServerId,
+        slot: SlotId,
+        lsn: Lsn,
+        storage: &mut dyn Storage,
+    ) {
         let is_from_member = self.map.slot(slot).is_member(from);
         let Some(replica) = self.replica_mut(slot).filter(|_| is_from_member) else { return };
         if let Confirmation::NoMember = replica.confirmation {
             return;
         }
         replica.named_committed = replica.named_committed.max(lsn);
-        if !replica.confirmation.is_given() {
-            self.lineage.due.insert(slot);
+        if replica.confirmation.is_given() {
+            return;
+        }
+        self.lineage.due.insert(slot);
+        // An unverified copy does not resign, and its comparison brings what it lacks (R81). Taken as
+        // pending records, the other's newest ones would pass for a whole log after a restart. They
+        // are none: overwritten records, and old tombstones, are missing between them.
+        if self.is_unverified(slot)
+            && lsn > self.whole_upto(slot, storage)
+            && !mutant!("an unverified copy takes committed records for a log")
+            && let Some(replica) = self.replica_mut(slot)
+        {
+            replica.skip_to(lsn, storage);
         }
     }
 

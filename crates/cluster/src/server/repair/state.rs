@@ -66,7 +66,7 @@ impl Server {
             RepairMessage::Unlisted => self.take_listing(from, slot, None, cx),
             // A replica takes its primary's records also before it knows their epoch.
             RepairMessage::Committed(lsn) if epoch >= replica.epoch() => {
-                self.note_committed(from, slot, lsn);
+                self.note_committed(from, slot, lsn, cx.storage);
             }
             RepairMessage::Committed(_) => {}
         }

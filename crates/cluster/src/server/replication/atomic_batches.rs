@@ -37,6 +37,7 @@ impl Server {
         }
         let Some(replica) = self.replica_mut(slot) else { return Err(Refusal::NotResponsible) };
         let epoch = replica.epoch;
+        replica.keep_first_commit_point(cx.storage);
         let Some(primary) = replica.primary_mut() else { return Err(Refusal::NotResponsible) };
         let lsn = epoch.lsn(primary.next);
         let records: Vec<Record> =

@@ -41,11 +41,31 @@ impl Replica {
         {
             self.pending.cut_above(record.lsn);
         }
+        self.keep_first_commit_point(storage);
         let has_room = self.keep_all(records, storage);
         if has_room && let Some(commit) = commit {
             self.publish_upto(commit, storage);
         }
         has_room
+    }
+
+    /// Stores the commit point before a slot's first record, with that record's sync. After a crash,
+    /// a copy with records and no commit point would look like a learner's unfinished one (R100).
+    #[inline]
+    pub(super) fn keep_first_commit_point(&self, storage: &mut dyn Storage) {
+        if self.commit.counter() == 0
+            && self.commit > Lsn(0)
+            && storage.is_empty(self.slot)
+            && !mutant!("a first record without a commit point")
+        {
+            storage.keep_commit_point(self.slot);
+        }
+    }
+
+    /// Raises the commit point durably, although this copy lacks records below it.
+    pub(crate) fn skip_to(&mut self, commit: Lsn, storage: &mut dyn Storage) {
+        self.publish_upto(commit, storage);
+        storage.keep_commit_point(self.slot);
     }
 
     /// Appends records as pending, atomic batches in one piece (R25), unless this server has them

@@ -60,6 +60,7 @@ impl Server {
     ) -> Result<Lsn, Refused> {
         let Some(replica) = self.replica_mut(slot) else { return Err(Refused::Failed) };
         let epoch = replica.epoch;
+        replica.keep_first_commit_point(cx.storage);
         let Some(primary) = replica.primary_mut() else { return Err(Refused::Failed) };
         let lsn = epoch.lsn(primary.next);
         let record = proposal.into_record(lsn);
