@@ -354,6 +354,8 @@ pub const LINEAGE_MUTANTS: &[(&str, &str)] = &[
     ("a member of a disputed slot stays whole", "R101"),
     ("a copy is still ahead after a restart", "R101"),
     ("an unchecked copy learns", "R101"),
+    ("a former learner is not checked again", "R101"),
+    ("a successor's log makes pending records leftovers", "R101"),
     ("a marked copy dropped as surplus", "R101"),
     ("a copy with holes takes over", "R101"),
     ("a copy with new writes gives way", "R101"),

@@ -175,7 +175,9 @@ pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Optio
     // Now that the primary is known to be old, the pending records of the others count too (R101).
     if marks.has_two_histories() && !slot.marks.has_two_histories() {
         let was_checked = |mark: &&mut Mark| {
-            mark.state == CopyState::Absent && mark.is_whole() && mark.checked_in > Epoch(0)
+            mark.state == CopyState::Absent
+                && mark.checked_in > Epoch(0)
+                && (mark.is_whole() || !mutant!("a former learner is not checked again"))
         };
         for mark in marks.copies.iter_mut().filter(was_checked) {
             mark.state = CopyState::Unchecked;

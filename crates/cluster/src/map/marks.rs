@@ -105,6 +105,12 @@ impl Mark {
         self.learned_in == Epoch(0) || mutant!("a copy with holes takes over")
     }
 
+    /// Returns whether the server was named as a learner after its copy was checked. Its committed
+    /// records beyond the checked log then come from the primary.
+    pub(crate) fn has_learned_since_check(&self) -> bool {
+        self.learned_in >= self.checked_in
+    }
+
     /// Returns whether the server has to say what its copy has beyond the primary's log.
     pub(crate) fn awaits_report(&self) -> bool {
         self.state == CopyState::Unchecked || self.state == CopyState::Ahead && self.is_report_old

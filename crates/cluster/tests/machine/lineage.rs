@@ -331,3 +331,17 @@ fn a_slot_s_first_record_is_never_stored_without_a_commit_point_r100() {
         })
     });
 }
+
+#[test]
+fn pending_records_beyond_the_log_of_a_copy_that_has_taken_over_are_ahead_r101() {
+    assert_holds_unless_planted("a successor's log makes pending records leftovers", || {
+        let (mut host, link) = replica(held(1, B, &[ME], None));
+        host.tell(link, 1, SlotMessage::Prepare { commit: None, record: record(1, 3, "c", 9) });
+        let mut listed = checked(held(5, C, &[], None), Mark::new(ME, CopyState::Unchecked));
+        listed.marks.replaced_in = Epoch(5);
+        host.change(vec![], vec![(slot(0), listed)]);
+        wait_with_ecs(&mut host, 1);
+        let report = CopyReport::Ahead;
+        host.asked().contains(&Change::Report { slot: slot(0), epoch: Epoch(5), report })
+    });
+}

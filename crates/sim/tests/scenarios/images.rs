@@ -42,6 +42,8 @@ fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
         3_423_364_450_527_071_365,
         // A member loses its first commit point, and the other member is unverified.
         3_423_364_450_527_073_427,
+        // The best copy has its last writes only as pending records, and is named as a learner.
+        32_697_220_333_021_645,
     ];
     for seed in (1..=40).chain(rare) {
         let report = run::run(&Plan::with_images(seed));

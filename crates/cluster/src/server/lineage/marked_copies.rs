@@ -129,6 +129,7 @@ impl Server {
         let Some(mark) = self.map.slot(slot).marks.of(self.me()) else { return false };
         let Some(replica) = self.replica(slot) else { return false };
         mark.awaits_report()
+            && !mark.has_learned_since_check()
             && replica.last_committed(storage).max(replica.last_copied(storage)) > mark.log_end
     }
 
@@ -155,10 +156,15 @@ impl Server {
         let has_holes = self.lineage.with_holes.contains(slot)
             && !mutant!("a resigned unfinished image counts as whole");
         let is_whole = mark.is_whole() && !has_holes && !self.is_unverified(slot);
-        let is_primary_old = pending == PendingRecords::MayBeCommitted || marks.has_two_histories();
+        // A copy that has taken the slot over was removed once, so it may lack later writes too.
+        let is_log_old = marks.has_two_histories()
+            || mark.log_end < marks.replaced_in.lsn(0)
+                && !mutant!("a successor's log makes pending records leftovers");
+        let is_log_suspect = is_log_old || is_whole && pending == PendingRecords::MayBeCommitted;
         let replica = self.replica(slot)?;
-        let has_lost_writes =
-            is_primary_old && is_whole && replica.pending.last() > Some(mark.log_end);
+        // Records of the checking primary's own term are no part of what it has lost.
+        let last_pending = replica.pending.last_between(mark.log_end, mark.checked_in.lsn(0));
+        let has_lost_writes = is_log_suspect && last_pending.is_some();
         // This copy lacks the end of that log, and may have what the log lacks before it.
         let may_fill_gap = mark.is_log_unproven
             && !self.is_unverified(slot)
