@@ -39,6 +39,8 @@ pub struct Play {
     pub hosts: BTreeMap<ServerId, String>,
     /// The addresses of servers whose port is not their name.
     pub addresses: BTreeMap<ServerId, String>,
+    /// The host names and ports of the servers that advertise one.
+    pub advertised: BTreeMap<ServerId, &'static str>,
     pub machine: Coordinator,
     pub settings: Settings,
     pub now: Time,
@@ -119,6 +121,7 @@ impl Play {
             zones: BTreeMap::new(),
             hosts: BTreeMap::new(),
             addresses: BTreeMap::new(),
+            advertised: BTreeMap::new(),
         }
     }
 
@@ -358,6 +361,10 @@ impl Play {
 
     pub fn register(&mut self, server: ServerId) {
         let connection = self.connect(server);
+        if let Some(name) = self.advertised.get(&server) {
+            let names = cluster::Names { own: name.parse().ok(), for_redis: None };
+            self.step(Event::Names(connection, names));
+        }
         let said = self.registration(server);
         self.step(Event::Received(connection, said));
     }

@@ -53,6 +53,22 @@ fn nobody_is_advised_to_remove_an_address_that_a_new_server_has_r85() {
 }
 
 #[test]
+fn the_status_knows_a_successor_by_its_host_name_r85() {
+    let mut play = Play::new(small());
+    play.upgraded = (1..=4).map(id).collect();
+    play.advertised.extend([(id(3), "pod:5153"), (id(4), "pod:5153")]);
+    (1..=3).for_each(|name| play.start(id(name)));
+    play.settle();
+    play.cut(id(3));
+    play.remove_absent(id(3));
+    play.wait(ms(12_000));
+    play.start(id(4));
+    play.wait(ms(1000));
+    let hints = play.machine.status(play.now, 0).hints.join("\n");
+    assert!(hints.contains("is replaced by") && !hints.contains("cluster leave"), "{hints}");
+}
+
+#[test]
 fn a_server_stays_listed_if_the_new_one_has_another_address_r85() {
     let mut play = without_third(&[1, 2, 3]);
     play.start(id(4));

@@ -649,7 +649,10 @@ impl Coordinator {
                 "{id} ({address}) is off the ring because its memory or its disk was full; it joins again when it has room for twice its share"
             ));
         }
-        let is_replaced = || servers.iter().any(|it| it.is_seen && it.address == *address);
+        let has_its_place = |other: &ServerStatus| {
+            other.address == *address || (server.name.is_some() && other.name == server.name)
+        };
+        let is_replaced = || servers.iter().any(|other| other.is_seen && has_its_place(other));
         match server.standing {
             Standing::Serving if server.is_seen && server.is_stopping => {
                 Some(format!("{id} ({address}) is stopping"))
