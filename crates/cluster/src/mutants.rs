@@ -338,6 +338,7 @@ pub const LINEAGE_MUTANTS: &[(&str, &str)] = &[
     ("an unfinished image is reconciled", "R100"),
     ("an unverified copy takes committed records for a log", "R100"),
     ("a first record without a commit point", "R100"),
+    ("a member's last pending record proves its log", "R100"),
     ("a restarted server removes the last other member", "R100"),
     ("a restarted only member serves at once", "R100"),
     ("absent copies not checked", "R101"),

@@ -301,3 +301,17 @@ fn a_copy_that_was_named_as_a_learner_is_checked_again_when_another_is_ahead_r10
         state_of(&play, b).is_some()
     });
 }
+
+#[test]
+fn a_copy_that_has_reported_holes_keeps_them_when_it_is_checked_again_r101() {
+    assert_holds_unless_planted("a new check forgets a copy's holes", || {
+        let (mut play, [a, b, _]) = restarted_alone();
+        play.start(b);
+        // The report comes in the first epoch of the primary's new term.
+        play.start(a);
+        report(&mut play, b, CopyReport::AheadWithHoles);
+        ask_for_checks(&mut play, a);
+        give_way(&mut play, a);
+        first(&play).primary_id() == Some(a)
+    });
+}

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use cluster::{
-    Action, Change, CopyReport, CopyState, Epoch, Event, FromEcs, Lsn, Mark, Marks, RepairMessage,
-    ServerId, Slot, SlotMessage, State, Storage as _,
+    Action, Change, CopyReport, CopyState, Epoch, Event, FromEcs, LogEnd, Lsn, Mark, Marks,
+    RepairMessage, ServerId, Slot, SlotMessage, State, Storage as _,
 };
 use hashring::Ring;
 use sim::hosts::disk::{Crash, Disk as _};
 
 use crate::host::{B, C, Host, ME, held, record, slot};
-use crate::repairs::{assert_holds_unless_planted, replica, restarted, unverified};
+use crate::repairs::{assert_holds_unless_planted, empty_listing, replica, restarted, unverified};
 
 /// Returns a slot of `B` and `C`, in which this server's copy has a mark.
 fn marked(state: CopyState) -> Slot {
@@ -344,4 +344,80 @@ fn pending_records_beyond_the_log_of_a_copy_that_has_taken_over_are_ahead_r101()
         let report = CopyReport::Ahead;
         host.asked().contains(&Change::Report { slot: slot(0), epoch: Epoch(5), report })
     });
+}
+
+#[test]
+fn a_primary_whose_members_were_all_cut_has_absent_copies_checked_below_its_last_record_r101() {
+    fn asks_below_last_record() -> bool {
+        let mut host = unverified(held(1, B, &[ME], None));
+        host.storage.inner.has_damaged_end = true;
+        let listed = checked(held(2, ME, &[B], None), Mark::new(C, CopyState::Absent));
+        host.change(vec![], vec![(slot(0), listed)]);
+        let link = host.greet(B);
+        let state = State { commit: Epoch(1).lsn(2), is_last: true, ..State::default() };
+        host.tell(host.out(B), 2, SlotMessage::State(state));
+        for _ in 0..2 {
+            host.echo(link);
+            host.wait(Duration::from_millis(100));
+            host.tell(link, 2, empty_listing(Epoch(2).lsn(0), true));
+        }
+        host.wait(Duration::from_millis(20));
+        let last = host.storage.highest_published(slot(0));
+        let log_end = LogEnd { lsn: Lsn(last.0 - 1), is_unproven: true };
+        host.asked().contains(&Change::AskForChecks { slot: slot(0), epoch: Epoch(2), log_end })
+    }
+    assert_holds_unless_planted(
+        "the last record of cut copies proves their log",
+        asks_below_last_record,
+    );
+    assert_holds_unless_planted(
+        "a copy behind cut copies counts as behind",
+        asks_below_last_record,
+    );
+}
+
+#[test]
+fn pending_records_up_to_the_tombstone_floor_are_named_as_committed_r100() {
+    assert_holds_unless_planted("a floor above the commit point proves nothing", || {
+        let (mut host, link) = replica(held(1, B, &[ME], None));
+        let last = record(1, 3, "c", 9);
+        host.tell(link, 1, SlotMessage::Prepare { commit: None, record: last.clone() });
+        // A crash has taken back the commit point, and left the floor.
+        host.storage.raise_tombstone_floors(&[(slot(0), last.lsn)]);
+        let open = SlotMessage::Open { commit: Epoch(1).lsn(2), is_learner: false, above: Lsn(0) };
+        host.tell(link, 1, open);
+        host.sent().contains(&RepairMessage::Committed(last.lsn).into())
+    });
+}
+
+#[test]
+fn a_primary_begins_no_term_while_its_request_to_give_way_is_open_r101() {
+    assert_holds_unless_planted("a term begun while giving way", || {
+        let mut host = restarted_replica();
+        host.change(vec![], vec![(slot(0), led(3, &[], vec![ahead_of(B, 2)]))]);
+        // The ECS does not answer for longer than the rejoin grace.
+        for _ in 0..130 {
+            host.hear_ecs();
+            host.wait(Duration::from_millis(100));
+        }
+        has_given_way(&host) && host.storage.commit_point(slot(0)) < Epoch(2).lsn(0)
+    });
+}
+
+#[test]
+fn a_restarted_primary_gives_way_only_when_its_members_have_reported_r101() {
+    assert_holds_unless_planted(
+        "a restarted primary gives way before it has met its members",
+        || {
+            let mut host = restarted_replica();
+            host.change(vec![], vec![(slot(0), led(3, &[B], vec![ahead_of(C, 2)]))]);
+            host.wait(Duration::from_millis(20));
+            host.connect_all();
+            let has_waited = !has_given_way(&host);
+            let state = State { commit: Epoch(1).lsn(2), is_last: true, ..State::default() };
+            host.tell(host.out(B), 3, SlotMessage::State(state));
+            host.wait(Duration::from_millis(50));
+            has_waited && has_given_way(&host)
+        },
+    );
 }

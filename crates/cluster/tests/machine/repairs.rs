@@ -190,7 +190,7 @@ fn an_unverified_replica_does_not_replace_the_only_other_member_r81() {
 }
 
 /// Returns the listing of a copy without records.
-fn empty_listing(commit: Lsn, is_unverified: bool) -> SlotMessage {
+pub fn empty_listing(commit: Lsn, is_unverified: bool) -> SlotMessage {
     let listing = Listing {
         commit,
         above: Lsn(0),

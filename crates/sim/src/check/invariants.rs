@@ -303,8 +303,9 @@ impl World {
             let is_copied_tombstone = members.learner_id() == Some(host.id)
                 && self.truth[at(slot)].is_uncovered_tombstone(record, floor, self.now / MS);
             // An old image can bring back a leftover. No read sees it under a pending record (R14).
-            let is_covered =
-                self.forks.has_lost_records && host.disk.newest_of(slot, &record.key) > Some(lsn);
+            let is_covered = self.forks.has_lost_records
+                && host.disk.newest_of(slot, &record.key) > Some(lsn)
+                || self.is_overridden_by_comparison(node, slot, record);
             if !is_seen || is_copied_tombstone || is_covered {
                 return;
             }
@@ -417,17 +418,18 @@ impl World {
         if truth.is_committed(record) || self.is_made_by_comparison(slot, record) {
             return true;
         }
-        // An old image may have a leftover. If it is unverified too, its comparison brings the record
-        // that has overridden the leftover, before it serves (R81).
-        let machine = self.servers[node].machine.as_ref();
-        if self.forks.has_lost_records
-            && machine.is_some_and(|machine| machine.is_unverified(slot))
-            && truth.newest(&record.key) > Some(record.lsn)
-        {
-            return true;
-        }
         let floor = self.servers[node].disk.tombstone_floor(slot);
-        truth.is_uncovered_tombstone(record, floor, self.now / MS)
+        self.is_overridden_by_comparison(node, slot, record)
+            || truth.is_uncovered_tombstone(record, floor, self.now / MS)
+    }
+
+    /// An old image may have a leftover. If it is unverified too, its comparison brings the record
+    /// that has overridden the leftover, before it serves (R81).
+    fn is_overridden_by_comparison(&self, node: usize, slot: SlotId, record: &Record) -> bool {
+        let machine = self.servers[node].machine.as_ref();
+        self.forks.has_lost_records
+            && machine.is_some_and(|machine| machine.is_unverified(slot))
+            && self.truth[at(slot)].newest(&record.key) > Some(record.lsn)
     }
 
     /// A record at or below the commit point that is its key's newest there must be committed, or hidden by a newer one

@@ -10,14 +10,9 @@ use sim::run;
 const FOUND_BY: &[(&str, u64)] = &[
     ("an outdated member stays", 1),
     ("an image of an unfinished copy taken for whole", 3_457_336_176_841_235_073),
-    ("a restarted only member serves at once", 266),
+    ("a restarted only member serves at once", 128),
+    ("a member's last pending record proves its log", 1_577_251_624_072_540_051),
     ("absent copies not checked", 22),
-    ("the last record of cut copies proves their log", 3_646_919_675_175_257_191),
-    ("a copy behind cut copies counts as behind", 3_566_192_552_137_949_204),
-    ("a floor above the commit point proves nothing", 3_566_192_552_137_952_240),
-    ("a term begun while giving way", 3_646_919_675_175_259_284),
-    ("a new check forgets a copy's holes", 2_833_875_932_604_008_875),
-    ("a restarted primary gives way before it has met its members", 2_833_875_932_604_010_697),
     ("a copy with new writes gives way", 22),
     ("a difference not reported", 1),
     ("a wrong copy dropped before it is set aside", 1),
@@ -44,6 +39,8 @@ fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
         3_423_364_450_527_073_427,
         // The best copy has its last writes only as pending records, and is named as a learner.
         32_697_220_333_021_645,
+        // An unverified old image has a leftover below the commit point that it is told.
+        3_912_066_340_028_425_829,
     ];
     for seed in (1..=40).chain(rare) {
         let report = run::run(&Plan::with_images(seed));

@@ -54,7 +54,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("\"level\" by highest lsn", 5),
     ("a learner's stream of committed records only", 1),
     ("level before the walk ends", 2),
-    ("asked for before it knows that it is level", 202),
+    ("asked for before it knows that it is level", 136),
     ("hand-over that keeps serving", 15),
     ("a condition answered from pending state", 26),
     ("request ids ignored", 4),

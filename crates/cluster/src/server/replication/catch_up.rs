@@ -258,8 +258,15 @@ impl Server {
         let lacks_nothing =
             replica.pending.is_empty() && report.commit >= replica.commit && !replica.is_unfinished;
         let committed = self.known_committed(slot, cx.storage);
-        if committed > report.commit.max(report.upto) {
-            // The member has lost acknowledged records. It refuses what follows, and resigns (R100).
+        // The member's pending records may be those of an unfinished copy, with holes between them.
+        // This primary cannot fill these if it lacks records or tombstones itself.
+        let may_leave_holes = (self.is_unverified(slot)
+            || cx.storage.tombstone_floor(slot) > report.commit)
+            && !mutant!("a member's last pending record proves its log");
+        let whole_upto =
+            if may_leave_holes { report.commit } else { report.commit.max(report.upto) };
+        if committed > whole_upto {
+            // A member that has lost acknowledged records refuses what follows, and resigns (R100).
             let at = replica.slot_epoch();
             self.send_slot(id, at, RepairMessage::Committed(committed).into(), cx);
         }
