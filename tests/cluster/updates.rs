@@ -69,6 +69,26 @@ fn a_server_that_has_left_can_wait_for_its_signal() {
 }
 
 #[test]
+fn shrink_returns_when_the_servers_with_high_numbers_hold_nothing() {
+    let cluster = Setup::of(5).with_servers(&["--wait-after-leave", "--sync=never"]).start();
+    // The servers share a host, so their ports are their numbers.
+    let mut addresses: Vec<_> = cluster.running().map(Server::address).collect();
+    addresses.sort();
+    let prefix = format!("{}:", addresses[0].ip());
+    let count = addresses[3].port().to_string();
+    let shrink =
+        || kvclient_succeeds(&cluster.servers[0], &["cluster", "shrink", &prefix, &count]).stdout;
+    assert_eq!(shrink(), "the surplus servers have left\n");
+    let status = cluster.status();
+    for server in &status.servers {
+        let is_kept = addresses[..3].iter().any(|it| it.to_string() == server.address);
+        let held_count = if is_kept { usize::from(status.slot_count) } else { 0 };
+        assert_eq!(server.primary + server.backup, held_count, "{}", server.address);
+    }
+    assert_eq!(shrink(), "no server is surplus\n");
+}
+
+#[test]
 fn a_held_format_level_outlasts_the_flag_until_an_operator_raises_it_r48() {
     let mut cluster = Setup::of(3).with_ecs(&["--max-format-level", "5"]).start();
     let launch = Launch::new(&[]).of("ecs").at(cluster.ecs.address());

@@ -53,6 +53,7 @@ const SCRIPT: &[(&str, &str)] = &[
     ("cluster plan rebalance", "copied"),
     ("cluster rebalance", "levelled"),
     ("cluster spread", "placed by zones"),
+    ("cluster shrink server- 3", "no server is surplus"),
     ("cluster raise-level", "the format level rises"),
     ("cluster pin 9", "database 9 is pinned"),
     ("cluster unpin 9", "database 9 is spread"),

@@ -130,6 +130,8 @@ fn each_alert_comes_when_it_should_and_not_before() {
             "ringcask_certificate_expiry_timestamp_seconds",
             "1213200x120",
         ),
+        // Two days before the end of the first hour.
+        ("RingcaskBackupOld", "ringcask_last_backup_timestamp_seconds", "-169200x120"),
         ("RingcaskDiskSlow", "ringcask_disk_slow", "0x60 1x60"),
         ("RingcaskClockWrong", "ringcask_clock_skew_seconds", "0.9x60 -7200x60"),
         ("RingcaskVotesStuck", "ringcask_votes_stuck", "0x60 1x60"),
@@ -172,6 +174,43 @@ fn an_alert_about_the_cluster_outlasts_a_change_of_leader() {
             "interval": "1m",
             "input_series": [series("a", "7x9 stale"), series("b", "_x10 7x9")],
             "promql_expr_test": [{ "expr": firing, "eval_time": "16m", "exp_samples": [{ "value": 1 }] }],
+        }],
+    });
+    let folder = TempDir::new_in(scratch()).unwrap();
+    let path = folder.path().join("test.yml");
+    fs::write(&path, test.to_string()).unwrap();
+    promtool(&["test", "rules", path.to_str().unwrap()], "").succeeded();
+}
+
+#[test]
+fn with_the_charts_labels_only_the_release_that_has_a_fault_has_an_alert() {
+    if !has_promtool() {
+        return;
+    }
+    // The labels of the Prometheus operator, after the relabelings of the chart's ServiceMonitor.
+    let series = |name: &str, release: &str, pod: &str, value: u8| {
+        let labels = format!(
+            "job='ringcask',endpoint='metrics',namespace='shop',service='{release}-pods',instance='{release}-{pod}'"
+        );
+        json!({ "series": format!("{name}{{{labels}}}"), "values": format!("{value}x30") })
+    };
+    // In release `a` one node has no leader, and a server's pod is pending, so it is no target.
+    let mut input = vec![series("ringcask_cluster_slots_short_of_copies", "a", "ecs-0", 9)];
+    for (release, values) in [("a", [1, 1, 0]), ("b", [0, 0, 0])] {
+        for (pod, value) in ["ecs-0", "ecs-1", "ecs-2"].into_iter().zip(values) {
+            input.push(series("ringcask_ecs_has_leader", release, pod, value));
+        }
+    }
+    let firing = "count by (alertname, service) (ALERTS{alertstate='firing'})";
+    let expected = [("RingcaskCopiesMissing", "a"), ("RingcaskEcsNoLeader", "b")].map(|(alert, release)| {
+        json!({ "labels": format!("{{alertname='{alert}',service='{release}-pods'}}"), "value": 1 })
+    });
+    let test = json!({
+        "rule_files": [top().join("docs/alerts.yml")],
+        "tests": [{
+            "interval": "1m",
+            "input_series": input,
+            "promql_expr_test": [{ "expr": firing, "eval_time": "20m", "exp_samples": expected }],
         }],
     });
     let folder = TempDir::new_in(scratch()).unwrap();

@@ -62,7 +62,7 @@ fn fields_of_info_and_categories_of_commands_are_those_of_redis() {
     let theirs = info_fields(redis);
     let ours = info_fields(client);
     let own: Vec<_> = ours.keys().filter(|name| !theirs.contains_key(*name)).collect();
-    assert_eq!(own, ["ringcask_version"]);
+    assert_eq!(own, ["ringcask_id", "ringcask_version"]);
     assert_eq!(ours["total_system_memory"], theirs["total_system_memory"]);
     for request in ["MODULE LIST", "LATENCY LATEST", "LATENCY RESET", "ACL WHOAMI", "ACL CAT x"] {
         assert_eq!(client.last_of(request), redis.last_of(request), "{request}");

@@ -6,7 +6,7 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 28] = [
+const FLOORS: [(&str, i8); 30] = [
     ("mutant", -1),
     ("budget", 0),
     ("spare", 0),
@@ -25,10 +25,12 @@ const FLOORS: [(&str, i8); 28] = [
     ("eviction", 2),
     ("records", 2),
     ("cluster", 3),
+    ("terminal", 3),
     ("consensus", 4),
     ("node", 4),
     ("redis", 4),
     ("execution", 5),
+    ("transfer", 5),
     ("sim", 6),
     ("kvserver", 6),
     ("kvclient", 6),

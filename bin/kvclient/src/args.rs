@@ -8,12 +8,12 @@ use clap::{Parser, Subcommand};
 
 use crate::cluster::ClusterArgs;
 use crate::cluster::cache::CacheArgs;
-use crate::compare::CompareArgs;
+use crate::data::compare::CompareArgs;
+use crate::data::export::ExportArgs;
+use crate::data::import::ImportArgs;
+use crate::data::selection::Selection;
 use crate::keys::parse_database;
-use crate::server_address::{join, parse_server};
-use crate::transfer::export::ExportArgs;
-use crate::transfer::import::ImportArgs;
-use crate::whole::selection::Selection;
+use terminal::server_address::{join, parse_server};
 
 /// The longest time limit of an operation: a day. A longer one is probably a mistake.
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
@@ -90,7 +90,7 @@ pub(crate) enum OneShot {
         #[arg(long, conflicts_with = "value")]
         stdin: bool,
         /// Let the value expire after so many seconds, or a time such as 500ms, 10m, 2h or 7d.
-        #[arg(long, value_name = "TIME", value_parser = crate::ttl::parse)]
+        #[arg(long, value_name = "TIME", value_parser = terminal::ttl::parse)]
         ttl: Option<Duration>,
         /// The key.
         key: OsString,

@@ -7,9 +7,12 @@ use client::{Client, Outcome, PutOptions, Range, Stored};
 use indicatif::HumanBytes;
 
 use crate::answer::Answer;
+use crate::keys;
 use crate::session::Session;
 use crate::shell::contents;
-use crate::{keys, progress, server_info, show};
+use terminal::progress;
+use terminal::show;
+use transfer::connections::server_info;
 
 /// A request from the prompt, a pipe or the command line.
 #[derive(Debug, PartialEq, Eq)]

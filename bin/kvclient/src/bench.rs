@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::answer::Answer;
-use crate::exit_status::Status;
 use crate::session::Session;
+use terminal::exit_status::Status;
 
 /// The program's name.
 const PROGRAM: &str = "kvbench";

@@ -7,9 +7,9 @@ use names::DATABASE_COUNT;
 use resp::Reply;
 
 use crate::answer::Answer;
-use crate::data::redis_connection::{RedisConnection, prefix_pattern};
-use crate::exit_status::Status;
-use crate::show;
+use terminal::exit_status::Status;
+use terminal::show;
+use transfer::connections::redis_connection::{RedisConnection, prefix_pattern};
 
 /// The most keys that the prompt and a pipe show.
 const SHOWN_COUNT_MAX: usize = 10_000;

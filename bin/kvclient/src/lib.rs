@@ -4,18 +4,17 @@
 //!   kvclient put k v        args ──▶ oneshot ──▶ ask ──┐
 //!   kvclient (terminal)     prompt ─┐                  ├──▶ client ──▶ server
 //!   echo … | kvclient       pipe ───┴▶ command ──▶ ask ┘
-//!   kvclient import, export       data ◀── import, export ──▶ client
-//!   kvclient import --follow, compare      follow, compare ──▶ data
 //!   kvclient cluster …                     cluster ──▶ client ──▶ ECS
 //!   kvclient bench …                       bench ──▶ the program kvbench
 //!   kvclient local …                       local ──▶ the programs ecs and kvserver
-//!   kvclient verify, restore               offline, stored ──▶ bitcask, redis
-//!   kvclient backup, restore --cluster     whole ──▶ client, stored
+//!   kvclient verify, restore               offline ──▶ bitcask, transfer
+//!   kvclient import, export, compare,
+//!     backup, restore --cluster            data ──▶ transfer
 //! ```
 //!
-//! `options` finds the options among a command's words. `words` parses what is typed, and `show` prints stored bytes so that they
-//! can be typed again. `transaction` queues the lines between `begin` and `commit`.
-//! `answer` turns results and errors into text. `exit_status` has the exit codes, and `signals` handles Ctrl-C.
+//! `options` finds the options among a command's words. `transaction` queues the lines between `begin` and `commit`.
+//! `answer` turns results and errors into text. The crate `terminal` parses what is typed, shows stored bytes so that they
+//! can be typed again, has the exit codes, and handles Ctrl-C.
 //!
 //! No input causes a panic. Writing to a closed pipe (`kvclient export - | head`) ends the program without a message.
 
@@ -24,31 +23,15 @@ mod args;
 mod ask;
 mod bench;
 mod cluster;
-mod compare;
 mod data;
-mod exit_status;
-mod follow;
 mod keys;
-mod lines;
 mod local;
 mod offline;
 mod oneshot;
 mod options;
-mod part;
 mod passwd;
-mod progress;
-mod record;
-mod server_address;
-mod server_info;
 mod session;
 mod shell;
-mod show;
-mod signals;
-mod stored;
-mod threads;
-mod transfer;
-mod ttl;
-mod whole;
 
 use std::io::{self, BufReader, IsTerminal as _, Write as _};
 use std::process::ExitCode;
@@ -56,11 +39,12 @@ use std::process::ExitCode;
 use clap::{CommandFactory as _, Parser as _};
 use client::{Config, Interrupt};
 use log::LevelFilter;
+use terminal::exit_status::{Status, complain};
+use terminal::signals::Signals;
+use transfer::connections::server_info;
 
 use args::{Args, OneShot};
-use exit_status::{Status, complain};
 use session::Session;
-use signals::Signals;
 
 /// Runs the client with the process's arguments and returns its exit code.
 #[must_use]

@@ -15,12 +15,12 @@ use client::Interrupt;
 use cluster::BackupLabel;
 use indicatif::HumanBytes;
 
-use crate::exit_status::{Status, complain};
-use crate::part::Part;
-use crate::progress;
-use crate::show::count;
-use crate::signals::Signals;
-use crate::stored;
+use terminal::exit_status::{Status, complain};
+use terminal::progress;
+use terminal::show::count;
+use terminal::signals::Signals;
+use transfer::formats::part::Part;
+use transfer::sources::cluster::stored;
 
 /// The file that a process locks while it uses a folder. It is not part of the data.
 const LOCK_NAME: &str = "LOCK";

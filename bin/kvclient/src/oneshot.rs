@@ -15,18 +15,29 @@ use client::{Client, Interrupt};
 use crate::answer::Answer;
 use crate::args::OneShot;
 use crate::ask::Ask;
+use crate::bench;
 use crate::cluster::{self, Verb};
-use crate::compare::{self, audit};
-use crate::data::redis_address::Redis;
-use crate::exit_status::{Status, complain};
-use crate::follow::{self, unfinished::Unfinished};
+use crate::data::audit;
+use crate::data::compare;
+use crate::data::copy_cluster;
+use crate::data::export;
+use crate::data::follow;
+use crate::data::import;
+use crate::data::pull;
+use crate::data::restore_cluster;
+use crate::data::verify_cluster;
+use crate::data::verify_file;
+use crate::keys;
+use crate::local;
+use crate::offline;
+use crate::passwd;
 use crate::session::Session;
 use crate::shell::contents;
-use crate::signals::Signals;
-use crate::transfer::export;
-use crate::transfer::import;
-use crate::whole::{copy_cluster, pull, restore_cluster, verify_cluster, verify_file};
-use crate::{bench, keys, local, offline, passwd, server_info};
+use terminal::exit_status::{Status, complain};
+use terminal::signals::Signals;
+use transfer::connections::redis_address::Redis;
+use transfer::connections::server_info;
+use transfer::moves::unfinished::Unfinished;
 
 /// Runs one command.
 pub(crate) fn run(

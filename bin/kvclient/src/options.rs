@@ -18,8 +18,8 @@ use access::ClientFlags;
 use clap::{Arg, Args as _, Command, CommandFactory as _};
 
 use crate::args::Args;
-use crate::exit_status::complain;
-use crate::server_address::parse_server;
+use terminal::exit_status::complain;
+use terminal::server_address::parse_server;
 
 /// Ends the options.
 const END: &str = "--";

@@ -10,8 +10,8 @@ use std::path::Path;
 use access::NewPassword;
 
 use crate::answer::Answer;
-use crate::exit_status::Status;
-use crate::part::Part;
+use terminal::exit_status::Status;
+use transfer::formats::part::Part;
 
 /// Asks for the password, and writes the file.
 pub(crate) fn run(path: &Path, name: &str, rights: &[String]) -> Answer {

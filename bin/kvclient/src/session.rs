@@ -7,8 +7,8 @@ use access::ClientFlags;
 use client::{Client, Config};
 
 use crate::answer::Answer;
-use crate::exit_status::Status;
 use crate::shell::transaction::Open;
+use terminal::exit_status::Status;
 
 /// A client with its servers, connected or not.
 #[derive(Debug)]

@@ -32,7 +32,8 @@ impl Databases {
         (0..DATABASE_COUNT).filter(move |database| self.has(*database))
     }
 
-    fn of(is_member: impl Fn(u8) -> bool) -> Self {
+    /// Returns the databases for which `is_member` holds.
+    pub fn of(is_member: impl Fn(u8) -> bool) -> Self {
         Self((0..DATABASE_COUNT).filter(|it| is_member(*it)).map(|it| 1 << it).sum())
     }
 }
@@ -98,6 +99,17 @@ impl Settings {
             Some(own) if !mutant!("a database's own policy ignored") => *own,
             _ => self.cluster,
         }
+    }
+
+    /// Returns the settings under which nothing is evicted from these databases, because a move fills
+    /// them. Their keys then count for no limit of a cache, so no other key is evicted for them.
+    #[must_use]
+    pub fn sparing(&self, spared: Databases) -> Self {
+        let mut settings = self.clone();
+        for database in spared.iter().filter(|database| self.rule_of(*database).policy.evicts()) {
+            settings.databases.insert(database, Rule::default());
+        }
+        settings
     }
 
     /// Returns the pool of a database.

@@ -77,6 +77,7 @@ pub use call::{
 };
 pub use command::{Command, Merge, Wait};
 pub use commands::all_keys::after_deletes;
+pub use commands::cluster::hash_slot;
 pub use commands::connection::TOO_MANY_CLIENTS;
 pub use compat::Current;
 pub use compat::records::Records;

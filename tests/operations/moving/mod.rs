@@ -1,6 +1,8 @@
 //! Moving from a real Redis: `import --follow`, `--finish`, `compare`, and what an import by `SCAN`
 //! reports.
 
+mod event_safety;
+mod events;
 mod following;
 mod interruptions;
 mod mutants;
@@ -83,7 +85,10 @@ impl Redis {
     }
 
     pub(crate) fn of(program: &Path, flags: &str, home: TempDir) -> Self {
-        let address = free_address();
+        Self::at(free_address(), program, flags, home)
+    }
+
+    fn at(address: SocketAddr, program: &Path, flags: &str, home: TempDir) -> Self {
         let mut command = Command::new(program);
         command.args(["--bind", &address.ip().to_string(), "--port", &address.port().to_string()]);
         command.args(["--save", "", "--repl-diskless-sync-delay", "0", "--hz", "50"]);

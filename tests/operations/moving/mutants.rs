@@ -1,6 +1,6 @@
 //! Plants each defect of moves in `kvclient`, and demands that the test that guards against it fails.
 
-use super::safety;
+use super::{event_safety, safety};
 use harness::{eventually_some, has_command, skip};
 use std::cell::Cell;
 use std::panic::catch_unwind;
@@ -11,7 +11,7 @@ thread_local! {
 }
 
 /// Each defect, its test, and a part of that test's complaint.
-const GUARDS: [(&str, fn(), &str); 5] = [
+const GUARDS: [(&str, fn(), &str); 8] = [
     (
         "a follower at offset 0",
         safety::a_failover_never_picks_the_follower_and_wait_counts_it_r86,
@@ -36,6 +36,21 @@ const GUARDS: [(&str, fn(), &str); 5] = [
         "an import into a move",
         safety::an_import_stores_nothing_in_a_move_that_can_continue_r86,
         "stored 1 record",
+    ),
+    (
+        "a large key is built in place",
+        event_safety::a_large_key_appears_whole_and_a_killed_follower_leaves_no_part_of_it_r111,
+        "a part of the key is seen",
+    ),
+    (
+        "no scan after a lost subscription",
+        event_safety::a_lost_subscription_means_a_new_scan_which_deletes_nothing_r111,
+        "the new scan has failed",
+    ),
+    (
+        "a restarted source is trusted",
+        event_safety::a_source_that_comes_back_empty_neither_empties_nor_overwrites_the_target_r86,
+        "the only copy is overwritten",
     ),
 ];
 

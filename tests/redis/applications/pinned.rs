@@ -1,14 +1,18 @@
 //! Real applications in pinned databases.
 
-use super::{Application, draw, launch, wait_until, with_binaries};
+use super::{Application, draw, given_binaries, launch, wait_until, with_binaries};
+use crate::operations::moving::Running;
+use harness::binaries::binary;
 use harness::cluster::free_address;
 use harness::resp::Resp;
 use harness::tool::Group;
 use harness::{Cluster, Setup};
+use rustix::process::Signal;
 use std::io::Write as _;
 use std::net::SocketAddr;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::thread;
+use std::time::Instant;
 
 const BACKLOG_COUNT: usize = 100_000;
 const PRODUCER_COUNT: usize = 4;
@@ -125,6 +129,40 @@ fn queues_work_off_a_backlog_through_a_kill_a_join_and_a_rolling_restart_beside_
             let count = client.number("DBSIZE").and_then(|count| usize::try_from(count).ok());
             count.is_some_and(|count| counts.contains(&count))
         });
+    }
+}
+
+#[test]
+#[ignore = "heavy: installs applications from their registries"]
+fn a_backlog_moves_from_a_spread_database_into_a_pinned_one_while_it_is_worked_off() {
+    for name in draw(&["sidekiq"], 1) {
+        let spread = with_binaries(Setup::steady(3)).start();
+        let pinned = with_binaries(Setup::steady(3)).with_ecs(&["--pin=0"]).start();
+        let [source, target] = [&spread, &pinned].map(|cluster| cluster.servers[0].address());
+        let mut worker = Worker::behind_backlog(name, source);
+        assert_eq!(Resp::connect(source).last_of("CONFIG SET notify-keyspace-events EA"), "+OK");
+        let import = |flag: &str| {
+            let program =
+                given_binaries().map_or(binary("kvclient").to_path_buf(), |it| it.join("kvclient"));
+            let mut command = Command::new(program);
+            command.args(["-s", &target.to_string(), "import", flag]);
+            Running::start(command.arg(format!("redis://{source}/0")))
+        };
+        let _follower = import("--follow").says("caught up");
+        worker.run_percent(2);
+
+        // The application stops, and starts again at the other cluster.
+        worker.program.signal(Signal::TERM);
+        wait_until("the worker stops", || worker.program.ended().is_some());
+        let stopped_at = Instant::now();
+        import("--finish").ends(0, "finished");
+        eprintln!("--finish took {:?}", stopped_at.elapsed());
+        let run_count = worker.queue.read("runs").lines().count();
+        assert!(run_count < BACKLOG_COUNT / 2, "the backlog was gone before the switch");
+        worker.address = target;
+        worker.run_percent(100);
+        wait_until("all jobs run", || worker.queue.times("runs").len() == BACKLOG_COUNT);
+        assert_eq!(worker.run_count(), BACKLOG_COUNT, "jobs ran twice");
     }
 }
 

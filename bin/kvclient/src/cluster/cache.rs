@@ -12,10 +12,10 @@ use resp::Reply;
 use super::printable;
 use super::table::{add_part, bytes, table};
 use crate::answer::Answer;
-use crate::data::redis_connection::RedisConnection;
-use crate::exit_status;
 use crate::keys::parse_database;
-use crate::show::{self, number};
+use terminal::exit_status;
+use terminal::show::{self, number};
+use transfer::connections::redis_connection::RedisConnection;
 
 /// How long `cluster status` waits for hot keys. A server waits a second for a silent other.
 const HOT_KEYS_WAIT_MAX: Duration = Duration::from_millis(1500);

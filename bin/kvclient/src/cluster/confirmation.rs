@@ -3,7 +3,7 @@
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 
 use crate::answer::Answer;
-use crate::exit_status::Status;
+use terminal::exit_status::Status;
 
 /// The answer that accepts the loss of data.
 const YES: &str = "yes";

@@ -14,7 +14,7 @@ use super::confirmation::confirm;
 use super::status::difference_line;
 use super::{ask, printable, request_json};
 use crate::answer::Answer;
-use crate::exit_status::Status;
+use terminal::exit_status::Status;
 
 /// Shows where the server called `name` differs, and discards those copies if the operator agrees.
 pub(super) fn run(

@@ -17,9 +17,9 @@ use cluster::{Standing, coordinator};
 
 use super::{ClusterArgs, find, printable, request_json, status};
 use crate::answer::Answer;
-use crate::exit_status::Status;
-use crate::server_info::figure;
 use crate::session::Session;
+use terminal::exit_status::Status;
+use transfer::connections::server_info::figure;
 
 /// The time between two checks.
 const LOOK_EVERY: Duration = Duration::from_millis(200);

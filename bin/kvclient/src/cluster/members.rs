@@ -4,7 +4,7 @@ use serde::Deserialize;
 
 use super::printable;
 use super::table::{bytes, table};
-use crate::show::number;
+use terminal::show::number;
 
 /// A server, as another sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

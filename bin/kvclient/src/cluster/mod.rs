@@ -5,7 +5,7 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** the ECS and the servers, through the crate `client`, and `data/` for Redis's protocol.
+//! **May call** the ECS and the servers, through the crate `client`, and the crate `transfer` for Redis's protocol.
 
 pub(crate) mod cache;
 mod confirmation;
@@ -16,6 +16,7 @@ mod nodes;
 mod plan;
 mod recover;
 pub(crate) mod ring;
+mod shrink;
 mod status;
 pub(crate) mod table;
 mod verify;
@@ -27,11 +28,12 @@ use clap::{Args, Parser, Subcommand};
 use client::{Coordinator, Error};
 use serde::de::DeserializeOwned;
 
-use crate::answer::{Answer, explain, is_turned_away};
-use crate::exit_status::Status;
-use crate::server_address::parse_list;
-use crate::server_info::figure;
+use crate::answer::{Answer, explain};
 use crate::session::Session;
+use terminal::advice::is_turned_away;
+use terminal::exit_status::Status;
+use terminal::server_address::parse_list;
+use transfer::connections::server_info::figure;
 
 pub(crate) use watch::run as watch;
 
@@ -112,6 +114,16 @@ pub(crate) enum Verb {
     Leave {
         /// Its id, the beginning of it, or its ip:port.
         server: String,
+    },
+    /// Take the surplus servers of a numbered set off the ring, such as the last pods of a StatefulSet. Exit code: 0 when none of them holds a slot.
+    Shrink {
+        /// What stands before the number in each server's address, such as ringcask-server-.
+        prefix: String,
+        /// How many servers stay: those with the numbers below this.
+        count: u32,
+        /// Wait for up to this many seconds until they have handed over their slots.
+        #[arg(long, value_name = "SECONDS", default_value = "3600")]
+        wait: u32,
     },
     /// Level the shares of all servers.
     Rebalance {
@@ -203,16 +215,8 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
         Verb::Ring { json: false } => show(&mut find(args, session)?, "ring", ring::lines),
         Verb::Ring { json: true } => raw(&mut find(args, session)?, "ring"),
         Verb::Plan { json, wish, server, by } => {
-            let mut ecs = find(args, session)?;
             let words = [wish.as_deref(), server.as_deref(), by.as_deref()];
-            let words = ["plan"].into_iter().chain(words.into_iter().flatten());
-            let line = words.collect::<Vec<_>>().join(" ");
-            if *json {
-                return raw(&mut ecs, &line);
-            }
-            // It has the addresses of the servers.
-            let status = request_json(&mut ecs, "status")?;
-            show(&mut ecs, &line, |plan| plan::lines(plan, &status))
+            show_plan(&mut find(args, session)?, words.into_iter().flatten(), *json)
         }
         Verb::Join { server } => {
             let done = "joins the ring; `cluster watch` shows how its copies are made";
@@ -221,6 +225,12 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
         Verb::Leave { server } => {
             let done = "leaves the ring; it stops when it has handed over all its slots";
             order(&mut find(args, session)?, &format!("leave {server}"), done)
+        }
+        Verb::Shrink { prefix, count, wait } => {
+            let interrupt = session.config().interrupt.clone().unwrap_or_default();
+            let kept = shrink::Kept { prefix, count: *count };
+            let wait = Duration::from_secs(u64::from(*wait));
+            shrink::run(&mut find(args, session)?, &kept, wait, &interrupt)
         }
         Verb::Spread => {
             let done = "copies are placed by zones; `cluster watch` shows what is still moving";
@@ -248,6 +258,21 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
             order(&mut find(args, session)?, &words.collect::<Vec<_>>().join(" "), done)
         }
     }
+}
+
+/// Shows the moves that the change in `words` would cause.
+fn show_plan<'w>(
+    ecs: &mut Coordinator,
+    words: impl Iterator<Item = &'w str>,
+    json: bool,
+) -> Result<Answer, Answer> {
+    let line = ["plan"].into_iter().chain(words).collect::<Vec<_>>().join(" ");
+    if json {
+        return raw(ecs, &line);
+    }
+    // It has the addresses of the servers.
+    let status = request_json(ecs, "status")?;
+    show(ecs, &line, |plan| plan::lines(plan, &status))
 }
 
 /// Shows how one server sees the others.

@@ -4,7 +4,7 @@ use cluster::coordinator::{GroupStatus, NodeRole, NodeStatus};
 
 use super::printable;
 use super::table::{add_part, seen, table};
-use crate::show::{count, number};
+use terminal::show::{count, number};
 
 /// Returns one node's view: the table, its hints, and a summary line.
 pub(super) fn lines(group: &GroupStatus) -> Vec<String> {

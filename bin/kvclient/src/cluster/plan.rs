@@ -6,7 +6,7 @@ use cluster::coordinator::{Decided, Move, Next, Plan, Status};
 
 use super::printable;
 use super::table::{Names, add_part, bytes, percent, table};
-use crate::show::{count, number};
+use terminal::show::{count, number};
 
 /// Returns the lines of a plan. The servers' addresses come from `status`.
 pub(super) fn lines(plan: &Plan, status: &Status) -> Vec<String> {

@@ -15,8 +15,8 @@ use super::confirmation::confirm;
 use super::table::{bytes, table};
 use super::{ask, printable, request_json};
 use crate::answer::Answer;
-use crate::exit_status::Status;
-use crate::show::count;
+use terminal::exit_status::Status;
+use terminal::show::count;
 
 /// Shows what a recovery without the `lost` servers would do, and carries it out if the operator agrees.
 pub(super) fn run(

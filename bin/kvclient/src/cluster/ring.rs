@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::printable;
 use super::table::{add_part, percent, table};
-use crate::show::number;
+use terminal::show::number;
 
 /// The ring, as the ECS sends it.
 #[derive(Debug, Deserialize)]

@@ -8,7 +8,7 @@ use cluster::{Level, Standing};
 use super::plan::{copies, decided_line, next_lines, spawned_lines};
 use super::table::{Names, add_part, bar, bytes, percent, seen, table};
 use super::{nodes, printable};
-use crate::show::{count, number};
+use terminal::show::{count, number};
 
 /// The most pairs of differing servers that the summary line names. The hints have all.
 const SHOWN_DIFFERENCE_COUNT_MAX: usize = 3;

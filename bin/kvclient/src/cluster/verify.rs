@@ -17,11 +17,12 @@ use node::VerifyReport;
 use super::status::difference_line;
 use super::{ClusterArgs, find, printable, request_json};
 use crate::answer::{Answer, explain};
-use crate::exit_status::Status;
-use crate::server_info::figure;
 use crate::session::Session;
-use crate::threads::at_once;
-use crate::{progress, show};
+use terminal::exit_status::Status;
+use terminal::progress;
+use terminal::show;
+use transfer::connections::server_info::figure;
+use transfer::threads::at_once;
 
 /// The time between two questions for the progress.
 const LOOK_EVERY: Duration = Duration::from_millis(200);

@@ -15,8 +15,8 @@ use rustix::termios::{
 
 use super::{ClusterArgs, find, status_or_nodes};
 use crate::answer::Answer;
-use crate::exit_status::Status;
 use crate::session::Session;
+use terminal::exit_status::Status;
 
 /// The time between two statuses. Movement is visible, and the load on the ECS is negligible.
 const PERIOD: Duration = Duration::from_millis(500);

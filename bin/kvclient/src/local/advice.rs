@@ -11,7 +11,7 @@ use super::folder::{Name, first_line};
 use super::process::find;
 use super::start::{port_at, port_of};
 use super::{Local, certs, ecs_nodes, say};
-use crate::show::count;
+use terminal::show::count;
 
 /// Shows commands to try next with a cluster that runs the programs in `binaries`. They work with the servers' dialect: `kvbench`
 /// speaks only the native one, and only servers with that one tell the address of the ECS.

@@ -23,7 +23,7 @@ use super::caller::shown;
 use super::folder::{Folder, cannot};
 use super::process::{find, lock};
 use super::{Failure, Local, Result, refused, say};
-use crate::part::Part;
+use transfer::formats::part::Part;
 
 /// Certificates hold for a year, and from yesterday, because clocks differ.
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);

@@ -10,7 +10,7 @@ use super::folder::Name;
 use super::process::{find, is_paused};
 use super::start::not_running;
 use super::{Failure, Local, Result, ecs_nodes, say};
-use crate::show;
+use terminal::show;
 
 /// How long copying may take.
 pub(super) const COPIES_MAX: Duration = Duration::from_secs(300);

@@ -44,7 +44,7 @@ use command_line::{Options, Verb};
 use folder::{Folder, Name};
 use wait::Wait;
 
-use crate::exit_status::Status;
+use terminal::exit_status::Status;
 
 /// Contains flags for the ECS.
 const ECS_FLAGS: &str = "RINGCASK_ECS_FLAGS";

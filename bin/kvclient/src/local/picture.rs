@@ -10,8 +10,8 @@ use crate::answer::Answer;
 use crate::cluster::ring::Ring;
 use crate::cluster::table::{percent, table};
 use crate::cluster::{ClusterArgs, Verb};
-use crate::exit_status::Status;
 use crate::session::Session;
+use terminal::exit_status::Status;
 
 /// Letters of the line. Each stands for a 64th of the ring.
 const RING_WIDTH: usize = 64;

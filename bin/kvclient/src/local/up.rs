@@ -18,8 +18,8 @@ use super::verbs::take_in;
 use super::{
     Failure, Local, Result, advice, binaries, cluster_state, complain, ecs_nodes, picture, say,
 };
-use crate::exit_status::Status;
-use crate::show::count;
+use terminal::exit_status::Status;
+use terminal::show::count;
 
 /// How many servers a new cluster has by default: one for each copy.
 const SERVER_COUNT_USUAL: usize = 3;

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use client::Interrupt;
 
 use super::{Failure, Result};
-use crate::signals::Signals;
+use terminal::signals::Signals;
 
 /// The time between two checks of a process, a file or the cluster.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(100);

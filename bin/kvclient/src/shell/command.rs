@@ -1,6 +1,6 @@
 //! Commands of the prompt and of pipes: parses one typed line into one [`Command`], and carries it out.
 //!
-//! A line is a verb, in upper or lower case, and its words (see [`words`](crate::shell::words)). `put` without a value deletes the key, as
+//! A line is a verb, in upper or lower case, and its words (see [`words`](terminal::words)). `put` without a value deletes the key, as
 //! in similar stores. For an empty value type `put k ""`, or `put k` with a space at its end. Blank lines and lines that begin with
 //! `#` are ignored.
 
@@ -13,14 +13,16 @@ use protocol::Expected;
 
 use crate::answer::Answer;
 use crate::ask::Ask;
+use crate::bench;
 use crate::cluster::{self, ClusterArgs};
+use crate::data::export::{self, ExportArgs};
+use crate::keys;
 use crate::session::Session;
 use crate::shell::foreign_commands;
 use crate::shell::help::{self, Topic};
 use crate::shell::transaction::{self, Verb};
-use crate::shell::words::{WordError, split_word, value};
-use crate::transfer::export::{self, ExportArgs};
-use crate::{bench, keys, ttl};
+use terminal::ttl;
+use terminal::words::{WordError, split_word, value};
 
 /// A typed command.
 #[derive(Debug, PartialEq, Eq)]
@@ -217,7 +219,7 @@ impl<'l> Words<'l> {
         if !self.is_at_end() {
             server = format!("{server}:{}", text(&self.word()?));
         }
-        match crate::server_address::parse_server(&server) {
+        match terminal::server_address::parse_server(&server) {
             Ok(server) => Ok(Command::Connect(server)),
             Err(_) => Err(self.usage()),
         }

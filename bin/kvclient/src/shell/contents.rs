@@ -7,12 +7,12 @@ use client::Client;
 use resp::Reply;
 
 use crate::answer::Answer;
-use crate::data::entry::End;
-use crate::data::piece::{Part, Row, shown_key};
-use crate::data::redis_connection::RedisConnection;
-use crate::data::walk::Walk;
-use crate::exit_status::Status;
-use crate::show;
+use terminal::exit_status::Status;
+use terminal::show;
+use transfer::connections::redis_connection::RedisConnection;
+use transfer::keys::entry::End;
+use transfer::keys::piece::{Part, Row, shown_key};
+use transfer::keys::walk::Walk;
 
 /// The most elements that the prompt and a pipe show.
 const SHOWN_COUNT_MAX: usize = 1000;

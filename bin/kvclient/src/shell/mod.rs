@@ -11,4 +11,3 @@ pub(crate) mod help;
 pub(crate) mod pipe;
 pub(crate) mod prompt;
 pub(crate) mod transaction;
-pub(crate) mod words;

@@ -27,12 +27,12 @@ use rustyline::{CompletionType, Config, Context, Editor, Helper};
 use crate::answer::Answer;
 use crate::bench;
 use crate::cluster::{self, Verb};
-use crate::exit_status::Status;
 use crate::session::Session;
 use crate::shell::command::{self, Command};
 use crate::shell::help::{self, TOPICS};
 use crate::shell::transaction;
-use crate::signals::Signals;
+use terminal::exit_status::Status;
+use terminal::signals::Signals;
 
 /// How many lines of history are kept: some weeks of use.
 const HISTORY_COUNT_MAX: usize = 2_000;

@@ -12,9 +12,10 @@ use protocol::{CLAUSE_COUNT_MAX, Expected};
 
 use crate::answer::Answer;
 use crate::ask::Ask;
-use crate::exit_status::Status;
 use crate::session::Session;
-use crate::{server_info, show};
+use terminal::exit_status::Status;
+use terminal::show;
+use transfer::connections::server_info;
 
 /// Most bytes that are queued: about as many as the line to a server may have by default.
 const QUEUED_LEN_MAX: usize = 64 << 20;

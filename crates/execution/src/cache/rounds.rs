@@ -64,7 +64,7 @@ impl Evictor {
             reminded_at: Instant::now(),
             stored_version: None,
             is_memory_short: false,
-            is_moving: false,
+            moving: Databases::default(),
             tracking_checked_at: Instant::now(),
         };
         let woken = context.rounds.woken.clone();
@@ -99,8 +99,8 @@ struct Rounds {
     /// The version of this server's own copy of the settings.
     stored_version: Option<Lsn>,
     is_memory_short: bool,
-    /// Whether the last look has found an unfinished move from Redis.
-    is_moving: bool,
+    /// The databases that unfinished moves filled at the last look.
+    moving: Databases,
     tracking_checked_at: Instant,
 }
 
@@ -129,7 +129,7 @@ impl Rounds {
             self.apply_own_channels(settings);
         }
         match settings {
-            Some(settings) if settings.is_active() => self.round(&Arc::new(settings), until_ms),
+            Some(settings) if settings.is_active() => self.round(&settings, until_ms),
             Some(settings) => {
                 self.end_rounds(&settings);
                 DORMANT_PAUSE
@@ -173,7 +173,8 @@ impl Rounds {
     }
 
     /// Makes a round, whose evictions must happen before `until_ms`. Returns the next pause.
-    fn round(&mut self, settings: &Arc<Settings>, until_ms: u64) -> Duration {
+    fn round(&mut self, stored: &Settings, until_ms: u64) -> Duration {
+        let settings = &Arc::new(stored.sparing(self.moving));
         let context = Arc::clone(&self.context);
         let node = Arc::clone(&self.node);
         context.store.measure(settings.counted_databases().0, names::summarize_head);
@@ -187,12 +188,16 @@ impl Rounds {
         self.planner.note_slots(digests);
         let mut plan = self.planner.step(wall_clock::now_ms(), settings, own, others, &primaries);
         let is_paused = context.rounds.is_paused(wall_clock::now_ms());
-        if (plan.needs_eviction() || self.is_moving) && self.has_unfinished_move(&plan) || is_paused
-        {
+        let is_moving = self.moving != Databases::default();
+        if (plan.needs_eviction() || is_moving) && self.finds_new_move(&plan) || is_paused {
             plan.pause();
         }
         self.apply(&plan, disk);
-        context.redis.cache.post(settings, Some(&plan), self.is_moving || is_paused);
+        context.redis.cache.post(
+            stored,
+            Some(&plan),
+            self.moving != Databases::default() || is_paused,
+        );
 
         // Evict, and then tell the other servers what is left.
         let mut is_behind = false;
@@ -212,19 +217,24 @@ impl Rounds {
         }
     }
 
-    /// Returns whether any database has the checkpoint of a move, or may have one.
-    fn has_unfinished_move(&mut self, plan: &Plan) -> bool {
+    /// Looks for the checkpoints of moves. Returns whether the plan may have missed one.
+    fn finds_new_move(&mut self, plan: &Plan) -> bool {
         let has_keys = |database: &u8| plan.totals.of(Databases(1 << database)).key_count > 0;
         let checkpoints = (0..DATABASE_COUNT)
             .filter(has_keys)
             .map(|database| peek(&self.context, &self.node, database, CHECKPOINT_KEY));
         let Ok(checkpoints) = checkpoints.collect::<Result<Vec<_>, _>>() else { return true };
-        let is_moving = checkpoints.iter().any(Option::is_some);
-        if is_moving && !self.is_moving {
-            log::warn!("nothing is evicted until the move from Redis is finished");
+        let targets = checkpoints.iter().flatten().map(|checkpoint| targets_of(checkpoint));
+        let moving = Databases(targets.fold(0, |all, targets| all | targets.0));
+        let is_new = moving.0 & !self.moving.0 != 0;
+        if is_new {
+            let numbers: Vec<u8> = moving.iter().collect();
+            log::warn!(
+                "nothing is evicted until the move from Redis is finished, in the databases {numbers:?}"
+            );
         }
-        self.is_moving = is_moving;
-        is_moving
+        self.moving = moving;
+        is_new
     }
 
     fn apply(&mut self, plan: &Plan, disk: Tightness) {
@@ -237,4 +247,12 @@ impl Rounds {
             self.node.note_memory_short(plan.is_memory_short);
         }
     }
+}
+
+/// Returns the databases that the move with this checkpoint fills. Without a choice, these are all.
+fn targets_of(checkpoint: &[u8]) -> Databases {
+    let checkpoint: serde_json::Value = serde_json::from_slice(checkpoint).unwrap_or_default();
+    let chosen =
+        checkpoint.get("databases").and_then(|it| it.as_object()).filter(|it| !it.is_empty());
+    Databases::of(|database| chosen.is_none_or(|map| map.values().any(|it| *it == database)))
 }

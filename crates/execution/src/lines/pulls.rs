@@ -1,8 +1,8 @@
 //! Sends the data of a held cut to the client that pulls it (R75).
 //!
-//! `keys` returns the next keys, and the values of the strings among them. The client then reads the
-//! collections among them with `read`, which executes Redis's commands on the copy. Requests and
-//! replies are in Redis's protocol, and travel in Base64.
+//! `keys` returns the next keys, and the values of the strings among them. `values` adds the elements
+//! of small collections. The client then reads the other collections with `read`, which executes Redis's
+//! commands on the copy. Requests and replies are in Redis's protocol, and travel in Base64.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bitcask::{Record, SlotId};
 use node::{HeldCopy, Node, Pass, copies, engine_slot};
-use redis::copy_reads::{SlotRecords, execute};
+use redis::copy_reads::{SlotRecords, execute, write_small_collection};
 use redis::{CallContext, FieldExpiry};
 use resp::{Protocol, Reply, Writer, read_reply};
 
@@ -18,6 +18,13 @@ use resp::{Protocol, Reply, Writer, read_reply};
 const ANSWER_LEN_GOAL: usize = 256 * 1024;
 
 const MALFORMED: &str = "the step's argument is malformed";
+
+/// What is sent with the key of a collection without pages.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SmallCollection {
+    Type,
+    Elements,
+}
 
 /// A backup that is being pulled.
 #[derive(Debug)]
@@ -45,14 +52,16 @@ impl Pull {
         if let Some(bits) = step.strip_prefix(b"choose ") {
             return Ok(self.choose(&decode(bits)?, node).to_string());
         }
+        let explain = |error: bitcask::Error| {
+            node.note_failed_backup(&error);
+            format!("{error}; try again, unless `kvclient cluster verify` says that this is lost")
+        };
         let answer = match step.strip_prefix(b"read ") {
             Some(requests) => self.read(&decode(requests)?, node).ok_or(MALFORMED)?,
-            None if step == b"keys" => self.keys(node).map_err(|error| {
-                node.note_failed_backup(&error);
-                format!(
-                    "{error}; try again, unless `kvclient cluster verify` says that this is lost"
-                )
-            })?,
+            None if step == b"keys" => self.keys(SmallCollection::Type, node).map_err(explain)?,
+            None if step == b"values" => {
+                self.keys(SmallCollection::Elements, node).map_err(explain)?
+            }
             None => return Err("the next step was choose, keys, read or end".into()),
         };
         Ok(format!("\"{}\"", BASE64.encode(answer)))
@@ -64,16 +73,21 @@ impl Pull {
             let index = usize::from(slot.index());
             bits.get(index / 8).is_some_and(|byte| byte >> (index % 8) & 1 == 1)
         };
-        let chosen = hashring::SlotId::all().filter(is_chosen);
+        // On a ring of fewer slots, several bits stand for one slot. The first of them decides.
+        let own_slot = |slot: &hashring::SlotId| engine_slot(node.slot_of(slot.first_token()));
+        let mut firsts: Vec<hashring::SlotId> = hashring::SlotId::all().collect();
+        firsts.dedup_by_key(|slot| own_slot(slot));
         let slots: BTreeSet<SlotId> =
-            chosen.map(|slot| engine_slot(node.slot_of(slot.first_token()))).collect();
+            firsts.iter().filter(|it| is_chosen(it)).map(own_slot).collect();
         self.pass = None;
-        self.copy.choose(&slots);
-        node.key_counts_of(&slots).iter().sum()
+        let key_count = |slots: &BTreeSet<SlotId>| node.key_counts_of(slots).iter().sum::<usize>();
+        let chosen_count = key_count(&slots);
+        self.copy.choose(&slots, chosen_count, key_count(&SlotId::all().collect()));
+        chosen_count
     }
 
     /// Returns the next keys, all of one pass. Only the answer after the last key is empty.
-    fn keys(&mut self, node: &Node) -> bitcask::Result<Vec<u8>> {
+    fn keys(&mut self, small: SmallCollection, node: &Node) -> bitcask::Result<Vec<u8>> {
         let mut out = Vec::new();
         loop {
             if let Some(pass) = &mut self.pass {
@@ -83,7 +97,7 @@ impl Pull {
                             let record = with_whole_string(pass, slot, record, node)?;
                             // The copy may be older than the map, so its names tell the forms.
                             self.cx.pinned = self.cx.pinned.matching(&record.key);
-                            write_key(pass, slot, &record, self.cx, &mut out);
+                            write_key(pass, slot, &record, self.cx, small, &mut out);
                         }
                         Ok(None) => break,
                         Err(_) if node.repair_copy(&pass.store) => {}
@@ -155,8 +169,15 @@ fn with_whole_string(
 }
 
 /// Appends an array of slot, database, key, expiry or -1, whether fields expire, and a string's value
-/// or the reply to `TYPE`.
-fn write_key(pass: &Pass, slot: SlotId, record: &Record, mut cx: CallContext, out: &mut Vec<u8>) {
+/// or the reply to `TYPE`, or a small collection.
+fn write_key(
+    pass: &Pass,
+    slot: SlotId,
+    record: &Record,
+    mut cx: CallContext,
+    small: SmallCollection,
+    out: &mut Vec<u8>,
+) {
     let Some((database, key)) = names::users_key_in(&record.key) else { return };
     let Some(value) = &record.value else { return };
     // The record of a hash may expire with its last field, which is not the key's own expiry.
@@ -172,6 +193,9 @@ fn write_key(pass: &Pass, slot: SlotId, record: &Record, mut cx: CallContext, ou
     if names::is_paged_string(value) {
         writer.error("ERR a page of this key is missing");
     } else if names::is_head(value) {
+        if small == SmallCollection::Elements && write_small_collection(value, cx, &mut writer) {
+            return;
+        }
         cx.database = database;
         let records = &mut SlotRecords::new(&pass.store, slot, cx);
         writer.raw(&execute(records, cx, vec![b"TYPE".into(), key.into()]));

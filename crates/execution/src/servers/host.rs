@@ -107,7 +107,11 @@ impl Status for ServerHandle {
 
     fn settings(&self) -> redis::ServerSettings {
         let ServerContext { facts, idle_timeouts, .. } = &*self.context;
-        redis::ServerSettings { sync: Some(facts.sync), idle_timeout: idle_timeouts.redis }
+        redis::ServerSettings {
+            sync: Some(facts.sync),
+            idle_timeout: idle_timeouts.redis,
+            cluster_id: self.node.cluster(),
+        }
     }
 
     fn traffic(&self) -> redis::Traffic {

@@ -11,7 +11,7 @@ use names::DATABASE_COUNT;
 use super::backups::Turn;
 use super::copies;
 
-/// The number of passes. A backup then takes about an eighth of the keydir's memory again.
+/// The number of passes for all keys. A backup then takes about an eighth of the keydir's memory again.
 const PASS_COUNT: usize = 8;
 
 /// About the most names that a pass lists at once.
@@ -55,10 +55,12 @@ impl HeldCopy {
         Self { snapshot, cut_at_ms, passes: Vec::new(), _turn: turn }
     }
 
-    /// Chooses the slots to read.
-    pub fn choose(&mut self, slots: &BTreeSet<SlotId>) {
+    /// Chooses the slots to read. They have `chosen_count` of the server's `key_count` keys.
+    pub fn choose(&mut self, slots: &BTreeSet<SlotId>, chosen_count: usize, key_count: usize) {
+        let pass_count =
+            (PASS_COUNT * chosen_count).div_ceil(key_count.max(1)).clamp(1, PASS_COUNT);
         let slots: Vec<SlotId> = slots.iter().copied().collect();
-        let chunks = slots.chunks(slots.len().div_ceil(PASS_COUNT).max(1));
+        let chunks = slots.chunks(slots.len().div_ceil(pass_count).max(1));
         self.passes = chunks.rev().map(|chunk| chunk.iter().copied().collect()).collect();
     }
 

@@ -175,7 +175,9 @@ fn node_line(member: &Share, own_id: &str) -> String {
 }
 
 /// Returns the hash slot of a key in Redis: the CRC-16 of the key, or of what stands in its first braces.
-fn hash_slot(key: &[u8]) -> u16 {
+#[doc(hidden)]
+#[must_use]
+pub fn hash_slot(key: &[u8]) -> u16 {
     let tag = key.iter().position(|byte| *byte == b'{').and_then(|begin| {
         let rest = key.get(begin + 1..)?;
         let len = rest.iter().position(|byte| *byte == b'}').filter(|len| *len > 0)?;

@@ -11,7 +11,7 @@ pub(crate) mod all_keys;
 mod arguments;
 mod bits;
 pub(crate) mod client;
-mod cluster;
+pub(crate) mod cluster;
 mod conditions;
 pub(crate) mod connection;
 mod copies;

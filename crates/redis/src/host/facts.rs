@@ -45,13 +45,15 @@ pub struct Facts {
     pub request_count: u64,
 }
 
-/// The settings of a server that Redis has too.
+/// How a server was set up, as far as Redis clients can ask.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ServerSettings {
     /// When writes are synced, if that is known.
     pub sync: Option<bitcask::SyncPolicy>,
     /// After what time an idle client is disconnected, if it is.
     pub idle_timeout: Option<Duration>,
+    /// The id of the server's cluster, unless the server is standalone.
+    pub cluster_id: Option<u128>,
 }
 
 /// The bytes that a server has exchanged with clients.

@@ -162,7 +162,7 @@ pub trait Status {
     /// Returns whether the disk has neither failed nor filled up.
     fn is_disk_writable(&self) -> bool;
 
-    /// Returns the server's settings that Redis has too.
+    /// Returns how the server was set up.
     fn settings(&self) -> ServerSettings;
 
     /// Returns the bytes that clients have sent and got.

@@ -11,6 +11,7 @@
 //! | `string` | large strings in pages, and access to parts of any string |
 //! | `hyperloglog/` | a string that estimates a number of distinct elements |
 //! | `payload` | converts values for `DUMP` and `RESTORE` |
+//! | `small` | lists a collection without pages, for a backup |
 //! | `stream/` | streams and their groups |
 //!
 //! **Owns** the stored form of all collections.
@@ -25,6 +26,7 @@ pub(crate) mod list;
 pub(crate) mod members;
 pub(crate) mod payload;
 pub(crate) mod scores;
+pub(crate) mod small;
 mod source;
 pub(crate) mod stream;
 pub(crate) mod string;

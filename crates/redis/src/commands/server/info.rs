@@ -200,6 +200,10 @@ fn fields(section: &str, facts: &Facts, call: &Call<'_>, cx: &Inquiry<'_>) -> Fi
         "Server" => vec![
             ("redis_version", text(call.cx.redis_version())),
             ("ringcask_version", text(env!("CARGO_PKG_VERSION"))),
+            (
+                "ringcask_id",
+                format!("{:032x}", cx.status().settings().cluster_id.unwrap_or(facts.id)),
+            ),
             ("redis_mode", text(shared.appearance.mode())),
             ("os", text(std::env::consts::OS)),
             ("arch_bits", usize::BITS.to_string()),

@@ -311,6 +311,12 @@ impl Node {
         self.bytes.len()
     }
 
+    /// Returns the keys and values of a leaf, or `None` for an inner node.
+    pub(crate) fn leaf_entries(&self) -> Option<impl ExactSizeIterator<Item = (&[u8], &[u8])>> {
+        let entries = (0..self.entry_count()).map(|index| self.entry(index));
+        (self.level == 0).then(|| entries.map(|entry| (entry.key, entry.value)))
+    }
+
     pub(super) fn entry_count(&self) -> usize {
         self.ends.len()
     }

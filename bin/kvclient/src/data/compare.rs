@@ -1,0 +1,88 @@
+//! `compare`: names the keys that differ between a Redis and Ringcask.
+//!
+//! For each database it scans the Redis, and compares a `summary` of each key on both sides. Then
+//! it scans Ringcask for keys that the Redis lacks. `audit` checks an import by `SCAN`.
+
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use client::Client;
+
+use terminal::exit_status::{Status, complain};
+use terminal::progress;
+use terminal::show;
+use transfer::connections::redis_address::{Redis, RedisOptions};
+use transfer::keys::piece::shown_key;
+
+use transfer::compare::sides::Sides;
+use transfer::compare::summary;
+
+/// The arguments of `compare`.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct CompareArgs {
+    /// The Redis: `redis[s]://[USER:PASSWORD@]HOST[:PORT][/DATABASE]`.
+    #[arg(value_name = "ADDRESS")]
+    address: PathBuf,
+    /// By how much two expiry times may differ. An import without --follow moves them a little.
+    #[arg(long, value_name = "TIME", value_parser = terminal::ttl::parse, default_value = "5s")]
+    ttl_tolerance: Duration,
+    #[command(flatten)]
+    redis: RedisOptions,
+}
+
+/// Compares all keys. The status is [`Status::Done`] only if all were read, and are equal.
+pub(crate) fn run(client: &mut Client, args: &CompareArgs) -> Status {
+    let redis = Redis::parse(&args.address, &args.redis, client.config().timeout);
+    let Ok(redis) = redis.inspect_err(|why| complain(why)) else { return Status::Usage };
+    // A closed pipe is an error too: `compare | head` must not report success.
+    compare(client, &redis, args.ttl_tolerance).unwrap_or_else(|error| {
+        complain(&format!("the comparison is not complete: {error}"));
+        Status::Refused
+    })
+}
+
+fn compare(client: &mut Client, redis: &Redis, tolerance: Duration) -> io::Result<Status> {
+    let mut sides = Sides::open(client, redis)?;
+    if sides.has_shifted_deadlines {
+        complain(&"note: the move is not finished, so Ringcask's keys do not expire yet");
+    }
+    let bar = progress::bar(progress::KEYS_SO_FAR, "comparing", None);
+    let mut different_count = 0_u64;
+    for (source, target) in redis.databases.pairs() {
+        let mut report = |key: &[u8], how: &str| {
+            different_count += 1;
+            bar.suspend(|| writeln!(io::stdout(), "{}: {how}", shown_key(target, key)))
+        };
+        sides.choose(source, target);
+        let mut next = sides.has_source_database().then(|| b"0".to_vec());
+        while let Some(cursor) = next {
+            let keys;
+            (next, keys) = sides.scan_source(&cursor)?;
+            bar.inc(keys.len() as u64);
+            // A key may have changed or expired between the two reads, so it gets a second look.
+            let suspects = sides.differences(keys, tolerance)?.into_keys().collect();
+            for (key, how) in sides.differences(suspects, tolerance)? {
+                report(&key, &how)?;
+            }
+        }
+        sides.visit_extra_keys(|key| report(key, summary::ONLY_IN_TARGET))?;
+    }
+    bar.finish_and_clear();
+    for note in sides.notes() {
+        complain(&format!("note: {note}"));
+    }
+    let unread = sides.unread();
+    for line in &unread {
+        complain(&format!("not compared: {line}"));
+    }
+    let keys = show::count(bar.position(), "key");
+    let result =
+        format!("compared {keys} of the Redis: {}", show::count(different_count, "difference"));
+    if different_count > 0 || !unread.is_empty() {
+        complain(&result);
+        return Ok(Status::Refused);
+    }
+    writeln!(io::stdout(), "{result}")?;
+    Ok(Status::Done)
+}

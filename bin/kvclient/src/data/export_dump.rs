@@ -1,0 +1,50 @@
+//! Exports all keys as a Redis dump (RDB), from the consistent copy that a backup pulls.
+
+use std::fs::File;
+use std::io::{self, Seek as _, Write};
+
+use client::Client;
+
+use terminal::progress;
+use transfer::moves::unfinished::Unfinished;
+use transfer::sinks::rdb_sink::RdbSink;
+use transfer::sinks::sink;
+use transfer::sources::cluster::pulled_copy::PulledCopy;
+use transfer::sources::source::Source as _;
+
+use super::export::{Form, Written};
+
+/// Writes the keys into an empty file.
+pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::Result<Written> {
+    // A move that ends before the cut leaves no shifted deadline, so looking early is safe.
+    let mut moves = Unfinished::find(client);
+    let mut copy = PulledCopy::open(client, form.prefix).map_err(io::Error::other)?;
+    let progress = progress::bar(progress::RECORDS, "exporting", Some(copy.key_count));
+    let mut sink = RdbSink::new(file, form.loader)?;
+    let mut left_out = Vec::new();
+    for source in copy.libraries() {
+        if !sink.write_library(&source)? {
+            let name = rdb::library_name(&source);
+            left_out.push(format!("the function library {name}; Redis 6 has no functions"));
+        }
+    }
+    let count = sink::copy(&mut copy, &mut sink, &progress, |found| moves.as_finished(found))?;
+    let mut notes = [copy.notes(), moves.notes_of_export()].concat();
+    notes.push(format!("note: loading this dump needs {}", sink.finish()?));
+    left_out.extend(copy.left_out());
+    Ok(Written { count, left_out, notes })
+}
+
+/// Writes them to a pipe. The dump's header is written last, so it is made in a temporary file.
+pub(super) fn to_pipe(
+    client: &mut Client,
+    mut pipe: impl Write,
+    form: Form<'_>,
+) -> io::Result<Written> {
+    let mut file = tempfile::tempfile()?;
+    let written = to_file(client, &file, form)?;
+    file.rewind()?;
+    io::copy(&mut file, &mut pipe)?;
+    pipe.flush()?;
+    Ok(written)
+}

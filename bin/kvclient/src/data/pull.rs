@@ -1,0 +1,131 @@
+//! `backup --to`: pulls a backup over the network into one file, or to standard output.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, IsTerminal as _, Write};
+use std::os::fd::AsFd as _;
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use client::{Client, Interrupt};
+use indicatif::HumanBytes;
+
+use terminal::exit_status::{Status, complain};
+use terminal::progress;
+use terminal::show;
+use terminal::signals::Signals;
+use transfer::formats::part::Part;
+use transfer::sinks::sink;
+use transfer::sources::source::Source as _;
+
+use transfer::formats::backup_file::BackupWriter;
+use transfer::sources::cluster::pulled_copy::PulledCopy;
+use transfer::sources::cluster::pulled_share::SERVER_LOST;
+
+/// How many bytes are collected for one write.
+const WRITE_LEN: usize = 256 * 1024;
+
+/// How often a backup begins again after a server has failed, and the pause in which the others
+/// take over its slots.
+const RETRY_COUNT: usize = 2;
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+
+/// How often that pause looks for a signal.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+/// Pulls a backup to `path`, and reports on standard error. A file is replaced when it is complete.
+pub(crate) fn run(client: &mut Client, path: &Path) -> io::Result<Status> {
+    if path == Path::new("-") {
+        if io::stdout().is_terminal() {
+            complain(&"a backup is no text; name a file, or pipe it into a program");
+            return Ok(Status::Usage);
+        }
+        let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+        return Ok(report(pull(client, &output), "standard output"));
+    }
+    let name = path.display().to_string();
+    // A pipe or a device may block for ever, and leaves nothing to clean up after a signal.
+    if path.exists() && !path.is_file() {
+        let output = File::options().write(true).open(path);
+        return Ok(report(output.and_then(|output| pull(client, &output)), &name));
+    }
+    let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
+    signals.finish(|| Ok(report(replace_file_with_retries(client, path), &name)))
+}
+
+/// A backup that is written.
+struct Pulled {
+    copy: PulledCopy,
+    len: u64,
+}
+
+fn replace_file_with_retries(client: &mut Client, path: &Path) -> io::Result<Pulled> {
+    let mut error = match replace_file(client, path) {
+        Err(error) if error.kind() == SERVER_LOST => error,
+        pulled => return pulled,
+    };
+    for _ in 0..RETRY_COUNT {
+        if !pause(client.config().interrupt.as_ref()) {
+            break;
+        }
+        complain(&format!("{error}; the backup begins again"));
+        error = match replace_file(client, path) {
+            Err(error) => error,
+            pulled => return pulled,
+        };
+    }
+    Err(error)
+}
+
+/// Waits before a retry. Returns `false` if a signal comes first.
+fn pause(interrupt: Option<&Interrupt>) -> bool {
+    let begun_at = Instant::now();
+    while !interrupt.is_some_and(Interrupt::is_raised) {
+        if begun_at.elapsed() >= RETRY_AFTER {
+            return true;
+        }
+        thread::sleep(LOOK_EVERY);
+    }
+    false
+}
+
+fn replace_file(client: &mut Client, path: &Path) -> io::Result<Pulled> {
+    // A symbolic link stays, and its target is replaced.
+    let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let (part, file) = Part::create_file(&path, 0o600)?;
+    let pulled = pull(client, &file)?;
+    part.finish()?;
+    Ok(pulled)
+}
+
+fn pull(client: &mut Client, output: &File) -> io::Result<Pulled> {
+    let mut copy = PulledCopy::open(client, b"").map_err(io::Error::other)?;
+    let progress = progress::bar(progress::RECORDS, "pulling", Some(copy.key_count));
+    let buffered = BufWriter::with_capacity(WRITE_LEN, output);
+    let mut writer = BackupWriter::new(buffered, copy.cut_at, &copy.libraries())?;
+    sink::copy(&mut copy, &mut writer, &progress, |found| found)?;
+    let len = writer.finish()?;
+    if output.metadata()?.is_file() {
+        output.sync_all()?;
+    }
+    Ok(Pulled { copy, len })
+}
+
+/// Tells the servers and the user the outcome. A pipe that was closed early is a failure too.
+fn report(pulled: io::Result<Pulled>, name: &str) -> Status {
+    let Pulled { mut copy, len } = match pulled {
+        Ok(pulled) => pulled,
+        Err(error) => {
+            complain(&format!("no backup was saved to {name}: {error}"));
+            return Status::Refused;
+        }
+    };
+    copy.confirm();
+    for note in copy.notes() {
+        complain(&note);
+    }
+    let keys = show::count(copy.position(), "key");
+    let len = HumanBytes(len);
+    drop(writeln!(io::stderr(), "saved {keys} of {} to {name}: {len}", copy.cut_at));
+    Status::Done
+}

@@ -1,0 +1,76 @@
+//! `verify`. In the backup of a cluster it checks each copy that is there, and that the whole ones have all slots.
+//!
+//! Collections are read only in the slots that a copy has completely. In others their pages may be missing.
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use crate::offline;
+use terminal::exit_status::{Status, complain};
+use terminal::show::count;
+
+use super::verify_file;
+use transfer::formats::backup_manifest::{
+    self, Manifest, NAME, Slots, copy_names, is_store, label_of, slot_of,
+};
+
+/// Checks a server's folder or any backup, and reports the result.
+pub(crate) fn run(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
+    if verify_file::is_file(folder) {
+        return verify_file::run(folder, out);
+    }
+    if is_of_cluster(folder) {
+        return run_for_cluster(folder, out);
+    }
+    let slots: Option<Slots> = label_of(folder).map(|label| label.slots.into_iter().collect());
+    let is_wanted = |name: &[u8]| slots.as_ref().is_none_or(|it| it.contains(&slot_of(name)));
+    let Ok((text, is_whole)) = offline::examine(folder, is_wanted).inspect_err(|why| complain(why))
+    else {
+        return Ok(Status::Refused);
+    };
+    writeln!(out, "{text}")?;
+    Ok(if is_whole { Status::Done } else { Status::Refused })
+}
+
+/// Returns whether `folder` is the backup of a cluster, and not of one server.
+fn is_of_cluster(folder: &Path) -> bool {
+    let has_copies = || copy_names(folder).is_ok_and(|names| !names.is_empty());
+    !is_store(folder) && (folder.join(NAME).exists() || has_copies())
+}
+
+fn run_for_cluster(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
+    let Ok(manifest) = Manifest::find(folder).inspect_err(|why| complain(why)) else {
+        return Ok(Status::Refused);
+    };
+    let (mut whole, mut damaged_count) = (Vec::new(), 0);
+    for copy in &manifest.copies {
+        let path = folder.join(&copy.name);
+        let slots = copy.slots();
+        let (text, is_whole) = match offline::examine(&path, |it| slots.contains(&slot_of(it))) {
+            _ if !path.exists() => {
+                writeln!(
+                    out,
+                    "{}: not here; it was made at {} on the machine of {}",
+                    copy.name, copy.path, copy.server
+                )?;
+                continue;
+            }
+            examined => examined.unwrap_or_else(|why| (why, false)),
+        };
+        writeln!(out, "{}: {text}", copy.name)?;
+        whole.extend(is_whole.then_some(slots));
+        damaged_count += usize::from(!is_whole);
+    }
+    let missing = backup_manifest::missing(whole.iter());
+    let verdict = match (missing.len(), damaged_count) {
+        (0, 0) => "every slot is in a whole copy".to_owned(),
+        (0, _) => {
+            "it has damage, but every slot is in a whole copy, so it can be restored".to_owned()
+        }
+        (missing, _) => {
+            format!("it cannot be restored: no whole copy here has {}", count(missing, "slot"))
+        }
+    };
+    writeln!(out, "the cluster's backup of {}: {verdict}", manifest.began_at)?;
+    Ok(if missing.is_empty() && damaged_count == 0 { Status::Done } else { Status::Refused })
+}

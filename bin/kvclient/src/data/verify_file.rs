@@ -1,0 +1,59 @@
+//! Opens the file of a pulled backup, and checks it.
+
+use std::fs::File;
+use std::io::{self, BufReader, Write};
+use std::os::fd::AsFd as _;
+use std::path::Path;
+
+use indicatif::HumanBytes;
+
+use terminal::exit_status::{Status, complain};
+use terminal::progress;
+use terminal::show;
+use transfer::keys::entry::Found;
+use transfer::sources::source::Source as _;
+
+use transfer::formats::backup_file::BackupReader;
+
+/// Returns whether `path` names a file, a pipe or standard input, and not a folder.
+pub(crate) fn is_file(path: &Path) -> bool {
+    path == Path::new("-") || path.metadata().is_ok_and(|metadata| !metadata.is_dir())
+}
+
+/// Opens a file, or standard input if `path` is `-`.
+pub(super) fn open(path: &Path) -> io::Result<File> {
+    if path == Path::new("-") {
+        return Ok(io::stdin().as_fd().try_clone_to_owned()?.into());
+    }
+    File::open(path)
+}
+
+/// Reads a backup to its end, and returns what it holds as lines.
+pub(super) fn check(file: &File) -> io::Result<String> {
+    let progress = match file.metadata()?.len() {
+        0 => progress::bar(progress::BYTES_SO_FAR, "checking", None),
+        len => progress::bar(progress::BYTES, "checking", Some(len)),
+    };
+    let mut reader = BackupReader::open(BufReader::new(file))?;
+    while reader.next()? != Found::End {
+        progress.set_position(reader.position());
+    }
+    let mut text = String::new();
+    for (database, count) in reader.key_counts.iter().enumerate().filter(|(_, it)| **it > 0) {
+        text += &format!("database {database}: {}\n", show::count(*count, "key"));
+    }
+    let keys = show::count(reader.key_counts.iter().sum::<u64>(), "key");
+    let len = HumanBytes(reader.position());
+    Ok(format!("{text}checked the backup of {}, {keys}, {len}: no damage", reader.cut_at))
+}
+
+/// Checks a backup, and reports the result.
+pub(super) fn run(path: &Path, out: &mut impl Write) -> io::Result<Status> {
+    match open(path).and_then(|file| check(&file)) {
+        Ok(text) => writeln!(out, "{text}").map(|()| Status::Done),
+        Err(error) => {
+            complain(&format!("{}: {error}", path.display()));
+            Ok(Status::Refused)
+        }
+    }
+}

@@ -1,0 +1,16 @@
+//! How `kvclient` talks to people: the words that they type, and the keys, progress and errors that
+//! they see. The program and the crate `transfer` share it, so that all commands look alike.
+//!
+//! This crate is internal to `kvclient`, and promises nothing: any release may change all of it.
+
+#![doc(hidden)]
+
+pub mod advice;
+pub mod exit_status;
+pub mod lines;
+pub mod progress;
+pub mod server_address;
+pub mod show;
+pub mod signals;
+pub mod ttl;
+pub mod words;

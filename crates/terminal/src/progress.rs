@@ -1,0 +1,28 @@
+//! Progress bars on standard error. They are hidden if that is not a terminal, and removed when they are dropped.
+
+use indicatif::{ProgressBar, ProgressStyle};
+
+/// A bar for a known number of bytes.
+pub const BYTES: &str = "{msg} [{bar:24}] {bytes}/{total_bytes}  {bytes_per_sec}  {eta} left";
+
+/// A bar for an unknown number of bytes.
+pub const BYTES_SO_FAR: &str = "{msg} {spinner} {bytes}  {bytes_per_sec}";
+
+/// A bar for a number of records.
+pub const RECORDS: &str =
+    "{msg} [{bar:24}] {human_pos}/{human_len} records  {per_sec:0}  {eta} left";
+
+/// A count of keys whose total is not known.
+pub const KEYS_SO_FAR: &str = "{msg} {spinner} {human_pos} keys  {per_sec:0}";
+
+/// A sign for work without measurable progress.
+pub const WAIT: &str = "{msg} {spinner} {elapsed}";
+
+/// Returns a bar of one of these forms, with the length of the work if it is known.
+pub fn bar(form: &str, what: &'static str, len: Option<u64>) -> ProgressBar {
+    let bar = len.map_or_else(ProgressBar::no_length, ProgressBar::new).with_message(what);
+    match ProgressStyle::with_template(form) {
+        Ok(style) => bar.with_style(style.progress_chars("=> ")),
+        Err(_) => bar,
+    }
+}

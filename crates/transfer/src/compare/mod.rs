@@ -1,0 +1,8 @@
+//! Finds the keys that differ between a Redis and Ringcask, by a `summary` of each.
+//!
+//! **Owns** a connection to each side, and the summaries of one step of a scan.
+//!
+//! **May call** `connections/`, `keys/`, `sources/`, and `moves/` for a move that is not finished.
+
+pub mod sides;
+pub mod summary;

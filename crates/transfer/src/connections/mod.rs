@@ -1,0 +1,12 @@
+//! Connections in Redis's protocol, to a Redis or to a Ringcask server, and what they tell of it.
+//!
+//! **Owns** a socket, and the requests and replies on it.
+//!
+//! **May call** no other folder.
+
+pub mod redis_address;
+pub mod redis_connection;
+pub mod redis_databases;
+pub mod redis_info;
+pub(crate) mod retries;
+pub mod server_info;

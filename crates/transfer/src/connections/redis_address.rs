@@ -1,0 +1,212 @@
+//! The address of a Redis, `redis[s]://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]`, and how to connect there.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use client::{Credentials, Identity, Tls};
+use percent_encoding::percent_decode_str;
+
+use terminal::server_address::{join, parse_server};
+
+use super::redis_connection::RedisConnection;
+use super::redis_databases::DatabaseMap;
+
+/// The port of Redis.
+const PORT: u16 = 6379;
+
+/// The variable with the password, the same as for `redis-cli`.
+const PASSWORD: &str = "REDISCLI_AUTH";
+
+/// Where Debian and Red Hat keep the authorities that the system trusts.
+const AUTHORITIES: [&str; 2] =
+    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
+
+/// The options for a Redis. The certificates of `--tls-ca` are for the Ringcask servers.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct RedisOptions {
+    /// For a Redis or its dump: read only these databases, and give them these numbers, such as 0:0,20:1.
+    #[arg(long, value_name = "FROM:TO[,FROM:TO...]")]
+    pub(crate) map_db: Option<DatabaseMap>,
+    /// For rediss://: PEM file with the authorities to trust [default: SSL_CERT_FILE, or those of the system].
+    #[arg(long, value_name = "FILE")]
+    redis_tls_ca: Option<PathBuf>,
+    /// For rediss://: PEM file with a client certificate.
+    #[arg(long, value_name = "FILE", requires = "redis_tls_key")]
+    redis_tls_cert: Option<PathBuf>,
+    /// For rediss://: PEM file with its private key.
+    #[arg(long, value_name = "FILE", requires = "redis_tls_cert")]
+    redis_tls_key: Option<PathBuf>,
+}
+
+impl RedisOptions {
+    fn load_tls(&self) -> io::Result<Tls> {
+        let of_system = || AUTHORITIES.iter().map(PathBuf::from).find(|path| path.exists());
+        let named =
+            self.redis_tls_ca.clone().or_else(|| std::env::var_os("SSL_CERT_FILE").map(Into::into));
+        let missing = || io::Error::other("name the authorities to trust with --redis-tls-ca");
+        let files = self.redis_tls_cert.clone().zip(self.redis_tls_key.clone());
+        let identity = files.map(|(certificate, key)| Identity { certificate, key });
+        Tls::new(named.or_else(of_system).ok_or_else(missing)?, identity).map_err(io::Error::other)
+    }
+}
+
+/// A Redis as the command line names it.
+#[derive(Clone, Debug)]
+pub struct Redis {
+    address: RedisAddress,
+    options: RedisOptions,
+    pub databases: DatabaseMap,
+    /// How long it may take for a reply.
+    pub timeout: Duration,
+}
+
+impl Redis {
+    /// Parses its address. An error never repeats a part of that.
+    pub fn parse(path: &Path, options: &RedisOptions, timeout: Duration) -> Result<Self, String> {
+        let address = RedisAddress::parse(path)
+            .ok_or("this needs the address of a Redis: redis://HOST:PORT")??;
+        let databases = match (address.database, options.map_db.clone()) {
+            (Some(_), Some(_)) => {
+                return Err("with --map-db, the address has no database".to_owned());
+            }
+            (Some(number), None) => DatabaseMap::only(number),
+            (None, map) => map.unwrap_or_default(),
+        };
+        Ok(Self { address, options: options.clone(), databases, timeout })
+    }
+
+    /// Returns another node of the same Redis Cluster. An empty host is this node's own.
+    pub fn at(&self, host: &str, port: u16) -> Self {
+        let own_host = self.address.server.rsplit_once(':').map_or("", |(host, _)| host);
+        let mut node = self.clone();
+        node.address.server = join(if host.is_empty() { own_host } else { host }, port);
+        node
+    }
+
+    /// Returns its host and port.
+    pub fn server(&self) -> &str {
+        &self.address.server
+    }
+
+    /// Connects, and logs in.
+    pub fn connect(&self) -> io::Result<RedisConnection> {
+        self.address.connect(&self.options, self.timeout)
+    }
+}
+
+/// A parsed address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct RedisAddress {
+    server: String,
+    has_tls: bool,
+    user: String,
+    password: Option<Vec<u8>>,
+    /// The database, if the address names one.
+    database: Option<u32>,
+}
+
+impl RedisAddress {
+    /// Parses `path`. Returns `None` if it is no address of a Redis. An error never repeats a part of it.
+    pub(crate) fn parse(path: &Path) -> Option<Result<Self, String>> {
+        let (scheme, rest) = path.to_str()?.split_once("://")?;
+        let has_tls = scheme.eq_ignore_ascii_case("rediss");
+        (has_tls || scheme.eq_ignore_ascii_case("redis")).then(|| Self::parse_rest(rest, has_tls))
+    }
+
+    fn parse_rest(rest: &str, has_tls: bool) -> Result<Self, String> {
+        let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
+        // As for `redis-cli`, a single word is the password.
+        let (user, password) = login.split_once(':').unwrap_or(("", login));
+        if rest.contains('?') {
+            return Err(
+                "options after `?` are not read; write redis://USER:PASSWORD@HOST:PORT/DATABASE"
+                    .to_owned(),
+            );
+        }
+        let (server, database) = rest.split_once('/').unwrap_or((rest, ""));
+        let has_port = server.rsplit(']').next().is_some_and(|end| end.contains(':'));
+        let server = if has_port { server.to_owned() } else { format!("{server}:{PORT}") };
+        let database = (!database.is_empty()).then(|| database.parse()).transpose();
+        Ok(Self {
+            server: parse_server(&server)?,
+            has_tls,
+            user: percent_decode_str(user).decode_utf8_lossy().into_owned(),
+            password: (!password.is_empty()).then(|| percent_decode_str(password).collect()),
+            database: database.or(Err("after the `/` comes the number of a database"))?,
+        })
+    }
+
+    /// Connects, logs in and selects the database.
+    fn connect(&self, options: &RedisOptions, timeout: Duration) -> io::Result<RedisConnection> {
+        let tls = self.has_tls.then(|| options.load_tls()).transpose()?;
+        let of_variable = || Some(std::env::var_os(PASSWORD)?.into_encoded_bytes());
+        let password = self.password.clone().or_else(of_variable);
+        let credentials =
+            password.map(|password| Credentials { user: self.user.clone(), password });
+        let opened =
+            RedisConnection::open(&self.server, timeout, tls.as_ref(), credentials.as_ref());
+        let mut connection = opened.map_err(|error| self.advise(error))?;
+        let selected = connection.select(self.database.unwrap_or(0));
+        selected.and_then(|()| connection.key_count()).map_err(|error| self.advise(error))?;
+        Ok(connection)
+    }
+
+    fn advise(&self, error: io::Error) -> io::Error {
+        use io::ErrorKind::{ConnectionReset, InvalidData, UnexpectedEof};
+        let advice = match error.kind() {
+            InvalidData if self.has_tls => "see --redis-tls-ca and --redis-tls-cert",
+            ConnectionReset | UnexpectedEof if !self.has_tls => {
+                "if it requires TLS, write rediss://"
+            }
+            io::ErrorKind::ConnectionRefused => "is the Redis running?",
+            _ if error.to_string().starts_with("NOAUTH") => {
+                &format!("put the password into {PASSWORD}")
+            }
+            _ => return error,
+        };
+        io::Error::new(error.kind(), format!("{error}; {advice}"))
+    }
+}
+
+/// Returns the name of a source for messages. An address loses whatever may be a password.
+pub fn shown(path: &Path) -> String {
+    let text = path.display().to_string();
+    let Some((scheme, rest)) = text.split_once("://") else { return text };
+    let (login, rest) = rest.rsplit_once('@').map_or(("", rest), |(_, rest)| ("***@", rest));
+    format!("{scheme}://{login}{}", rest.split('?').next().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_may_have_a_user_a_password_a_port_and_a_database() {
+        for (url, server, user, password, database) in [
+            ("redis://a", "a:6379", "", None, None),
+            ("REDISS://a/", "a:6379", "", None, None),
+            ("redis://[::1]/0", "[::1]:6379", "", None, Some(0)),
+            ("redis://word@[::1]:7", "[::1]:7", "", Some("word"), None),
+            ("redis://ann:@a", "a:6379", "ann", None, None),
+            ("redis://a%20n:p%2F:/@x@a:7/2", "a:7", "a n", Some("p/:/@x"), Some(2)),
+        ] {
+            let (server, user, has_tls) =
+                (server.to_owned(), user.to_owned(), url.starts_with("REDISS"));
+            let expected = RedisAddress {
+                server,
+                has_tls,
+                user,
+                password: password.map(Into::into),
+                database,
+            };
+            assert_eq!(RedisAddress::parse(url.as_ref()), Some(Ok(expected)));
+        }
+        for url in
+            ["redis://", "redis://:secret@a:x", "redis://u:secret@a/b", "redis://a?password=secret"]
+        {
+            let why = RedisAddress::parse(url.as_ref()).unwrap().unwrap_err();
+            assert!(!(why + &shown(url.as_ref())).contains("secret"), "{url}");
+        }
+    }
+}

@@ -1,0 +1,286 @@
+//! A connection to a server that speaks Redis's protocol.
+
+use std::io::{self, Write as _};
+use std::net::{TcpStream, ToSocketAddrs as _};
+use std::time::Duration;
+
+use client::{Client, Config, Credentials, Tls};
+use names::DATABASE_COUNT;
+use resp::{Reply, read_reply, write_request};
+use rustix::net::RecvFlags;
+use tls::Socket;
+
+use super::redis_info::Info;
+
+/// How many bytes are read at once.
+const READ_LEN: usize = 256 * 1024;
+
+/// How many keys a `SCAN` should return.
+const SCAN_COUNT: &[u8] = b"1000";
+
+/// The next cursor of a scan, or `None` at its end, and the keys of this step.
+pub(crate) type Scanned = (Option<Vec<u8>>, Vec<Vec<u8>>);
+
+/// How errors begin that may be over at the next try. The last leaves the outcome open.
+const TRANSIENT: [&str; 9] = [
+    "TRYAGAIN",
+    "LOADING",
+    "BUSY ",
+    "NOMASTERLINK",
+    "NOREPLICAS",
+    "OOM",
+    redis::TOO_MANY_CLIENTS,
+    redis::NOT_EXECUTED,
+    "ERR the command may or may not",
+];
+
+/// A connection.
+#[derive(Debug)]
+pub struct RedisConnection {
+    stream: Socket,
+    requests: Vec<u8>,
+    replies: Vec<u8>,
+    /// How many bytes of `replies` have been read.
+    at: usize,
+    database: u32,
+}
+
+impl RedisConnection {
+    /// Connects to `address`, and logs in. An empty user name is not sent. No reply may take longer than `timeout`.
+    pub fn open(
+        address: &str,
+        timeout: Duration,
+        tls: Option<&Tls>,
+        credentials: Option<&Credentials>,
+    ) -> io::Result<Self> {
+        let stream = Socket::from(connect(address, timeout)?);
+        tls.map_or(Ok(()), |tls| tls.connect(&stream, address, timeout))?;
+        let mut connection =
+            Self { stream, requests: Vec::new(), replies: Vec::new(), at: 0, database: 0 };
+        connection.set_timeout(timeout)?;
+        if let Some(Credentials { user, password }) = credentials {
+            let user = Some(user.as_bytes()).filter(|user| !user.is_empty());
+            let words: Vec<&[u8]> =
+                [Some(&b"AUTH"[..]), user, Some(password)].into_iter().flatten().collect();
+            // The error of an unknown command repeats its arguments.
+            connection.call(&words, |_| Some(())).map_err(|error| {
+                let text = error.to_string();
+                io::Error::new(error.kind(), text.split(", with args").next().unwrap_or_default())
+            })?;
+        }
+        Ok(connection)
+    }
+
+    /// Sets how long a reply may take.
+    pub(crate) fn set_timeout(&self, timeout: Duration) -> io::Result<()> {
+        self.stream.tcp().set_read_timeout(Some(timeout))?;
+        self.stream.tcp().set_write_timeout(Some(timeout))
+    }
+
+    /// Connects to the server of `client` a second time, with its TLS and user.
+    pub fn beside(client: &mut Client) -> io::Result<Self> {
+        // The client explains a refusal in its usual words.
+        client.ping().map_err(|error| io::Error::other(terminal::advice::explain(&error)))?;
+        Self::to(client.server().unwrap_or_default(), client.config())
+    }
+
+    /// Connects to a Ringcask server with the TLS and the user of `config`.
+    pub fn to(server: &str, config: &Config) -> io::Result<Self> {
+        let open =
+            || Self::open(server, config.timeout, config.tls.as_ref(), config.credentials.as_ref());
+        let mut connection = match open() {
+            Err(why) if client::has_learnt_name(server, &why, config) => open()?,
+            opened => opened?,
+        };
+        connection.call(&[b"PING"], |_| Some(())).map_err(|error| match error.kind() {
+            io::ErrorKind::InvalidData => io::Error::other(format!(
+                "this needs Redis's protocol, which {server} does not speak on this port: it has version 0.1.0 or another --dialect"
+            )),
+            _ => error,
+        })?;
+        Ok(connection)
+    }
+
+    /// Sends one request, and returns what `take` makes of a reply that is no error.
+    pub fn call<T>(
+        &mut self,
+        words: &[&[u8]],
+        take: impl Fn(&Reply<'_>) -> Option<T>,
+    ) -> io::Result<T> {
+        self.add(words);
+        self.send()?;
+        self.reply(|reply| match error_of(reply) {
+            None => take(reply).ok_or_else(|| refused(None)),
+            why => Err(refused(why)),
+        })?
+    }
+
+    /// Returns the sources of the server's libraries of functions. An older server has none.
+    pub fn libraries(&mut self) -> io::Result<Vec<Vec<u8>>> {
+        let dumped = self.call(&[b"FUNCTION", b"DUMP"], |reply| match reply {
+            Reply::Bulk(payload) => Some(rdb::read_libraries(payload, rdb::STRING_LEN_MAX)),
+            _ => None,
+        });
+        match dumped {
+            Err(error) if error.to_string().starts_with("ERR unknown command") => Ok(Vec::new()),
+            dumped => Ok(dumped??),
+        }
+    }
+
+    /// Sends a command for each key of a database, and returns what `take` makes of the replies,
+    /// which must be short. After an error the connection is of no use.
+    pub(crate) fn ask_each<T>(
+        &mut self,
+        database: u32,
+        command: &[u8],
+        keys: &[Vec<u8>],
+        take: impl Fn(&Reply<'_>) -> Option<T>,
+    ) -> io::Result<Vec<T>> {
+        self.select(database)?;
+        for key in keys {
+            self.add(&[command, key]);
+        }
+        self.send()?;
+        let read = |_| self.reply(|reply| take(reply).ok_or_else(|| refused(error_of(reply))))?;
+        keys.iter().map(read).collect()
+    }
+
+    pub fn info(&mut self) -> io::Result<Info> {
+        self.call(&[b"INFO"], |reply| match reply {
+            Reply::Bulk(text) => Some(Info(String::from_utf8_lossy(text).into_owned())),
+            _ => None,
+        })
+    }
+
+    /// Returns the socket of a connection whose replies have all been read.
+    pub(crate) fn into_socket(self) -> Socket {
+        self.stream
+    }
+
+    /// Selects a database. Sends nothing if it is the present one: an old Redis Cluster refuses even `SELECT 0`.
+    pub fn select(&mut self, database: u32) -> io::Result<()> {
+        if database != self.database {
+            self.call(&[b"SELECT", database.to_string().as_bytes()], |_| Some(()))?;
+            self.database = database;
+        }
+        Ok(())
+    }
+
+    /// Returns the number of keys in the present database.
+    pub fn key_count(&mut self) -> io::Result<u64> {
+        self.call(&[b"DBSIZE"], |reply| match reply {
+            Reply::Integer(count) => u64::try_from(*count).ok(),
+            _ => None,
+        })
+    }
+
+    /// Returns databases 0 to 15 with their numbers of keys, up to the first that cannot be selected.
+    pub fn key_counts(&mut self) -> io::Result<Vec<(u32, u64)>> {
+        let mut counts = Vec::new();
+        for database in 0..u32::from(DATABASE_COUNT) {
+            match self.select(database) {
+                Err(error) if error.kind() == io::ErrorKind::Other => break,
+                selected => selected?,
+            }
+            counts.push((database, self.key_count()?));
+        }
+        Ok(counts)
+    }
+
+    /// Makes one step of a scan for keys that match `pattern`.
+    pub fn scan(&mut self, cursor: &[u8], pattern: &[u8]) -> io::Result<Scanned> {
+        self.call(&[b"SCAN", cursor, b"MATCH", pattern, b"COUNT", SCAN_COUNT], |reply| {
+            let Reply::Array(parts) = reply else { return None };
+            let [Reply::Bulk(next), Reply::Array(keys)] = parts.as_slice() else { return None };
+            let keys = keys.iter().map(|key| match key {
+                Reply::Bulk(key) => Some(key.to_vec()),
+                _ => None,
+            });
+            Some((Some(next.to_vec()).filter(|next| next != b"0"), keys.collect::<Option<_>>()?))
+        })
+    }
+
+    /// Adds a request to those that [`send`](Self::send) sends. Returns how many bytes they have.
+    pub fn add(&mut self, words: &[&[u8]]) -> usize {
+        write_request(&mut self.requests, words.iter().copied());
+        self.requests.len()
+    }
+
+    /// Sends the requests that have been added.
+    pub fn send(&mut self) -> io::Result<()> {
+        self.stream.write_all(&self.requests)?;
+        self.requests.clear();
+        Ok(())
+    }
+
+    /// Waits for the next reply, and returns what `take` makes of it.
+    pub fn reply<T>(&mut self, take: impl FnOnce(&Reply<'_>) -> T) -> io::Result<T> {
+        loop {
+            let found = read_reply(self.replies.get(self.at..).unwrap_or_default());
+            let found = found.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+            if let Some((reply, len)) = found {
+                let taken = take(&reply);
+                self.at = self.at.saturating_add(len);
+                return Ok(taken);
+            }
+            self.replies.drain(..self.at);
+            self.at = 0;
+            self.replies.reserve(READ_LEN);
+            match self.stream.recv_append(&mut self.replies, RecvFlags::empty()) {
+                Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    return Err(io::ErrorKind::TimedOut.into());
+                }
+                Err(error) if error.kind() != io::ErrorKind::Interrupted => return Err(error),
+                _ => {}
+            }
+        }
+    }
+}
+
+fn connect(address: &str, timeout: Duration) -> io::Result<TcpStream> {
+    let mut last_error = io::Error::from(io::ErrorKind::AddrNotAvailable);
+    for address in address.to_socket_addrs()? {
+        match TcpStream::connect_timeout(&address, timeout) {
+            Ok(stream) => return stream.set_nodelay(true).map(|()| stream),
+            Err(error) => last_error = error,
+        }
+    }
+    Err(last_error)
+}
+
+/// Returns the pattern for keys that begin with `prefix`.
+pub fn prefix_pattern(prefix: &[u8]) -> Vec<u8> {
+    prefix.iter().flat_map(|byte| [b'\\', *byte]).chain(*b"*").collect()
+}
+
+/// Returns a reply that is a number.
+pub(crate) fn integer(reply: &Reply<'_>) -> Option<i64> {
+    if let Reply::Integer(number) = reply { Some(*number) } else { None }
+}
+
+/// Returns whether a node of a Redis Cluster says that a key belongs to another node.
+pub(crate) fn is_moved(reply: &Reply<'_>) -> bool {
+    matches!(reply, Reply::Error(why) if why.starts_with(b"MOVED "))
+}
+
+/// Returns whether another try may succeed: the connection failed, or the server cannot serve now.
+pub(crate) fn is_transient(error: &io::Error) -> bool {
+    match error.kind() {
+        io::ErrorKind::Other => TRANSIENT.iter().any(|start| error.to_string().starts_with(start)),
+        kind => kind != io::ErrorKind::InvalidData,
+    }
+}
+
+/// Returns the text of a reply that is an error.
+pub(crate) fn error_of(reply: &Reply<'_>) -> Option<String> {
+    match reply {
+        Reply::Error(why) => Some(String::from_utf8_lossy(why).into_owned()),
+        _ => None,
+    }
+}
+
+/// Returns the error for such a text, or for an unexpected reply.
+pub fn refused(why: Option<String>) -> io::Error {
+    io::Error::other(why.unwrap_or_else(|| "a reply that does not fit the request".to_owned()))
+}

@@ -1,0 +1,99 @@
+//! What a server's reply to `INFO` says.
+
+/// The reply to `INFO`.
+#[derive(Debug)]
+pub struct Info(pub String);
+
+impl Info {
+    pub fn field(&self, name: &str) -> Option<&str> {
+        self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+    }
+
+    pub fn number(&self, name: &str) -> Option<u64> {
+        self.field(name)?.parse().ok()
+    }
+
+    pub(crate) fn is_replica(&self) -> bool {
+        self.field("role") == Some("slave")
+    }
+
+    /// Returns the databases that have keys, from lines such as `db0:keys=7,expires=0`.
+    pub fn key_counts(&self) -> impl Iterator<Item = (u32, u64)> {
+        self.0.lines().filter_map(|line| {
+            let (number, rest) = line.strip_prefix("db")?.split_once(":keys=")?;
+            number.parse().ok().zip(rest.split(',').next()?.parse().ok())
+        })
+    }
+
+    /// Returns what a replica lacks, if it does not get its primary's writes.
+    pub fn missed_writes(&self) -> Option<&'static str> {
+        let is_cut_off = self.is_replica() && self.field("master_link_status") != Some("up");
+        is_cut_off.then_some(
+            "the writes that this replica has missed, because the link to its primary is down; name the primary, unless that is lost",
+        )
+    }
+
+    pub(crate) fn is_ringcask(&self) -> bool {
+        self.field("ringcask_version").is_some()
+    }
+
+    /// Returns whether the server is a node of a Redis Cluster. Ringcask may only look like one.
+    pub(crate) fn is_redis_cluster(&self) -> bool {
+        self.field("cluster_enabled") == Some("1") && !self.is_ringcask()
+    }
+
+    /// Returns an id that changes when the server's data may be lost. Ringcask keeps its data over
+    /// a restart, and all servers of a cluster have the same.
+    pub(crate) fn store_id(&self) -> Option<&str> {
+        self.ringcask_id().or_else(|| self.field("run_id"))
+    }
+
+    /// Returns the id of a Ringcask cluster or standalone server, from version 0.1.14 on.
+    pub(crate) fn ringcask_id(&self) -> Option<&str> {
+        self.field("ringcask_id")
+    }
+
+    /// Returns whether a client has written since an earlier reply, if the two tell.
+    pub fn has_changed_since(&self, before: &Self) -> Option<bool> {
+        if self.is_ringcask() {
+            return None;
+        }
+        let count_before = before.number("rdb_changes_since_last_save")?;
+        let count_after = self.number("rdb_changes_since_last_save")?;
+        let is_same = |name: &str| before.field(name) == self.field(name);
+        if ["run_id", "rdb_last_save_time", "rdb_saves", "rdb_bgsave_in_progress"]
+            .into_iter()
+            .all(is_same)
+        {
+            return Some(count_after != count_before);
+        }
+        // A save subtracts the changes before its start. Those that are left came later.
+        let is_save_over =
+            is_same("rdb_bgsave_in_progress") && self.number("rdb_bgsave_in_progress") == Some(0);
+        let has_saved = is_save_over && !is_same("rdb_last_save_time");
+        (count_after > count_before || has_saved && count_after > 0).then_some(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_save_in_between_is_never_taken_for_a_quiet_redis() {
+        let info = |count: u8, saved_at: u8| {
+            Info(format!(
+                "rdb_changes_since_last_save:{count}\nrdb_last_save_time:{saved_at}\nrdb_bgsave_in_progress:0"
+            ))
+        };
+        for (after, expected) in [
+            (info(5, 1), Some(false)),
+            (info(6, 1), Some(true)),
+            (info(5, 2), Some(true)),
+            (info(0, 2), None),
+            (Info(String::new()), None),
+        ] {
+            assert_eq!(after.has_changed_since(&info(5, 1)), expected);
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Decides whether a request that has failed is tried again. It has no I/O.
+
+use std::io;
+use std::time::Duration;
+
+use super::redis_connection::is_transient;
+
+/// The time between two tries.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// How long a request may still pause. The time of its tries does not count.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Retries(Duration);
+
+impl Retries {
+    /// It outlasts a failover.
+    pub(crate) const FOR_RINGCASK: Self = Self(Duration::from_secs(60));
+
+    /// It outlasts a restart, for which a Redis loads all its data.
+    pub(crate) const FOR_REDIS: Self = Self(Duration::from_secs(5 * 60));
+
+    /// Returns the pause before the next try, or `None` if the request is given up.
+    pub(crate) fn pause_after(&mut self, error: &io::Error) -> Option<Duration> {
+        self.pause().filter(|_| is_transient(error))
+    }
+
+    /// Returns the pause before the next try, or `None` if the time is used up.
+    pub(crate) fn pause(&mut self) -> Option<Duration> {
+        self.0 = self.0.checked_sub(PAUSE)?;
+        Some(PAUSE)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_transient_failure_is_retried_and_only_up_to_the_limit() {
+        for (mut retries, error, count) in [
+            (Retries::FOR_RINGCASK, io::ErrorKind::TimedOut.into(), 240),
+            (Retries::FOR_REDIS, io::Error::other("LOADING the dataset"), 1200),
+            (Retries::FOR_REDIS, io::Error::other("NOAUTH"), 0),
+        ] {
+            assert_eq!(std::iter::from_fn(|| retries.pause_after(&error)).count(), count);
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Begins a first copy: in empty databases, or after deleting an earlier copy on request (R86).
+
+use super::options::{Options, START_OVER};
+use super::report::say;
+use crate::connections::redis_address::Redis;
+use crate::moves::checkpoint::{self, Checkpoint};
+use crate::moves::mutants::is_planted;
+use crate::moves::stop::Stop;
+use crate::writer::eviction_pause;
+use crate::writer::target::Target;
+
+fn may_delete(target: &Target, options: &Options) -> bool {
+    let starts_over = options.start_over || is_planted("a first copy deletes without a flag");
+    starts_over && target.checkpoint.is_some()
+}
+
+/// Checks that a first copy may begin, before the source does any work for it.
+pub(super) fn check(redis: &Redis, target: &mut Target, options: &Options) -> Result<(), Stop> {
+    if may_delete(target, options) { Ok(()) } else { check_empty(redis, target) }
+}
+
+/// Stores the first checkpoint. Afterwards the databases have no other key.
+pub(super) fn begin(
+    redis: &Redis,
+    target: &mut Target,
+    options: &Options,
+    first: &Checkpoint,
+) -> Result<(), Stop> {
+    eviction_pause::pause_until_checkpoint_is_seen(target.server(), &target.config);
+    if target.checkpoint.is_none() {
+        check_empty(redis, target)?;
+        return target.replace(Some(first.clone()));
+    }
+    // From here on, no late batch of the earlier copy can add a key.
+    let may_delete = may_delete(target, options);
+    target.take_over(|checkpoint| {
+        let has_field_deadlines = checkpoint.has_field_deadlines && !may_delete;
+        *checkpoint = Checkpoint { has_field_deadlines, ..first.clone() };
+    })?;
+    if !may_delete {
+        return check_empty(redis, target);
+    }
+    say("deleting the earlier copy");
+    redis.databases.targets().into_iter().try_for_each(|database| target.clear(database))
+}
+
+/// Checks that the move cannot delete or change a key. Nothing tells the keys of an earlier copy
+/// from those that clients have written since, so both count (R86).
+fn check_empty(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
+    let home = checkpoint::home(&redis.databases);
+    for database in redis.databases.targets() {
+        let checkpoint_count = u64::from(database == home && target.checkpoint.is_some());
+        if target.key_count(database)? <= checkpoint_count {
+            continue;
+        }
+        let why = match target.checkpoint {
+            None => ", and --follow needs it empty; --map-db chooses other databases".to_owned(),
+            Some(_) => format!(
+                " of a first copy that is not complete, or of clients. --finish --without-source keeps them and ends the move. {START_OVER}"
+            ),
+        };
+        return Err(format!("database {database} of Ringcask has keys{why}").into());
+    }
+    Ok(())
+}

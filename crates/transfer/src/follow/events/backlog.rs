@@ -1,0 +1,120 @@
+//! Decides which keys are copied next. It has no I/O.
+//!
+//! A key waits only once, however many events name it. After a copy it *rests* for a time that grows
+//! with its length, so that a busy queue of 100 MB does not take all of the source's time.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::{Duration, Instant};
+
+/// The bytes of one key that are copied in a second, at most.
+const LEN_PER_SECOND: f64 = 1_000_000.0;
+
+/// A shorter rest would be over before the next round, and is not worth remembering.
+const REST_MIN: Duration = Duration::from_millis(20);
+
+/// A key, with its database at the source.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct SourceKey {
+    pub(super) database: u32,
+    pub(super) name: Vec<u8>,
+}
+
+/// Why a key is copied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Cause {
+    /// A scan has found it. If it is gone when it is read, nothing is deleted (R86).
+    Scan,
+    /// It has changed, and may have been deleted.
+    Change,
+}
+
+/// Keys that are copied together.
+pub(super) type Round = BTreeMap<SourceKey, Cause>;
+
+/// The keys that wait.
+#[derive(Debug, Default)]
+pub(super) struct Backlog {
+    waiting: Round,
+    /// When the rest of each large key ends.
+    resting: HashMap<SourceKey, Instant>,
+}
+
+impl Backlog {
+    pub(super) fn add(&mut self, key: SourceKey, cause: Cause) {
+        let known = self.waiting.entry(key).or_insert(cause);
+        *known = cause.max(*known);
+    }
+
+    /// Returns how many keys wait, also those that rest.
+    pub(super) fn key_count(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// Removes and returns all waiting keys that do not rest. A change from now on adds its key again.
+    pub(super) fn take_round(&mut self, now: Instant) -> Round {
+        self.resting.retain(|_, until| *until > now);
+        let mut round = std::mem::take(&mut self.waiting);
+        self.waiting.extend(self.resting.keys().filter_map(|key| round.remove_entry(key)));
+        round
+    }
+
+    /// Takes back a round that has failed.
+    pub(super) fn put_back(&mut self, round: Round) {
+        for (key, cause) in round {
+            self.resting.remove(&key);
+            self.add(key, cause);
+        }
+    }
+
+    /// Notes that a key of `len` bytes was copied.
+    pub(super) fn note_copied(&mut self, key: SourceKey, len: usize, now: Instant) {
+        let rest = Duration::from_secs_f64(len as f64 / LEN_PER_SECOND);
+        if rest >= REST_MIN {
+            self.resting.insert(key, now + rest);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(name: &str) -> SourceKey {
+        SourceKey { database: 0, name: name.into() }
+    }
+
+    #[test]
+    fn a_busy_key_is_copied_less_often_the_larger_it_is() {
+        let start = Instant::now();
+        let copy_counts = [100, 100_000, 1_000_000, 10_000_000].map(|len| {
+            let mut backlog = Backlog::default();
+            let times = (0..1000).map(|tick| start + tick * Duration::from_millis(20));
+            let copies = times.filter(|now| {
+                backlog.add(key("busy"), Cause::Change);
+                let is_copied = !backlog.take_round(*now).is_empty();
+                if is_copied {
+                    backlog.note_copied(key("busy"), len, *now);
+                }
+                is_copied
+            });
+            copies.count()
+        });
+        assert_eq!(copy_counts, [1000, 200, 20, 2]);
+    }
+
+    #[test]
+    fn a_resting_key_holds_up_no_other_and_is_not_forgotten() {
+        let start = Instant::now();
+        let mut backlog = Backlog::default();
+        backlog.note_copied(key("large"), 1_000_000, start);
+        for (name, cause) in
+            [("large", Cause::Change), ("large", Cause::Scan), ("small", Cause::Scan)]
+        {
+            backlog.add(key(name), cause);
+        }
+        assert_eq!(backlog.take_round(start), [(key("small"), Cause::Scan)].into());
+        assert_eq!(backlog.key_count(), 1);
+        let later = start + Duration::from_secs(1);
+        assert_eq!(backlog.take_round(later), [(key("large"), Cause::Change)].into());
+    }
+}

@@ -1,0 +1,78 @@
+//! Checks that a source and a target fit together, and notes what a new connection shows of them.
+
+use terminal::exit_status::complain;
+
+use super::copier::state_of;
+use super::origin::Origin;
+use crate::connections::redis_address::Redis;
+use crate::connections::redis_connection::RedisConnection;
+use crate::moves::event_move::{EventMove, Sighting, Trust};
+use crate::moves::stop::Stop;
+use crate::writer::target::Target;
+
+/// What the user can do about a source that may have lost data. The way that deletes nothing comes
+/// first (R86).
+pub(super) const IF_REPLACED: &str = "--finish --without-source keeps Ringcask's keys and ends the move. If the source has all data, add --trust-source";
+
+/// Refuses a source of which some keys cannot be copied. Returns whether it is the target's own cluster.
+pub(super) fn check(redis: &Redis, origin: &Origin, target: &mut Target) -> Result<bool, Stop> {
+    let target_info = target.retry(RedisConnection::info)?;
+    let mut is_same_store = false;
+    for primary in &origin.primaries {
+        if primary.info.is_replica() {
+            return Err("this Redis is a replica, which may itself lag; follow its primary".into());
+        }
+        if !primary.survey.left_out.is_empty() {
+            return Err(format!("cannot copy {}", primary.survey.left_out.join("; nor ")).into());
+        }
+        let mut shared = redis.databases.targets();
+        shared.retain(|database| redis.databases.target_of((*database).into()) != Ok(None));
+        is_same_store |= match (primary.info.ringcask_id(), target_info.ringcask_id()) {
+            (Some(source_id), Some(target_id)) => source_id == target_id,
+            _ if !primary.info.is_ringcask() || target.checkpoint.is_some() => false,
+            // An older server has no id. The target's databases must be empty, so only keys in one
+            // of the same number show another store.
+            _ => {
+                let key_count = |database: &u8| primary.survey.key_counts.get(&(*database).into());
+                !shared.is_empty() && shared.iter().all(|it| key_count(it) == Some(&0))
+            }
+        };
+        if is_same_store && let Some(database) = shared.first() {
+            return Err(format!(
+                "database {database} would be both source and target, because both addresses are of the same Ringcask; --map-db names others, such as 0:1"
+            ).into());
+        }
+    }
+    Ok(is_same_store)
+}
+
+/// Names the databases that stay behind.
+pub(super) fn note_other_databases(origin: &Origin) {
+    for keys in origin.primaries.iter().flat_map(|primary| &primary.survey.unchosen) {
+        complain(&format!("note: not imported: {keys}"));
+    }
+}
+
+/// Returns the state of the move after it has met the source as that is now.
+pub(super) fn meet(
+    redis: &Redis,
+    origin: &Origin,
+    target: &mut Target,
+    is_vouched_for: bool,
+) -> Result<EventMove, Stop> {
+    let mut key_count = 0;
+    for database in redis.databases.targets() {
+        key_count += target.key_count(database)?;
+    }
+    let mut state = state_of(target);
+    state.meet(&Sighting {
+        source_ids: origin.ids(),
+        source_key_count: origin.key_count(),
+        // One is the checkpoint.
+        target_key_count: key_count.saturating_sub(1),
+    });
+    if is_vouched_for {
+        state.trust = Trust::Full;
+    }
+    Ok(state)
+}

@@ -1,0 +1,198 @@
+//! A connection on which one primary sends the keyspace events of the followed databases.
+//!
+//! Redis has two channels for each event, and either names the key. The setting
+//! `notify-keyspace-events` says which are on. It is only read, and many providers refuse even that.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use resp::Reply;
+
+use super::backlog::SourceKey;
+use super::origin::Primary;
+use crate::connections::redis_connection::{RedisConnection, error_of, is_transient, refused};
+
+/// What the user must do if events are off.
+pub(super) const SWITCH_ON: &str =
+    "set notify-keyspace-events to EA at the source, with CONFIG SET or in the provider's settings";
+
+/// The classes of events for writes. The letter `A` stands for all of them.
+const CLASSES: &str = "g$lshzxet";
+
+const BY_KEY: &str = "__keyspace@";
+const BY_EVENT: &str = "__keyevent@";
+
+/// After so long a silence the source is asked for a sign of life.
+const PING_EVERY: Duration = Duration::from_secs(1);
+
+/// A source that is silent for so long is lost. A replica has the same minute.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+
+/// A key that has changed, and the name of the change.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Event {
+    pub(super) key: SourceKey,
+    pub(super) name: Vec<u8>,
+}
+
+/// What has come on the connection.
+enum Message {
+    Event(Event),
+    Pong,
+    Other,
+}
+
+/// The connection.
+pub(super) struct Subscription {
+    connection: RedisConnection,
+    /// Whether the source has said that events are on.
+    pub(super) is_confirmed: bool,
+    heard_at: Instant,
+}
+
+impl Subscription {
+    /// Subscribes. Each change from the return on has its event.
+    pub(super) fn open(primary: &Primary) -> io::Result<Self> {
+        let mut connection = primary.redis.connect()?;
+        let setting = read_setting(&mut connection)?;
+        let prefixes = match &setting {
+            Some(letters) => vec![prefix_for(letters).ok_or_else(|| {
+                io::Error::other(format!("notify-keyspace-events is {letters:?}; {SWITCH_ON}"))
+            })?],
+            None => vec![BY_KEY, BY_EVENT],
+        };
+        let mut patterns = Vec::new();
+        for (database, _) in primary.redis.databases.pairs() {
+            patterns.extend(prefixes.iter().map(|prefix| format!("{prefix}{database}__:*")));
+        }
+        // One command takes effect at once, so no event comes between its replies.
+        let mut words: Vec<&[u8]> = vec![b"PSUBSCRIBE"];
+        words.extend(patterns.iter().map(String::as_bytes));
+        connection.call(&words, |_| Some(()))?;
+        connection.set_timeout(PING_EVERY)?;
+        Ok(Self { connection, is_confirmed: setting.is_some(), heard_at: Instant::now() })
+    }
+
+    /// Returns the next event, or `None` after a second without one.
+    pub(super) fn next(&mut self) -> io::Result<Option<Event>> {
+        match self.receive()? {
+            Some(Message::Event(event)) => return Ok(Some(event)),
+            Some(Message::Pong | Message::Other) => {}
+            None => self.ping()?,
+        }
+        Ok(None)
+    }
+
+    /// Gives all events that the source has sent up to now to `visit`.
+    pub(super) fn drain(&mut self, mut visit: impl FnMut(Event)) -> io::Result<()> {
+        self.heard_at = Instant::now();
+        self.ping()?;
+        loop {
+            match self.receive()? {
+                Some(Message::Event(event)) => visit(event),
+                Some(Message::Pong) => return Ok(()),
+                Some(Message::Other) | None => {}
+            }
+        }
+    }
+
+    fn ping(&mut self) -> io::Result<()> {
+        self.connection.add(&[b"PING"]);
+        self.connection.send()
+    }
+
+    fn receive(&mut self) -> io::Result<Option<Message>> {
+        match self.connection.reply(parse) {
+            Err(error)
+                if error.kind() == io::ErrorKind::TimedOut
+                    && self.heard_at.elapsed() < SILENCE_MAX =>
+            {
+                Ok(None)
+            }
+            received => {
+                self.heard_at = Instant::now();
+                received?.map(Some)
+            }
+        }
+    }
+}
+
+/// Returns the value of `notify-keyspace-events`, unless the source keeps it to itself.
+fn read_setting(connection: &mut RedisConnection) -> io::Result<Option<String>> {
+    let words: [&[u8]; 3] = [b"CONFIG", b"GET", b"notify-keyspace-events"];
+    let read = connection.call(&words, |reply| match reply {
+        Reply::Array(items) => match items.as_slice() {
+            [_, Reply::Bulk(letters)] => Some(String::from_utf8_lossy(letters).into_owned()),
+            _ => None,
+        },
+        _ => None,
+    });
+    match read {
+        Err(error) if is_transient(&error) => Err(error),
+        read => Ok(read.ok()),
+    }
+}
+
+/// Returns how the channels begin that have all writes with this setting, if any do.
+fn prefix_for(letters: &str) -> Option<&'static str> {
+    if !letters.contains('A') && !CLASSES.chars().all(|class| letters.contains(class)) {
+        None
+    } else if letters.contains('E') {
+        Some(BY_EVENT)
+    } else {
+        letters.contains('K').then_some(BY_KEY)
+    }
+}
+
+fn parse(reply: &Reply<'_>) -> io::Result<Message> {
+    let Reply::Array(items) = reply else { return Err(refused(error_of(reply))) };
+    Ok(match items.as_slice() {
+        [Reply::Bulk(b"pmessage"), _, Reply::Bulk(channel), Reply::Bulk(payload)] => {
+            parse_event(channel, payload).map_or(Message::Other, Message::Event)
+        }
+        [Reply::Bulk(b"pong"), ..] => Message::Pong,
+        _ => Message::Other,
+    })
+}
+
+fn parse_event(channel: &[u8], payload: &[u8]) -> Option<Event> {
+    let (prefix, rest) = channel.split_at_checked(BY_KEY.len())?;
+    let (digits, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'_')?);
+    let database = str::from_utf8(digits).ok()?.parse().ok()?;
+    let suffix = rest.strip_prefix(b"__:")?;
+    let (key, name) =
+        if prefix == BY_KEY.as_bytes() { (suffix, payload) } else { (payload, suffix) };
+    // With the class `m`, the follower's own read of a missing key would name it again, for ever.
+    if name == b"keymiss" {
+        return None;
+    }
+    Some(Event { key: SourceKey { database, name: key.to_vec() }, name: name.to_vec() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_serves_if_it_has_all_classes_of_writes_on_either_channel() {
+        for (letters, prefix) in [
+            ("AKE", Some(BY_EVENT)),
+            ("AK", Some(BY_KEY)),
+            ("g$lshzxetE", Some(BY_EVENT)),
+            ("g$lshzxeE", None),
+            ("A", None),
+            ("", None),
+        ] {
+            assert_eq!(prefix_for(letters), prefix, "{letters}");
+        }
+    }
+
+    #[test]
+    fn either_channel_names_any_key_and_a_miss_is_no_change() {
+        let key = SourceKey { database: 12, name: b"a__:\xff".to_vec() };
+        let expected = Some(Event { key, name: b"set".to_vec() });
+        assert_eq!(parse_event(b"__keyspace@12__:a__:\xff", b"set"), expected);
+        assert_eq!(parse_event(b"__keyevent@12__:set", b"a__:\xff"), expected);
+        assert_eq!(parse_event(b"__keyevent@12__:keymiss", b"a"), None);
+    }
+}

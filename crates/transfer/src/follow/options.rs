@@ -1,0 +1,18 @@
+//! What the user allows a move to do, and the advice that both ways give.
+
+/// Advice for a move that cannot continue. It follows the way that deletes nothing (R86).
+pub(super) const START_OVER: &str = "--follow --start-over deletes all keys in the databases of the move, also those that clients have written, and copies again";
+
+/// Advice for a source that cannot be followed.
+pub(super) const BY_FILE: &str = "stop the writers, get a dump.rdb from the Redis or its provider, and run `kvclient import dump.rdb`";
+
+/// The flags of `import --follow` and `--finish`.
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// Delete the keys of an unfinished move, and copy again.
+    pub start_over: bool,
+    /// A source that has restarted or been replaced has all data.
+    pub trust_source: bool,
+    /// Finish with the keys that Ringcask has.
+    pub without_source: bool,
+}

@@ -1,0 +1,239 @@
+//! `import --finish`: waits for the last changes, stops the follower, and shifts deadlines back.
+//!
+//! A Redis before 7.0 replicates times to live, which grow by the time that they wait in its
+//! backlog. So finishing asks such a Redis what its keys have left.
+
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use resp::Reply;
+
+use crate::connections::redis_address::Redis;
+use crate::connections::redis_connection::integer;
+use crate::keys::entry::{End, Found};
+use crate::sources::redis_keys::RedisKeys;
+use crate::sources::source::Source as _;
+use terminal::exit_status::complain;
+use terminal::progress;
+use terminal::show;
+
+use super::translate::number;
+use super::watch::Watch;
+use crate::follow::options::Options;
+use crate::follow::report::say;
+use crate::moves::checkpoint::{Checkpoint, Phase};
+use crate::moves::deadlines::shift_back;
+use crate::moves::stop::Stop;
+use crate::writer::batches::Unit;
+use crate::writer::target::Target;
+
+/// How long no client may have written. It finds a busy writer while nothing is lost yet, and is
+/// part of the producers' pause.
+const QUIET_TIME: Duration = Duration::from_millis(100);
+
+/// The time between two looks at the follower's progress.
+const POLL_PAUSE: Duration = Duration::from_millis(10);
+
+/// The reply of `PTTL` for a key that does not exist.
+const NO_KEY: i64 = -2;
+
+const NOT_WATCHED: &str = "note: the Redis does not tell whether a client has written since the first --finish; check with `kvclient compare`";
+
+/// Finishes the move.
+pub(in crate::follow) fn finish(
+    redis: &Redis,
+    target: &mut Target,
+    options: &Options,
+    stored: &Checkpoint,
+) -> Result<(), Stop> {
+    if stored.phase == Phase::Copying {
+        return end_first_copy(redis, target);
+    }
+    let mut watch = None;
+    if !options.without_source {
+        note_other_databases(redis);
+        watch = match stored.phase {
+            Phase::Following => Some(wait_for_last(redis, target, stored)?),
+            // All changes were applied before, so the Redis may be gone by now.
+            _ => Watch::open(redis, stored).inspect_err(|_| complain(&NOT_WATCHED)).ok(),
+        };
+    }
+    target.take_over(|checkpoint| checkpoint.phase = Phase::Finishing)?;
+    let count = restore_deadlines(redis, target, watch.as_mut())?;
+    target.replace(None)?;
+    say(&format!(
+        "finished: restored {}; clients may use Ringcask now",
+        show::count(count, "expiry time")
+    ));
+    if let Some(write) = watch.as_mut().map_or(Ok(None), |watch| watch.client_write(redis))? {
+        return Err(format!(
+            "a client wrote to the Redis meanwhile ({write}), which Ringcask may lack; `kvclient compare` names the keys"
+        ).into());
+    }
+    Ok(())
+}
+
+/// Ends a move whose first copy is not complete, and keeps all keys (R86). The phase stays, so that
+/// a repeated run does not take the copy for a complete one.
+fn end_first_copy(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
+    target.take_over(|_| {})?;
+    let count = restore_deadlines(redis, target, None)?;
+    target.replace(None)?;
+    Err(format!(
+        "ended the move and restored {}, but its first copy was not complete, so keys may be missing or cut short; `kvclient compare` names them",
+        show::count(count, "expiry time")
+    ).into())
+}
+
+/// Names the databases that stay behind. A Redis that cannot tell fails the next step.
+fn note_other_databases(redis: &Redis) {
+    let Ok(info) = redis.connect().and_then(|mut connection| connection.info()) else { return };
+    for keys in redis.databases.unchosen(info.key_counts()) {
+        complain(&format!("note: not imported: {keys}"));
+    }
+}
+
+/// Waits until all changes are applied, and checks that no more come.
+fn wait_for_last(redis: &Redis, target: &mut Target, stored: &Checkpoint) -> Result<Watch, Stop> {
+    let offset = stored.position.offset;
+    let mut watch = Watch::open(redis, stored).map_err(|error| {
+        format!("not finished. If --follow still shows a lag, wait for 0; if the Redis is lost, add --without-source. The cause: {error}")
+    })?;
+    let mut goal_offset = offset;
+    watch.advance(redis, |change| {
+        if !change.is_empty() {
+            goal_offset = change.end.offset;
+        }
+    })?;
+    let begun_at = Instant::now();
+    if goal_offset > offset {
+        say(&format!(
+            "waiting for --follow to apply {}",
+            show::count(goal_offset - offset, "byte")
+        ));
+    }
+    let mut advanced_at = begun_at;
+    while target.offset() < goal_offset || begun_at.elapsed() < QUIET_TIME {
+        thread::sleep(POLL_PAUSE);
+        let newest = target.read_checkpoint()?;
+        if newest.as_ref().is_none_or(|newest| newest.phase != Phase::Following) {
+            return Err(Stop::Superseded(newest));
+        } else if newest != target.checkpoint {
+            target.checkpoint = newest;
+            advanced_at = Instant::now();
+        } else if target.offset() < goal_offset && advanced_at.elapsed() > redis.timeout {
+            return Err(
+                "not finished: the last changes are not applied; is --follow running?".into()
+            );
+        }
+    }
+    match watch.client_write(redis)? {
+        Some(write) => {
+            Err(format!("not finished: a client still writes to the Redis ({write})").into())
+        }
+        None => Ok(watch),
+    }
+}
+
+/// Shifts the deadlines of all keys and fields back, and returns their number.
+fn restore_deadlines(
+    redis: &Redis,
+    target: &mut Target,
+    watch: Option<&mut Watch>,
+) -> Result<u64, Stop> {
+    let has_fields = target.checkpoint.as_ref().is_some_and(|stored| stored.has_field_deadlines);
+    let mut old_redis = match watch {
+        Some(watch) if watch.has_relative_times => Some((redis.connect().map_err(lost)?, watch)),
+        _ => None,
+    };
+    let bar = progress::bar(progress::KEYS_SO_FAR, "finishing", None);
+    let mut count = 0;
+    for (source, database) in redis.databases.pairs() {
+        target.scan(database, |target, keys| {
+            if has_fields {
+                count += restore_fields(target, database, &keys)?;
+            }
+            let mut expiring = Expiring::among(target, database, &keys)?;
+            if let Some((connection, watch)) = &mut old_redis {
+                let ttls = connection.ask_each(source, b"PTTL", &expiring.keys, integer);
+                let ttls = ttls.map_err(lost)?;
+                // A missing key has expired only if nobody has flushed or restarted the Redis.
+                let have_expired = ttls.contains(&NO_KEY) && watch.client_write(redis)?.is_none();
+                expiring.shorten(&ttls, have_expired);
+            }
+            for (key, at_ms) in expiring.keys.iter().zip(expiring.deadlines_ms) {
+                let at = at_ms.to_string();
+                target.push(Unit::of(database, &[b"PEXPIREAT", key, at.as_bytes()]))?;
+                count += 1;
+            }
+            bar.inc(keys.len() as u64);
+            Ok(())
+        })?;
+    }
+    target.flush()?;
+    bar.finish_and_clear();
+    Ok(count)
+}
+
+fn lost(error: io::Error) -> Stop {
+    format!("not finished: the Redis: {error}. Run --finish again, with --without-source if the Redis is lost").into()
+}
+
+/// Keys with shifted deadlines, and their real ones.
+#[derive(Default)]
+struct Expiring {
+    keys: Vec<Vec<u8>>,
+    deadlines_ms: Vec<u64>,
+}
+
+impl Expiring {
+    fn among(target: &mut Target, database: u8, keys: &[Vec<u8>]) -> Result<Self, Stop> {
+        let all = target.retry(|it| it.ask_each(database.into(), b"PEXPIRETIME", keys, integer))?;
+        let mut expiring = Self::default();
+        for (key, stored_ms) in keys.iter().zip(all) {
+            if let Some(at_ms) = u64::try_from(stored_ms).ok().and_then(shift_back) {
+                expiring.keys.push(key.clone());
+                expiring.deadlines_ms.push(at_ms);
+            }
+        }
+        Ok(expiring)
+    }
+
+    /// Takes the Redis's replies to `PTTL`, and whether the keys that it lacks `have_expired`. Both
+    /// deadlines of a key can only be late, so the earlier one counts.
+    fn shorten(&mut self, ttls_ms: &[i64], have_expired: bool) {
+        let End(now_ms) = End::after(Duration::ZERO);
+        for (at_ms, &ttl_ms) in self.deadlines_ms.iter_mut().zip(ttls_ms) {
+            if ttl_ms >= 0 || ttl_ms == NO_KEY && have_expired {
+                *at_ms = now_ms.saturating_add_signed(ttl_ms).min(*at_ms);
+            }
+        }
+    }
+}
+
+/// Shifts back the deadlines of fields in the hashes among `keys`, and returns their number.
+fn restore_fields(target: &mut Target, database: u8, keys: &[Vec<u8>]) -> Result<u64, Stop> {
+    let is_hash = |reply: &Reply<'_>| Some(*reply == Reply::Simple(b"hash"));
+    let are_hashes = target.retry(|it| it.ask_each(database.into(), b"TYPE", keys, is_hash))?;
+    let hashes = keys.iter().zip(are_hashes).filter(|(_, is_hash)| *is_hash);
+    let mut reader = RedisKeys::on_demand(target.connect()?);
+    reader.demand(database.into(), hashes.map(|(key, _)| key.clone()))?;
+    let mut count = 0;
+    loop {
+        let piece = match reader.next()? {
+            Found::Piece(piece) => piece,
+            Found::End => return reader.left_out().pop().map_or(Ok(count), |why| Err(why.into())),
+            _ => continue,
+        };
+        for row in &piece.rows {
+            let [field, _, stored_ms] = row.as_slice() else { continue };
+            let Some(at_ms) = number(stored_ms).ok().and_then(shift_back) else { continue };
+            let at = at_ms.to_string();
+            target.push(Unit::of(
+                database,
+                &[b"HPEXPIREAT", &piece.key, at.as_bytes(), b"FIELDS", b"1", field],
+            ))?;
+            count += 1;
+        }
+    }
+}

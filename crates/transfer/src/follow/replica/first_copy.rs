@@ -1,0 +1,91 @@
+//! Stores the snapshot with which a move begins.
+//!
+//! Its batches are conditional like all others, so none from a process that was killed can land in
+//! the next copy. A copy that was interrupted must begin again, because its snapshot is gone.
+//! Only `--start-over` deletes what it has left.
+
+use std::io::BufReader;
+use std::time::Duration;
+
+use crate::connections::redis_address::Redis;
+use crate::keys::entry::{End, Found};
+use crate::keys::piece::Piece;
+use crate::sources::files::rdb_source::RdbSource;
+use crate::sources::source::Source;
+use crate::writer::libraries;
+use crate::writer::pieces::Existing;
+use terminal::exit_status::complain;
+use terminal::progress;
+use terminal::show;
+
+use super::link::{Link, READ_LEN};
+use super::stream::Stream;
+use super::translate::Translator;
+use crate::follow::beginning;
+use crate::follow::options::Options;
+use crate::follow::report::say;
+use crate::moves::checkpoint::{Checkpoint, Phase, Position};
+use crate::moves::stop::Stop;
+use crate::writer::batches::Unit;
+use crate::writer::target::Target;
+
+/// Makes the copy, and returns the changes that follow it.
+pub(super) fn run(redis: &Redis, target: &mut Target, options: &Options) -> Result<Stream, Stop> {
+    beginning::check(redis, target, options)?;
+    let mut link = Link::begin(redis)?;
+    say("following as a replica; waiting for the Redis's snapshot");
+    let first = Checkpoint {
+        replication_id: link.replication_id.clone(),
+        // A primary selects a database before its first write.
+        position: Position { offset: link.offset, database: 0 },
+        databases: redis.databases.clone(),
+        ..Checkpoint::default()
+    };
+    let (snapshot, len) = link.snapshot().map_err(|error| {
+        format!("cannot receive the snapshot: {}", link.explain_loss(redis, &error))
+    })?;
+    let stream = Stream::start(redis, link, first.position.database)?;
+    let snapshot = BufReader::with_capacity(READ_LEN, snapshot);
+    let mut source = RdbSource::open(snapshot, target.config.limits, redis.databases.clone())?;
+    beginning::begin(redis, target, options, &first)?;
+    let key_count = store(&mut source, len, target)?;
+    target.update(|checkpoint| checkpoint.phase = Phase::Following)?;
+    say(&format!("copied {}", show::count(key_count, "key")));
+    Ok(stream)
+}
+
+/// Stores all keys of a snapshot of `len` bytes, and returns their number.
+fn store(source: &mut dyn Source, len: u64, target: &mut Target) -> Result<u64, Stop> {
+    let bar = progress::bar(progress::BYTES, "copying", Some(len));
+    let mut key_count = 0;
+    loop {
+        let found = source.next().map_err(|error| format!("cannot read the snapshot: {error}"))?;
+        let refusal = |why| format!("cannot copy {}: {why}", source.place());
+        let piece = match found {
+            Found::Entry(entry) => Piece::from(entry),
+            Found::Piece(piece) => piece,
+            Found::Nothing => continue,
+            Found::Bad(why) | Found::Hopeless(why) => return Err(refusal(why).into()),
+            Found::End => break,
+        };
+        key_count += u64::from(piece.is_last);
+        let mut unit = Unit::default();
+        let received_at = End::after(Duration::ZERO);
+        Translator { database: piece.database, received_at, out: &mut unit.commands }
+            .store(&piece, target.config.limits)
+            .map_err(refusal)?;
+        target.push(unit)?;
+        bar.set_position(source.position());
+    }
+    bar.finish_and_clear();
+    for library in source.libraries() {
+        target.retry(|connection| libraries::load(connection, &library, Existing::Replace))?;
+    }
+    for note in source.notes() {
+        complain(&format!("note: {note}"));
+    }
+    match source.left_out().as_slice() {
+        [] => Ok(key_count),
+        lines => Err(format!("cannot copy {}", lines.join("; nor ")).into()),
+    }
+}

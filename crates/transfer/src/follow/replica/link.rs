@@ -1,0 +1,278 @@
+//! A replica's connection to a Redis.
+//!
+//! ```text
+//!   PSYNC ? -1         ──▶  +FULLRESYNC id offset   a snapshot   commands …
+//!   PSYNC id offset+1  ──▶  +CONTINUE id                         commands …
+//!
+//!   a snapshot:   $length CRLF bytes     or, diskless,     $EOF:mark CRLF bytes mark
+//! ```
+//!
+//! Empty lines keep the connection alive until the snapshot begins. After a diskless snapshot Redis
+//! sends nothing until the first acknowledgement.
+
+use std::io::{self, BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
+use std::time::Duration;
+
+use resp::write_request;
+use tls::Socket;
+
+use crate::connections::redis_address::Redis;
+use crate::connections::redis_connection::is_transient;
+use crate::connections::redis_info::Info;
+use terminal::progress;
+
+use super::spool::Spool;
+use crate::follow::options::{BY_FILE, START_OVER};
+use crate::moves::mutants::is_planted;
+use crate::moves::stop::Stop;
+
+/// How long a Redis may be silent. It pings every 10 s, and gives its replicas the same minute.
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(60);
+
+/// The most bytes that are read at once.
+pub(super) const READ_LEN: usize = 256 * 1024;
+
+/// The longest line of the handshake.
+const LINE_LEN_MAX: u64 = 4096;
+
+/// The field of `INFO` that counts the clients that were dropped at their limit, since Redis 7.4.
+const DROP_COUNT: &str = "client_output_buffer_limit_disconnections";
+
+/// The connection.
+#[derive(Debug)]
+pub(super) struct Link {
+    reader: BufReader<Socket>,
+    pub(super) replication_id: String,
+    /// The offset after which its commands begin.
+    pub(super) offset: u64,
+    /// What the Redis said just before `PSYNC`.
+    info: Info,
+}
+
+impl Link {
+    /// Asks for a snapshot, and the changes after it.
+    pub(super) fn begin(redis: &Redis) -> Result<Self, Stop> {
+        let (reader, reply, info) = handshake(redis, "?", "-1")?;
+        if let Some(error) = error_in(&reply) {
+            return Err(if is_transient(&error) {
+                error.into()
+            } else {
+                Stop::NoReplication(format!("the Redis refuses PSYNC ({error})"))
+            });
+        }
+        let parsed = reply.strip_prefix("+FULLRESYNC ").and_then(|rest| {
+            let (id, offset) = rest.split_once(' ')?;
+            Some(Self { reader, replication_id: id.to_owned(), offset: offset.parse().ok()?, info })
+        });
+        parsed.ok_or_else(|| unexpected(&reply).into())
+    }
+
+    /// Asks for the changes after `offset`.
+    pub(super) fn resume(redis: &Redis, id: &str, offset: u64) -> io::Result<Self> {
+        let (reader, reply, info) = handshake(redis, id, &offset.saturating_add(1).to_string())?;
+        if let Some(error) = error_in(&reply) {
+            return Err(refusal("PSYNC", error));
+        }
+        let id = match reply.split_once(' ') {
+            None if reply == "+CONTINUE" => id,
+            // After a failover the same history has a new id.
+            Some(("+CONTINUE", id)) => id,
+            Some(("+FULLRESYNC", _)) => return Err(backlog_gone(&info, id)),
+            _ => return Err(unexpected(&reply)),
+        };
+        Ok(Self { reader, replication_id: id.to_owned(), offset, info })
+    }
+
+    /// Returns whether the Redis replicates times to live instead of deadlines, as before 7.0.
+    pub(super) fn has_relative_times(&self) -> bool {
+        let major = self.info.field("redis_version").and_then(|text| text.split('.').next());
+        major.and_then(|major| major.parse::<u32>().ok()).is_some_and(|major| major < 7)
+    }
+
+    /// Returns whether the Redis was itself a replica when the link was made.
+    pub(super) fn is_to_replica(&self) -> bool {
+        self.info.is_replica()
+    }
+
+    /// Says why the link has broken with `error`. A Redis gives no reason when it drops a replica.
+    pub(super) fn explain_loss(&self, redis: &Redis, error: &io::Error) -> String {
+        use ErrorKind::{BrokenPipe, ConnectionReset, TimedOut, UnexpectedEof, WouldBlock};
+        // Redis 7.0 can leave a dropped link open and silent while it writes a snapshot.
+        let is_silent = matches!(error.kind(), TimedOut | WouldBlock);
+        if !is_silent && !matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof) {
+            return error.to_string();
+        }
+        let now = match redis.connect().and_then(|mut connection| connection.info()) {
+            Ok(now) if now.field("run_id") == self.info.field("run_id") => now,
+            _ => return error.to_string(),
+        };
+        let cause = match self.info.number(DROP_COUNT).zip(now.number(DROP_COUNT)) {
+            Some((before, after)) if before == after => {
+                return error.to_string();
+            }
+            Some(_) => "at its client-output-buffer-limit",
+            None => "perhaps at its client-output-buffer-limit, which its log would say",
+        };
+        format!("the Redis has dropped this replica, {cause}; raise that limit for replicas")
+    }
+
+    /// Receives the snapshot as fast as it comes, and returns it with its length.
+    pub(super) fn snapshot(&mut self) -> io::Result<(Spool, u64)> {
+        let head = read_line(&mut self.reader)?;
+        let mark = head.strip_prefix("$EOF:").unwrap_or_default().as_bytes();
+        let announced_len = head.strip_prefix('$').and_then(|len| len.parse::<u64>().ok());
+        if mark.is_empty() && announced_len.is_none() {
+            return Err(unexpected(&head));
+        }
+        let bar = progress::bar(progress::BYTES_SO_FAR, "receiving", None);
+        let mut reader = (&mut self.reader).take(announced_len.unwrap_or(u64::MAX));
+        let mut spool = Spool::default();
+        // The last bytes are held back, because they may be the mark.
+        let mut tail = Vec::new();
+        while reader.limit() > 0 && (mark.is_empty() || tail != mark) {
+            let bytes = match reader.fill_buf() {
+                Ok([]) => return Err(ErrorKind::UnexpectedEof.into()),
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                read => read?,
+            };
+            let len = bytes.len();
+            tail.extend_from_slice(bytes);
+            reader.consume(len);
+            spool.push(tail.drain(..tail.len().saturating_sub(mark.len())).as_slice())?;
+            bar.inc(len as u64);
+        }
+        bar.finish_and_clear();
+        Ok((spool, bar.position()))
+    }
+
+    /// Receives bytes of commands, and returns their number: 0 if none came within `wait`.
+    pub(super) fn receive(&mut self, buffer: &mut [u8], wait: Duration) -> io::Result<usize> {
+        self.reader.get_ref().tcp().set_read_timeout(Some(wait))?;
+        match self.reader.read(buffer) {
+            Ok(0) => Err(ErrorKind::UnexpectedEof.into()),
+            Err(error)
+                if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) =>
+            {
+                Ok(0)
+            }
+            read => read,
+        }
+    }
+
+    /// Tells the Redis what has been applied, less one byte (R86). `FAILOVER` picks a replica that
+    /// is at the very end of the stream, which this one then never is. `WAIT` adds a request to the
+    /// stream, and is content with an offset inside that.
+    pub(super) fn acknowledge(&mut self, applied_offset: u64) -> io::Result<()> {
+        let withheld_len = if is_planted("the whole stream acknowledged") { 0 } else { 1 };
+        let offset = applied_offset.saturating_sub(withheld_len);
+        send(self.reader.get_mut(), &[&["REPLCONF", "ACK", &offset.to_string()]])
+    }
+}
+
+/// Returns the offset that a Redis has reached. Refuses one that cannot be followed.
+pub(super) fn offset_of(redis: &Redis) -> Result<u64, Stop> {
+    let info = redis.connect()?.info().map_err(|error| refusal("INFO", error))?;
+    let reason = if info.is_ringcask() {
+        "the source is Ringcask"
+    } else if info.is_redis_cluster() {
+        "the source is a Redis Cluster"
+    } else if info.is_replica() {
+        return Err("this Redis is a replica, which may itself lag; follow its primary".into());
+    } else if let Some(offset) = info.number("master_repl_offset") {
+        return Ok(offset);
+    } else {
+        "the Redis does not tell its replication offset"
+    };
+    Err(Stop::NoReplication(reason.to_owned()))
+}
+
+/// Returns the connection, and the replies to `PSYNC` and `INFO`.
+fn handshake(
+    redis: &Redis,
+    id: &str,
+    offset: &str,
+) -> io::Result<(BufReader<Socket>, String, Info)> {
+    let mut connection = redis.connect()?;
+    let info = connection.info().map_err(|error| refusal("INFO", error))?;
+    let socket = connection.into_socket();
+    socket.tcp().set_read_timeout(Some(SILENCE_MAX.max(redis.timeout)))?;
+    let mut reader = BufReader::with_capacity(READ_LEN, socket);
+    let mut ask = |requests: &[&[&str]]| {
+        send(reader.get_mut(), requests)?;
+        read_line(&mut reader)
+    };
+    // Valkey sends the expiry of fields only to replicas of this version. Redis refuses the option.
+    ask(&[&["REPLCONF", "version", "9.0.0"]])?;
+    let mut reply = ask(&[&["REPLCONF", "capa", "eof", "capa", "psync2"]])?;
+    if !reply.starts_with('-') {
+        let psync = ["PSYNC", id, offset];
+        // A new replica counts as being at offset 0, so `FAILOVER` would pick it while the stream
+        // is empty. No command ends at offset 1.
+        reply = match info.number("master_repl_offset") {
+            Some(0) if !is_planted("a follower at offset 0") => {
+                ask(&[&psync, &["REPLCONF", "ACK", "1"]])?
+            }
+            _ => ask(&[&psync])?,
+        };
+    }
+    Ok((reader, reply, info))
+}
+
+fn error_in(reply: &str) -> Option<io::Error> {
+    // The error of an unknown command repeats its arguments.
+    let why = reply.strip_prefix('-')?.split(", with args").next()?;
+    Some(io::Error::other(why))
+}
+
+/// Explains that the history `id` cannot be continued. The Redis may have lost its data, so the
+/// advice that keeps Ringcask's copy comes first (R86).
+fn backlog_gone(info: &Info, id: &str) -> io::Error {
+    const KEEP: &str = "--finish --without-source keeps Ringcask's keys and ends the move";
+    let is_same = ["master_replid", "master_replid2"].iter().any(|it| info.field(it) == Some(id));
+    let cause = if is_same { "" } else { ": it may have restarted, or be another Redis" };
+    let advice = if info.key_counts().next().is_none()
+        && !is_planted("advice to delete the last copy")
+    {
+        format!("The Redis has no keys, so Ringcask may have the only copy. {KEEP}")
+    } else {
+        format!("{KEEP}. If the Redis has all data, raise its repl-backlog-size; then {START_OVER}")
+    };
+    io::Error::other(format!(
+        "the Redis's backlog no longer has the changes that come next{cause}. {advice}"
+    ))
+}
+
+fn refusal(command: &str, error: io::Error) -> io::Error {
+    if is_transient(&error) {
+        return error;
+    }
+    io::Error::other(format!(
+        "the Redis refuses {command} ({error}). Give the user +psync +replconf +info, or move by file: {BY_FILE}"
+    ))
+}
+
+fn send(socket: &mut Socket, requests: &[&[&str]]) -> io::Result<()> {
+    let mut bytes = Vec::new();
+    for words in requests {
+        write_request(&mut bytes, words.iter().map(|word| word.as_bytes()));
+    }
+    socket.write_all(&bytes)
+}
+
+/// Returns the next line that is not empty.
+fn read_line(reader: &mut BufReader<Socket>) -> io::Result<String> {
+    loop {
+        let mut line = String::new();
+        reader.by_ref().take(LINE_LEN_MAX).read_line(&mut line)?;
+        if !line.ends_with('\n') {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+        if line != "\n" {
+            return Ok(line.trim_end().to_owned());
+        }
+    }
+}
+
+fn unexpected(line: &str) -> io::Error {
+    io::Error::other(format!("the Redis answers PSYNC with {line:?}; {BY_FILE}"))
+}

@@ -1,0 +1,290 @@
+//! The file of a pulled backup. It is written and read in one pass, so it may be a pipe.
+//!
+//! ```text
+//! file:   "RINGCASK BACKUP\n"  head  library …  piece …  end       each of the four is a frame
+//! frame:  length 4 │ body │ checksum 4                  little-endian
+//! ```
+//!
+//! A checksum is the CRC-32 of the lengths and bodies of all frames so far. So it also shows a frame
+//! that is missing or out of order. A body is a sequence of MessagePack values:
+//!
+//! | frame | body |
+//! |---|---|
+//! | head | the format's version; the time of the cut in Unix milliseconds |
+//! | library | `library`; the source of a library of functions. Only version 2 has such frames, and only a file with them has that version |
+//! | piece | the name of its part; database; key; expiry or 0; its number; whether it is its key's last; rows, as arrays of bytes |
+//! | end | empty |
+
+use std::io::{self, Read, Write};
+
+use crc32fast::Hasher;
+use names::DATABASE_COUNT;
+use rmp::{decode, encode};
+
+use crate::keys::entry::{End, Found, Place};
+use crate::keys::piece::{Part, Piece, Row};
+use crate::sinks::sink::Sink;
+use crate::sources::source::Source;
+
+/// How the file begins.
+const MAGIC: &[u8] = b"RINGCASK BACKUP\n";
+
+const VERSION: u64 = 1;
+const VERSION_WITH_LIBRARIES: u64 = 2;
+
+/// How the body of a library begins. No part has this name.
+const LIBRARY: &[u8] = b"library";
+
+/// The longest body. A piece may have a field and a value of 128 MiB each.
+const BODY_LEN_MAX: u32 = 512 << 20;
+
+/// Writes a backup.
+pub struct BackupWriter<W> {
+    output: W,
+    body: Vec<u8>,
+    checksum: Hasher,
+    len: u64,
+}
+
+impl<W: Write> BackupWriter<W> {
+    pub fn new(mut output: W, cut_at: End, libraries: &[Vec<u8>]) -> io::Result<Self> {
+        output.write_all(MAGIC)?;
+        let len = MAGIC.len() as u64;
+        let mut writer = Self { output, body: Vec::new(), checksum: Hasher::new(), len };
+        let version = if libraries.is_empty() { VERSION } else { VERSION_WITH_LIBRARIES };
+        encode::write_uint(&mut writer.body, version)?;
+        encode::write_uint(&mut writer.body, cut_at.0)?;
+        writer.end_frame()?;
+        for source in libraries {
+            encode::write_bin(&mut writer.body, LIBRARY)?;
+            encode::write_bin(&mut writer.body, source)?;
+            writer.end_frame()?;
+        }
+        Ok(writer)
+    }
+
+    /// Ends the backup, and returns its length.
+    pub fn finish(mut self) -> io::Result<u64> {
+        self.end_frame()?;
+        self.output.flush()?;
+        Ok(self.len)
+    }
+
+    fn end_frame(&mut self) -> io::Result<()> {
+        let len = u32::try_from(self.body.len()).ok().filter(|len| *len <= BODY_LEN_MAX);
+        let len = len.ok_or_else(|| io::Error::other("an element is too long"))?.to_le_bytes();
+        self.checksum.update(&len);
+        self.checksum.update(&self.body);
+        for bytes in [&len, &*self.body, &self.checksum.clone().finalize().to_le_bytes()] {
+            self.output.write_all(bytes)?;
+            self.len += bytes.len() as u64;
+        }
+        self.body.clear();
+        Ok(())
+    }
+}
+
+impl<W: Write> Sink for BackupWriter<W> {
+    fn write(&mut self, piece: Piece) -> io::Result<()> {
+        let body = &mut self.body;
+        encode::write_bin(body, piece.part.name().as_bytes())?;
+        encode::write_uint(body, piece.database.into())?;
+        encode::write_bin(body, &piece.key)?;
+        encode::write_uint(body, piece.end.map_or(0, |end| end.0))?;
+        encode::write_uint(body, piece.number)?;
+        encode::write_bool(body, piece.is_last)?;
+        for row in &piece.rows {
+            encode::write_array_len(body, row.len().try_into().map_err(io::Error::other)?)?;
+            for word in row {
+                encode::write_bin(body, word)?;
+            }
+        }
+        self.end_frame()
+    }
+}
+
+/// Reads a backup. It returns nothing of a frame before it has checked it. Each key is a part.
+pub struct BackupReader<R> {
+    input: R,
+    body: Vec<u8>,
+    checksum: Hasher,
+    /// Where the next frame begins.
+    offset: u64,
+    libraries: Vec<Vec<u8>>,
+    pub cut_at: End,
+    /// The keys so far in each database.
+    pub key_counts: [u64; DATABASE_COUNT as usize],
+}
+
+impl<R: Read> BackupReader<R> {
+    pub fn open(input: R) -> io::Result<Self> {
+        let mut reader = Self {
+            input,
+            body: Vec::new(),
+            checksum: Hasher::new(),
+            offset: MAGIC.len() as u64,
+            libraries: Vec::new(),
+            cut_at: End(0),
+            key_counts: Default::default(),
+        };
+        if reader.read_up_to(reader.offset)? != MAGIC {
+            return Err(invalid("it is no file of `backup --to`; `import` reads exports".into()));
+        }
+        let mut head = reader.read_frame()?;
+        let numbers = (decode::read_int(&mut head), decode::read_int(&mut head));
+        let (Ok(VERSION | VERSION_WITH_LIBRARIES), Ok(cut_at_ms)) = numbers else {
+            return Err(invalid("it was written by a later version".into()));
+        };
+        reader.cut_at = End(cut_at_ms);
+        Ok(reader)
+    }
+
+    /// Reads `len` bytes, or all that are left. Memory grows only with the bytes that are there.
+    fn read_up_to(&mut self, len: u64) -> io::Result<&[u8]> {
+        self.body.clear();
+        self.input.by_ref().take(len).read_to_end(&mut self.body)?;
+        Ok(&self.body)
+    }
+
+    /// Reads and checks a frame, and returns its body.
+    fn read_frame(&mut self) -> io::Result<&[u8]> {
+        let offset = self.offset;
+        let cut_off = || invalid(format!("it is cut off or damaged after byte {offset}"));
+        let damaged = || invalid(format!("it is damaged after byte {offset}"));
+        let len_bytes = *self.read_up_to(4)?.first_chunk().ok_or_else(cut_off)?;
+        let len = u32::from_le_bytes(len_bytes);
+        if len > BODY_LEN_MAX {
+            return Err(damaged());
+        }
+        self.read_up_to(u64::from(len) + 4)?;
+        let frame = self.body.split_last_chunk().filter(|(body, _)| body.len() == len as usize);
+        let (body, checksum) = frame.ok_or_else(cut_off)?;
+        self.checksum.update(&len_bytes);
+        self.checksum.update(body);
+        if self.checksum.clone().finalize() != u32::from_le_bytes(*checksum) {
+            return Err(damaged());
+        }
+        self.offset += u64::from(len) + 8;
+        Ok(body)
+    }
+}
+
+impl<R: Read> Source for BackupReader<R> {
+    fn next(&mut self) -> io::Result<Found> {
+        let offset = self.offset;
+        let malformed = || invalid(format!("it is malformed after byte {offset}"));
+        let body = self.read_frame()?;
+        if body.is_empty() {
+            return if self.read_up_to(1)?.is_empty() { Ok(Found::End) } else { Err(malformed()) };
+        }
+        let mut rest = body;
+        if take_bytes(&mut rest) == Some(LIBRARY) {
+            let source = take_bytes(&mut rest).ok_or_else(malformed)?.to_vec();
+            self.libraries.push(source);
+            return Ok(Found::Nothing);
+        }
+        let piece = parse_piece(body).ok_or_else(malformed)?;
+        let count = self.key_counts.get_mut(usize::from(piece.database)).ok_or_else(malformed)?;
+        *count += u64::from(piece.number == 1);
+        Ok(piece.into())
+    }
+
+    fn place(&self) -> Place {
+        Place::Part(self.key_counts.iter().sum())
+    }
+
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        self.libraries.clone()
+    }
+
+    fn position(&self) -> u64 {
+        self.offset
+    }
+}
+
+fn parse_piece(mut body: &[u8]) -> Option<Piece> {
+    let body = &mut body;
+    let name = take_bytes(body)?;
+    let mut piece = Piece {
+        part: Part::ALL.into_iter().find(|part| part.name().as_bytes() == name)?,
+        database: decode::read_int(body).ok()?,
+        key: take_bytes(body)?.to_vec(),
+        end: Some(End(decode::read_int(body).ok()?)).filter(|end| end.0 > 0),
+        number: decode::read_int(body).ok()?,
+        is_last: decode::read_bool(body).ok()?,
+        rows: Vec::new(),
+    };
+    while !body.is_empty() {
+        let word_count = decode::read_array_len(body).ok()?;
+        let row: Option<Row> = (0..word_count).map(|_| Some(take_bytes(body)?.to_vec())).collect();
+        piece.rows.push(row?);
+    }
+    Some(piece)
+}
+
+fn take_bytes<'b>(body: &mut &'b [u8]) -> Option<&'b [u8]> {
+    let len = decode::read_bin_len(body).ok()?;
+    body.split_off(..len as usize)
+}
+
+fn invalid(why: String) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pieces() -> Vec<Piece> {
+        let piece = |(part, database)| Piece {
+            rows: vec![vec![b"\xff\0".into(), Vec::new()]],
+            ..Piece::new(database, b"k".into(), Some(End(u64::MAX)), part)
+        };
+        Part::ALL.into_iter().zip(6..).map(piece).collect()
+    }
+
+    fn write(pieces: &[Piece]) -> Vec<u8> {
+        let mut file = Vec::new();
+        let mut writer = BackupWriter::new(&mut file, End(7), &[]).unwrap();
+        pieces.iter().for_each(|piece| writer.write(piece.clone()).unwrap());
+        assert_eq!(writer.finish().unwrap(), file.len() as u64);
+        file
+    }
+
+    fn read(file: &[u8]) -> io::Result<Vec<Piece>> {
+        let mut reader = BackupReader::open(file)?;
+        let mut pieces = Vec::new();
+        while let Found::Piece(piece) = reader.next()? {
+            pieces.push(piece);
+        }
+        Ok(pieces)
+    }
+
+    #[test]
+    fn a_file_is_read_as_written_and_any_cut_or_changed_byte_is_noticed() {
+        let file = write(&pieces());
+        assert_eq!(read(&file).unwrap(), pieces());
+        for offset in 0..file.len() {
+            assert!(read(&file[..offset]).is_err(), "cut at {offset}");
+            let mut changed = file.clone();
+            changed[offset] ^= 1 << (offset % 8);
+            assert!(read(&changed).is_err(), "changed at {offset}");
+        }
+        assert!(read(&file.repeat(2)).is_err());
+    }
+
+    #[test]
+    fn a_missing_frame_is_noticed() {
+        let file = write(&pieces());
+        let [start, end] = [1, 2].map(|count| write(&pieces()[..count]).len() - 8);
+        assert!(read(&[&file[..start], &file[end..]].concat()).is_err());
+    }
+
+    #[test]
+    fn a_length_beyond_the_limit_is_refused_before_its_body_is_read() {
+        for (len, said) in [(BODY_LEN_MAX, "it is cut off"), (BODY_LEN_MAX + 1, "it is damaged")] {
+            let error = read(&[MAGIC, &len.to_le_bytes()].concat()).unwrap_err();
+            assert!(error.to_string().starts_with(said), "{error}");
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! The file `cluster.json` of a cluster's backup: what is where. Without it, the labels that servers put into their copies say the same.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::path::Path;
+
+use client::Range;
+use cluster::BackupLabel;
+use hashring::SLOT_COUNT;
+use serde::{Deserialize, Serialize};
+
+use super::part::Part;
+use crate::keys::entry::End;
+
+/// The name of the file.
+pub const NAME: &str = "cluster.json";
+
+/// The version of the file's form.
+const FORM: u32 = 1;
+
+/// Copies of one backup begin within this time, in milliseconds, even if clocks differ a little.
+const SPREAD_MAX_MS: u64 = 10 * 60 * 1000;
+
+/// Numbers of slots.
+pub type Slots = BTreeSet<u16>;
+
+/// A backup of a cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Manifest {
+    pub form: u32,
+    /// When the first server was asked, and when the last had answered.
+    pub began_at: String,
+    pub ended_at: String,
+    pub copies: Vec<ServerCopy>,
+}
+
+/// The copy of a server's data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServerCopy {
+    pub server: String,
+    /// The folder on the server's machine.
+    pub path: String,
+    /// Its name beside this file.
+    pub name: String,
+    pub bytes: u64,
+    /// How many keys the server had, of all its slots.
+    pub keys: u64,
+    /// The slots that are complete in it, as runs such as `0-1365`.
+    pub slots: Vec<String>,
+}
+
+impl ServerCopy {
+    /// Returns the slots that are complete in it. What cannot be read counts as missing.
+    pub fn slots(&self) -> Slots {
+        let run = |text: &String| {
+            let (first, last) = text.split_once('-')?;
+            Some(first.parse::<u16>().ok()?..=last.parse().ok()?)
+        };
+        self.slots.iter().filter_map(run).flatten().collect()
+    }
+}
+
+impl Manifest {
+    pub fn new(began_at: String, ended_at: String, copies: Vec<ServerCopy>) -> Self {
+        Self { form: FORM, began_at, ended_at, copies }
+    }
+
+    /// Writes it to `folder`, which is created if need be.
+    pub fn write(&self, folder: &Path) -> io::Result<()> {
+        fs::create_dir_all(folder)?;
+        let text = serde_json::to_vec_pretty(self)?;
+        let (part, file) = Part::create(&folder.join(NAME), |part| fs::File::create_new(part))?;
+        io::Write::write_all(&mut &file, &text)?;
+        file.sync_all()?;
+        part.finish()
+    }
+
+    /// Returns that of `folder`: from its file, or else from the labels of the copies in it.
+    pub fn find(folder: &Path) -> Result<Self, String> {
+        let file = folder.join(NAME);
+        match Self::read(folder) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Self::of_labels(folder),
+            found => found.map_err(|error| format!("cannot read {}: {error}", file.display())),
+        }
+    }
+
+    fn of_labels(folder: &Path) -> Result<Self, String> {
+        let shown = folder.display();
+        let names = copy_names(folder).map_err(|error| format!("cannot read {shown}: {error}"))?;
+        let labelled = names.into_iter().filter_map(|name| {
+            let label = label_of(&folder.join(&name))?;
+            Some((name, label))
+        });
+        let labelled: Vec<_> = labelled.collect();
+        let times = labelled.iter().map(|(_, label)| label.began_at_ms);
+        let Some((first, last)) = times.clone().min().zip(times.max()) else {
+            return Err(format!(
+                "{shown} has neither {NAME} nor servers' copies with a {}. Backups of version 0.1.1 need the {NAME} from the machine that ran `backup --cluster`",
+                BackupLabel::NAME
+            ));
+        };
+        let clusters: BTreeSet<_> = labelled.iter().map(|(_, label)| &label.cluster).collect();
+        let has_strangers =
+            clusters.len() > 1 || labelled.len() > 1 && clusters.iter().any(|id| id.is_empty());
+        if has_strangers || last - first > SPREAD_MAX_MS {
+            return Err(format!(
+                "the copies in {shown} are of different clusters or times; put only those of one backup there"
+            ));
+        }
+        let copies = labelled.into_iter().map(|(name, BackupLabel { server, keys, slots, .. })| {
+            let (path, slots) =
+                (folder.join(&name).display().to_string(), runs(&slots.into_iter().collect()));
+            ServerCopy { server, path, name, bytes: 0, keys, slots }
+        });
+        Ok(Self::new(End(first).to_string(), End(last).to_string(), copies.collect()))
+    }
+
+    fn read(folder: &Path) -> io::Result<Self> {
+        let manifest: Self = serde_json::from_slice(&fs::read(folder.join(NAME))?)?;
+        match manifest.form {
+            FORM => Ok(manifest),
+            _ => Err(io::Error::other("it was written by a later version")),
+        }
+    }
+}
+
+/// Returns the label of a server's copy, if it has one.
+pub fn label_of(copy: &Path) -> Option<BackupLabel> {
+    serde_json::from_slice(&fs::read(copy.join(BackupLabel::NAME)).ok()?).ok()
+}
+
+/// Returns the names of the folders in `folder` that hold a store, in order. Hidden ones are left over from interrupted commands.
+pub fn copy_names(folder: &Path) -> io::Result<BTreeSet<String>> {
+    let names =
+        fs::read_dir(folder)?.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
+    Ok(names.filter(|name| !name.starts_with('.') && is_store(&folder.join(name))).collect())
+}
+
+/// Returns whether `folder` holds a store, or may hold one that this user cannot read.
+pub fn is_store(folder: &Path) -> bool {
+    folder.is_dir() && folder.join("MANIFEST").try_exists().unwrap_or(true)
+}
+
+/// Returns the slots that no copy has.
+pub fn missing<'s>(copies: impl Iterator<Item = &'s Slots>) -> Slots {
+    let mut left = all_slots();
+    copies.for_each(|slots| left.retain(|slot| !slots.contains(slot)));
+    left
+}
+
+/// Returns all slots.
+pub fn all_slots() -> Slots {
+    (0..SLOT_COUNT).collect()
+}
+
+/// Returns the first and last of each run of slots.
+pub fn runs(slots: &Slots) -> Vec<String> {
+    let slots: Vec<u16> = slots.iter().copied().collect();
+    let runs = slots.chunk_by(|a, b| a.checked_add(1) == Some(*b));
+    runs.filter_map(|run| Some(format!("{}-{}", run.first()?, run.last()?))).collect()
+}
+
+/// Returns the slots that `server` holds, as primary or backup.
+pub fn held(ranges: &[Range], server: &str) -> Slots {
+    let mut slots = Slots::new();
+    for range in ranges.iter().filter(|range| range.server.to_string() == server) {
+        let (first, last) = (range.arc.first.slot(), range.arc.last.slot());
+        if range.arc.first <= range.arc.last {
+            slots.extend(first.index()..=last.index());
+        } else {
+            slots.extend(first.index()..SLOT_COUNT);
+            slots.extend(0..=last.index());
+        }
+    }
+    slots
+}
+
+/// Returns the slot of the record with this name.
+pub fn slot_of(key: &[u8]) -> u16 {
+    names::token_of(key).slot().index()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hashring::{Arc, SlotId, Token};
+
+    #[test]
+    fn slots_are_those_of_all_arcs_of_a_server() {
+        let token = |slot: u16| SlotId::new(slot).unwrap();
+        let range = |first: Token, last: Token, server: &str| Range {
+            arc: Arc { first, last },
+            server: server.parse().unwrap(),
+        };
+        let ranges = [
+            range(token(10).first_token(), token(19).last_token(), "10.0.0.1:1"),
+            range(token(10).first_token(), token(19).last_token(), "10.0.0.2:1"),
+            range(token(20).first_token(), token(4093).last_token(), "10.0.0.2:1"),
+            range(token(4094).first_token(), token(9).last_token(), "10.0.0.1:1"),
+        ];
+        let (one, two) = (held(&ranges, "10.0.0.1:1"), held(&ranges, "10.0.0.2:1"));
+        assert_eq!(runs(&one), ["0-19", "4094-4095"]);
+        assert_eq!(runs(&two), ["10-4093"]);
+        assert_eq!(missing([&one, &two].into_iter()), Slots::new());
+        assert_eq!(runs(&missing([&one].into_iter())), ["20-4093"]);
+        assert_eq!(
+            held(&[range(Token(0), Token(u128::MAX), "1.1.1.1:1")], "1.1.1.1:1"),
+            all_slots()
+        );
+    }
+}

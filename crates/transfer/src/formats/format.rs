@@ -1,0 +1,45 @@
+//! The formats of files, and which one a file has by its name.
+
+use std::path::Path;
+
+use clap::ValueEnum;
+
+/// How entries are written in a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    /// A line `put KEY VALUE` for each entry.
+    Put,
+    /// Comma-separated values. Semicolons and tabs are recognised too.
+    Csv,
+    /// Values separated by tabs.
+    Tsv,
+    /// A JSON object in each line.
+    Jsonl,
+    /// A dump of Redis or Valkey.
+    Rdb,
+}
+
+impl Format {
+    /// Returns the word of the command line.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Put => "put",
+            Self::Csv => "csv",
+            Self::Tsv => "tsv",
+            Self::Jsonl => "jsonl",
+            Self::Rdb => "rdb",
+        }
+    }
+
+    /// Returns the format that the name of a file stands for. Any other name, and `-`, stand for `put` lines.
+    pub fn of(path: &Path) -> Self {
+        let extension = path.extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
+        match extension.as_str() {
+            "csv" => Self::Csv,
+            "tsv" | "tab" => Self::Tsv,
+            "jsonl" | "ndjson" | "json" => Self::Jsonl,
+            "rdb" => Self::Rdb,
+            _ => Self::Put,
+        }
+    }
+}

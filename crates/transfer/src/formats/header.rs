@@ -1,0 +1,217 @@
+//! Finds the header of a table: the row that names the columns.
+//!
+//! It is the first row that has cells for both the key and the value, so titles and Excel's `sep=;` may stand above it. Only the right
+//! delimiter splits such a row, so both are found together. A table without a header has its columns by number.
+
+use csv::ReaderBuilder;
+
+use terminal::lines::MARK;
+use terminal::show;
+
+use super::cells::WRITTEN_AS;
+use super::reading::Form;
+
+/// The delimiters that are recognised.
+pub(crate) const DELIMITERS: &[u8] = b",;\t|";
+
+/// The name of the column with the time at which a value ends.
+pub(crate) const EXPIRES_AT: &str = "expires_at";
+
+/// The name of the column with versions. They can be written, but not stored.
+pub(crate) const VERSION: &str = "version";
+
+const SAME_COLUMN: &str = "the key and the value cannot be in the same column";
+
+/// How many rows are searched, and how many bytes.
+const ROW_COUNT_MAX: usize = 20;
+pub(crate) const LEN_MAX: usize = 256 * 1024;
+
+/// The header, and what follows from it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Header {
+    pub(crate) delimiter: u8,
+    /// How many rows are above it; `None` if the table has no header.
+    pub(crate) rows_above: Option<usize>,
+    /// How many columns there are.
+    pub(crate) column_count: usize,
+    /// How many there are up to the last that has a name.
+    pub(crate) named_count: usize,
+    pub(crate) key: usize,
+    pub(crate) value: usize,
+    pub(crate) written_as: Option<usize>,
+    pub(crate) expires_at: Option<usize>,
+    /// The names of the other columns.
+    pub(crate) others: Vec<String>,
+}
+
+impl Header {
+    /// Returns whether a row with only `cell_count` cells could mean another entry: a missing cell may be a special one, or one that stands
+    /// before the key or the value.
+    pub(crate) fn needs_more_than(&self, cell_count: usize) -> bool {
+        let is_special = self.written_as.or(self.expires_at).is_some();
+        cell_count < self.named_count && (is_special || self.key.max(self.value) > 1)
+    }
+}
+
+/// Searches the beginning of a text. Returns `None` if it has no header. `is_all` says that no more text follows.
+pub(crate) fn find(
+    text: &[u8],
+    is_all: bool,
+    delimiters: &[u8],
+    form: &Form,
+) -> Result<Option<Header>, String> {
+    for &delimiter in form.delimiter.as_ref().map_or(delimiters, std::slice::from_ref) {
+        for (rows_above, row) in first_rows(text, is_all, delimiter, form).iter().enumerate() {
+            if let Some(header) = read(row.iter(), form)?.filter(|_| !form.no_header) {
+                return Ok(Some(Header { delimiter, rows_above: Some(rows_above), ..header }));
+            }
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the columns of a table without a header, if they are given by number. Its delimiter is the one that splits all first rows
+/// alike. A comma comes last, because it may be that of a decimal.
+pub(crate) fn by_number(
+    text: &[u8],
+    delimiters: &[u8],
+    form: &Form,
+) -> Option<Result<Header, String>> {
+    let (key, value) = form.numbered_columns()?;
+    let usual: Vec<u8> = b"\t;|,".iter().copied().filter(|one| delimiters.contains(one)).collect();
+    let split =
+        form.delimiter.map_or(usual, |given| vec![given]).into_iter().filter_map(|delimiter| {
+            let counts: Vec<usize> =
+                first_rows(text, true, delimiter, form).iter().map(csv::ByteRecord::len).collect();
+            let count = counts.first().copied().filter(|count| *count > key.max(value))?;
+            Some((counts.iter().filter(|other| **other != count).count(), delimiter, count))
+        });
+    Some(match split.min_by_key(|(uneven_count, ..)| *uneven_count) {
+        _ if key == value => Err(SAME_COLUMN.to_owned()),
+        Some((_, delimiter, count)) => Ok(Header {
+            delimiter,
+            column_count: count,
+            named_count: count,
+            key,
+            value,
+            ..Header::default()
+        }),
+        None => Err(format!(
+            "the first row has fewer than {} cells; name their separator with --delimiter",
+            key.max(value) + 1
+        )),
+    })
+}
+
+/// Returns the whole rows at the beginning of a text.
+fn first_rows(text: &[u8], is_all: bool, delimiter: u8, form: &Form) -> Vec<csv::ByteRecord> {
+    let mut reader = ReaderBuilder::new();
+    reader.delimiter(delimiter).quoting(!form.no_quotes).has_headers(false).flexible(true);
+    let (mut rows, mut row, mut all) =
+        (reader.from_reader(text), csv::ByteRecord::new(), Vec::new());
+    while all.len() < ROW_COUNT_MAX && rows.read_byte_record(&mut row).is_ok_and(|is_row| is_row) {
+        // The last row may go on in text that has not been read.
+        if is_all || rows.position().byte() < text.len() as u64 {
+            all.push(row.clone());
+        }
+    }
+    all
+}
+
+/// Returns the notes about columns or fields that were not stored.
+pub(crate) fn notes_of_unused<'n>(
+    what: &str,
+    names: impl Iterator<Item = &'n String>,
+) -> impl Iterator<Item = String> {
+    let (versions, others): (Vec<_>, Vec<_>) = names.partition(|name| *name == VERSION);
+    let others: Vec<_> = others.iter().map(|name| show::key(name.as_bytes())).collect();
+    let versions = (!versions.is_empty())
+        .then(|| "versions were not stored: each write gets a new one".to_owned());
+    let others =
+        (!others.is_empty()).then(|| format!("{what} that were not stored: {}", others.join(", ")));
+    versions.into_iter().chain(others)
+}
+
+/// Returns why there is no header, for a text that begins like this.
+pub(crate) fn missing(text: &[u8], names: &Form) -> String {
+    let line = text.split(|byte| matches!(byte, b'\r' | b'\n')).find(|line| !line.is_empty());
+    let Some(line) = line else { return "the text is empty".to_owned() };
+    let begin = show::value(line.get(..60).unwrap_or(line));
+    let hint = match text {
+        [b'p' | b'P', b'u' | b'U', b't' | b'T', b' ', ..] => {
+            "; if these are `put` lines, add --format put"
+        }
+        [b'{' | b'[', ..] => "; if this is JSON, add --format jsonl",
+        _ => {
+            "; other names are given with --key and --value. Without a header, give the columns by number: --no-header --key 1 --value 2"
+        }
+    };
+    format!(
+        "no row in the first {ROW_COUNT_MAX} names the columns {} and {}{hint}. The text begins with {begin}",
+        show::value(names.key.as_bytes()),
+        show::value(names.value.as_bytes()),
+    )
+}
+
+/// Reads a row as a header. Returns `None` if it is none.
+pub(crate) fn read<'c>(
+    row: impl Iterator<Item = &'c [u8]>,
+    form: &Form,
+) -> Result<Option<Header>, String> {
+    let cells: Vec<_> =
+        row.map(|cell| String::from_utf8_lossy(name_in(cell)).trim().to_owned()).collect();
+    let (Some(key), Some(value)) = (column(&cells, &form.key)?, column(&cells, &form.value)?)
+    else {
+        return Ok(None);
+    };
+    if key == value {
+        return Err(SAME_COLUMN.to_owned());
+    }
+    let own =
+        |name: &str| Ok::<_, String>(column(&cells, name)?.filter(|at| *at != key && *at != value));
+    let (written_as, expires_at) =
+        (own(WRITTEN_AS)?, own(EXPIRES_AT)?.filter(|_| !form.ignore_expiry));
+    let used = [Some(key), Some(value), written_as, expires_at];
+    let others = cells
+        .iter()
+        .enumerate()
+        .filter(|(at, name)| !used.contains(&Some(*at)) && !name.is_empty());
+    let others = others.map(|(_, name)| name.clone()).collect();
+    let named_count = cells.iter().rposition(|name| !name.is_empty()).map_or(0, |at| at + 1);
+    let column_count = cells.len();
+    Ok(Some(Header {
+        column_count,
+        named_count,
+        key,
+        value,
+        written_as,
+        expires_at,
+        others,
+        ..Header::default()
+    }))
+}
+
+/// Returns the name in a cell. Where two files were joined, it may follow a byte-order mark, which keeps its quotation marks in place.
+pub(crate) fn name_in(cell: &[u8]) -> &[u8] {
+    match cell.strip_prefix(MARK) {
+        Some([b'"', name @ .., b'"'] | name) => name,
+        None => cell.trim_ascii(),
+    }
+}
+
+/// Returns the column called `name`. Capitals count only if several names differ in nothing else.
+fn column(cells: &[String], name: &str) -> Result<Option<usize>, String> {
+    let same: Vec<usize> =
+        (0..cells.len()).filter(|&at| cells.get(at).is_some_and(|cell| cell == name)).collect();
+    let like = || {
+        let is_like = |&at: &usize| {
+            cells.get(at).is_some_and(|cell| cell.to_lowercase() == name.to_lowercase())
+        };
+        (0..cells.len()).filter(is_like).collect()
+    };
+    match (if same.is_empty() { like() } else { same }).as_slice() {
+        [] => Ok(None),
+        [only] => Ok(Some(*only)),
+        _ => Err(format!("several columns are called {}", show::value(name.as_bytes()))),
+    }
+}

@@ -1,0 +1,80 @@
+//! A file or folder that gets its name only when it is complete and synced.
+//!
+//! It is made as `.<name>.part-<process>` in the same folder, and then renamed. Until then an older file with that name stays
+//! unchanged.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
+use std::path::{Path, PathBuf};
+
+/// The temporary name of a file or folder, which is removed when this is dropped before [`finish`](Self::finish).
+#[derive(Debug)]
+pub struct Part {
+    pub path: PathBuf,
+    target: PathBuf,
+}
+
+impl Part {
+    /// Has `create` make a file or folder that will get the name `target`. Also returns what `create` returns.
+    pub fn create<T>(
+        target: &Path,
+        create: impl FnOnce(&Path) -> io::Result<T>,
+    ) -> io::Result<(Self, T)> {
+        let mut name = OsString::from(".");
+        name.push(target.file_name().ok_or(io::ErrorKind::InvalidFilename)?);
+        name.push(format!(".part-{}", std::process::id()));
+        let path = target.with_file_name(name);
+        let created = create(&path)?;
+        Ok((Self { path, target: target.to_owned() }, created))
+    }
+
+    /// Makes a file with the mode of the one that it will replace, or else with `mode`. It gets that one's owner and group if it may.
+    pub fn create_file(target: &Path, mode: u32) -> io::Result<(Self, File)> {
+        let old = fs::metadata(target).ok();
+        let mode = if old.is_some() { 0o600 } else { mode };
+        let create =
+            |part: &Path| File::options().write(true).create_new(true).mode(mode).open(part);
+        let (part, file) = Self::create(target, create)?;
+        if let Some(old) = old {
+            let owned = fchown(&file, Some(old.uid()), Some(old.gid()));
+            let has_group = owned.or_else(|_| fchown(&file, None, Some(old.gid()))).is_ok();
+            // Another group must not get the permissions of the old one.
+            let kept = if has_group { 0o7777 } else { 0o707 };
+            file.set_permissions(std::os::unix::fs::PermissionsExt::from_mode(old.mode() & kept))?;
+        }
+        Ok((part, file))
+    }
+
+    /// Gives it its final name, and syncs the folder that it is in.
+    pub fn finish(self) -> io::Result<()> {
+        fs::rename(&self.path, &self.target)?;
+        let folder = self.target.parent().filter(|folder| !folder.as_os_str().is_empty());
+        File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
+    }
+}
+
+impl Drop for Part {
+    fn drop(&mut self) {
+        // After renaming it no longer exists. Otherwise the first error is the one to report.
+        drop(fs::remove_file(&self.path).or_else(|_| fs::remove_dir_all(&self.path)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_is_not_finished_leaves_the_old_one_and_nothing_else() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("out");
+        fs::write(&path, "old").unwrap();
+        let (part, ()) = Part::create(&path, |part| fs::write(part, "new")).unwrap();
+        assert_eq!(fs::read(&part.path).unwrap(), b"new");
+        drop(part);
+        assert_eq!(fs::read(&path).unwrap(), b"old");
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+    }
+}

@@ -1,0 +1,81 @@
+//! How a source is to be read.
+
+use std::time::Duration;
+
+use client::Interrupt;
+use encoding_rs::Encoding;
+use protocol::Limits;
+
+use super::format::Format;
+use crate::connections::redis_address::RedisOptions;
+
+/// The options of `import` about the form of a file.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Form {
+    /// The format [default: by the file's content and name]. Any may be compressed with gzip.
+    #[arg(long, value_enum)]
+    pub format: Option<Format>,
+    /// The encoding, if it is neither UTF-8 nor UTF-16, such as windows-1252.
+    #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
+    pub(crate) encoding: Option<&'static Encoding>,
+    /// The column or field with the keys, by its name or the column's number from 1.
+    #[arg(long, value_name = "NAME", default_value = "key")]
+    pub key: String,
+    /// The column or field with the values.
+    #[arg(long, value_name = "NAME", default_value = "value")]
+    pub value: String,
+    /// The table has no header: keys are in column 1 and values in column 2, unless other numbers are given.
+    #[arg(long)]
+    pub(crate) no_header: bool,
+    /// Quotation marks in the table are text, and hold no cell together.
+    #[arg(long)]
+    pub(crate) no_quotes: bool,
+    /// The character between the table's cells, or `tab` [default: found by itself].
+    #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter)]
+    pub(crate) delimiter: Option<u8>,
+    /// Do not take the column or field expires_at for the time at which a value expires.
+    #[arg(long)]
+    pub(crate) ignore_expiry: bool,
+    /// Store a value in JSON as a string of database 0, whatever the fields type, database and db say.
+    #[arg(long)]
+    pub(crate) as_strings: bool,
+}
+
+impl Form {
+    /// Returns the indexes of the columns with keys and values, if they are given by number.
+    pub(crate) fn numbered_columns(&self) -> Option<(usize, usize)> {
+        let index = |name: &str, default: &str, usual: usize| match name.parse::<usize>() {
+            Ok(number) => number.checked_sub(1),
+            Err(_) => (self.no_header && name == default).then_some(usual),
+        };
+        index(&self.key, "key", 0).zip(index(&self.value, "value", 1))
+    }
+}
+
+/// All that the readers need.
+#[derive(Clone, Debug)]
+pub struct Reading {
+    pub form: Form,
+    pub redis: RedisOptions,
+    /// The first line that is imported.
+    pub from_line: u64,
+    /// How long a Redis may take for an answer.
+    pub timeout: Duration,
+    /// The longest key and value.
+    pub limits: Limits,
+    /// Ends the wait for input.
+    pub interrupt: Interrupt,
+}
+
+fn parse_encoding(name: &str) -> Result<&'static Encoding, &'static str> {
+    let found = Encoding::for_label(name.as_bytes());
+    found.ok_or("unknown; examples are windows-1252, iso-8859-15, macintosh, shift_jis")
+}
+
+fn parse_delimiter(text: &str) -> Result<u8, &'static str> {
+    match text.as_bytes() {
+        b"tab" | br"\t" => Ok(b'\t'),
+        [byte] if !b"\"\r\n".contains(byte) => Ok(*byte),
+        _ => Err("expected one ASCII character that is no quotation mark, or `tab`"),
+    }
+}

@@ -1,0 +1,382 @@
+//! Reads one collection in pieces with Redis's commands. It has no I/O: the caller executes each request.
+//!
+//! ```text
+//!   request ──▶ a server, or a folder's records ──▶ take ──▶ pop
+//! ```
+//!
+//! A stream's groups are read before its pending entries, and its last id after its entries. So an entry
+//! that is delivered meanwhile is delivered again, not lost, and the last id is behind all entries.
+//!
+//! Each scan of a hash is followed by requests for the deadlines of the fields that it has found.
+
+use std::collections::VecDeque;
+
+use resp::Reply;
+
+use super::entry::End;
+use super::piece::{LEN_GOAL, Part, Piece, ROW_COUNT_MAX, Row, len_of, parse_id, shown_key};
+use crate::connections::redis_connection::{error_of, refused};
+
+/// How many elements are asked for while their length is not known.
+const COUNT_FIRST: usize = 100;
+
+/// The errors for a key or a group that was deleted or replaced meanwhile.
+const GONE: [&str; 3] = ["WRONGTYPE", "NOGROUP", "ERR no such key"];
+
+/// The errors of servers whose fields cannot expire: Redis before 7.4, and Ringcask below level 5.
+const NO_DEADLINES: [&str; 2] = ["ERR unknown command", "ERR this command needs Ringcask"];
+
+/// The most bytes of several fields in one request. A server with short values takes only 16 KiB.
+const FIELDS_LEN_MAX: usize = 8 * 1024;
+
+/// Fields of a hash whose deadlines are not known yet, and the cursor behind them.
+#[derive(Debug)]
+struct Scanned {
+    rows: Vec<Row>,
+    cursor: u64,
+    /// The earlier rows of the same scan, with their deadlines.
+    known: Vec<Row>,
+}
+
+impl Scanned {
+    /// Returns for how many rows the next request asks: at least one.
+    fn asked_count(&self) -> usize {
+        let mut len = 0;
+        let fits = |row: &&Row| {
+            len += row.first().map_or(0, Vec::len) + "$1234\r\n\r\n".len();
+            len <= FIELDS_LEN_MAX
+        };
+        self.rows.iter().take_while(fits).count().max(1)
+    }
+}
+
+/// A part that is still to be read.
+#[derive(Debug)]
+struct Step {
+    part: Part,
+    /// The consumer group, if the part belongs to one.
+    group: Vec<u8>,
+    /// Where it continues: at a cursor or an index, or at an id.
+    at: (u64, u64),
+}
+
+impl Step {
+    fn of(part: Part) -> Self {
+        Self { part, group: Vec::new(), at: (0, 0) }
+    }
+}
+
+/// The reading of one collection.
+#[derive(Debug)]
+pub struct Walk {
+    /// The next piece, without rows. Its part is the collection's type.
+    next: Piece,
+    steps: VecDeque<Step>,
+    /// How many elements the next request asks for.
+    count: usize,
+    /// The newest piece is held back until it is known whether it is the last.
+    ready: VecDeque<Piece>,
+    failure: Option<String>,
+    /// Whether it is a hash whose fields may have deadlines.
+    has_deadlines: bool,
+    scanned: Option<Scanned>,
+}
+
+impl Walk {
+    /// Begins with a key of that `TYPE`. Returns `None` if this is no type of collection.
+    pub fn new(database: u8, key: &[u8], type_name: &str, end: Option<End>) -> Option<Self> {
+        let types = [Part::Hash, Part::List, Part::Set, Part::SortedSet, Part::Stream];
+        let part = types.into_iter().find(|part| part.name() == type_name)?;
+        let parts = match part {
+            Part::Stream => vec![Part::Groups, Part::Stream, Part::LastId],
+            _ => vec![part],
+        };
+        Some(Self {
+            next: Piece { is_last: false, ..Piece::new(database, key.to_vec(), end, part) },
+            steps: parts.into_iter().map(Step::of).collect(),
+            count: COUNT_FIRST,
+            ready: VecDeque::new(),
+            failure: None,
+            has_deadlines: part == Part::Hash,
+            scanned: None,
+        })
+    }
+
+    /// Makes it read a sorted set in the order of its scores too, which has pages of its own. The pieces
+    /// are then of no use.
+    pub(crate) fn include_ranks(&mut self) {
+        self.steps.extend((self.next.part == Part::SortedSet).then(|| Step::of(Part::List)));
+    }
+
+    /// Says that no field has a deadline, which saves the requests for them.
+    pub(crate) fn skip_deadlines(&mut self) {
+        self.has_deadlines = false;
+    }
+
+    /// Returns the request whose reply it needs before it has another piece.
+    pub fn request(&self) -> Option<Vec<Vec<u8>>> {
+        let Step { part, group, at } = self.steps.front().filter(|_| self.ready.len() < 2)?;
+        if let Some(scanned) = &self.scanned {
+            let rows = scanned.rows.iter().take(scanned.asked_count());
+            let count = rows.len().to_string();
+            let start =
+                ["HPEXPIRETIME".into(), self.next.key.clone(), "FIELDS".into(), count.into()];
+            let fields = rows.filter_map(|row| row.first().cloned());
+            return Some(start.into_iter().chain(fields).collect());
+        }
+        let (key, count) = (&*self.next.key, self.count.to_string().into_bytes());
+        let last = at.0.saturating_add(self.count as u64 - 1);
+        let [from, last] = [at.0, last].map(|number| number.to_string().into_bytes());
+        let id = format!("{}-{}", at.0, at.1).into_bytes();
+        let words: &[&[u8]] = match part {
+            Part::Hash => &[b"HSCAN", key, &from, b"COUNT", &count],
+            Part::Set => &[b"SSCAN", key, &from, b"COUNT", &count],
+            Part::SortedSet => &[b"ZSCAN", key, &from, b"COUNT", &count],
+            Part::List if self.next.part == Part::SortedSet => &[b"ZRANGE", key, &from, &last],
+            Part::List | Part::String => &[b"LRANGE", key, &from, &last],
+            Part::Groups => &[b"XINFO", b"GROUPS", key],
+            Part::Consumers => &[b"XINFO", b"CONSUMERS", key, group],
+            Part::Pending => &[b"XPENDING", key, group, &id, b"+", &count],
+            Part::Stream => &[b"XRANGE", key, &id, b"+", b"COUNT", &count],
+            Part::LastId => &[b"XINFO", b"STREAM", key],
+        };
+        Some(words.iter().map(|word| word.to_vec()).collect())
+    }
+
+    /// Takes the reply to its request. `now` is the time of the reply.
+    pub fn take(&mut self, reply: &Reply<'_>, now: End) {
+        let Some(step) = self.steps.pop_front() else { return };
+        let why = error_of(reply);
+        if why.as_ref().is_some_and(|why| GONE.iter().any(|gone| why.starts_with(gone))) {
+            return;
+        }
+        let scanned = self.scanned.take();
+        let needs_deadlines = self.has_deadlines && scanned.is_none();
+        let is_too_old = |why: &String| NO_DEADLINES.iter().any(|start| why.starts_with(start));
+        let found = match scanned {
+            None => rows_of(&step, reply, now),
+            Some(Scanned { rows, cursor, known }) if why.as_ref().is_some_and(is_too_old) => {
+                self.skip_deadlines();
+                Some(([known, rows].concat(), cursor))
+            }
+            Some(mut scanned) => {
+                let asked = scanned.rows.drain(..scanned.asked_count()).collect();
+                if let Some(rows) = with_deadlines(asked, reply) {
+                    scanned.known.extend(rows);
+                    if !scanned.rows.is_empty() {
+                        self.scanned = Some(scanned);
+                        return self.steps.push_front(step);
+                    }
+                    Some((scanned.known, scanned.cursor))
+                } else {
+                    None
+                }
+            }
+        };
+        match found {
+            Some((rows, cursor)) if needs_deadlines && !rows.is_empty() => {
+                self.scanned = Some(Scanned { rows, cursor, known: Vec::new() });
+                self.steps.push_front(step);
+            }
+            Some((rows, cursor)) => self.advance(step, rows, cursor),
+            // The elements may be too long for one reply.
+            None if why.is_some() && self.count > 1 => {
+                self.count = self.count.div_ceil(10);
+                self.steps.push_front(step);
+            }
+            None => {
+                let key = shown_key(self.next.database, &self.next.key);
+                self.failure = Some(format!("key {key} cannot be read whole: {}", refused(why)));
+                self.steps.clear();
+                self.ready.clear();
+            }
+        }
+    }
+
+    fn advance(&mut self, step: Step, rows: Vec<Row>, cursor: u64) {
+        let part = step.part;
+        let after = |column: usize| {
+            let (ms, sequence) = parse_id(rows.last()?.get(column)?)?;
+            sequence.checked_add(1).map(|it| (ms, it)).or(ms.checked_add(1).map(|ms| (ms, 0)))
+        };
+        let at = match part {
+            Part::Hash | Part::Set | Part::SortedSet => (cursor != 0).then_some((cursor, 0)),
+            _ if rows.len() < self.count => None,
+            Part::List => Some((step.at.0 + rows.len() as u64, 0)),
+            Part::Stream => after(0),
+            Part::Pending => after(1),
+            _ => None,
+        };
+        at.into_iter()
+            .for_each(|at| self.steps.push_front(Step { at, group: step.group.clone(), part }));
+        for later in [Part::Pending, Part::Consumers].into_iter().filter(|_| part == Part::Groups) {
+            for group in rows.iter().rev().filter_map(|row| row.first().cloned()) {
+                self.steps.push_front(Step { group, ..Step::of(later) });
+            }
+        }
+        if rows.is_empty() {
+            return;
+        }
+        if at.is_some() {
+            let mean_len = rows.iter().map(len_of).sum::<usize>().div_ceil(rows.len()).max(1);
+            self.count = (LEN_GOAL / mean_len).clamp(1, ROW_COUNT_MAX);
+        }
+        let pieces = Piece { part, rows, ..self.next.clone() }.split();
+        self.next.number += pieces.len() as u64;
+        self.ready.extend(pieces);
+    }
+
+    /// Returns the next piece, or why the key cannot be read. Call it when there is no
+    /// [`request`](Self::request): `None` is then the end.
+    pub fn pop(&mut self) -> Option<Result<Piece, String>> {
+        let Some(piece) = self.ready.pop_front() else { return self.failure.take().map(Err) };
+        Some(Ok(Piece { is_last: self.ready.is_empty(), ..piece }))
+    }
+}
+
+/// Adds the reply to `HPEXPIRETIME` to the rows of its fields.
+fn with_deadlines(rows: Vec<Row>, reply: &Reply<'_>) -> Option<Vec<Row>> {
+    let deadlines = items(reply).filter(|all| all.len() == rows.len())?;
+    let mut live = Vec::with_capacity(rows.len());
+    for (mut row, deadline) in rows.into_iter().zip(deadlines) {
+        match deadline {
+            // The field has expired since the scan, and must not be stored without a deadline.
+            Reply::Integer(-2) => continue,
+            Reply::Integer(-1) => {}
+            Reply::Integer(at_ms @ 0..) => row.push(at_ms.to_string().into()),
+            _ => return None,
+        }
+        live.push(row);
+    }
+    Some(live)
+}
+
+/// Returns the rows in the reply to a step, and the cursor of a scan.
+fn rows_of(step: &Step, reply: &Reply<'_>, now: End) -> Option<(Vec<Row>, u64)> {
+    let all = items(reply)?;
+    let rows: Option<Vec<Row>> = match step.part {
+        Part::Hash | Part::Set | Part::SortedSet => {
+            let [cursor, found] = all else { return None };
+            let rows = items(found)?.chunks(step.part.layout().1.len());
+            let rows: Option<_> = rows.map(|row| row.iter().map(word).collect()).collect();
+            return rows.zip(number(cursor));
+        }
+        Part::LastId => row_of(step, reply, now).map(|row| vec![row]),
+        _ => all.iter().map(|item| row_of(step, item, now)).collect(),
+    };
+    Some((rows?, 0))
+}
+
+fn row_of(step: &Step, item: &Reply<'_>, now: End) -> Option<Row> {
+    // Redis before 7.0 lacks the fields that have a default here.
+    let field = |name: &str| {
+        let mut pairs = items(item)?.chunks_exact(2);
+        word(pairs.find(|pair| pair.first() == Some(&Reply::Bulk(name.as_bytes())))?.last()?)
+    };
+    Some(match step.part {
+        Part::Groups => {
+            let read_count = field("entries-read").unwrap_or_default();
+            vec![field("name")?, field("last-delivered-id")?, read_count]
+        }
+        Part::Consumers => vec![step.group.clone(), field("name")?],
+        Part::Pending => {
+            let [id, consumer, idle_ms, count] = items(item)? else { return None };
+            let at_ms = now.0.saturating_sub(number(idle_ms)?);
+            vec![
+                step.group.clone(),
+                word(id)?,
+                word(consumer)?,
+                at_ms.to_string().into(),
+                word(count)?,
+            ]
+        }
+        Part::Stream => {
+            let [id, fields] = items(item)? else { return None };
+            std::iter::once(id).chain(items(fields)?).map(word).collect::<Option<_>>()?
+        }
+        Part::LastId => {
+            let deleted = field("max-deleted-entry-id").unwrap_or_else(|| b"0-0".into());
+            vec![field("last-generated-id")?, field("entries-added").unwrap_or_default(), deleted]
+        }
+        _ => vec![word(item)?],
+    })
+}
+
+fn items<'r, 'a>(reply: &'r Reply<'a>) -> Option<&'r [Reply<'a>]> {
+    if let Reply::Array(items) = reply { Some(items) } else { None }
+}
+
+fn word(reply: &Reply<'_>) -> Option<Vec<u8>> {
+    match reply {
+        Reply::Bulk(bytes) | Reply::Simple(bytes) => Some(bytes.to_vec()),
+        Reply::Integer(number) => Some(number.to_string().into()),
+        _ => None,
+    }
+}
+
+fn number(reply: &Reply<'_>) -> Option<u64> {
+    String::from_utf8(word(reply)?).ok()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Reads a list whose server answers `LRANGE first last` by `answer`. Returns the rows of each piece.
+    fn read(answer: impl Fn(usize, usize) -> Reply<'static>) -> Vec<Result<(usize, bool), String>> {
+        let (mut walk, mut found) = (Walk::new(2, b"k", "list", None).unwrap(), Vec::new());
+        loop {
+            while let Some(words) = walk.request() {
+                let index = |at: usize| str::from_utf8(&words[at]).unwrap().parse().unwrap();
+                walk.take(&answer(index(2), index(3)), End(0));
+            }
+            let Some(piece) = walk.pop() else { return found };
+            found.push(piece.map(|piece| (piece.rows.len(), piece.is_last)));
+        }
+    }
+
+    fn range(first: usize, last: usize, len: usize) -> Reply<'static> {
+        Reply::Array((first..len.min(last + 1)).map(|_| Reply::Bulk(b"e")).collect())
+    }
+
+    #[test]
+    fn only_the_last_piece_is_marked_also_if_the_list_ends_with_a_reply() {
+        assert_eq!(read(|first, last| range(first, last, 0)), []);
+        assert_eq!(read(|first, last| range(first, last, 100)), [Ok((100, true))]);
+        let pieces = [Ok((100, false)), Ok((1000, false)), Ok((1, true))];
+        assert_eq!(read(|first, last| range(first, last, 1101)), pieces);
+    }
+
+    #[test]
+    fn a_field_loses_its_deadline_only_if_the_server_has_none() {
+        let scan = Reply::Array(b"a1b2c3".chunks(1).map(Reply::Bulk).collect());
+        let scan = Reply::Array(vec![Reply::Bulk(b"0"), scan]);
+        for (deadlines, expected) in [
+            (Reply::Array([-1, -2, 77].map(Reply::Integer).into()), Some("a1c377")),
+            (Reply::Error(b"ERR unknown command 'HPEXPIRETIME'"), Some("a1b2c3")),
+            (Reply::Error(b"ERR this command needs Ringcask 0.1.11"), Some("a1b2c3")),
+            (Reply::Error(b"NOPERM not for this user"), None),
+            (Reply::Array(vec![Reply::Integer(-1)]), None),
+        ] {
+            let mut walk = Walk::new(0, b"k", "hash", None).unwrap();
+            while let Some(words) = walk.request() {
+                walk.take(if words[0] == b"HSCAN" { &scan } else { &deadlines }, End(0));
+            }
+            let found = walk.pop().unwrap().ok().map(|piece| piece.rows.concat().concat());
+            assert_eq!(found, expected.map(Vec::from), "{deadlines:?}");
+        }
+    }
+
+    #[test]
+    fn a_refused_request_is_repeated_for_fewer_elements_and_then_fails_the_key() {
+        let refuse = || Reply::Error(b"ERR no");
+        let few = |first, last| if last - first < 10 { range(first, last, 7) } else { refuse() };
+        assert_eq!(read(few), [Ok((7, true))]);
+        let damaged = |first, last| if last < 1500 { range(first, last, 2000) } else { refuse() };
+        let found = read(damaged);
+        let why = "key k in database 2 cannot be read whole: ERR no";
+        assert_eq!(found.last(), Some(&Err(why.to_owned())));
+        assert!(found.iter().flatten().all(|(_, is_last)| !is_last));
+        assert_eq!(read(|_, _| Reply::Error(b"WRONGTYPE it was replaced")), []);
+    }
+}

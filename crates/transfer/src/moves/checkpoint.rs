@@ -1,0 +1,116 @@
+//! The checkpoint of a move: a string of JSON under [`KEY`], in the lowest database that is filled.
+//!
+//! ```text
+//!   none ──▶ copying ──▶ following ──▶ finishing ──▶ none
+//! ```
+//!
+//! Every batch replaces it, on the condition that it is still the one before (R74). No two
+//! checkpoints are equal, so the stored one tells whether a batch whose reply was lost has committed.
+
+use std::io;
+
+use resp::Reply;
+use serde::{Deserialize, Serialize};
+
+use super::event_move::EventMove;
+use crate::connections::redis_connection::RedisConnection;
+use crate::connections::redis_databases::DatabaseMap;
+
+/// The checkpoint's key.
+pub(crate) const KEY: &[u8] = b"ringcask:follow";
+
+/// How far a move has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Phase {
+    #[default]
+    Copying,
+    Following,
+    Finishing,
+}
+
+/// A place in the replication stream, outside any transaction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Position {
+    pub(crate) offset: u64,
+    /// The database that is selected there. Redis does not repeat it when a replica continues.
+    pub(crate) database: u32,
+}
+
+/// What has been applied.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Checkpoint {
+    pub(crate) phase: Phase,
+    pub(crate) replication_id: String,
+    pub(crate) position: Position,
+    pub(crate) databases: DatabaseMap,
+    /// Whether the finishing step must read the fields of hashes.
+    pub(crate) has_field_deadlines: bool,
+    /// What a move by keyspace events remembers. A replica's move has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) events: Option<Box<EventMove>>,
+    /// A random number, which is new for each commit.
+    pub(crate) nonce: u64,
+}
+
+impl Checkpoint {
+    /// Returns whether the move stores deadlines far ahead. One by events copies the real ones.
+    pub(crate) fn has_shifted_deadlines(&self) -> bool {
+        self.events.is_none()
+    }
+
+    /// Returns the command that ends this move and deletes nothing, for messages.
+    pub(crate) fn ending_command(&self) -> String {
+        format!(
+            "`kvclient import redis://HOST{} --finish --without-source`",
+            self.databases.option()
+        )
+    }
+}
+
+/// What to do with a batch.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Send,
+    Committed,
+    Superseded,
+}
+
+/// The change that a batch makes to the checkpoint.
+#[derive(Debug)]
+pub(crate) struct Transition {
+    pub(crate) before: Option<Checkpoint>,
+    pub(crate) after: Option<Checkpoint>,
+}
+
+impl Transition {
+    /// Decides by the stored checkpoint. An earlier try may still be on its way, but it has the
+    /// same condition, so at most one of them commits.
+    pub(crate) fn verdict(&self, stored: Option<&Checkpoint>) -> Verdict {
+        if stored == self.after.as_ref() {
+            Verdict::Committed
+        } else if stored == self.before.as_ref() {
+            Verdict::Send
+        } else {
+            Verdict::Superseded
+        }
+    }
+}
+
+/// Returns the database that has the checkpoint.
+pub(crate) fn home(databases: &DatabaseMap) -> u8 {
+    databases.targets().into_iter().min().unwrap_or(0)
+}
+
+/// Selects a database, and reads its checkpoint.
+pub(crate) fn read(connection: &mut RedisConnection, home: u8) -> io::Result<Option<Checkpoint>> {
+    connection.select(home.into())?;
+    let parsed = connection.call(&[b"GET", KEY], |reply| match reply {
+        Reply::Bulk(text) => Some(serde_json::from_slice(text).map(Some)),
+        Reply::Null => Some(Ok(None)),
+        _ => None,
+    })?;
+    parsed.map_err(|error| {
+        io::Error::other(format!("the key {} is no checkpoint: {error}", KEY.escape_ascii()))
+    })
+}

@@ -1,0 +1,43 @@
+//! Stores deadlines far ahead while a Redis is followed. Only the Redis decides that a key has
+//! expired: a command that prolongs the key may still be on its way.
+//!
+//! | deadline | is stored |
+//! |---|---|
+//! | before the year 3084 | 1,115 years later |
+//! | up to the year 4199 | not at all: it would look shifted |
+//! | later | unchanged |
+//!
+//! This keeps their order, which `GT` and `LT` need. Shifting back twice does no harm.
+
+/// The largest shift whose results are valid for the field of a hash, which has 46 bits for them.
+const SHIFT_MS: u64 = 1 << 45;
+
+/// Returns the deadline to store.
+pub(crate) fn shift(at_ms: u64) -> Result<u64, String> {
+    match at_ms / SHIFT_MS {
+        0 => Ok(at_ms + SHIFT_MS),
+        1 => Err("an expiry time in the years 3084 to 4199 cannot be followed".to_owned()),
+        _ => Ok(at_ms),
+    }
+}
+
+/// Returns the real deadline, if the stored one is shifted.
+pub(crate) fn shift_back(stored_ms: u64) -> Option<u64> {
+    stored_ms.checked_sub(SHIFT_MS).filter(|at_ms| *at_ms < SHIFT_MS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deadline_comes_back_exactly_and_only_once() {
+        for at_ms in [0, SHIFT_MS - 1, 2 * SHIFT_MS, u64::MAX] {
+            let stored_ms = shift(at_ms).unwrap();
+            assert!(stored_ms >= SHIFT_MS);
+            assert_eq!(shift_back(stored_ms).unwrap_or(stored_ms), at_ms);
+            assert_eq!(shift_back(at_ms), None);
+        }
+        assert!(shift(SHIFT_MS).is_err() && shift(2 * SHIFT_MS - 1).is_err());
+    }
+}

@@ -1,0 +1,12 @@
+//! What a cluster stores about a move that is not finished, and what that means for other commands.
+//!
+//! **Owns** the checkpoint.
+//!
+//! **May call** `connections/` and `keys/`.
+
+pub(crate) mod checkpoint;
+pub(crate) mod deadlines;
+pub(crate) mod event_move;
+pub(crate) mod mutants;
+pub(crate) mod stop;
+pub mod unfinished;

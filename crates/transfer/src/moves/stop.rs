@@ -1,0 +1,35 @@
+//! Why the work on a move ends early.
+
+use std::io;
+
+use super::checkpoint::Checkpoint;
+
+/// Why the work ends early.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Stop {
+    Failed(String),
+    /// Ringcask has refused a command, and changed nothing.
+    Refused(String),
+    /// The source cannot be followed as a replica, for this reason.
+    NoReplication(String),
+    /// Another process has changed the checkpoint to this.
+    Superseded(Option<Checkpoint>),
+}
+
+impl From<String> for Stop {
+    fn from(why: String) -> Self {
+        Self::Failed(why)
+    }
+}
+
+impl From<&str> for Stop {
+    fn from(why: &str) -> Self {
+        Self::Failed(why.to_owned())
+    }
+}
+
+impl From<io::Error> for Stop {
+    fn from(error: io::Error) -> Self {
+        Self::Failed(error.to_string())
+    }
+}

@@ -1,0 +1,166 @@
+//! What other commands must know of moves that are not finished: their databases have shifted
+//! deadlines and a checkpoint, and nobody else may write there (R86).
+
+use std::io;
+
+use client::Client;
+use names::DATABASE_COUNT;
+use resp::Reply;
+
+use crate::connections::redis_connection::{RedisConnection, error_of};
+use crate::keys::entry::{End, Found};
+use crate::keys::piece::Part;
+use terminal::show;
+
+use super::checkpoint::{Checkpoint, KEY, Phase};
+use super::deadlines::shift_back;
+use super::mutants::is_planted;
+
+const NOT_OF_ONE_MOMENT: &str =
+    "Until --finish its keys are not of one moment, and only its follower should write them";
+
+/// The unfinished moves of a store or a backup.
+#[derive(Debug, Default)]
+pub struct Unfinished {
+    checkpoints: Vec<Checkpoint>,
+    /// Why there may be further moves.
+    doubt: Option<String>,
+    /// How many deadlines have looked shifted, and were left as they are.
+    shifted_count: u64,
+}
+
+impl Unfinished {
+    /// Reads the checkpoints of all databases, as far as the user may.
+    pub fn find(client: &mut Client) -> Self {
+        let mut moves = Self::default();
+        if let Err(error) = RedisConnection::beside(client).and_then(|own| moves.read(own)) {
+            moves.doubt = Some(error.to_string());
+        }
+        moves
+    }
+
+    fn read(&mut self, mut connection: RedisConnection) -> io::Result<()> {
+        for database in 0..DATABASE_COUNT {
+            connection.add(&[b"SELECT", database.to_string().as_bytes()]);
+            connection.add(&[b"GET", KEY]);
+        }
+        connection.send()?;
+        for _ in 0..DATABASE_COUNT {
+            let is_selected = connection.reply(error_of)?.is_none();
+            connection.reply(|reply| match reply {
+                Reply::Bulk(text) if is_selected => {
+                    self.checkpoints.extend(serde_json::from_slice(text).ok());
+                }
+                other => self.doubt = self.doubt.take().or_else(|| error_of(other)),
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Returns a note for each move. `effect` says what shifted deadlines mean for the command that runs.
+    pub fn notes(&self, effect: &str) -> Vec<String> {
+        let note = |checkpoint: &Checkpoint| {
+            let state = match checkpoint.phase {
+                Phase::Copying => "is not finished, and its first copy is not complete",
+                Phase::Following | Phase::Finishing => "is not finished",
+            };
+            let effect =
+                if checkpoint.has_shifted_deadlines() { effect } else { NOT_OF_ONE_MOMENT };
+            format!("note: a move from a Redis {state}. {effect}")
+        };
+        self.checkpoints.iter().map(note).collect()
+    }
+
+    /// Returns why a database takes no import: its follower would continue on changed keys.
+    pub fn refusal(&self, database: u8) -> Option<String> {
+        if is_planted("an import into a move") {
+            return None;
+        }
+        let owner = self.owner_of(database).filter(|owner| owner.phase != Phase::Copying)?;
+        Some(format!(
+            "database {database} belongs to a move from a Redis; --finish it first. If that Redis is lost, {} ends the move and keeps its keys",
+            owner.ending_command()
+        ))
+    }
+
+    fn owner_of(&self, database: u8) -> Option<&Checkpoint> {
+        self.checkpoints.iter().find(|checkpoint| checkpoint.databases.has_target(database))
+    }
+
+    /// Returns a key as it will be after its move: with real deadlines, unless it is a checkpoint.
+    pub fn as_finished(&mut self, mut found: Found) -> Found {
+        let Some((database, key)) = found.key() else { return found };
+        match self.owner_of(database).map(Checkpoint::has_shifted_deadlines) {
+            None => self.count_shifted(&mut found),
+            Some(_) if key == KEY => return Found::Nothing,
+            Some(true) => {
+                change_deadlines(&mut found, |stored_ms| {
+                    shift_back(stored_ms).unwrap_or(stored_ms)
+                });
+            }
+            Some(false) => {}
+        }
+        found
+    }
+
+    /// Returns the notes for an export whose keys have passed [`as_finished`](Self::as_finished).
+    pub fn notes_of_export(&self) -> Vec<String> {
+        let mut notes = self.notes("Expiry times in this export are those that --finish will set");
+        if let Some(why) = self.doubt.as_ref().filter(|_| self.shifted_count > 0) {
+            notes.push(format!(
+                "note: {} may be 1,115 years late because of an unfinished move from a Redis, whose checkpoint cannot be read: {why}",
+                show::count(self.shifted_count, "expiry time")
+            ));
+        }
+        notes
+    }
+
+    /// Remembers a key of a backup if it is a checkpoint.
+    pub fn look_for_checkpoint(&mut self, found: &Found) {
+        let value = match found {
+            Found::Entry(entry) if entry.key == KEY => Some(&entry.value),
+            Found::Piece(piece) if piece.key == KEY => piece.rows.iter().flatten().next(),
+            _ => None,
+        };
+        self.checkpoints.extend(value.and_then(|text| serde_json::from_slice(text).ok()));
+    }
+
+    /// Counts the deadlines of a key that look shifted.
+    pub fn count_shifted(&mut self, found: &mut Found) {
+        change_deadlines(found, |stored_ms| {
+            self.shifted_count += u64::from(shift_back(stored_ms).is_some());
+            stored_ms
+        });
+    }
+
+    /// Returns what a restore lacks whose keys were looked at and counted, one line each.
+    pub fn left_out_of_restore(&self) -> Vec<String> {
+        if self.shifted_count == 0 {
+            return Vec::new();
+        }
+        let line = |checkpoint: &Checkpoint| {
+            format!(
+                "the real expiry times. The backup was made during a move from a Redis, so they are 1,115 years late. To correct them, restore --prefix {} too, and run {}",
+                KEY.escape_ascii(),
+                checkpoint.ending_command()
+            )
+        };
+        self.checkpoints.iter().filter(|it| it.has_shifted_deadlines()).map(line).collect()
+    }
+}
+
+/// Replaces the deadlines of a key and of its fields.
+fn change_deadlines(found: &mut Found, mut change: impl FnMut(u64) -> u64) {
+    let (end, fields) = match found {
+        Found::Entry(entry) => (&mut entry.end, &mut [][..]),
+        Found::Piece(piece) if piece.part == Part::Hash => (&mut piece.end, &mut *piece.rows),
+        Found::Piece(piece) => (&mut piece.end, &mut [][..]),
+        _ => return,
+    };
+    *end = end.map(|End(stored_ms)| End(change(stored_ms)));
+    for word in fields.iter_mut().filter_map(|row| row.get_mut(2)) {
+        if let Some(stored_ms) = str::from_utf8(word).ok().and_then(|text| text.parse().ok()) {
+            *word = change(stored_ms).to_string().into();
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! Writes entries and pieces as a Redis dump (RDB).
+//!
+//! Redis refuses a dump that has a key or a member twice, so they must come from a consistent copy.
+//! A key whose last piece never comes is left out whole.
+
+use std::io::{self, Seek, Write};
+use std::str::FromStr;
+use std::time::Duration;
+
+use rdb::{Counters, Element, FileWriter, Group, Id, Key, Kind, LengthForm, Pending};
+
+use super::sink::Sink;
+use crate::keys::entry::End;
+use crate::keys::piece::{Part, Piece, Row, parse_id, shown_key};
+
+/// The server that will load a dump.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Loader {
+    /// Redis 5 or 6. Streams lose the counters that came with Redis 7.
+    #[value(name = "redis6")]
+    Redis6,
+    /// Redis 7.0 to 8.6.
+    #[value(name = "redis8.6")]
+    OlderRedis,
+    /// Redis 8.8 or later.
+    #[value(name = "redis8.8")]
+    NewerRedis,
+    /// Valkey 9.0 or older.
+    #[value(name = "valkey9.0")]
+    OlderValkey,
+    /// Valkey 9.1 or later.
+    #[value(name = "valkey9.1")]
+    NewerValkey,
+}
+
+impl Loader {
+    /// Removes the counters that this server does not know.
+    fn adapt(self, element: &mut Element) {
+        match (self, element) {
+            (Self::Redis6, Element::Group(group)) => group.read_count = None,
+            (Self::Redis6, Element::Counters(counters)) => {
+                *counters = Counters { last_id: counters.last_id, ..Counters::default() };
+            }
+            _ => {}
+        }
+    }
+
+    fn can_load(self, element: &Element) -> bool {
+        let is_expiring = matches!(element, Element::Field { expires_at_ms: Some(_), .. });
+        !is_expiring || matches!(self, Self::OlderRedis | Self::NewerRedis)
+    }
+}
+
+/// A dump that is being written.
+pub struct RdbSink<W: Write> {
+    file: FileWriter<W>,
+    loader: Option<Loader>,
+    /// Pieces do not say when a consumer was last seen, so all get this time.
+    now_ms: u64,
+}
+
+impl<W: Write + Seek> RdbSink<W> {
+    pub fn new(file: W, loader: Option<Loader>) -> io::Result<Self> {
+        let form = match loader {
+            None | Some(Loader::Redis6 | Loader::OlderRedis | Loader::OlderValkey) => {
+                LengthForm::Padded
+            }
+            Some(Loader::NewerRedis | Loader::NewerValkey) => LengthForm::Shortest,
+        };
+        Ok(Self {
+            file: FileWriter::new(file, form)?,
+            loader,
+            now_ms: End::after(Duration::ZERO).0,
+        })
+    }
+
+    /// Writes a library of functions. Returns `false` if the server that will load the dump has none.
+    pub fn write_library(&mut self, source: &[u8]) -> io::Result<bool> {
+        if self.loader == Some(Loader::Redis6) {
+            return Ok(false);
+        }
+        self.file.add_library(source)?;
+        Ok(true)
+    }
+
+    /// Completes the dump, and returns which servers load it.
+    pub fn finish(self) -> io::Result<&'static str> {
+        let servers = self.file.loaded_by();
+        self.file.finish()?;
+        Ok(servers)
+    }
+}
+
+impl<W: Write + Seek> Sink for RdbSink<W> {
+    fn write(&mut self, piece: Piece) -> io::Result<()> {
+        let Piece { database, key, part, .. } = piece;
+        if part == Part::Stream
+            && self.loader.is_none()
+            && let Some(word) = piece.rows.iter().flatten().find(|it| LengthForm::matters_for(it))
+        {
+            return Err(io::Error::other(format!(
+                "the stream {} has a value of {} bytes, a length that versions of Redis encode differently; name the server with --load-into: redis6 (5 and 6), redis8.6 or valkey9.0 (from 7 up to these), or redis8.8 or valkey9.1 (these and later ones)",
+                shown_key(database, &key),
+                word.len()
+            )));
+        }
+        if piece.number == 1 {
+            self.file.begin(kind_of(part));
+        }
+        for row in piece.rows {
+            let mut element = element_of(part, row, self.now_ms).ok_or_else(|| {
+                io::Error::other(format!("key {} has an invalid row", shown_key(database, &key)))
+            })?;
+            if let Some(loader) = self.loader {
+                if !loader.can_load(&element) {
+                    return Err(io::Error::other(format!(
+                        "the hash {} has a field that expires, so only Redis 7.4 or later can load the dump; HPERSIST removes the expiry",
+                        shown_key(database, &key)
+                    )));
+                }
+                loader.adapt(&mut element);
+            }
+            self.file.add(&element)?;
+        }
+        if piece.is_last {
+            let expires_at_ms = piece.end.map(|end| end.0);
+            self.file.end(&Key { database: database.into(), name: key, expires_at_ms })?;
+        }
+        Ok(())
+    }
+}
+
+fn kind_of(part: Part) -> Kind {
+    match part {
+        Part::String => Kind::String,
+        Part::Hash => Kind::Hash,
+        Part::List => Kind::List,
+        Part::Set => Kind::Set,
+        Part::SortedSet => Kind::SortedSet,
+        Part::Groups | Part::Consumers | Part::Pending | Part::Stream | Part::LastId => {
+            Kind::Stream
+        }
+    }
+}
+
+fn element_of(part: Part, row: Row, now_ms: u64) -> Option<Element> {
+    let mut words = row.into_iter();
+    let first = words.next()?;
+    Some(match part {
+        Part::String | Part::List | Part::Set => Element::Bytes(first),
+        Part::SortedSet => Element::Scored { member: first, score: number(words.next())? },
+        Part::Hash => Element::Field {
+            name: first,
+            value: words.next()?,
+            expires_at_ms: number(words.next()),
+        },
+        Part::Groups => Element::Group(Group {
+            name: first,
+            last_id: id(&words.next()?)?,
+            read_count: number(words.next()),
+        }),
+        Part::Consumers => {
+            Element::Consumer { group: first, name: words.next()?, seen_at_ms: now_ms }
+        }
+        Part::Pending => Element::Pending(Pending {
+            group: first,
+            id: id(&words.next()?)?,
+            consumer: words.next()?,
+            delivered_at_ms: number(words.next())?,
+            delivery_count: number(words.next())?,
+        }),
+        Part::Stream => Element::Entry { id: id(&first)?, words: words.collect() },
+        Part::LastId => Element::Counters(Counters {
+            last_id: id(&first)?,
+            added_count: number(words.next()),
+            deleted_id: id(&words.next()?)?,
+        }),
+    })
+}
+
+fn number<T: FromStr>(word: Option<Vec<u8>>) -> Option<T> {
+    String::from_utf8(word?).ok()?.parse().ok()
+}
+
+fn id(word: &[u8]) -> Option<Id> {
+    parse_id(word).map(|(ms, sequence)| Id { ms, sequence })
+}

@@ -1,0 +1,191 @@
+//! Reads the entries of a cluster's backup, each slot from one copy.
+//!
+//! Nothing is written, in the backup or elsewhere. The keys of one copy at a time are in memory.
+
+use std::collections::VecDeque;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use bitcask::{Lsn, Record, Records, SlotId, Store};
+use cluster::txn::FIRST_VOTE;
+use node::copies::{publish_pending, settle};
+
+use super::stored::{Collection, open, paged_string};
+use crate::keys::entry::{End, Entry, Found, Place};
+use crate::keys::piece::{Part, Piece};
+use crate::sources::source::Source;
+
+use crate::formats::backup_manifest::{Slots, slot_of};
+
+/// The copy of a server, and which slots to read from it.
+#[derive(Debug)]
+pub struct Chosen {
+    /// Its place among all copies of the backup.
+    pub index: usize,
+    pub folder: PathBuf,
+    pub slots: Slots,
+}
+
+/// The entries of several copies.
+pub struct BackupSource {
+    copies: VecDeque<Chosen>,
+    current: Option<Current>,
+    first_part: u64,
+    from_part: u64,
+    part: u64,
+    position: u64,
+    /// Why collections could not be read.
+    left_out: Vec<String>,
+    libraries: Vec<Vec<u8>>,
+}
+
+/// The copy that is being read.
+struct Current {
+    store: Store,
+    slots: Slots,
+    first_part: u64,
+    /// The store's slots that have not been read.
+    left: VecDeque<SlotId>,
+    /// The slot that is being read.
+    records: Option<(SlotId, Records)>,
+    collection: Option<Collection>,
+}
+
+impl BackupSource {
+    /// Returns a source that begins with part `from_part`. A part is a slot of a copy. Their numbers are above `first_part`.
+    pub fn new(copies: Vec<Chosen>, first_part: u64, from_part: u64) -> Self {
+        Self {
+            copies: copies.into(),
+            current: None,
+            first_part,
+            from_part,
+            part: from_part.max(first_part + 1),
+            position: 0,
+            left_out: Vec::new(),
+            libraries: Vec::new(),
+        }
+    }
+
+    /// Opens the next copy. Returns `false` after the last.
+    fn open_next(&mut self) -> io::Result<bool> {
+        let Some(Chosen { index, folder, slots }) = self.copies.pop_front() else {
+            return Ok(false);
+        };
+        let store = open(&folder)?;
+        let slot_count = u64::from(bitcask::SLOT_COUNT);
+        let first_part = u64::try_from(index).unwrap_or(u64::MAX).saturating_mul(slot_count);
+        let first_part = first_part.saturating_add(self.first_part);
+        let left = SlotId::all().filter(|slot| store.has_slot(*slot)).collect();
+        self.current =
+            Some(Current { store, slots, first_part, left, records: None, collection: None });
+        Ok(true)
+    }
+}
+
+/// Returns whether a copy has a vote, pending or published, without its end.
+pub fn has_open_vote(folder: &Path) -> io::Result<bool> {
+    let store = open(folder)?;
+    Ok(SlotId::all().filter(|slot| store.has_slot(*slot)).any(|slot| {
+        publish_pending(&store, slot);
+        store.entry(slot, &FIRST_VOTE).is_some_and(|entry| !entry.is_tombstone)
+    }))
+}
+
+impl Current {
+    /// Begins with the next slot. Returns its part, or `None` after the last.
+    fn begin_next(&mut self, from_part: u64) -> io::Result<Option<u64>> {
+        while let Some(slot) = self.left.pop_front() {
+            let part = self.first_part.saturating_add(u64::from(slot.index())).saturating_add(1);
+            if part < from_part {
+                continue;
+            }
+            settle(&self.store, slot).map_err(io::Error::other)?;
+            let records = self.store.records(slot, Lsn::default()).map_err(io::Error::other)?;
+            self.records = Some((slot, records));
+            return Ok(Some(part));
+        }
+        Ok(None)
+    }
+
+    /// Returns the sources of all libraries of functions, if this record has them.
+    fn libraries_in(&self, record: &Record) -> Option<Vec<Vec<u8>>> {
+        let sources = redis::functions::sources_in(&record.key, record.value.as_deref()?)?;
+        self.slots.contains(&slot_of(&record.key)).then_some(sources)
+    }
+
+    /// Returns a string. A collection is begun, and other records are not restored. `left_out` is
+    /// told why a string's pages cannot be read.
+    fn found(&mut self, slot: SlotId, record: Record, left_out: &mut Vec<String>) -> Option<Found> {
+        let mut value = record.value.filter(|_| self.slots.contains(&slot_of(&record.key)))?;
+        let (database, key) = names::users_key_in(&record.key)?;
+        let (key, end) = (key.to_vec(), record.expires_at_ms.map(End));
+        if names::is_paged_string(&value) {
+            let whole = paged_string(&self.store, slot, database, &key, &value);
+            value = whole.map_err(|why| left_out.push(why)).ok()?;
+        } else if names::is_head(&value) {
+            self.collection = Some(Collection::new(&self.store, slot, &record.key, end));
+            return None;
+        }
+        Some(match database {
+            0 => Found::Entry(Entry { key, value, end, version: None }),
+            _ => Found::Piece(Piece {
+                rows: vec![vec![value]],
+                ..Piece::new(database, key, end, Part::String)
+            }),
+        })
+    }
+}
+
+impl Source for BackupSource {
+    fn next(&mut self) -> io::Result<Found> {
+        loop {
+            let Some(current) = &mut self.current else {
+                match self.open_next()? {
+                    true => continue,
+                    false => return Ok(Found::End),
+                }
+            };
+            match current.collection.as_mut().and_then(|it| it.next(&current.store)) {
+                Some(Ok(piece)) => {
+                    self.position = self.position.saturating_add(piece.is_last.into());
+                    return Ok(Found::Piece(piece));
+                }
+                Some(Err(why)) => self.left_out.push(why),
+                None => {}
+            }
+            current.collection = None;
+            match current.records.as_mut().and_then(|(slot, all)| Some((*slot, all.next()?))) {
+                Some((slot, Ok(record))) => {
+                    if let Some(libraries) = current.libraries_in(&record) {
+                        self.libraries = libraries;
+                    }
+                    if let Some(found) = current.found(slot, record, &mut self.left_out) {
+                        self.position = self.position.saturating_add(1);
+                        return Ok(found);
+                    }
+                }
+                Some((_, Err(error))) => return Ok(Found::Bad(error.to_string())),
+                None => match current.begin_next(self.from_part)? {
+                    Some(part) => self.part = part,
+                    None => self.current = None,
+                },
+            }
+        }
+    }
+
+    fn place(&self) -> Place {
+        Place::Part(self.part)
+    }
+
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        self.libraries.clone()
+    }
+
+    fn position(&self) -> u64 {
+        self.position
+    }
+
+    fn left_out(&self) -> Vec<String> {
+        self.left_out.clone()
+    }
+}

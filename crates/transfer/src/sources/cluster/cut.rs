@@ -1,0 +1,140 @@
+//! Has all servers copy their data at a moment without open votes, so that no transaction is split (R49).
+//!
+//! Each step is taken at all servers before the next begins. A server that fails drops out.
+
+use std::thread;
+use std::time::Duration;
+
+use client::{Config, Coordinator};
+use serde::de::DeserializeOwned;
+
+use crate::threads::at_once;
+use terminal::advice::explain;
+use terminal::show;
+
+use crate::formats::backup_manifest::{self, Slots};
+
+/// How often a moment is looked for.
+const TRY_COUNT: usize = 3;
+
+/// Pause between two tries: about the time of a failover.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// How long a server may take for a step. It may have to wait for a merge to end.
+pub const STEP_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+
+/// The first step of a backup that is pulled.
+pub(crate) const PULL: &str = "pull";
+
+/// How a server refuses a step outside a cut. An old standalone one knows no steps at all.
+const NO_CUT: [&str; 2] = ["the first step is prepare", "unknown request"];
+
+/// A server's part of the backup.
+pub struct Part {
+    /// The one connection on which the server takes its steps.
+    link: Coordinator,
+    /// The request that begins its cut.
+    first_step: String,
+    /// The slots that are whole in its copy, or why it has dropped out.
+    pub slots: Result<Slots, String>,
+    /// Whether it has dropped out without an answer, or has forgotten the cut by a restart.
+    pub(crate) is_lost: bool,
+}
+
+/// The bytes of a server's copy and the slots that are whole in it, or why it has made none.
+pub type Made = Result<(u64, Slots), String>;
+
+/// Has each server copy its data to its folder.
+///
+/// # Errors
+/// Why no server has made a copy.
+pub fn run(mut parts: Vec<Part>) -> Result<Vec<Made>, String> {
+    find_moment(&mut parts)?;
+    let link = |part: &mut Part| (part.ask("link").unwrap_or_default(), part.slots.clone());
+    let made = at_once(&mut parts, link).into_iter();
+    Ok(made.map(|(len, slots)| slots.map(|slots| (len, slots))).collect())
+}
+
+/// Has the servers seal their files at a moment at which each slot is whole at one of them.
+pub(crate) fn find_moment(parts: &mut [Part]) -> Result<(), String> {
+    at_once(parts, |part| part.ask::<()>(&part.first_step.clone()));
+    let mut missing = Slots::new();
+    for number in 0..TRY_COUNT {
+        if number > 0 && parts.iter().any(|part| part.slots.is_ok()) {
+            thread::sleep(RETRY_AFTER);
+        }
+        for step in ["pause", "mark", "seal"] {
+            at_once(parts, |part| part.ask::<()>(step));
+        }
+        at_once(parts, |part| part.ask("check").map(|slots| part.slots = Ok(slots)));
+        missing = backup_manifest::missing(parts.iter().flat_map(|part| &part.slots));
+        if missing.is_empty() {
+            return Ok(());
+        }
+    }
+    let mut lines: Vec<String> = parts.iter().filter_map(|part| part.slots.clone().err()).collect();
+    let cause = match lines.is_empty() {
+        true => {
+            "because they were not served, moved, or had open votes of transactions; `kvclient cluster status` says more"
+        }
+        false => "perhaps because of these errors",
+    };
+    let slots = show::count(missing.len(), "slot");
+    lines.push(format!(
+        "there is no backup: {TRY_COUNT} tries found no whole copy of {slots}, {cause}"
+    ));
+    Err(lines.join("\n"))
+}
+
+fn is_outside_cut(answer: &str) -> bool {
+    !answer.starts_with("cut_success ") && NO_CUT.iter().any(|text| answer.contains(text))
+}
+
+impl Part {
+    pub fn new(server: &str, first_step: String, config: &Config) -> Self {
+        let config = Config { timeout: STEP_TIMEOUT, ..config.clone() };
+        let link = Coordinator::new(server.to_owned(), config);
+        Self { link, first_step, slots: Ok(Slots::new()), is_lost: false }
+    }
+
+    pub fn address(&self) -> &str {
+        self.link.address()
+    }
+
+    /// Takes a step, and returns its result or why the server has dropped out.
+    pub(crate) fn demand<T: DeserializeOwned>(&mut self, step: &str) -> Result<T, String> {
+        self.ask(step).ok_or_else(|| self.slots.clone().err().unwrap_or_default())
+    }
+
+    /// Keeps the server from closing the connection as idle. The next step notices a failure.
+    pub(crate) fn keep_alive(&mut self) {
+        drop(self.link.ask("ping"));
+    }
+
+    /// Takes a step, unless the server has dropped out. Returns its result if it succeeds.
+    pub fn ask<T: DeserializeOwned>(&mut self, step: &str) -> Option<T> {
+        self.slots.as_ref().ok()?;
+        let answer = self.link.ask(&format!("cut {step}")).map_err(|error| explain(&error));
+        self.is_lost = answer.as_ref().map_or(true, |answer| is_outside_cut(answer));
+        let result = answer.and_then(|answer| {
+            let json = answer.strip_prefix("cut_success ");
+            json.and_then(|json| serde_json::from_str(json).ok()).ok_or_else(|| {
+                let why = answer.split_once(' ').map_or(answer.as_str(), |(_, why)| why);
+                let why: String = why.chars().filter(|c| !c.is_control()).take(5000).collect();
+                self.explain_refusal(step, &why)
+            })
+        });
+        result.map_err(|why| self.slots = Err(why)).ok()
+    }
+
+    fn explain_refusal(&self, step: &str, why: &str) -> String {
+        let server = self.link.address();
+        if self.first_step != PULL || !is_outside_cut(why) {
+            format!("{server} refused: {why}")
+        } else if step == PULL {
+            format!("{server} is too old: this needs servers of version 0.1.12 or later")
+        } else {
+            format!("{server} has restarted or lost its connection meanwhile")
+        }
+    }
+}

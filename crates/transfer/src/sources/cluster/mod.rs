@@ -1,0 +1,26 @@
+//! Reads the keys of a whole cluster as they were at one moment.
+//!
+//! ```text
+//!   running servers ──▶ cut ──▶ pulled_copy ──▶ pulled_share, pulled_keys
+//!   the folders of `backup --cluster` ──▶ backup_source ──▶ stored
+//! ```
+//!
+//! A server's copy has all slots that it holds, so a slot is usually in several copies. In a cluster with
+//! transactions the servers take the steps of a [`cut`], and each says which slots are whole in its copy.
+//! Otherwise a slot is complete in a copy if its server held it before and after, according to every server
+//! that was asked. A write is acknowledged only when all holders of its slot have it in their logs, so a
+//! complete copy has all writes that were acknowledged before.
+//!
+//! Each slot is read from one copy. Of folders, as few as possible are read, so the data of up to three
+//! servers comes from one copy, of one moment.
+//!
+//! **Owns** the connections of a cut, or the folder that is being read.
+//!
+//! **May call** no other folder of `sources/`.
+
+pub mod backup_source;
+pub mod cut;
+pub mod pulled_copy;
+mod pulled_keys;
+pub mod pulled_share;
+pub mod stored;

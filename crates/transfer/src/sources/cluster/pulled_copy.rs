@@ -1,0 +1,244 @@
+//! Reads all keys of a cluster or a standalone server as they were at a cut (R49, R75).
+//!
+//! Each slot comes from one server, and all servers are read at the same time. A
+//! server holds its copy for as long as its connection lasts.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::io;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use client::{Client, Error, Limits};
+use hashring::SLOT_COUNT;
+
+use crate::connections::redis_connection::RedisConnection;
+use crate::connections::server_info;
+use crate::keys::entry::{End, Found, Place};
+use crate::sources::source::Source;
+use crate::threads::at_once;
+use terminal::advice::explain;
+use terminal::progress;
+
+use super::cut::{self, Part};
+use super::pulled_share::{Delivery, Holder, Share};
+use crate::formats::backup_manifest::{Slots, all_slots};
+
+/// A consistent copy of all data. Each key comes once, and whole; otherwise reading fails.
+pub struct PulledCopy {
+    /// The servers that are still to be read. The first has made the last delivery.
+    unread: VecDeque<Share>,
+    /// What is left of that delivery.
+    delivered: VecDeque<Found>,
+    /// Whether the last piece was not its key's last, so that the same server must deliver again.
+    is_within_key: bool,
+    /// The other servers that have taken part in the cut.
+    released: Vec<Part>,
+    /// The time of the cut.
+    pub cut_at: End,
+    /// About how many keys the store has.
+    pub key_count: u64,
+    position: u64,
+    /// Why servers have not taken part.
+    problems: Vec<String>,
+    /// The libraries of functions just after the cut, if all keys are read.
+    libraries: Vec<Vec<u8>>,
+}
+
+impl PulledCopy {
+    /// Has the servers of `client` make a cut, to read the keys that begin with `prefix`.
+    pub fn open(client: &mut Client, prefix: &[u8]) -> Result<Self, String> {
+        let sign = progress::bar(progress::WAIT, "the servers are choosing a moment", None);
+        sign.enable_steady_tick(Duration::from_millis(100));
+        server_info::adopt_limits(client).map_err(|error| explain(&error))?;
+        let mut problems = Vec::new();
+        let holders = hold_cut(client, &mut problems)?;
+        let mut copy = Self {
+            unread: VecDeque::new(),
+            delivered: VecDeque::new(),
+            is_within_key: false,
+            released: Vec::new(),
+            cut_at: holders.first().map_or(End(0), |holder| holder.cut_at),
+            key_count: 0,
+            position: 0,
+            problems,
+            libraries: Vec::new(),
+        };
+        // A server that has taken part in the cut is known to answer.
+        if let Some(holder) = holders.first().filter(|_| prefix.is_empty()) {
+            let connection = RedisConnection::to(holder.part.address(), client.config());
+            let read = connection.and_then(|mut connection| connection.libraries());
+            copy.libraries =
+                read.map_err(|error| format!("cannot read the libraries of functions: {error}"))?;
+        }
+        copy.assign(holders, client.config().limits, prefix)?;
+        Ok(copy)
+    }
+
+    /// Begins to read each server's slots, and releases those without any.
+    fn assign(
+        &mut self,
+        holders: Vec<Holder>,
+        limits: Limits,
+        prefix: &[u8],
+    ) -> Result<(), String> {
+        let whole: Vec<&Slots> = holders.iter().flat_map(|holder| &holder.part.slots).collect();
+        let sharing =
+            if holders.iter().all(|it| it.is_new) { Sharing::Even } else { Sharing::First };
+        let shares = share_out(&whole, sharing).ok_or_else(|| self.problems.join("\n"))?;
+        for (mut holder, slots) in holders.into_iter().zip(shares) {
+            if slots.is_empty() {
+                self.release(holder.part);
+                continue;
+            }
+            self.key_count += holder.part.demand::<u64>(&format!("choose {}", bits_of(&slots)))?;
+            let share = Share::start(holder, limits, prefix.to_vec());
+            self.unread.push_back(share.map_err(|error| error.to_string())?);
+        }
+        Ok(())
+    }
+
+    fn release(&mut self, mut part: Part) {
+        part.ask::<()>("end");
+        self.released.push(part);
+    }
+
+    /// Tells the servers that the backup is saved, for their time of the last backup.
+    pub fn confirm(&mut self) {
+        at_once(&mut self.released, |part| part.ask::<()>("saved"));
+    }
+
+    /// Takes the servers' deliveries in turn, until one has a key or a piece.
+    fn find(&mut self) -> io::Result<Found> {
+        loop {
+            if let Some(found) = self.delivered.pop_front() {
+                return Ok(found);
+            }
+            if !self.is_within_key && self.unread.len() > 1 {
+                self.unread.rotate_left(1);
+            }
+            let Some(share) = self.unread.front() else { return Ok(Found::End) };
+            match share.next()? {
+                Delivery::Keys(delivered) => self.delivered = delivered,
+                Delivery::End(part) => {
+                    self.unread.pop_front();
+                    self.release(*part);
+                }
+            }
+        }
+    }
+}
+
+/// Has the servers make a cut and hold it. `problems` is told why some have not taken part.
+fn hold_cut(client: &mut Client, problems: &mut Vec<String>) -> Result<Vec<Holder>, String> {
+    let mut parts = Vec::new();
+    let mut are_new = Vec::new();
+    for server in servers_of(client).map_err(|error| explain(&error))? {
+        // A step has minutes, which a server that hangs would take.
+        match Client::new(vec![server.clone()], client.config().clone()).info() {
+            Ok(info) => {
+                parts.push(Part::new(&server, cut::PULL.to_owned(), client.config()));
+                are_new.push(server_info::is_at_least(&info, [0, 1, 14]));
+            }
+            Err(error) => problems.push(explain(&error)),
+        }
+    }
+    if let Err(why) = cut::find_moment(&mut parts) {
+        problems.push(why);
+        return Err(problems.join("\n"));
+    }
+    let times = at_once(&mut parts, |part| part.ask("hold").map(End));
+    problems.extend(parts.iter().filter_map(|part| part.slots.clone().err()));
+    let holders = parts.into_iter().zip(times).zip(are_new);
+    let holders =
+        holders.filter_map(|((part, time), is_new)| Some(Holder { part, cut_at: time?, is_new }));
+    Ok(holders.collect())
+}
+
+impl Source for PulledCopy {
+    fn next(&mut self) -> io::Result<Found> {
+        let found = self.find()?;
+        self.is_within_key = matches!(&found, Found::Piece(piece) if !piece.is_last);
+        self.position += match &found {
+            Found::Entry(_) => 1,
+            Found::Piece(piece) => piece.is_last.into(),
+            _ => 0,
+        };
+        Ok(found)
+    }
+
+    fn place(&self) -> Place {
+        Place::Part(self.position)
+    }
+
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        self.libraries.clone()
+    }
+
+    fn position(&self) -> u64 {
+        self.position
+    }
+
+    fn notes(&self) -> Vec<String> {
+        let note = |why| format!("{why}; other servers have copies of all its slots");
+        self.problems.iter().map(note).collect()
+    }
+}
+
+/// Returns the servers that hold data.
+fn servers_of(client: &mut Client) -> Result<BTreeSet<String>, Error> {
+    if server_info::figure::<String>(&client.info()?, "cluster").is_none() {
+        // A standalone server may not know the address at which it is reached.
+        return Ok(client.server().into_iter().map(str::to_owned).collect());
+    }
+    Ok(client.keyrange_read()?.iter().map(|range| range.server.to_string()).collect())
+}
+
+/// Which of the copies that have a slot is read for it.
+#[derive(Clone, Copy)]
+enum Sharing {
+    /// The one with the fewest slots so far.
+    Even,
+    /// The first. On a ring of fewer slots, an older server sends a slot if any of its bits is set.
+    First,
+}
+
+/// Gives each slot to one of the copies that have it whole. Returns `None` if a slot is in none.
+fn share_out(whole: &[&Slots], sharing: Sharing) -> Option<Vec<Slots>> {
+    let mut shares = vec![Slots::new(); whole.len()];
+    for slot in all_slots() {
+        let mut holders = shares.iter_mut().zip(whole).filter(|(_, slots)| slots.contains(&slot));
+        let (share, _) = match sharing {
+            Sharing::Even => holders.min_by_key(|(share, _)| share.len()),
+            Sharing::First => holders.next(),
+        }?;
+        share.insert(slot);
+    }
+    Some(shares)
+}
+
+/// Returns a bit for each slot, the lowest first, in Base64.
+fn bits_of(slots: &Slots) -> String {
+    let byte = |first: u16| (0..8).map(|bit| u8::from(slots.contains(&(first + bit))) << bit).sum();
+    BASE64.encode((0..SLOT_COUNT).step_by(8).map(byte).collect::<Vec<u8>>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_slot_is_read_once_and_all_servers_share_the_work() {
+        let [low, middle, high] = [0..3000, 1000..3500, 2000..SLOT_COUNT].map(Slots::from_iter);
+        let whole = [&low, &middle, &high];
+        let shares = share_out(&whole, Sharing::Even).unwrap();
+        assert!(shares.iter().zip(whole).all(|(share, slots)| share.is_subset(slots)));
+        assert_eq!(shares.iter().map(Slots::len).sum::<usize>(), usize::from(SLOT_COUNT));
+        assert_eq!(shares.into_iter().flatten().collect::<Slots>(), all_slots());
+        let all = all_slots();
+        let even = share_out(&[&all, &all, &all], Sharing::Even).unwrap();
+        assert_eq!(even.iter().map(Slots::len).collect::<Vec<_>>(), [1366, 1365, 1365]);
+        assert_eq!(share_out(&[&low, &middle], Sharing::Even), None);
+        assert_eq!(share_out(&[], Sharing::Even), None);
+    }
+}

@@ -1,0 +1,127 @@
+//! Reads a server's folder without a server, and without changing it.
+//!
+//! A collection is read by the commands that a server would run, on the folder's records. So this file
+//! knows nothing of pages. The folder's keys are in memory.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bitcask::{Lsn, ReadOnlyDisk, SlotId, Store};
+use node::copies;
+use redis::copy_reads::{SlotRecords, execute};
+use redis::{CallContext, Request};
+use resp::{Reply, read_reply};
+
+use crate::connections::server_info::CEILINGS;
+use crate::keys::entry::End;
+use crate::keys::piece::{Piece, shown_key};
+use crate::keys::walk::Walk;
+
+/// Opens a folder without changing it.
+pub fn open(folder: &Path) -> io::Result<Store> {
+    let disk = Arc::new(ReadOnlyDisk::open(folder)?);
+    let (store, _) = Store::open_on(disk, copies::config()).map_err(io::Error::other)?;
+    Ok(store)
+}
+
+/// Reads each collection in `folder` whose name `is_wanted`. Returns why some cannot be read.
+pub fn broken_collections(
+    folder: &Path,
+    is_wanted: impl Fn(&[u8]) -> bool,
+) -> io::Result<Vec<String>> {
+    let (store, mut broken) = (open(folder)?, Vec::new());
+    for slot in SlotId::all().filter(|slot| store.has_slot(*slot)) {
+        copies::settle(&store, slot).map_err(io::Error::other)?;
+        for record in store.records(slot, Lsn::default()).map_err(io::Error::other)? {
+            let record = record.map_err(io::Error::other)?;
+            let Some(head) = record.value.filter(|value| names::is_head(value)) else { continue };
+            let key = names::key_in(&record.key).filter(|_| is_wanted(&record.key));
+            let Some((database, key)) = key else { continue };
+            if names::is_paged_string(&head) {
+                broken.extend(paged_string(&store, slot, database, key, &head).err());
+                continue;
+            }
+            let mut collection = Collection::new(&store, slot, &record.key, None);
+            collection.walk.iter_mut().for_each(Walk::include_ranks);
+            let failure = std::iter::from_fn(|| collection.next(&store)).find_map(Result::err);
+            broken.extend(failure.or_else(|| collection.check_deadlines(&store, key).err()));
+        }
+    }
+    Ok(broken)
+}
+
+/// Returns the string in pages that has this head, or why its key cannot be read.
+pub(crate) fn paged_string(
+    store: &Store,
+    slot: SlotId,
+    database: u8,
+    key: &[u8],
+    head: &[u8],
+) -> Result<Vec<u8>, String> {
+    let why = match copies::read_paged_string(store, slot, head) {
+        Ok(Some(value)) => return Ok(value),
+        Ok(None) => "a page of this key is missing or damaged".to_owned(),
+        Err(error) => error.to_string(),
+    };
+    Err(format!("key {} cannot be read whole: {why}", shown_key(database, key)))
+}
+
+/// A collection that is being read.
+pub(crate) struct Collection {
+    slot: SlotId,
+    /// Its time stands still, so that the key does not expire half way.
+    cx: CallContext,
+    /// `None` if the key has expired, or its head cannot be read.
+    walk: Option<Walk>,
+    failure: Option<String>,
+    /// Whether it is a hash with expiring fields.
+    has_deadlines: bool,
+}
+
+impl Collection {
+    /// Begins with a key whose head is in `slot`, in a record that expires at `end`.
+    pub(crate) fn new(store: &Store, slot: SlotId, stored_name: &[u8], end: Option<End>) -> Self {
+        let (database, key) = names::key_in(stored_name).unwrap_or_default();
+        let mut cx = CallContext::new(CEILINGS);
+        cx.pinned = cx.pinned.matching(stored_name);
+        (cx.database, cx.now_ms) = (database, End::after(Duration::ZERO).0);
+        let mut records = SlotRecords::new(store, slot, cx);
+        let reply = execute(&mut records, cx, vec![b"TYPE".into(), key.into()]);
+        let name = String::from_utf8_lossy(reply.get(1..).unwrap_or_default().trim_ascii());
+        // The record of a hash may expire with its last field, which is not the key's own expiry.
+        let end = records.field_expiry.map_or(end, |expiry| expiry.key_ms.map(End));
+        let has_deadlines = records.field_expiry.is_some();
+        let mut walk = Walk::new(database, key, &name, end);
+        if !has_deadlines {
+            walk.iter_mut().for_each(Walk::skip_deadlines);
+        }
+        let failure = (walk.is_none() && name != "none")
+            .then(|| format!("key {} cannot be read: {name}", shown_key(database, key)));
+        Self { slot, cx, walk, failure, has_deadlines }
+    }
+
+    /// Reads the pages that order a hash's fields by deadline, which its pieces do not need.
+    fn check_deadlines(&self, store: &Store, key: &[u8]) -> Result<(), String> {
+        if !self.has_deadlines {
+            return Ok(());
+        }
+        let mut records = SlotRecords::new(store, self.slot, self.cx);
+        let reply = records.run(&Request::check_field_deadlines(key, self.cx));
+        let Some(why) = reply.strip_prefix(b"-") else { return Ok(()) };
+        let why = String::from_utf8_lossy(why.trim_ascii());
+        Err(format!("key {} cannot be read whole: {why}", shown_key(self.cx.database, key)))
+    }
+
+    /// Returns the next piece, or why the key cannot be read.
+    pub(crate) fn next(&mut self, store: &Store) -> Option<Result<Piece, String>> {
+        let Some(walk) = &mut self.walk else { return self.failure.take().map(Err) };
+        while let Some(words) = walk.request() {
+            let bytes = execute(&mut SlotRecords::new(store, self.slot, self.cx), self.cx, words);
+            let reply = read_reply(&bytes).ok().flatten().map_or(Reply::Null, |(reply, _)| reply);
+            walk.take(&reply, End(self.cx.now_ms));
+        }
+        walk.pop()
+    }
+}

@@ -1,0 +1,71 @@
+//! Reads the column or field `expires_at`. A file may have it for its own purposes, so the user is told what was made of it.
+
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
+
+use terminal::lines::LineCount;
+use terminal::show;
+
+use crate::keys::entry::End;
+
+/// The lines that had an expiry time.
+#[derive(Debug, Default)]
+pub(crate) struct Expiries {
+    all: LineCount,
+    without_offset: LineCount,
+}
+
+impl Expiries {
+    /// Parses the time in `line`: `2026-12-24T18:00:00+01:00`, or in UTC `2026-12-24 18:00` or `2026-12-24`. An empty text is none.
+    pub(crate) fn read(&mut self, line: u64, text: &str) -> Result<Option<End>, String> {
+        if text.is_empty() {
+            return Ok(None);
+        }
+        let time = text.parse::<Timestamp>().ok().or_else(|| {
+            // Digits alone may as well be seconds.
+            let local = text.parse::<DateTime>().ok().filter(|_| text.contains('-'))?;
+            self.without_offset.add(line);
+            Some(Offset::UTC.to_timestamp(local).unwrap_or(Timestamp::MAX))
+        });
+        let time = time.ok_or_else(|| {
+            format!(
+                "{} is no time; expected one such as 2026-12-24T18:00:00Z. If expires_at means something else, add --ignore-expiry",
+                show::value(text.as_bytes())
+            )
+        })?;
+        self.all.add(line);
+        Ok(Some(End(u64::try_from(time.as_millisecond()).unwrap_or(0))))
+    }
+
+    pub(crate) fn notes(&self) -> impl Iterator<Item = String> {
+        let all = self.all.note("a time in expires_at: these entries expire then, or were left out if it is over. With --ignore-expiry they stay");
+        let local = self.without_offset.note("a time without an offset, which was read as UTC; a date alone is the beginning of that day");
+        all.into_iter().chain(local)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_is_written_in_utc_and_read_with_any_offset_or_none() {
+        let read = |text: &str| Expiries::default().read(1, text);
+        for (text, ms) in [
+            ("1960-01-01T00:00:00Z", 0),
+            ("2026-12-24T19:00:00.123+01:00", 1_798_135_200_123),
+            ("2026-12-24 18:00", 1_798_135_200_000),
+            ("2026-12-24", 1_798_070_400_000),
+        ] {
+            assert_eq!(read(text), Ok(Some(End(ms))), "{text}");
+            assert_eq!(read(&End(ms).to_string()), Ok(Some(End(ms))), "{text}");
+        }
+        assert_eq!(End(1_798_135_200_123).to_string(), "2026-12-24T18:00:00.123Z");
+        assert!(read("9999-12-31").unwrap().unwrap().to_string().starts_with("9999-12-"));
+        assert!(End(u64::MAX).to_string().starts_with("9999-12-"));
+        for text in ["1798135200", "20261224", "24.12.2026", "3600"] {
+            assert!(read(text).is_err(), "{text}");
+        }
+    }
+}

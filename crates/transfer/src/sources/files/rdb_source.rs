@@ -1,0 +1,209 @@
+//! The keys of a Redis dump (RDB) as entries and pieces, from any reader.
+//!
+//! Keys and fields keep their absolute deadlines, also those that are over. No byte past the
+//! checksum is read. The checksum comes last, so only [`Found::End`] says that the dump was intact.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read};
+
+use protocol::Limits;
+use rdb::{Element, FileReader, Item, Key, Kind};
+
+use terminal::show;
+
+use super::foreign::OF_REDIS_LOG;
+use crate::connections::redis_databases::DatabaseMap;
+use crate::keys::entry::{End, Entry, Found, Place};
+use crate::keys::held_key::HeldKey;
+use crate::keys::piece::{Part, Row, Tally};
+use crate::sources::source::Source;
+
+/// A dump that is being read.
+pub(crate) struct RdbSource<R> {
+    file: FileReader<R>,
+    limits: Limits,
+    /// The key whose pieces are being given out.
+    held: Option<HeldKey>,
+    place: Place,
+    /// The databases that are wanted.
+    databases: DatabaseMap,
+    foreign_keys: Tally,
+    /// The number of keys in each database that Ringcask lacks.
+    high_databases: BTreeMap<u64, u64>,
+    /// The number of keys in each database that is not wanted.
+    unchosen_databases: BTreeMap<u32, u64>,
+    libraries: Vec<Vec<u8>>,
+    left_out: BTreeSet<String>,
+    notes: BTreeSet<String>,
+}
+
+impl<R: Read> RdbSource<R> {
+    /// Reads the header from a buffered reader. A key beyond `limits` will be [`Found::Bad`].
+    pub(crate) fn open(reader: R, limits: Limits, databases: DatabaseMap) -> io::Result<Self> {
+        Ok(Self {
+            file: FileReader::open(reader)?,
+            limits,
+            held: None,
+            place: Place::Key(0, Vec::new()),
+            databases,
+            foreign_keys: Tally::default(),
+            high_databases: BTreeMap::new(),
+            unchosen_databases: BTreeMap::new(),
+            libraries: Vec::new(),
+            left_out: BTreeSet::new(),
+            notes: BTreeSet::new(),
+        })
+    }
+
+    /// Returns the database that a key gets, or counts the key as left out.
+    fn database_of(&mut self, key: &Key) -> Option<u8> {
+        let source = key.database.try_into().unwrap_or(u32::MAX);
+        let target = self.databases.target_of(source);
+        match target {
+            Ok(Some(_)) => {}
+            Ok(None) => *self.unchosen_databases.entry(source).or_default() += 1,
+            Err(_) => *self.high_databases.entry(key.database).or_default() += 1,
+        }
+        target.unwrap_or(None)
+    }
+
+    /// Reads a key's value. Returns an entry or a refusal, and holds any other key.
+    fn read_key(&mut self, key: Key, kind: Kind) -> io::Result<Option<Found>> {
+        let Some(database) = self.database_of(&key) else { return Ok(None) };
+        self.place = Place::Key(database, key.name.clone());
+        let end = key.expires_at_ms.map(End);
+        if (kind, database) == (Kind::String, 0)
+            && let Some(Element::Bytes(value)) = self.file.next_element()?
+        {
+            return Ok(Some(Found::Entry(Entry { key: key.name, value, end, version: None })));
+        }
+        let mut held = HeldKey::new(database, key.name, end, self.limits);
+        while let Some(element) = self.file.next_element()? {
+            match row_of(kind, element) {
+                Some((part, row)) => held.add_row(part, row)?,
+                None => self.note("streams lose the ids by which XADD IDMP recognises repetitions"),
+            }
+        }
+        match held.checked() {
+            Ok(held) => self.held = Some(held),
+            Err(why) => return Ok(Some(Found::Bad(why))),
+        }
+        Ok(None)
+    }
+
+    fn read_item(&mut self, item: Item) -> io::Result<Option<Found>> {
+        match item {
+            Item::Key(key, kind) => return self.read_key(key, kind),
+            Item::ForeignKey(key, type_name) => {
+                if let Some(database) = self.database_of(&key) {
+                    self.foreign_keys.add(&type_name, database, &key.name);
+                }
+            }
+            Item::Functions(source) => self.libraries.push(source),
+            Item::KeyMetadata => {
+                self.left_out.insert("the data that a module has attached to keys".to_owned());
+            }
+            // The modules that come with Redis 8 save a state even if nobody uses them.
+            Item::ModuleState(name) => {
+                self.note(&format!("the state of the module {name} was skipped"))
+            }
+            Item::Property(name, value) if name == b"aof-base" && value == b"1" => {
+                self.left_out.insert(format!(
+                    "the later writes, because this is only the base of a Redis log (AOF); {OF_REDIS_LOG}"
+                ));
+            }
+            Item::Property(..) => {}
+        }
+        Ok(None)
+    }
+
+    fn note(&mut self, text: &str) {
+        self.notes.insert(text.to_owned());
+    }
+}
+
+impl<R: Read> Source for RdbSource<R> {
+    fn next(&mut self) -> io::Result<Found> {
+        loop {
+            if let Some(held) = &mut self.held
+                && let Some(piece) = held.pop()?
+            {
+                return Ok(Found::Piece(piece));
+            }
+            let Some(item) = self.file.next_item()? else { break };
+            if let Some(found) = self.read_item(item)? {
+                return Ok(found);
+            }
+        }
+        if self.file.is_unchecked() {
+            self.note("the dump has no checksum, so damage inside a value cannot be found");
+        }
+        Ok(Found::End)
+    }
+
+    fn place(&self) -> Place {
+        self.place.clone()
+    }
+
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        self.libraries.clone()
+    }
+
+    fn position(&self) -> u64 {
+        self.file.offset()
+    }
+
+    fn notes(&self) -> Vec<String> {
+        let unchosen = self.databases.unchosen(self.unchosen_databases.clone().into_iter());
+        let unchosen = unchosen.iter().map(|keys| format!("not imported: {keys}"));
+        self.notes.iter().cloned().chain(unchosen).collect()
+    }
+
+    fn left_out(&self) -> Vec<String> {
+        let mut lines = self.foreign_keys.lines("Ringcask has no such type");
+        lines.extend(self.high_databases.iter().map(|(number, count)| {
+            let keys = show::count(*count, "key");
+            format!("{keys} in database {number}; Ringcask has databases 0 to 15, and --map-db chooses one of them")
+        }));
+        lines.extend(self.left_out.iter().cloned());
+        lines
+    }
+}
+
+/// Returns an element as a row, unless no part holds it.
+pub(crate) fn row_of(kind: Kind, element: Element) -> Option<(Part, Row)> {
+    let optional = |number: Option<u64>| number.map(text).unwrap_or_default();
+    Some(match element {
+        Element::Bytes(bytes) if kind == Kind::List => (Part::List, vec![bytes]),
+        Element::Bytes(bytes) if kind == Kind::Set => (Part::Set, vec![bytes]),
+        Element::Bytes(bytes) => (Part::String, vec![bytes]),
+        // The shortest digits that give the same bits, with an exponent where that is shorter.
+        Element::Scored { member, score } => {
+            (Part::SortedSet, vec![member, format!("{score:?}").into()])
+        }
+        Element::Field { name, value, expires_at_ms: None } => (Part::Hash, vec![name, value]),
+        Element::Field { name, value, expires_at_ms: Some(ms) } => {
+            (Part::Hash, vec![name, value, text(ms)])
+        }
+        Element::Entry { id, mut words } => {
+            words.insert(0, text(id));
+            (Part::Stream, words)
+        }
+        Element::Counters(rdb::Counters { last_id, deleted_id, added_count }) => {
+            (Part::LastId, vec![text(last_id), optional(added_count), text(deleted_id)])
+        }
+        Element::Group(rdb::Group { name, last_id, read_count }) => {
+            (Part::Groups, vec![name, text(last_id), optional(read_count)])
+        }
+        Element::Consumer { group, name, .. } => (Part::Consumers, vec![group, name]),
+        Element::Pending(rdb::Pending { group, id, consumer, delivered_at_ms, delivery_count }) => {
+            let row = vec![group, text(id), consumer, text(delivered_at_ms), text(delivery_count)];
+            (Part::Pending, row)
+        }
+        Element::ProducerIds => return None,
+    })
+}
+
+fn text(word: impl ToString) -> Vec<u8> {
+    word.to_string().into()
+}

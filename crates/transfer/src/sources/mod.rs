@@ -1,0 +1,20 @@
+//! Where keys come from. Each is a [`Source`](source::Source).
+//!
+//! | where | reads |
+//! |---|---|
+//! | `files/` | text, tables, and dumps of Redis |
+//! | `redis_keys`, `redis_values` | a running Redis, or a Ringcask server, key by key |
+//! | `redis_dumps` | the same, each key as it is at one moment |
+//! | `cluster/` | a cluster at one moment, or its backup |
+//!
+//! **Owns** the file or connection that is being read.
+//!
+//! **May call** `connections/`, `formats/` and `keys/`.
+
+pub mod cluster;
+pub(crate) mod files;
+pub mod open;
+pub(crate) mod redis_dumps;
+pub mod redis_keys;
+pub mod redis_values;
+pub mod source;

@@ -1,0 +1,310 @@
+//! Reads the keys of all types and databases, from Redis or from a Ringcask server.
+//!
+//! ```text
+//!   SELECT ──▶ SCAN ──▶ keys ──▶ redis_values ──┬▶ a string
+//!                                               └▶ a collection ──▶ walk ──▶ pieces
+//! ```
+//!
+//! Several collections are asked at once, so that small ones do not cost a round trip each.
+
+use std::collections::VecDeque;
+use std::io;
+use std::time::Duration;
+
+use resp::Reply;
+
+use super::redis_values::{Held, REQUESTS_LEN_MAX, ValueReader};
+use super::source::Source;
+use crate::connections::redis_address::Redis;
+use crate::connections::redis_connection::{RedisConnection, error_of, prefix_pattern, refused};
+use crate::connections::redis_databases::Survey;
+use crate::keys::entry::{End, Entry, Found, Place};
+use crate::keys::piece::{Part, Piece, Tally};
+use crate::keys::walk::Walk;
+
+/// The most collections that are read at the same time. Each holds the elements of two replies.
+const WALK_COUNT_MAX: usize = 16;
+
+/// What is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wanted {
+    All,
+    /// All but the strings of database 0.
+    Pieces,
+    /// Only the types of those, to say that they are left out, and why.
+    Types(&'static str),
+}
+
+/// The keys of a server that speaks Redis's protocol.
+#[derive(Debug)]
+pub struct RedisKeys {
+    values: ValueReader,
+    wanted: Wanted,
+    pattern: Vec<u8>,
+    value_len_max: usize,
+    /// The databases that are still to be read, each with the number that its keys get.
+    databases: VecDeque<(u32, u8)>,
+    database: u8,
+    /// Where the next `SCAN` of the database begins, or `None` after the last.
+    cursor: Option<Vec<u8>>,
+    keys: VecDeque<Vec<u8>>,
+    walks: VecDeque<Walk>,
+    place: Place,
+    position: u64,
+    /// The keys whose contents are not read.
+    others: Tally,
+    libraries: Vec<Vec<u8>>,
+    left_out: Vec<String>,
+    notes: Vec<String>,
+}
+
+impl RedisKeys {
+    fn new(values: ValueReader, wanted: Wanted, prefix: &[u8], value_len_max: usize) -> Self {
+        let (databases, keys, walks, others, left_out, notes) = Default::default();
+        Self {
+            values,
+            wanted,
+            pattern: prefix_pattern(prefix),
+            value_len_max,
+            databases,
+            database: 0,
+            cursor: None,
+            keys,
+            walks,
+            place: Place::Key(0, Vec::new()),
+            position: 0,
+            others,
+            libraries: Vec::new(),
+            left_out,
+            notes,
+        }
+    }
+
+    /// Connects to a Redis. Also returns how many keys will be read.
+    pub fn open(redis: &Redis, value_len_max: usize) -> io::Result<(Self, u64)> {
+        let mut connection = redis.connect()?;
+        let Survey {
+            key_counts,
+            left_out,
+            unchosen,
+            libraries,
+            unread_libraries,
+            is_cluster_node,
+            mut notes,
+            doubt,
+        } = Survey::of(&mut connection, &redis.databases)?;
+        notes.extend(unchosen.iter().map(|keys| format!("not imported: {keys}")));
+        if is_cluster_node {
+            notes.push("this is one node of a Redis Cluster; import each of its primaries".into());
+        }
+        // One byte more than is allowed shows that a value is too long.
+        let values =
+            ValueReader::new(connection, false, value_len_max.to_string()).without_transactions();
+        let mut databases = redis.databases.pairs();
+        databases.retain(|(number, _)| key_counts.get(number).is_some_and(|count| *count > 0));
+        let keys = Self {
+            databases: databases.into(),
+            libraries,
+            left_out: left_out.into_iter().chain(unread_libraries).collect(),
+            notes: doubt.into_iter().chain(notes).collect(),
+            ..Self::new(values, Wanted::All, b"", value_len_max)
+        };
+        Ok((keys, key_counts.values().sum()))
+    }
+
+    /// Returns a reader that scans nothing, and reads the keys of each [`demand`](Self::demand).
+    pub(crate) fn on_demand(mut connection: RedisConnection) -> Self {
+        // Redis has this command since 7.0. A node of a cluster redirects only a known command.
+        let asked = connection.call(&[b"PEXPIRETIME", b"-"], |_| Some(()));
+        let has_own_clock = asked.err().is_none_or(|error| error.to_string().starts_with("MOVED "));
+        let values =
+            ValueReader::new(connection, has_own_clock, "-1".to_owned()).without_transactions();
+        Self::new(values, Wanted::All, b"", usize::MAX)
+    }
+
+    /// Makes it read these keys next. The earlier ones must have been read to their end.
+    pub(crate) fn demand(
+        &mut self,
+        database: u32,
+        keys: impl Iterator<Item = Vec<u8>>,
+    ) -> io::Result<()> {
+        self.keys.extend(keys);
+        self.database = database.try_into().unwrap_or(u8::MAX);
+        self.connection().select(database)
+    }
+
+    /// Returns whether the server tells deadlines, and not only times to live.
+    pub(crate) fn has_own_clock(&self) -> bool {
+        self.values.has_own_clock
+    }
+
+    /// Returns its connection, which others may use between demands.
+    pub fn connection(&mut self) -> &mut RedisConnection {
+        &mut self.values.connection
+    }
+
+    /// Returns the keys of a Ringcask server that begin with `prefix`.
+    pub fn of_own(
+        mut connection: RedisConnection,
+        wanted: Wanted,
+        prefix: &[u8],
+    ) -> io::Result<Self> {
+        let sizes = connection.key_counts()?;
+        let values = ValueReader::new(connection, true, "-1".to_owned());
+        let mut keys = Self::new(values, wanted, prefix, usize::MAX);
+        keys.plan(&sizes);
+        Ok(keys)
+    }
+
+    /// Numbers the databases from 0, and chooses those that have keys.
+    fn plan(&mut self, sizes: &[(u32, u64)]) {
+        let all = sizes.iter().zip(0..).filter(|((_, count), _)| *count > 0);
+        self.databases = all.map(|((number, _), own)| (*number, own)).collect();
+    }
+
+    /// Takes one step towards the next values: asks for them, scans, or selects the next database.
+    /// Returns `false` after the last.
+    fn advance(&mut self) -> io::Result<bool> {
+        if !self.keys.is_empty() {
+            self.values.ask(&mut self.keys)?;
+        } else if let Some(cursor) = self.cursor.take() {
+            let (next, keys) = self.values.connection.scan(&cursor, &self.pattern)?;
+            self.cursor = next;
+            self.keys = keys.into();
+            if matches!((self.wanted, self.database), (Wanted::Types(_), _) | (Wanted::Pieces, 0)) {
+                self.sift()?;
+            }
+        } else {
+            let Some((number, own)) = self.databases.pop_front() else { return Ok(false) };
+            self.values.connection.select(number)?;
+            (self.database, self.cursor) = (own, Some(b"0".to_vec()));
+        }
+        Ok(true)
+    }
+
+    /// Asks for the types of the scanned keys, and keeps those whose contents are wanted.
+    fn sift(&mut self) -> io::Result<()> {
+        let (connection, mut left) = (&mut self.values.connection, std::mem::take(&mut self.keys));
+        while !left.is_empty() {
+            let full =
+                left.iter().position(|key| connection.add(&[b"TYPE", key]) >= REQUESTS_LEN_MAX);
+            connection.send()?;
+            for key in left.drain(..full.map_or(left.len(), |index| index + 1)) {
+                let name = connection.reply(|reply| match reply {
+                    Reply::Simple(name) => Ok(String::from_utf8_lossy(name).into_owned()),
+                    other => Err(refused(error_of(other))),
+                })?;
+                match (name, self.wanted) {
+                    (Err(error), _) => {
+                        self.left_out.push(format!("{}: {error}", Place::Key(self.database, key)))
+                    }
+                    (Ok(name), _) if name == "none" => {}
+                    // The line protocol's scan has found it.
+                    (Ok(name), _) if name == "string" && self.database == 0 && !key.is_empty() => {}
+                    (Ok(name), Wanted::Types(_)) => self.others.add(&name, self.database, &key),
+                    _ => self.keys.push_back(key),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Executes a request for each of the first collections that needs one.
+    fn ask_walks(&mut self) -> io::Result<()> {
+        let (connection, mut asked) = (&mut self.values.connection, Vec::new());
+        for walk in self.walks.iter_mut().take(WALK_COUNT_MAX) {
+            let Some(words) = walk.request() else { continue };
+            asked.push(walk);
+            if connection.add(&words.iter().map(Vec::as_slice).collect::<Vec<_>>())
+                >= REQUESTS_LEN_MAX
+            {
+                break;
+            }
+        }
+        connection.send()?;
+        let take =
+            |walk: &mut Walk| connection.reply(|it| walk.take(it, End::after(Duration::ZERO)));
+        asked.into_iter().try_for_each(take)
+    }
+
+    /// Returns a string. Another key is noted for later.
+    fn found(&mut self, key: Vec<u8>, held: Held) -> Option<Found> {
+        let (database, len_max) = (self.database, self.value_len_max);
+        self.position = self.position.saturating_add(1);
+        self.place = Place::Key(database, key.clone());
+        Some(match held {
+            // It ended, or was deleted, after the scan.
+            Held::Nothing => return None,
+            Held::Text(value, _) if value.len() > len_max => {
+                Found::Bad(format!("the value has more than {len_max} bytes, which are allowed"))
+            }
+            Held::Text(value, end) if database == 0 => {
+                Found::Entry(Entry { key, value, end, version: None })
+            }
+            Held::Text(value, end) => Found::Piece(Piece {
+                rows: vec![vec![value]],
+                ..Piece::new(database, key, end, Part::String)
+            }),
+            Held::Other(name, end) => {
+                match Walk::new(database, &key, &name, end) {
+                    Some(walk) => self.walks.push_back(walk),
+                    None => self.others.add(&name, database, &key),
+                }
+                return None;
+            }
+        })
+    }
+}
+
+impl Source for RedisKeys {
+    fn next(&mut self) -> io::Result<Found> {
+        loop {
+            if let Some(read) = self.values.pop() {
+                let (key, held) = read?;
+                if let Some(found) = self.found(key, held) {
+                    return Ok(found);
+                }
+                continue;
+            }
+            match self.walks.front_mut() {
+                Some(walk) if walk.request().is_some() => self.ask_walks()?,
+                Some(walk) => match walk.pop() {
+                    Some(Ok(piece)) => {
+                        self.place = Place::Key(piece.database, piece.key.clone());
+                        return Ok(Found::Piece(piece));
+                    }
+                    Some(Err(why)) => self.left_out.push(why),
+                    None => drop(self.walks.pop_front()),
+                },
+                None => match self.advance()? {
+                    false => return Ok(Found::End),
+                    // A scan may find nothing for long, and the caller must be able to stop.
+                    true if self.wanted != Wanted::All => return Ok(Found::Nothing),
+                    true => {}
+                },
+            }
+        }
+    }
+
+    fn place(&self) -> Place {
+        self.place.clone()
+    }
+
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        self.libraries.clone()
+    }
+
+    fn position(&self) -> u64 {
+        self.position
+    }
+
+    fn left_out(&self) -> Vec<String> {
+        let why =
+            if let Wanted::Types(why) = self.wanted { why } else { "Ringcask has no such type" };
+        [self.others.lines(why), self.left_out.clone()].concat()
+    }
+
+    fn notes(&self) -> Vec<String> {
+        self.notes.clone()
+    }
+}

@@ -1,0 +1,136 @@
+//! Decides which units commit together. It has no I/O.
+//!
+//! A batch takes all that waits, so batches grow with the lag. One that is refused is halved. That
+//! finds a size that the servers take, or the unit that they refuse, after all before it.
+
+use std::collections::VecDeque;
+
+use crate::keys::piece::shown_key;
+
+use crate::moves::checkpoint::Position;
+
+/// The words of a full batch. A transaction has a cost for each slot, so it needs many keys in each.
+const WORD_COUNT_FULL: usize = 150_000;
+
+/// The bytes of a full batch: about half of what a cluster takes for one slot.
+const LEN_FULL: usize = 8 << 20;
+
+/// A command for a database of the target.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Command {
+    pub(crate) database: u8,
+    pub(crate) words: Vec<Vec<u8>>,
+}
+
+impl Command {
+    pub(crate) fn new(database: u8, words: &[&[u8]]) -> Self {
+        Self { database, words: words.iter().map(|word| word.to_vec()).collect() }
+    }
+
+    /// Returns whether it has this name, which is in capitals.
+    pub(crate) fn is(&self, name: &str) -> bool {
+        self.words.first().is_some_and(|own| own == name.as_bytes())
+    }
+
+    /// Returns its name and its first argument, for messages.
+    pub(crate) fn shown(&self) -> String {
+        match self.words.as_slice() {
+            [name, key, ..] => format!("{} {}", name.escape_ascii(), shown_key(self.database, key)),
+            words => words.concat().escape_ascii().to_string(),
+        }
+    }
+}
+
+/// Commands that must commit together.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Unit {
+    pub(crate) commands: Vec<Command>,
+    /// Where it ends, if it comes from the replication stream.
+    pub(crate) end: Option<Position>,
+}
+
+impl Unit {
+    /// Returns the unit of one command.
+    pub(crate) fn of(database: u8, words: &[&[u8]]) -> Self {
+        Self { commands: vec![Command::new(database, words)], end: None }
+    }
+}
+
+/// The units that wait for a commit.
+#[derive(Debug, Default)]
+pub(crate) struct Batches {
+    units: VecDeque<Unit>,
+    /// The size of all that has been added.
+    word_count: usize,
+    len: usize,
+    /// The most units of the next batch.
+    unit_count: usize,
+}
+
+impl Batches {
+    pub(crate) fn push(&mut self, unit: Unit) {
+        for command in &unit.commands {
+            self.word_count += command.words.len();
+            self.len += command.words.iter().map(Vec::len).sum::<usize>();
+        }
+        // A unit without commands takes memory too.
+        self.word_count += usize::from(unit.commands.is_empty());
+        self.units.push_back(unit);
+        self.unit_count = self.units.len();
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.word_count >= WORD_COUNT_FULL || self.len >= LEN_FULL
+    }
+
+    /// Returns the next batch, if any unit waits.
+    pub(crate) fn front(&mut self) -> Option<&[Unit]> {
+        self.units.make_contiguous().get(..self.unit_count).filter(|units| !units.is_empty())
+    }
+
+    /// Removes the next batch, which has committed.
+    pub(crate) fn pop(&mut self) {
+        self.units.drain(..self.unit_count);
+        self.unit_count = self.unit_count.min(self.units.len());
+    }
+
+    /// Halves the next batch, which was refused. Returns `false` if it is a single unit.
+    pub(crate) fn halve(&mut self) -> bool {
+        self.unit_count /= 2;
+        self.unit_count > 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_units_before_a_refused_one_commit_in_few_tries() {
+        let unit = |number: u16| Unit::of(0, &[&number.to_be_bytes()]);
+        for refused in [0, 1, 499, 998, 999] {
+            let mut batches = Batches::default();
+            (0..1000).for_each(|number| batches.push(unit(number)));
+            let has_ended = (0..30).any(|_| {
+                if batches.front().unwrap().contains(&unit(refused)) {
+                    return !batches.halve();
+                }
+                batches.pop();
+                false
+            });
+            assert!(has_ended);
+            assert_eq!(batches.units.front(), Some(&unit(refused)));
+        }
+    }
+
+    #[test]
+    fn a_batch_is_full_by_its_words_or_its_bytes() {
+        for words in [vec![&b""[..]; WORD_COUNT_FULL - 1], vec![&vec![0; LEN_FULL - 1][..]]] {
+            let mut batches = Batches::default();
+            batches.push(Unit::of(0, &words));
+            assert!(!batches.is_full());
+            batches.push(Unit::of(0, &[b"x"]));
+            assert!(batches.is_full());
+        }
+    }
+}

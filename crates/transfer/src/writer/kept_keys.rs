@@ -1,0 +1,125 @@
+//! Names the keys that a restore leaves out because the store has them already.
+//!
+//! They may be millions, so only the largest of each type are named. A queue is then not lost among
+//! counters and sessions.
+
+use std::collections::{BTreeMap, HashMap};
+
+use crate::keys::piece::{Part, Piece, shown_key};
+use terminal::show;
+
+/// How many keys of each type are named.
+const NAMED_COUNT_MAX: usize = 10;
+
+const ADVICE: &str = "to have both versions of a key, RENAME it in Ringcask and restore again with --prefix KEY; adding --replace overwrites it instead";
+
+/// A key whose pieces are on their way.
+#[derive(Debug)]
+struct Sent {
+    type_name: &'static str,
+    element_count: usize,
+    is_complete: bool,
+    is_kept: bool,
+}
+
+/// The kept keys of one type.
+#[derive(Debug, Default)]
+struct OfType {
+    count: usize,
+    /// The numbers of elements in the backup and the names, the largest first.
+    largest: Vec<(usize, String)>,
+}
+
+impl OfType {
+    fn add(&mut self, database: u8, key: &[u8], element_count: usize) {
+        self.count += 1;
+        let index = self.largest.partition_point(|(count, _)| *count >= element_count);
+        if index < NAMED_COUNT_MAX {
+            self.largest.insert(index, (element_count, shown_key(database, key)));
+            self.largest.truncate(NAMED_COUNT_MAX);
+        }
+    }
+
+    fn line(&self, type_name: &str) -> String {
+        let named = |(count, name): &(usize, String)| match type_name {
+            "string" => name.clone(),
+            _ => format!("{name} ({})", show::count(*count, "element")),
+        };
+        let mut names: Vec<_> = self.largest.iter().map(named).collect();
+        if self.count > names.len() {
+            names.push(format!("and {} more", show::number(self.count - names.len())));
+        }
+        let keys = show::count(self.count, "key");
+        let verb = if self.count == 1 { "exists" } else { "exist" };
+        format!("not restored: {keys} of type {type_name} that {verb}: {}", names.join(", "))
+    }
+}
+
+/// The keys that were kept.
+#[derive(Debug, Default)]
+pub(crate) struct KeptKeys {
+    /// The keys of the present batch, by database and key.
+    sent: HashMap<(u8, Vec<u8>), Sent>,
+    types: BTreeMap<&'static str, OfType>,
+}
+
+impl KeptKeys {
+    /// Counts a kept string of database 0.
+    pub(crate) fn keep_entry(&mut self, key: &[u8]) {
+        self.types.entry(Part::String.type_name()).or_default().add(0, key, 1);
+    }
+
+    /// Counts the elements of a piece that joins the batch.
+    pub(crate) fn send(&mut self, piece: &Piece) {
+        let type_name = piece.part.type_name();
+        let new = Sent { type_name, element_count: 0, is_complete: false, is_kept: false };
+        let sent = self.sent.entry((piece.database, piece.key.clone())).or_insert(new);
+        sent.is_complete = piece.is_last;
+        // The elements of a stream are its entries, and not its groups.
+        if piece.part.name() == type_name {
+            sent.element_count += piece.rows.len();
+        }
+    }
+
+    /// Marks a key of the batch as kept.
+    pub(crate) fn keep(&mut self, database: u8, key: Vec<u8>) {
+        if let Some(sent) = self.sent.get_mut(&(database, key)) {
+            sent.is_kept = true;
+        }
+    }
+
+    /// Ends a batch. A key whose last piece is still to come is counted later.
+    pub(crate) fn end_batch(&mut self) {
+        let complete = self.sent.extract_if(|_, sent| sent.is_complete);
+        for ((database, key), sent) in complete.filter(|(_, sent)| sent.is_kept) {
+            self.types.entry(sent.type_name).or_default().add(database, &key, sent.element_count);
+        }
+    }
+
+    /// Returns a line for each type, and what can be done.
+    pub(crate) fn notes(&self) -> Vec<String> {
+        let mut notes: Vec<_> = self.types.iter().map(|(name, keys)| keys.line(name)).collect();
+        if !notes.is_empty() {
+            notes.push(ADVICE.to_owned());
+        }
+        notes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_is_counted_whole_although_it_is_kept_in_the_batch_of_its_first_piece() {
+        let piece = Piece { rows: vec![vec![]; 2], ..Piece::new(0, b"k".into(), None, Part::List) };
+        let mut kept = KeptKeys::default();
+        kept.send(&Piece { is_last: false, ..piece.clone() });
+        kept.keep(0, b"k".into());
+        kept.end_batch();
+        kept.send(&piece);
+        kept.end_batch();
+        assert_eq!(kept.notes()[0], "not restored: 1 key of type list that exists: k (4 elements)");
+        assert!(kept.sent.is_empty());
+    }
+}

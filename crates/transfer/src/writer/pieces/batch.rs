@@ -1,0 +1,226 @@
+//! Joins pieces into writes, and decides over which connection and in which order they are sent.
+
+use std::collections::HashMap;
+
+use crate::keys::entry::{End, Place};
+use crate::keys::piece::{LEN_GOAL, Part, Piece, ROW_COUNT_MAX, Row, len_of};
+
+/// The number of connections. While some wait for a sync, the servers work for the others.
+pub(super) const LANE_COUNT: usize = 4;
+
+/// The most writes of a batch: enough for several keys in each slot.
+const WRITE_COUNT_MAX: usize = 30_000;
+
+/// The memory at which a batch is full.
+const MEMORY_LEN_MAX: usize = 16 << 20;
+
+/// About how much memory a word takes besides its bytes.
+const WORD_OVERHEAD_LEN: usize = 64;
+
+/// The most writes that are sent before their replies are read: as many as a server overlaps.
+const FLIGHT_COUNT_MAX: usize = 128;
+
+/// The fewest and the most keys of a bulk transaction. It has a cost for each slot, so it pays only
+/// with as many keys as a connection has slots.
+const BULK_COUNT_MIN: usize = hashring::SLOT_COUNT as usize / LANE_COUNT;
+const BULK_COUNT_MAX: usize = 8 * BULK_COUNT_MIN;
+
+/// The most bytes of its elements. With a tag, all may be in one slot.
+const BULK_LEN_MAX: usize = 4 << 20;
+
+/// Successive pieces of one key, which are stored atomically.
+#[derive(Debug)]
+pub(super) struct Write {
+    /// Its position in the batch.
+    pub(super) index: usize,
+    pub(super) place: Place,
+    pub(super) database: u8,
+    pub(super) key: Vec<u8>,
+    pub(super) end: Option<End>,
+    pub(super) is_first: bool,
+    pub(super) is_last: bool,
+    pub(super) parts: Vec<(Part, Vec<Row>)>,
+    /// How many earlier writes of the batch have its key.
+    round: usize,
+    row_count: usize,
+    len: usize,
+}
+
+/// Writes that are not sent yet.
+#[derive(Debug, Default)]
+pub(super) struct Batch {
+    writes: Vec<Write>,
+    /// The number of writes for each key, by its [name](names).
+    write_counts: HashMap<Vec<u8>, usize>,
+    memory_len: usize,
+}
+
+impl Batch {
+    pub(super) fn is_empty(&self) -> bool {
+        self.writes.is_empty()
+    }
+
+    pub(super) fn has_name(&self, name: &[u8]) -> bool {
+        self.write_counts.contains_key(name)
+    }
+
+    pub(super) fn has_room(&self) -> bool {
+        self.writes.len() < WRITE_COUNT_MAX && self.memory_len < MEMORY_LEN_MAX
+    }
+
+    pub(super) fn add(&mut self, place: Place, piece: Piece) {
+        let Piece { database, key, end, number, is_last, part, rows } = piece;
+        let is_first = number == 1;
+        let row_count = rows.len();
+        let len = rows.iter().map(len_of).sum();
+        let word_count: usize = rows.iter().map(Vec::len).sum();
+        self.memory_len += key.len() + len + word_count * WORD_OVERHEAD_LEN;
+        if let Some(last) = self.writes.last_mut()
+            && !is_first
+            && (last.database, &last.key) == (database, &key)
+            && last.row_count + row_count <= ROW_COUNT_MAX
+            && last.len + len <= LEN_GOAL
+        {
+            last.parts.push((part, rows));
+            last.row_count += row_count;
+            last.len += len;
+            last.end = end;
+            last.is_last = is_last;
+            return;
+        }
+        let count = self.write_counts.entry(names::of_key(database, &key).into()).or_default();
+        self.writes.push(Write {
+            index: self.writes.len(),
+            place,
+            database,
+            key,
+            end,
+            is_first,
+            is_last,
+            parts: vec![(part, rows)],
+            round: *count,
+            row_count,
+            len,
+        });
+        *count += 1;
+    }
+
+    /// Returns the writes of each connection in order. A slot always gets the same connection.
+    pub(super) fn into_shares(self, lane_count: usize) -> Vec<Vec<Write>> {
+        let mut shares: Vec<Vec<Write>> = (0..lane_count).map(|_| Vec::new()).collect();
+        for write in self.writes {
+            let slot = names::token_of(&names::of_key(write.database, &write.key)).slot();
+            let lane = usize::from(slot.index()) % lane_count;
+            let Some(share) = shares.get_mut(lane) else { unreachable!("it is a remainder") };
+            share.push(write);
+        }
+        for share in &mut shares {
+            share.sort_by_cached_key(|it| (it.round, it.database, !it.is_whole_key(), it.shape()));
+        }
+        shares
+    }
+}
+
+impl Write {
+    pub(super) fn is_whole_key(&self) -> bool {
+        self.is_first && self.is_last
+    }
+
+    /// Returns a value that is equal for writes with the same commands.
+    fn shape(&self) -> impl Ord + use<> {
+        // The rows of a stream, and fields with a deadline, need commands of their own.
+        let commands = |(part, rows): &(Part, Vec<Row>)| {
+            (*part, rows.iter().filter(|row| *part >= Part::Groups || row.len() > 2).count())
+        };
+        (self.parts.iter().map(commands).collect::<Vec<_>>(), self.is_first, self.end.is_some())
+    }
+}
+
+/// Returns how many of a connection's next writes make a bulk transaction, if they are enough. They
+/// are different whole keys of one database.
+pub(super) fn bulk_count(writes: &[Write]) -> Option<usize> {
+    let first = writes.first()?;
+    let mut len = 0;
+    let fits = |write: &&Write| {
+        len += write.len;
+        let is_alike = (write.round, write.database) == (first.round, first.database);
+        is_alike && write.is_whole_key() && len <= BULK_LEN_MAX
+    };
+    let count = writes.iter().take(BULK_COUNT_MAX).take_while(fits).count();
+    (count >= BULK_COUNT_MIN).then_some(count)
+}
+
+/// Returns how many of a connection's next writes are sent together. They have one database and
+/// different keys. Their replies fit into the sockets, and come within the time limit.
+pub(super) fn flight_count(writes: &[Write]) -> usize {
+    let Some(first) = writes.first() else { return 0 };
+    let mut row_count = 0;
+    let mut len = 0;
+    let fits = |write: &&Write| {
+        let has_room = row_count < ROW_COUNT_MAX && len < LEN_GOAL;
+        row_count += write.row_count;
+        len += write.len;
+        has_room && (write.round, write.database) == (first.round, first.database)
+    };
+    writes.iter().take(FLIGHT_COUNT_MAX).take_while(fits).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn piece(key: &str, part: Part, row_count: usize) -> Piece {
+        Piece { rows: vec![vec![vec![0]]; row_count], ..Piece::new(0, key.into(), None, part) }
+    }
+
+    fn batch_of(pieces: impl IntoIterator<Item = Piece>) -> Batch {
+        let mut batch = Batch::default();
+        for piece in pieces {
+            batch.add(Place::Line(1), piece);
+        }
+        batch
+    }
+
+    #[test]
+    fn writes_are_sorted_by_shape_but_those_of_one_key_keep_their_order() {
+        let keys = [("a", Part::Set), ("b", Part::Hash), ("a", Part::Hash), ("c", Part::Set)];
+        let shares = batch_of(keys.map(|(key, part)| piece(key, part, 1))).into_shares(1);
+        assert!(shares[0].iter().map(|write| write.index).eq([1, 0, 3, 2]));
+        assert_eq!(flight_count(&shares[0]), 3);
+    }
+
+    #[test]
+    fn the_pieces_of_a_key_are_joined_up_to_the_limit_of_rows() {
+        for (row_count, write_count) in [(ROW_COUNT_MAX - 1, 1), (ROW_COUNT_MAX, 2)] {
+            let first = Piece { is_last: false, ..piece("s", Part::Stream, row_count) };
+            let batch = batch_of([first, Piece { number: 2, ..piece("s", Part::LastId, 1) }]);
+            assert_eq!(batch.writes.len(), write_count);
+            assert!(batch.writes[write_count - 1].is_last);
+        }
+    }
+
+    #[test]
+    fn a_bulk_transaction_has_whole_keys_within_its_limits() {
+        let pieces = (0..=BULK_COUNT_MAX).map(|n| piece(&n.to_string(), Part::Set, 1));
+        let mut writes = batch_of(pieces).writes;
+        assert_eq!(bulk_count(&writes), Some(BULK_COUNT_MAX));
+        writes[BULK_COUNT_MIN].is_last = false;
+        for (excess_len, count) in [(0, Some(BULK_COUNT_MIN)), (1, None)] {
+            writes[0].len = BULK_LEN_MAX - (BULK_COUNT_MIN - 1) + excess_len;
+            assert_eq!(bulk_count(&writes), count);
+        }
+    }
+
+    #[test]
+    fn a_batch_and_a_flight_end_at_their_limits() {
+        let mut batch = batch_of((1..WRITE_COUNT_MAX).map(|n| piece(&n.to_string(), Part::Set, 1)));
+        assert!(batch.has_room());
+        batch.add(Place::Line(1), piece("last", Part::Set, 1));
+        assert!(!batch.has_room());
+        assert_eq!(flight_count(&batch.writes), FLIGHT_COUNT_MAX);
+        for (spare_len, has_room) in [(1, true), (0, false)] {
+            let rows = vec![vec![vec![0; MEMORY_LEN_MAX - WORD_OVERHEAD_LEN - 1 - spare_len]]];
+            assert_eq!(batch_of([Piece { rows, ..piece("k", Part::Set, 0) }]).has_room(), has_room);
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Encodes a write as a request, and reads its replies.
+
+use std::io;
+
+use client::Limits;
+use redis::pieces::write_commands;
+use resp::Reply;
+
+use super::Written;
+use super::batch::Write;
+use crate::connections::redis_connection::{RedisConnection, error_of};
+use crate::keys::command_len::{command_len_goal, encoded_len, split};
+use crate::keys::piece::Part;
+
+/// What the error of a write with an unknown outcome contains.
+const UNKNOWN: &str = "may or may not";
+
+/// The outcome of a write whose replies do not tell whether its key existed.
+const STORED: Written = Written::Stored { has_replaced: false };
+
+/// Executes commands unless the key exists. Each command follows the number of its words.
+const UNLESS_EXISTS: &[u8] = b"\
+if redis.call('EXISTS', KEYS[1]) == 1 then return 0 end
+local at = 1
+while at <= #ARGV do
+  local last = at + ARGV[at]
+  redis.call(unpack(ARGV, at + 1, last))
+  at = last + 1
+end
+return 1";
+
+/// The most words of a command that the script gets. Lua unpacks fewer than 8,000.
+const SCRIPT_WORD_COUNT_MAX: usize = 4000;
+
+impl Write {
+    /// Returns whether [`add_unless_exists`](Self::add_unless_exists) can store its key.
+    pub(super) fn is_small_key(&self, limits: Limits) -> bool {
+        if !self.is_whole_key() {
+            return false;
+        }
+        let mut len = UNLESS_EXISTS.len();
+        let mut fits = len <= limits.value_len_max.max(limits.key_len_max);
+        self.commands(&self.key, limits, &mut |words| {
+            fits &= words.len() <= SCRIPT_WORD_COUNT_MAX;
+            len += encoded_len(words);
+        });
+        self.is_string() || fits && len <= command_len_goal(limits)
+    }
+
+    fn is_string(&self) -> bool {
+        matches!(*self.parts, [(Part::String, _)])
+    }
+
+    /// Gives the commands that store it under `key` to `add`, without `MULTI` and `EXEC`.
+    fn commands(&self, key: &[u8], limits: Limits, add: &mut dyn FnMut(&[&[u8]])) {
+        let mut parts = Vec::new();
+        for (part, rows) in &self.parts {
+            parts.extend(split(rows, command_len_goal(limits)).into_iter().map(|it| (*part, it)));
+        }
+        for (index, (part, rows)) in parts.iter().enumerate() {
+            let is_first = self.is_first && index == 0;
+            let is_last = self.is_last && index + 1 == parts.len();
+            let end = if is_last { self.end } else { None };
+            // If the time has run out since the first piece, the key is gone after a millisecond.
+            let ttl = end.map(|end| end.time_left().unwrap_or_default());
+            write_commands((key, *part, rows), (is_first, ttl), &mut |words| {
+                if !matches!(words, [b"MULTI" | b"EXEC"]) {
+                    add(words);
+                }
+            });
+        }
+    }
+
+    /// Adds a request that stores it under `key`. Returns the number of its replies.
+    pub(super) fn add_as(
+        &self,
+        key: &[u8],
+        limits: Limits,
+        connection: &mut RedisConnection,
+    ) -> usize {
+        let mut count = 0;
+        let mut add = |words: &[&[u8]]| {
+            connection.add(words);
+            count += 1;
+        };
+        if self.is_string() {
+            self.commands(key, limits, &mut add);
+        } else {
+            add(&[b"MULTI"]);
+            self.commands(key, limits, &mut add);
+            add(&[b"EXEC"]);
+        }
+        count
+    }
+
+    /// Adds a request that stores it unless its key exists. It has one reply.
+    pub(super) fn add_unless_exists(&self, limits: Limits, connection: &mut RedisConnection) {
+        if self.is_string() {
+            return self.commands(&self.key, limits, &mut |words| {
+                connection.add(&[words, &[b"NX"]].concat());
+            });
+        }
+        let mut args = Vec::new();
+        self.commands(&self.key, limits, &mut |words| {
+            args.push(words.len().to_string().into_bytes());
+            args.extend(words.iter().map(|word| word.to_vec()));
+        });
+        let mut words = vec![b"EVAL", UNLESS_EXISTS, b"1", &self.key];
+        words.extend(args.iter().map(Vec::as_slice));
+        connection.add(&words);
+    }
+}
+
+/// Stores whole keys in one transaction, and returns the outcome of each. Returns `None` if the
+/// server refuses it whole.
+pub(super) fn store_in_bulk(
+    connection: &mut RedisConnection,
+    writes: &[Write],
+    limits: Limits,
+) -> io::Result<Option<Vec<Written>>> {
+    // The commands must not follow a `MULTI` that was refused: they would run one by one.
+    connection.add(&[b"MULTI"]);
+    connection.send()?;
+    if connection.reply(error_of)?.is_some() {
+        return Ok(None);
+    }
+    let mut ranges = Vec::new();
+    let mut command_count = 0;
+    for write in writes {
+        let start = command_count;
+        write.commands(&write.key, limits, &mut |words| {
+            connection.add(words);
+            command_count += 1;
+        });
+        ranges.push(start..command_count);
+    }
+    connection.add(&[b"EXEC"]);
+    connection.send()?;
+    for _ in 0..command_count {
+        connection.reply(|_| ())?;
+    }
+    connection.reply(|reply| match reply {
+        Reply::Array(all) => ranges.into_iter().map(|it| all.get(it).map(outcome_of)).collect(),
+        other => match after_error(error_of(other)?) {
+            Written::Refused(_) => None,
+            written => Some(vec![written; writes.len()]),
+        },
+    })
+}
+
+/// Reads the replies to one request.
+pub(super) fn read(connection: &mut RedisConnection, reply_count: usize) -> io::Result<Written> {
+    let mut written = STORED;
+    for _ in 0..reply_count {
+        let next = connection.reply(|reply| match reply {
+            Reply::Array(replies) => outcome_of(replies),
+            // The replies of `SET NX`, `RENAMENX` and the script to a key that exists.
+            Reply::Null | Reply::Integer(0) => Written::Kept,
+            other => error_of(other).map_or(STORED, after_error),
+        })?;
+        // The first error is the cause of the others.
+        if written == STORED {
+            written = next;
+        }
+    }
+    Ok(written)
+}
+
+/// Returns the outcome of a write whose commands have these replies in a transaction.
+fn outcome_of(replies: &[Reply<'_>]) -> Written {
+    // A key's first write begins with `DEL`.
+    let has_replaced = replies.first() == Some(&Reply::Integer(1));
+    replies.iter().find_map(error_of).map_or(Written::Stored { has_replaced }, after_error)
+}
+
+fn after_error(why: String) -> Written {
+    if why == redis::RESULT_GONE {
+        STORED
+    } else if why.contains(UNKNOWN) {
+        Written::Unknown(why)
+    } else {
+        Written::Refused(why)
+    }
+}

@@ -1,0 +1,432 @@
+//! Stores all keys of a source in a cluster, and reports what became of them.
+//!
+//! Entries are sent without waiting for the answer to each. When the input pauses, all answers are read, so that the output of a slow
+//! program is stored as it arrives. Blank lines and comments are skipped. A line that cannot be read, or that the server refuses,
+//! is reported with its number and ends the import. With `--keep-going` it is skipped. If the connection is lost, strings
+//! are sent again until they reach their time limit. A piece with an unknown outcome ends the import.
+//!
+//! An import that ended early names the first line that may not be stored, and `--from-line` continues there. Importing a file again does
+//! no harm if no other client has written since, because each record is stored under its key.
+//!
+//! Strings of database 0 go through the client's pipeline, and all other keys as pieces through a [`PieceWriter`]. The last of
+//! several lines for one key counts, so the pipeline is emptied before a batch of pieces is sent, and a string waits for a batch
+//! that has its key.
+
+use std::collections::VecDeque;
+use std::fmt::Display;
+use std::io::{self, Write};
+use std::path::Path;
+
+use client::{
+    Answer, Client, Condition, Error, Interrupt, Limits, Outcome, Pipeline, PutOptions, Stored,
+};
+use indicatif::ProgressBar;
+use protocol::TOO_MANY_CONNECTIONS;
+use terminal::advice::explain;
+use terminal::exit_status::{Status, complain};
+use terminal::{progress, show};
+
+use super::eviction_pause::EvictionPause;
+use super::kept_keys::KeptKeys;
+use super::libraries;
+use super::pieces::{self, Existing, PieceWriter, Written};
+use crate::connections::redis_address::shown;
+use crate::keys::entry::{Entry, Found, Place};
+use crate::keys::piece::{Piece, Tally};
+use crate::moves::unfinished::Unfinished;
+use crate::sources::source::Amount;
+use crate::sources::source::Source;
+
+/// Which entries are stored.
+#[derive(Debug)]
+pub struct Rules {
+    /// The moves whose databases must not be written.
+    pub moves: Unfinished,
+    /// The number of the first place that is not skipped.
+    pub from: u64,
+    pub keep_going: bool,
+    /// Whether the server knows collections and databases. Otherwise their keys are only counted.
+    pub has_pieces: bool,
+    pub existing: Existing,
+}
+
+/// Stores the entries of `source`. `path` names the source in messages.
+pub fn store(
+    client: &mut Client,
+    source: Box<dyn Source>,
+    amount: Amount,
+    path: &Path,
+    Rules { moves, from, keep_going, has_pieces, existing }: Rules,
+) -> io::Result<Status> {
+    let _pause = has_pieces.then(|| EvictionPause::begin(client));
+    let server = client.server().unwrap_or_default().to_owned();
+    let config = client.config().clone();
+    let writer = has_pieces.then(|| PieceWriter::new(server.clone(), config.clone(), existing));
+    let limits = config.limits;
+    let interrupt = client.config().interrupt.clone().unwrap_or_default();
+    let pipeline = match client.pipeline() {
+        Ok(pipeline) => pipeline,
+        Err(error) => {
+            complain(&explain(&error));
+            return Ok(Status::Refused);
+        }
+    };
+    let (form, len) = match amount {
+        Amount::Bytes(len) => (progress::BYTES, Some(len)),
+        Amount::Keys(count) => (progress::RECORDS, Some(count)),
+        Amount::Unknown => (progress::BYTES_SO_FAR, None),
+    };
+    let mut import = Import {
+        source,
+        pipeline,
+        writer,
+        limits,
+        is_key_dropped: false,
+        unfit: Tally::default(),
+        progress: progress::bar(form, "storing", len),
+        keep_going,
+        existing,
+        kept: KeptKeys::default(),
+        moves,
+        from,
+        interrupt,
+        places: VecDeque::new(),
+        counts: Counts::default(),
+        status: Status::Done,
+        has_ended: false,
+        continue_at: None,
+        last_refusal: String::new(),
+    };
+    let read = import.feed();
+    // Those that were met are stored after an early end too, because a later run may skip them. But
+    // a source that could not be read may be damaged.
+    let sources = if read.is_ok() { import.source.libraries() } else { Vec::new() };
+    let failures = libraries::load_all(&server, &config, &sources, existing);
+    if sources.len() > failures.len() {
+        let count = sources.len() - failures.len();
+        complain(&format!("note: function libraries stored: {count}"));
+    }
+    import.finish(path, read, failures)
+}
+
+/// How many lines had which outcome.
+#[derive(Debug, Default)]
+struct Counts {
+    stored: u64,
+    replaced: u64,
+    kept: u64,
+    refused: u64,
+    unknown: u64,
+    skipped: u64,
+    expired: u64,
+}
+
+/// An import that is running.
+struct Import<'c> {
+    source: Box<dyn Source>,
+    pipeline: Pipeline<'c>,
+    writer: Option<PieceWriter>,
+    limits: Limits,
+    /// Whether the other pieces of the present key are not sent.
+    is_key_dropped: bool,
+    /// The keys that the server's version cannot hold.
+    unfit: Tally,
+    progress: ProgressBar,
+    keep_going: bool,
+    existing: Existing,
+    kept: KeptKeys,
+    moves: Unfinished,
+    from: u64,
+    interrupt: Interrupt,
+    /// Where the requests that wait for answers were found, and their keys if they may be kept.
+    places: VecDeque<(Place, Option<Vec<u8>>)>,
+    counts: Counts,
+    status: Status,
+    /// Whether no more entries are sent.
+    has_ended: bool,
+    /// The first place whose entries may not be stored, of an import that ended early, and the option that continues there.
+    continue_at: Option<(u64, &'static str)>,
+    /// The last reported reason for a refusal.
+    last_refusal: String,
+}
+
+impl Import<'_> {
+    /// Sends the entries of the source until it ends or the import ends, and reads all answers.
+    fn feed(&mut self) -> io::Result<()> {
+        let mut read = Ok(());
+        while !self.has_ended && !self.interrupt.is_raised() {
+            let has_batch = self.writer.as_ref().is_some_and(|writer| !writer.is_empty());
+            if (has_batch || !self.places.is_empty()) && self.source.is_quiet() {
+                self.flush();
+                continue;
+            }
+            let found = match self.source.next() {
+                Ok(Found::End) => break,
+                Ok(found) => found,
+                Err(error) => {
+                    read = Err(error);
+                    break;
+                }
+            };
+            let place = self.source.place();
+            let is_skipped = place.is_before(self.from);
+            let refusal = found.key().and_then(|(database, _)| self.moves.refusal(database));
+            match refusal.filter(|_| !is_skipped).map_or(found, Found::Hopeless) {
+                Found::Hopeless(why) => {
+                    self.refused(&place, &why, false);
+                    self.end_at(&place);
+                }
+                _ if is_skipped => {}
+                Found::Entry(entry) if self.is_for_redis_only(&place, &entry.key) => {
+                    self.send_piece(&place, entry.into());
+                }
+                Found::Entry(entry) => self.send(place, &entry),
+                Found::Piece(piece) => self.send_piece(&place, piece),
+                Found::Bad(why) => self.refused(&place, &why, false),
+                // A restore passes over the keys that are not selected.
+                Found::Nothing if matches!(place, Place::Part(_)) => {}
+                Found::Nothing | Found::End => self.counts.skipped += 1,
+            }
+            self.progress.set_position(self.source.position());
+        }
+        if self.interrupt.is_raised() {
+            self.end_at(&self.source.place());
+        }
+        self.flush();
+        read
+    }
+
+    /// Returns whether the line protocol may refuse a key that Redis's takes. In a line of text an
+    /// empty key is more likely a mistake.
+    fn is_for_redis_only(&self, place: &Place, key: &[u8]) -> bool {
+        let is_long = (protocol::KEY_LEN_MAX + 1..=self.limits.key_len_max).contains(&key.len());
+        self.writer.is_some() && (is_long || key.is_empty() && !matches!(place, Place::Line(..)))
+    }
+
+    /// Sends an entry when there is room for it.
+    fn send(&mut self, place: Place, entry: &Entry) {
+        if self.writer.as_ref().is_some_and(|writer| writer.has_key(&entry.key)) {
+            self.flush();
+        }
+        while !self.pipeline.has_room() {
+            self.take();
+        }
+        if self.has_ended {
+            return;
+        }
+        let ttl = entry.end.map(|end| end.time_left());
+        if ttl == Some(None) {
+            self.counts.expired += 1;
+            return;
+        }
+        let condition = match self.existing {
+            Existing::Replace => None,
+            Existing::Keep => Some(Condition::Absent),
+        };
+        let options = PutOptions { ttl: ttl.flatten(), condition };
+        match self.pipeline.put_with(&entry.key, &entry.value, options) {
+            Ok(()) => {
+                let key = (self.existing == Existing::Keep).then(|| entry.key.clone());
+                self.places.push_back((place, key));
+            }
+            Err(error) => self.refused(&place, &error, false),
+        }
+    }
+
+    /// Adds a piece to the batch, unless its key is left out.
+    fn send_piece(&mut self, place: &Place, piece: Piece) {
+        if piece.number == 1 {
+            let is_over = piece.end.is_some_and(|end| end.time_left().is_none());
+            self.counts.expired += u64::from(is_over);
+            self.is_key_dropped = is_over || self.writer.is_none();
+            if self.is_key_dropped && !is_over {
+                self.unfit.add(piece.part.type_name(), piece.database, &piece.key);
+            }
+        }
+        if let Some(why) = piece.check(self.limits).err().filter(|_| !self.is_key_dropped) {
+            self.is_key_dropped = true;
+            self.refused(place, &why, false);
+        }
+        for piece in piece.split() {
+            if self.writer.as_ref().is_some_and(|writer| !writer.has_room()) {
+                self.flush();
+            }
+            let is_wanted = !self.is_key_dropped && !self.has_ended;
+            let Some(writer) = self.writer.as_mut().filter(|_| is_wanted) else { return };
+            if self.existing == Existing::Keep {
+                self.kept.send(&piece);
+            }
+            if let Err(error) = writer.add(place.clone(), piece) {
+                self.refused(place, &error, true);
+            }
+        }
+    }
+
+    /// Reads the answers to all entries, and then stores the batch of pieces.
+    fn flush(&mut self) {
+        while !self.places.is_empty() {
+            self.take();
+        }
+        let outcomes = self.writer.as_mut().map(PieceWriter::flush).unwrap_or_default();
+        for pieces::Outcome { place, database, key, written } in outcomes {
+            match written {
+                Written::Stored { has_replaced } => {
+                    self.counts.stored += 1;
+                    self.counts.replaced += u64::from(has_replaced);
+                }
+                Written::Unsent => self.end_at(&place),
+                Written::Kept => {
+                    self.counts.kept += 1;
+                    self.kept.keep(database, key);
+                }
+                Written::Refused(why) => self.refused(&place, &why, false),
+                Written::Unknown(why) => self.unknown(&place, &why, true),
+            }
+        }
+        self.kept.end_batch();
+    }
+
+    /// Reads the answer to the oldest waiting entry.
+    fn take(&mut self) {
+        let Some((place, key)) = self.places.pop_front() else { return };
+        match self.pipeline.next() {
+            Some(Answer::Put(Outcome::Done(stored))) => {
+                self.counts.stored += 1;
+                self.counts.replaced += u64::from(stored == Stored::Replaced);
+            }
+            Some(Answer::Put(Outcome::Refused(Error::Conflict { .. }))) => {
+                self.counts.kept += 1;
+                self.kept.keep_entry(&key.unwrap_or_default());
+            }
+            Some(Answer::Put(Outcome::Refused(error))) => {
+                let is_lost = match &error {
+                    Error::Broken { .. } | Error::Interrupted { .. } => true,
+                    Error::Complaint { what, .. } => what.starts_with(TOO_MANY_CONNECTIONS),
+                    _ => false,
+                };
+                self.refused(&place, &explain(&error), is_lost);
+            }
+            Some(Answer::Put(Outcome::Unknown(error))) => {
+                self.unknown(&place, &error, !matches!(error, Error::Doubt { .. }));
+            }
+            Some(Answer::Get(_) | Answer::Delete(_)) | None => {}
+        }
+    }
+
+    /// Sends no more entries. An import that continues at `place` misses none.
+    fn end_at(&mut self, place: &Place) {
+        self.has_ended = true;
+        self.continue_at = self.continue_at.into_iter().chain(place.number()).min();
+    }
+
+    /// Reports an entry that was certainly not stored. After the import has ended, one that is refused because the connection
+    /// `is_lost`, or for the same reason as the one before, is only counted.
+    fn refused(&mut self, place: &Place, what: &dyn Display, is_lost: bool) {
+        self.counts.refused += 1;
+        self.status = self.status.max(Status::Refused);
+        let what = what.to_string();
+        let is_repeated = self.has_ended && (is_lost || what == self.last_refusal);
+        if is_lost || !self.keep_going {
+            self.end_at(place);
+        }
+        if !is_repeated {
+            self.report(place, &what);
+        }
+        self.last_refusal = what;
+    }
+
+    /// Reports an entry with an unknown outcome. Only the first one is reported.
+    fn unknown(&mut self, place: &Place, error: &dyn Display, is_lost: bool) {
+        self.counts.unknown += 1;
+        let is_first = self.status < Status::Unknown;
+        self.status = Status::Unknown;
+        if is_lost || !self.keep_going {
+            self.end_at(place);
+        }
+        if is_first {
+            self.report(place, error);
+        }
+    }
+
+    fn report(&self, place: &Place, what: &dyn Display) {
+        self.progress.suspend(|| complain(&format!("{place}: {what}")));
+    }
+
+    /// Reports the result. `unstored` names the libraries that the server has not taken.
+    fn finish(
+        self,
+        path: &Path,
+        read: io::Result<()>,
+        unstored: Vec<String>,
+    ) -> io::Result<Status> {
+        let (source, mut status) = (&self.source, self.status);
+        self.progress.finish_and_clear();
+        for note in source.notes().into_iter().chain(self.kept.notes()) {
+            complain(&format!("note: {note}"));
+        }
+        if self.counts.replaced > 0 {
+            let count = show::count(self.counts.replaced, "record");
+            complain(&format!(
+                "note: {count} replaced a value that the key had, from an earlier line or from before the import; the last one counts"
+            ));
+        }
+        let unfit =
+            self.unfit.lines("before version 0.1.6, a server has only strings in database 0");
+        for left_out in source.left_out().into_iter().chain(unfit).chain(unstored) {
+            complain(&format!("not imported: {left_out}"));
+            status = status.max(Status::Refused);
+        }
+        if let Err(error) = read {
+            complain(&format!("cannot continue reading {}: {error}", shown(path)));
+            status = status.max(Status::Refused);
+        }
+        let summary = self.summary();
+        if status == Status::Done {
+            writeln!(io::stdout(), "{summary}")?;
+        } else {
+            complain(&summary);
+        }
+        Ok(status)
+    }
+
+    fn summary(&self) -> String {
+        let counts = &self.counts;
+        let thing = match self.source.place() {
+            Place::Line(_) => "line",
+            Place::Key(..) | Place::Part(_) => "key",
+        };
+        let mut summary = format!("stored {}", show::count(counts.stored, "record"));
+        if counts.kept > 0 {
+            summary += &format!(", kept {}", show::count(counts.kept, "existing key"));
+        }
+        if counts.refused > 0 {
+            summary += &format!(", {} bad or refused", show::count(counts.refused, thing));
+        }
+        if counts.unknown > 0 {
+            let count = show::count(counts.unknown, "record");
+            summary += &format!(
+                ", {count} may or may not be stored; importing the file again is safe unless clients have changed its keys"
+            );
+        }
+        if counts.expired > 0 {
+            summary += &format!(
+                ", left out {} whose time to live was over",
+                show::count(counts.expired, "record")
+            );
+        }
+        if counts.skipped > 0 {
+            let count = show::count(counts.skipped, thing);
+            summary += &format!(", skipped {count} (blank, a comment or a header)");
+        }
+        if let Some((number, option)) = self.continue_at {
+            summary += &format!("; {option} {number} continues there");
+            if self.existing == Existing::Keep {
+                summary += " with the same options, and overwrites existing keys without them";
+            }
+        }
+        if self.has_ended {
+            summary += "; the rest was not imported";
+        }
+        summary
+    }
+}

@@ -1,0 +1,336 @@
+//! Commits batches at the Ringcask servers, each together with the checkpoint (R74).
+//!
+//! ```text
+//!   WATCH checkpoint   GET checkpoint   MULTI   ABORTONERROR   commands …   SET checkpoint   EXEC
+//! ```
+//!
+//! After a lost reply the same steps run at the next server, and the `GET` tells the outcome.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+use std::{io, mem, thread};
+
+use client::{Client, Config};
+use resp::Reply;
+
+use crate::connections::redis_connection::{RedisConnection, error_of, is_transient};
+use crate::connections::redis_databases::DatabaseMap;
+use crate::connections::server_info;
+use crate::keys::command_len;
+use terminal::advice::explain;
+use terminal::exit_status::complain;
+
+use super::batches::{Batches, Command, Unit};
+use crate::connections::retries::Retries;
+use crate::moves::checkpoint::{self, Checkpoint, KEY, Transition, Verdict};
+use crate::moves::stop::Stop;
+
+/// How often a commit is repeated because another process has written the checkpoint meanwhile.
+const CONFLICT_COUNT_MAX: usize = 240;
+
+/// The shortest timeout. A full batch is much more work than the request that `--timeout` is for.
+const TIMEOUT_MIN: Duration = Duration::from_secs(60);
+
+/// What became of a batch.
+enum Outcome {
+    Committed,
+    Refused(String),
+    Superseded(Option<Checkpoint>),
+}
+
+/// The servers that get the keys.
+pub(crate) struct Target {
+    /// The first is in use.
+    servers: VecDeque<String>,
+    pub(crate) config: Config,
+    connection: Option<RedisConnection>,
+    /// The checkpoint's database.
+    home: u8,
+    /// The checkpoint that was last read or written.
+    pub(crate) checkpoint: Option<Checkpoint>,
+    batches: Batches,
+}
+
+impl Target {
+    /// Connects, and reads the checkpoint.
+    pub(crate) fn open(client: &mut Client, databases: &DatabaseMap) -> Result<Self, Stop> {
+        server_info::adopt_limits(client).map_err(|error| explain(&error))?;
+        let mut servers = VecDeque::from([client.server().unwrap_or_default().to_owned()]);
+        if client.ecs().is_ok() {
+            let ranges = client.keyrange_read().map_err(|error| explain(&error))?;
+            servers.extend(ranges.iter().map(|it| it.server.to_string()).collect::<BTreeSet<_>>());
+        }
+        let timeout = client.config().timeout.max(TIMEOUT_MIN);
+        let mut target = Self {
+            servers,
+            config: Config { timeout, ..client.config().clone() },
+            connection: None,
+            home: checkpoint::home(databases),
+            checkpoint: None,
+            batches: Batches::default(),
+        };
+        target.checkpoint = target.read_checkpoint()?;
+        if let Some(stored) = target.checkpoint.as_ref().filter(|it| it.databases != *databases) {
+            let option = stored.databases.option();
+            return Err(format!(
+                "a move of other databases is under way; name its Redis as redis://HOST:PORT{option}"
+            ).into());
+        }
+        Ok(target)
+    }
+
+    /// Returns the server that is in use.
+    pub(crate) fn server(&self) -> &str {
+        self.servers.front().map_or("", String::as_str)
+    }
+
+    /// Opens a connection to the server that is in use.
+    pub(crate) fn connect(&self) -> io::Result<RedisConnection> {
+        RedisConnection::to(self.server(), &self.config)
+    }
+
+    /// Executes a `FUNCTION` command that may be repeated, after all earlier changes.
+    pub(crate) fn change_functions(&mut self, words: &[Vec<u8>]) -> Result<(), Stop> {
+        self.flush()?;
+        let words: Vec<_> = words.iter().map(Vec::as_slice).collect();
+        self.retry(|connection| match connection.call(&words, |_| Some(())) {
+            Err(error) if error.to_string() == "ERR Library not found" => Ok(()),
+            done => done,
+        })
+    }
+
+    /// Runs requests that may be repeated, at one server after the other.
+    pub(crate) fn retry<T>(
+        &mut self,
+        mut work: impl FnMut(&mut RedisConnection) -> io::Result<T>,
+    ) -> Result<T, Stop> {
+        let mut retries = Retries::FOR_RINGCASK;
+        loop {
+            let connection = self.connection.take().map_or_else(|| self.connect(), Ok);
+            let error = match connection.and_then(|it| work(self.connection.insert(it))) {
+                Ok(result) => return Ok(result),
+                Err(error) => error,
+            };
+            self.connection = None;
+            let is_first_failure = retries == Retries::FOR_RINGCASK;
+            let Some(pause) = retries.pause_after(&error) else {
+                return Err(format!("Ringcask: {error}; it is safe to run this again").into());
+            };
+            if is_first_failure {
+                complain(&format!("Ringcask: {error}; trying again"));
+            }
+            self.servers.rotate_left(1);
+            thread::sleep(pause);
+        }
+    }
+
+    pub(crate) fn read_checkpoint(&mut self) -> Result<Option<Checkpoint>, Stop> {
+        let home = self.home;
+        self.retry(|connection| checkpoint::read(connection, home))
+    }
+
+    /// Returns the offset up to which changes are applied.
+    pub(crate) fn offset(&self) -> u64 {
+        self.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.position.offset)
+    }
+
+    /// Replaces the checkpoint, or deletes it. No batch that builds on the old one can commit later.
+    pub(crate) fn replace(&mut self, checkpoint: Option<Checkpoint>) -> Result<(), Stop> {
+        self.commit(&[], checkpoint)?.map_or(Ok(()), |why| Err(why.into()))
+    }
+
+    /// Commits what waits, and then changes the checkpoint.
+    pub(crate) fn update(&mut self, change: impl Fn(&mut Checkpoint)) -> Result<(), Stop> {
+        self.flush()?;
+        let mut checkpoint = self.checkpoint.clone();
+        checkpoint.iter_mut().for_each(change);
+        self.replace(checkpoint)
+    }
+
+    /// Changes the checkpoint, also if another process advances it within its phase meanwhile.
+    pub(crate) fn take_over(&mut self, change: impl Fn(&mut Checkpoint)) -> Result<(), Stop> {
+        let phase = self.checkpoint.as_ref().map(|checkpoint| checkpoint.phase);
+        for _ in 0..CONFLICT_COUNT_MAX {
+            match self.update(&change) {
+                Err(Stop::Superseded(Some(stored))) if Some(stored.phase) == phase => {
+                    self.checkpoint = Some(stored);
+                }
+                outcome => return outcome,
+            }
+        }
+        Err("another kvclient is busy with this move; stop it first".into())
+    }
+
+    /// Adds a unit, and commits if the batch is full. Returns whether it has committed.
+    pub(crate) fn push(&mut self, unit: Unit) -> Result<bool, Stop> {
+        self.batches.push(unit);
+        let is_full = self.batches.is_full();
+        if is_full {
+            self.flush()?;
+        }
+        Ok(is_full)
+    }
+
+    /// Commits all units, or all before the first that is refused.
+    pub(crate) fn flush(&mut self) -> Result<(), Stop> {
+        let mut batches = mem::take(&mut self.batches);
+        while let Some(units) = batches.front() {
+            let commands: Vec<_> = units.iter().flat_map(|unit| &unit.commands).collect();
+            let mut next = self.checkpoint.clone().ok_or(Stop::Superseded(None))?;
+            next.position = units.iter().rev().find_map(|unit| unit.end).unwrap_or(next.position);
+            next.has_field_deadlines |=
+                commands.iter().any(|it| it.is("HPEXPIREAT") || it.is("RESTORE"));
+            let Some(why) = self.commit(&commands, Some(next))? else {
+                batches.pop();
+                continue;
+            };
+            if !batches.halve() {
+                return Err(Stop::Refused(why));
+            }
+        }
+        Ok(())
+    }
+
+    /// Commits commands with a checkpoint. Returns the reason if they are refused.
+    fn commit(
+        &mut self,
+        commands: &[&Command],
+        next: Option<Checkpoint>,
+    ) -> Result<Option<String>, Stop> {
+        for command in commands {
+            if let Err(why) = command_len::check(&command.words, self.config.limits) {
+                return Ok(Some(refusal(Some(command), &why)));
+            }
+        }
+        let after = next.map(|next| Checkpoint { nonce: fastrand::u64(..), ..next });
+        let transition = Transition { before: self.checkpoint.clone(), after };
+        let home = self.home;
+        match self.retry(|connection| try_commit(connection, home, commands, &transition))? {
+            Outcome::Committed => self.checkpoint = transition.after,
+            Outcome::Refused(why) => return Ok(Some(why)),
+            Outcome::Superseded(stored) => return Err(Stop::Superseded(stored)),
+        }
+        Ok(None)
+    }
+
+    /// Gives the keys of a database to `visit`, some at a time, without the checkpoint's.
+    pub(crate) fn scan(
+        &mut self,
+        database: u8,
+        mut visit: impl FnMut(&mut Self, Vec<Vec<u8>>) -> Result<(), Stop>,
+    ) -> Result<(), Stop> {
+        let mut next = (self.key_count(database)? > 0).then(|| b"0".to_vec());
+        while let Some(cursor) = next {
+            let mut keys;
+            (next, keys) = self.retry(|connection| {
+                connection.select(database.into())?;
+                connection.scan(&cursor, b"*")
+            })?;
+            keys.retain(|key| key != KEY);
+            visit(self, keys)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn key_count(&mut self, database: u8) -> Result<u64, Stop> {
+        self.retry(|connection| {
+            connection.select(database.into())?;
+            connection.key_count()
+        })
+    }
+
+    /// Deletes all keys of a database. `FLUSHDB` would have no condition, and take the checkpoint.
+    pub(crate) fn clear(&mut self, database: u8) -> Result<(), Stop> {
+        self.flush()?;
+        self.scan(database, |target, keys| {
+            keys.iter()
+                .try_for_each(|key| target.push(Unit::of(database, &[b"DEL", key])).map(drop))
+        })?;
+        self.flush()
+    }
+}
+
+fn try_commit(
+    connection: &mut RedisConnection,
+    home: u8,
+    commands: &[&Command],
+    transition: &Transition,
+) -> io::Result<Outcome> {
+    connection.select(home.into())?;
+    for _ in 0..CONFLICT_COUNT_MAX {
+        connection.call(&[b"WATCH", KEY], |_| Some(()))?;
+        let stored = checkpoint::read(connection, home)?;
+        let outcome = match transition.verdict(stored.as_ref()) {
+            Verdict::Committed => Outcome::Committed,
+            Verdict::Superseded => Outcome::Superseded(stored),
+            Verdict::Send => match execute(connection, home, commands, transition)? {
+                Some(outcome) => return Ok(outcome),
+                None => continue,
+            },
+        };
+        connection.call(&[b"UNWATCH"], |_| Some(()))?;
+        return Ok(outcome);
+    }
+    Err(io::Error::other("another client keeps writing the checkpoint"))
+}
+
+/// Sends the transaction. Returns `None` if only the stored checkpoint can tell the outcome.
+fn execute(
+    connection: &mut RedisConnection,
+    home: u8,
+    commands: &[&Command],
+    transition: &Transition,
+) -> io::Result<Option<Outcome>> {
+    let last = match &transition.after {
+        Some(after) => Command::new(home, &[b"SET", KEY, &serde_json::to_vec(after)?]),
+        None => Command::new(home, &[b"DEL", KEY]),
+    };
+    // The commands must not follow a `MULTI` that was refused: they would run one by one.
+    connection.call(&[b"MULTI"], |_| Some(()))?;
+    connection.add(&[b"ABORTONERROR"]);
+    // For each queued request, the command that it serves.
+    let mut queued = vec![None];
+    let mut database = home;
+    for command in commands.iter().copied().chain([&last]) {
+        if command.database != database {
+            database = command.database;
+            connection.add(&[b"SELECT", database.to_string().as_bytes()]);
+            queued.push(Some(command));
+        }
+        connection.add(&command.words.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        queued.push(Some(command));
+    }
+    connection.add(&[b"EXEC"]);
+    connection.send()?;
+
+    let mut first_refusal = None;
+    for command in &queued {
+        let why = connection.reply(error_of)?;
+        first_refusal = first_refusal.or_else(|| Some((*command, why?)));
+    }
+    let (why, is_aborted) = connection.reply(|reply| (error_of(reply), *reply == Reply::Null))?;
+    let Some(why) = why else { return Ok((!is_aborted).then_some(Outcome::Committed)) };
+    if why == redis::RESULT_GONE {
+        return Ok(None);
+    }
+    let failed = why.strip_prefix("EXECABORT command ").and_then(|rest| {
+        let (number, why) = rest.split_once(" failed: ")?;
+        Some((*queued.get(number.parse::<usize>().ok()?)?, why.to_owned()))
+    });
+    let first = commands.first().copied().unwrap_or(&last);
+    let (command, why) = first_refusal.or(failed).unwrap_or((Some(first), why));
+    let error = io::Error::other(why);
+    if is_transient(&error) {
+        return Err(error);
+    }
+    Ok(Some(Outcome::Refused(refusal(command, &error.to_string()))))
+}
+
+fn refusal(command: Option<&Command>, why: &str) -> String {
+    // The error of an unknown command repeats its arguments.
+    let why = why.split(", with args").next().unwrap_or_default();
+    match command {
+        Some(command) => format!("cannot apply {}: {why}", command.shown()),
+        None => format!("this needs Ringcask 0.1.12 or later on all servers: {why}"),
+    }
+}
