@@ -183,7 +183,7 @@ make_tar() {
     install_man_pages "$root/man/man1"
     mkdir -p "$root/completions" "$root"/volume/{data,tmp}
     cp "$dir"/made/{*.bash,_*,*.fish} "$root/completions"
-    cp "$sources"/container/* "$root"
+    cp "$sources"/container/{Dockerfile,compose.yaml} "$root"
     write_licences "$root/LICENSES"
     chmod -R u=rwX,go=rX "$root"
     tar -C "$dir" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -czf "$out/$name.tar.gz" "$name"
@@ -192,16 +192,12 @@ make_tar() {
 
 # The programs need not be static here: the image gets the libraries that they use.
 make_image() {
-    local root=$dir/image engine library
+    local root=$dir/image engine
     engine=$(command -v podman || command -v docker) || fail "an image needs podman or docker"
     build
     ask_programs
     install_programs "$root/bin"
-    mkdir -p "$root"/volume/{data,tmp}
-    for library in $(ldd "$root"/bin/* 2>/dev/null | grep -oP '\s\K/\S+' | sort -u); do
-        install -D "$library" "$root/volume$library"
-    done
-    chmod -R u=rwX,go=rX "$root"
+    "$sources/container/add-libraries.sh" "$root"
     "$engine" build --quiet --tag "ringcask:$version" --tag ringcask --file "$sources/container/Dockerfile" "$root" >/dev/null
     echo "ringcask:$version"
 }

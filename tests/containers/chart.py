@@ -1,4 +1,4 @@
-"""Checks what the Helm chart renders. `chart.sh` runs it."""
+"""Checks what the Helm chart renders, and the files that make its image. `chart.sh` runs it."""
 
 import json
 import os
@@ -15,18 +15,18 @@ MEMBERS = ["StatefulSet/r-ringcask-server", "StatefulSet/r-ringcask-ecs"]
 BACKUP = {"enabled": True, "existingClaim": "backups"}
 
 # All values that the chart of 0.1.13 lacked.
-NEW_VALUES = ["skipChecks", "platformChoosesUser", "podSecurityContext", "securityContext", "priorityClassName", "service", "networkPolicy", "jobs"]
+NEW_VALUES = ["skipChecks", "platformChoosesUser", "podSecurityContext", "securityContext", "priorityClassName", "service", "networkPolicy", "jobs", "spreadOverZones", "listenAddress"]
 NEW_MEMBER_VALUES = ["podLabels", "podAnnotations", "extraEnv", "extraVolumes", "extraVolumeMounts"]
 
 
-def helm(values, present=None):
+def helm(values, present=None, kubernetes="1.35.0"):
     """Renders the chart, as if `present` ran."""
     with tempfile.TemporaryDirectory() as folder:
         chart = shutil.copytree(CHART, Path(folder) / "chart")
         if present:
             (chart / "present.json").write_text(json.dumps(present))
             (chart / "templates/_present.tpl").write_text('{{ define "ringcask.present" }}{{ .Files.Get "present.json" }}{{ end }}')
-        command = [os.environ["HELM"], "template", "r", chart, "--values", "-"]
+        command = [os.environ["HELM"], "template", "r", chart, "--kube-version", kubernetes, "--values", "-"]
         return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False)
 
 
@@ -36,11 +36,13 @@ def render(values, present=None):
     return {f"{it['kind']}/{it['metadata']['name']}": it for it in yaml.safe_load_all(ended.stdout) if it}
 
 
-def running(values, hosted_count=99):
-    """Returns the state after an install in which so many servers have found a host."""
-    servers, ecs = (render(values)[name] for name in MEMBERS)
-    pods = [{"spec": {"nodeName": "host"} if index < hosted_count else {}} for index in range(servers["spec"]["replicas"])]
-    return {"servers": servers, "ecs": ecs, "pods": pods}
+def running(values, unready_servers=0, unready_nodes=0):
+    """Returns the state after an install."""
+    things = render(values)
+    servers, ecs = (things[name] for name in MEMBERS)
+    for member, unready_count in [(servers, unready_servers), (ecs, unready_nodes)]:
+        member["status"] = {"readyReplicas": member["spec"]["replicas"] - unready_count}
+    return {"servers": servers, "ecs": ecs}
 
 
 def pod_of(thing):
@@ -63,17 +65,34 @@ def variables_of(container):
 
 
 class ScaleDowns(unittest.TestCase):
-    def test_only_surplus_servers_with_a_host_are_told_to_leave(self):
-        for hosted_count, names in [(5, ["leave-3", "leave-4", "wait"]), (4, ["leave-3", "wait"]), (3, ["wait"])]:
-            things = render({}, running({"servers": {"replicas": 5}}, hosted_count))
-            self.assertEqual([it["name"] for it in containers_of(pod_of(things["Job/r-ringcask-leave"]))], names)
-        self.assertNotIn("Job/r-ringcask-leave", render({}, running({})))
+    def test_every_revision_has_the_hook_for_a_rollback_and_only_a_scale_down_runs_it(self):
+        larger = running({"servers": {"replicas": 5}}, unready_servers=2)
+        for present, events in [(None, "pre-rollback"), (running({}), "pre-rollback"), (larger, "pre-rollback,pre-upgrade")]:
+            hook = render({}, present)["Job/r-ringcask-leave"]
+            self.assertEqual(hook["metadata"]["annotations"]["helm.sh/hook"], events)
+            self.assertEqual(pod_of(hook)["spec"]["containers"][0]["args"][:2], ["r-ringcask-server-", "3"])
+
+    def test_only_an_image_that_has_the_command_gets_the_hook(self):
+        for tag, has_hook in [("0.1.13", False), ("v0.1.9-1", False), ("0.1.14", True), ("0.1.130", True), ("latest", True)]:
+            self.assertEqual("Job/r-ringcask-leave" in render({"image": {"tag": tag}}), has_hook, tag)
+
+    def test_an_upgrade_that_replaces_pods_needs_all_of_them_ready(self):
+        for unready, said in [((1, 0), "1 of 3 pods of r-ringcask-server"), ((0, 1), "1 of 3 pods of r-ringcask-ecs")]:
+            present = running({}, *unready)
+            for change in [{"image": {"tag": "0.1.15"}}, {"servers": {"extraArgs": ["--log-level=info"]}}, {"ecs": {"maxFormatLevel": 6}}]:
+                refusal = helm(change, present).stderr
+                self.assertIn(said, refusal)
+                self.assertIn("skipChecks=true", refusal)
+                render({**change, "skipChecks": True}, present)
+                render(change, running({}))
+            render({"servers": {"replicas": 4}, "backup": BACKUP}, present)
 
     def test_changes_that_would_hang_are_refused_with_their_reason_unless_overridden(self):
         tls = {"tls": {"enabled": True}}
         for before, after, reason in [
             ({}, {"servers": {"replicas": 2}}, "2 servers cannot hold 3 copies"),
             ({}, {"ecs": {"replicas": 1}}, "remove-node"),
+            ({"servers": {"replicas": 4}}, {"image": {"tag": "0.1.13"}}, "cannot run the hook"),
             ({}, tls, "with and without TLS"),
             (tls, {}, "with and without TLS"),
             ({}, {"auth": {"existingSecret": "other"}}, "different cluster secrets"),
@@ -127,6 +146,8 @@ class Values(unittest.TestCase):
     def test_kvclient_finds_a_server_in_every_pod_and_first_asks_its_own(self):
         for pod in all_pods({}):
             container = pod["spec"]["containers"][0]
+            if container["name"] == "leave":
+                continue
             servers = variables_of(container)["RINGCASK_SERVERS"]
             self.assertTrue(servers.endswith("r-ringcask.default.svc.cluster.local:6379"))
             self.assertEqual(servers.startswith("$(POD_NAME)."), container["name"] == "server")
@@ -145,6 +166,32 @@ class Values(unittest.TestCase):
         pod = pod_of(backup)["spec"]
         self.assertEqual((pod["containers"][0]["resources"], pod["tolerations"]), (jobs["resources"], jobs["tolerations"]))
 
+    def test_pods_are_spread_over_zones_and_told_theirs_where_kubernetes_can(self):
+        things = render({"spreadOverZones": True})
+        for member in (things[name] for name in MEMBERS):
+            pod = pod_of(member)["spec"]
+            (constraint,) = pod["topologySpreadConstraints"]
+            self.assertEqual((constraint["topologyKey"], constraint["labelSelector"]), ("topology.kubernetes.io/zone", member["spec"]["selector"]))
+            (zone,) = (it for it in pod["containers"][0]["env"] if it["name"] == "ZONE")
+            self.assertIn("topology.kubernetes.io/zone", zone["valueFrom"]["fieldRef"]["fieldPath"])
+        self.assertIn("from 1.35 on", helm({"spreadOverZones": True}, kubernetes="1.34.3").stderr)
+
+    def test_rclone_moves_a_complete_backup_and_keeps_the_newest(self):
+        for has_remote in [True, False]:
+            with tempfile.TemporaryDirectory() as claim, tempfile.TemporaryDirectory() as remote:
+                rclone = {"remote": remote if has_remote else "", "keepCount": 2}
+                pod = pod_of(render({"backup": {**BACKUP, "rclone": rclone}})["CronJob/r-ringcask-backup"])["spec"]
+                self.assertEqual([it["name"] for it in pod["initContainers"] + pod["containers"]], ["backup", "rclone"])
+                container = pod["containers"][0]
+                place = Path(remote if has_remote else claim)
+                (place / "before-upgrade.backup").touch()
+                names = [f"r-ringcask-backup-3000000{day}-abcde" for day in range(4)]
+                for name in names:
+                    (Path(claim) / f"{name}.backup").write_text(name)
+                    variables = {**os.environ, **variables_of(container), "POD_NAME": name}
+                    subprocess.run(container["command"], cwd=claim, env=variables, check=True, capture_output=True)
+                self.assertEqual(sorted(it.stem for it in place.iterdir()), ["before-upgrade", *names[2:]])
+
     def test_the_network_policy_admits_all_own_pods_and_others_only_to_their_ports(self):
         self.assertNotIn("NetworkPolicy/r-ringcask", render({}))
         monitors = [{"namespaceSelector": {"matchLabels": {"name": "monitoring"}}}]
@@ -157,9 +204,29 @@ class Values(unittest.TestCase):
 
     def test_the_values_of_an_older_release_give_the_defaults(self):
         member = dict.fromkeys(NEW_MEMBER_VALUES)
-        older = {**dict.fromkeys(NEW_VALUES), "servers": member, "ecs": member, "backup": {**BACKUP, "deadlineSeconds": None}}
+        older = {**dict.fromkeys(NEW_VALUES), "servers": member, "ecs": member, "backup": {**BACKUP, "deadlineSeconds": None, "rclone": None}}
         self.assertEqual(all_pods(older), all_pods({}))
         self.assertEqual(render(older)["Service/r-ringcask"], render({})["Service/r-ringcask"])
+
+
+class Image(unittest.TestCase):
+    FOLDER = CHART.parent / "container"
+
+    def test_both_dockerfiles_end_in_the_same_image(self):
+        plain, source = ((self.FOLDER / name).read_text().split("FROM scratch")[1] for name in ["Dockerfile", "source.Dockerfile"])
+        self.assertEqual(source.replace("--from=build ", "").replace("/image/", ""), plain)
+
+    def test_a_glibc_that_would_resolve_no_names_is_refused(self):
+        for version, code in [("2.9", 1), ("2.33", 1), ("2.34", 0), ("2.100", 0)]:
+            with tempfile.TemporaryDirectory() as root, tempfile.TemporaryDirectory() as tools:
+                (Path(root) / "bin").mkdir()
+                shutil.copy("/bin/true", Path(root) / "bin")
+                getconf = Path(tools) / "getconf"
+                getconf.write_text(f"#!/bin/sh\necho glibc {version}\n")
+                getconf.chmod(0o755)
+                variables = {**os.environ, "PATH": f"{tools}:{os.environ['PATH']}"}
+                ended = subprocess.run([self.FOLDER / "add-libraries.sh", root], env=variables, capture_output=True, text=True, check=False)
+                self.assertEqual((ended.returncode, "would resolve no names" in ended.stderr), (code, code == 1), version)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks what the Helm chart renders, without a cluster. The first call installs Helm from conda-forge.
+# Checks what the Helm chart renders, without a cluster. The first call installs Helm and rclone from conda-forge.
 set -euo pipefail
 here=$(dirname "${BASH_SOURCE[0]}")
 # shellcheck source=scripts/steps.bash
@@ -7,8 +7,9 @@ source "$here/../../scripts/steps.bash"
 
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/ringcask-chart
 export HELM=$tools/bin/helm
-if [ ! -x "$HELM" ]; then
-    download micromamba create --quiet --yes --prefix "$tools" --channel conda-forge kubernetes-helm python pyyaml
+export PATH=$tools/bin:$PATH
+if [ ! -x "$tools/bin/rclone" ]; then
+    download micromamba create --quiet --yes --prefix "$tools" --channel conda-forge kubernetes-helm python pyyaml rclone
 fi
 "$HELM" lint --quiet --strict "$here/../../scripts/package/helm"
 "$tools/bin/python" -B "$here/chart.py"

@@ -88,12 +88,14 @@ start_cluster() {
     start kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address "$node_ip" --service-cluster-ip-range 10.89.0.0/24 \
         --tls-cert-file "$work/cert.pem" --tls-private-key-file "$work/key.pem" --token-auth-file "$work/tokens" \
         --service-account-key-file "$work/key.pem" --service-account-signing-key-file "$work/key.pem" \
-        --service-account-issuer test --kubelet-preferred-address-types InternalIP --cert-dir "$work"
+        --service-account-issuer test --kubelet-preferred-address-types InternalIP --cert-dir "$work" \
+        --feature-gates PodTopologyLabelsAdmission=true
     start containerd --config "$work/containerd.toml"
     await "the API server runs" kubectl get --raw /readyz
     await "containerd runs" ctr version
     import_image localhost/pause:1 >/dev/null
-    import_image localhost/ringcask:latest >/dev/null
+    import_image localhost/ringcask:new >/dev/null
+    import_image localhost/ringcask:0.1.13 >/dev/null
     start kube-controller-manager --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0
     start kube-scheduler --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0
     start kubelet --kubeconfig "$KUBECONFIG" --config "$work/kubelet.yaml" --node-ip "$node_ip" --hostname-override node

@@ -74,15 +74,17 @@ await_all_jobs() {
 
 # keeping_two_copies COMMAND…: runs the command, and fails if a slot was seen with fewer than two copies meanwhile.
 keeping_two_copies() {
-    local watcher
+    local watcher seen
+    # The last call of an earlier watcher may still write to its file.
+    seen=$(mktemp --tmpdir="$work")
     while sleep 0.2; do
         kvclient cluster status --json 2>/dev/null | grep -o -E '"without_(primary|backup)": *[0-9]+' || true
-    done >"$work/lacking" &
+    done >"$seen" &
     watcher=$!
     "$@"
     kill "$watcher"
-    grep -q '[: ]0$' "$work/lacking" || fail "the status was never read"
-    if grep -v '[: ]0$' "$work/lacking"; then
+    grep -q '[: ]0$' "$seen" || fail "the status was never read"
+    if grep -v '[: ]0$' "$seen"; then
         fail "slots had fewer than two copies"
     fi
 }

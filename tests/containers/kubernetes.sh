@@ -5,7 +5,10 @@
 #
 # It needs root; Debian's podman, runc, containerd, containernetworking-plugins, catatonit, iptables and ruby-sidekiq; and in
 # $KUBERNETES_TOOLS/bin conda-forge's kubernetes-helm, kubernetes-server, kubernetes-client, etcd and coredns.
-# RINGCASK_BINARIES names programs to use instead of building them. RINGCASK_KEEP=1 keeps the folder with the logs.
+# RINGCASK_BINARIES names programs to use instead of building them, and RINGCASK_RELEASED_BINARIES those of 0.1.13.
+# RINGCASK_KEEP=1 keeps the folder with the logs.
+#
+# Between its steps it waits only for what Kubernetes waits for: that the pods are ready.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -19,36 +22,70 @@ make_pause_image() {
     tar -C /usr/bin -c catatonit | podman import --quiet --change 'ENTRYPOINT ["/catatonit", "-P"]' - localhost/pause:1 >/dev/null
 }
 
+make_released_image() {
+    local binaries=${RINGCASK_RELEASED_BINARIES-}
+    if [ -z "$binaries" ]; then
+        mkdir "$work/released"
+        git -C "$top" archive ecf31804 | tar -C "$work/released" -x
+        CARGO_TARGET_DIR=$work/released/target cargo build --quiet --locked --bins --manifest-path "$work/released/Cargo.toml"
+        binaries=$work/released/target/debug
+    fi
+    podman tag ringcask ringcask:new
+    RINGCASK_BINARIES=$binaries "$top/scripts/package.sh" --out "$work" image >/dev/null
+    podman tag ringcask:new ringcask
+}
+
+make_other_images() {
+    make_pause_image
+    make_released_image
+}
+
 if [ -z "${work-}" ]; then
-    isolated make_pause_image
+    isolated make_other_images
     exit
 fi
 
 # shellcheck source=tests/containers/cluster.bash
 source "$here/cluster.bash"
 
+release=ring
+
 # deploy SETTING…: installs or changes the release.
 deploy() {
-    helm upgrade --install ring "$chart" --values "$work/values.yaml" --reuse-values --timeout 4m "${@/#/--set=}" >/dev/null
+    helm upgrade --install "$release" "$chart" --reset-then-reuse-values --timeout 4m "${@/#/--set=}" >/dev/null || return
+    await_pods
+}
+
+roll_back() {
+    helm rollback "$release" --timeout 4m >/dev/null
+    await_pods
 }
 
 # Any server's pod will do. The service names one that is ready.
 kvclient() {
-    kubectl exec service/ring-ringcask --container server -- kvclient "$@"
+    kubectl exec "service/$release-ringcask" --container server -- kvclient "$@"
 }
 
-# await_servers COUNT: waits until all pods are updated, and the ring has just so many servers with all their copies.
-await_servers() {
+await_pods() {
     local set
     for set in ecs server; do
-        await "the pods of $set are ready" kubectl rollout status "statefulset/ring-ringcask-$set" --timeout 1s
+        await "the pods of $set are ready" kubectl rollout status "statefulset/$release-ringcask-$set" --timeout 1s
     done
-    await "the ring has $1 servers" has_servers "$1"
-    await "the cluster is healthy" kvclient cluster health --settled
 }
 
-has_servers() {
-    kvclient cluster status | tee /dev/stderr | grep -c -E '^[0-9a-f]+ +ring-ringcask-server-.* (serving|away) ' | grep -qx "$1"
+# expect_status PATTERN COUNT: fails unless so many lines of the status match.
+expect_status() {
+    await "the status is read" kvclient cluster status --json
+    kvclient cluster status >"$work/status" || true
+    [ "$(grep -c -E "$1" "$work/status")" = "$2" ] || fail "not $2 lines match $1: $(cat "$work/status")"
+}
+
+expect_servers() {
+    expect_status "^[0-9a-f]+ +$release-ringcask-server-.* (serving|away) " "$1"
+}
+
+expect_version() {
+    kubectl exec "$release-ringcask-server-0" --container server -- kvserver --version | grep -qF "$1" || fail "$1 does not run"
 }
 
 secret() {
@@ -66,63 +103,114 @@ start_sidekiq() {
     await_new_jobs
 }
 
-update() {
-    deploy 'servers.extraArgs={--log-level=info}' 'ecs.extraArgs={--log-level=info}'
-    await_servers 3
+# Both sets of pods are replaced at the same time.
+change_image() {
+    deploy image.tag=new
+    expect_version 0.1.14
+    roll_back
+    expect_version 0.1.13
+    deploy image.tag=new
+    kvclient cluster raise-level >/dev/null
+}
+
+update_while_a_pod_is_down() {
+    local flags='servers.extraArgs={--log-level=info}'
+    kubectl cordon node >/dev/null
+    kubectl delete pod ring-ringcask-server-0 >/dev/null
+    if deploy "$flags" 2>"$work/refusal" || ! grep -q skipChecks "$work/refusal"; then
+        fail "the update was not refused: $(cat "$work/refusal")"
+    fi
+    kubectl uncordon node >/dev/null
+    await_pods
+    deploy "$flags"
+}
+
+grow_and_shrink() {
+    deploy servers.replicas=4
+    expect_servers 4
+    deploy servers.replicas=3
+    expect_servers 3
+}
+
+roll_back_a_scale_up() {
+    deploy servers.replicas=6
+    expect_servers 6
+    roll_back
+    expect_servers 3
 }
 
 # lose POD: deletes a pod with its volume.
 lose() {
     kubectl delete --wait=false "persistentvolumeclaim/data-$1" >/dev/null
-    kubectl delete pod "$1" --grace-period 1 >/dev/null
+    kubectl delete pod "$1" >/dev/null
     await "$1 is back" kubectl wait --for condition=Ready "pod/$1" --timeout 1s
 }
 
+# As in an upgrade of hosts with local volumes.
+lose_a_volume_and_stop_the_next() {
+    lose ring-ringcask-server-1
+    kubectl delete pod ring-ringcask-server-2 >/dev/null
+    await_pods
+}
+
+# expect_forwarded_ping [AUTHORITY]: reaches the release through `kubectl port-forward`, with TLS if a certificate is given.
+expect_forwarded_ping() {
+    local forwarder
+    start kubectl port-forward "service/$release-ringcask" 16379:6379
+    forwarder=$!
+    await "the forwarded port answers" ruby "$here/ping.rb" 16379 "$(secret "$release-ringcask" password)" "$@"
+    kill "$forwarder"
+}
+
 start_cluster
-add_volumes 12
+add_volumes 20
 kubectl label namespace default pod-security.kubernetes.io/enforce=restricted >/dev/null
-cat >"$work/values.yaml" <<TXT
-image: {repository: localhost/ringcask, tag: latest, pullPolicy: Never}
-spread: soft
-tls: {enabled: true}
-backup: {enabled: true, existingClaim: backups}
-TXT
+kubectl label node node topology.kubernetes.io/zone=east >/dev/null
 kubectl apply --filename - >/dev/null <<TXT
 ---
 {apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: backups}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}
 TXT
-helm lint --quiet --strict "$chart" --values "$work/values.yaml" --set monitoring.enabled=true
-deploy servers.resources.requests.cpu=100m ecs.rejoinGraceSeconds=20
-await_servers 3
+helm lint --quiet --strict "$chart" --set monitoring.enabled=true,tls.enabled=true
+on_this_host=(image.repository=localhost/ringcask image.pullPolicy=Never spread=soft servers.resources.requests.{cpu=50m,memory=100Mi})
+
+deploy "${on_this_host[@]}" image.tag=0.1.13 ecs.maxFormatLevel=6 tls.enabled=true backup.enabled=true backup.existingClaim=backups
+await "the new cluster is healthy" kvclient cluster health --settled
 kvclient info | grep -E '^max_memory_bytes +[0-9]{9,10}$' >/dev/null
 say "installed"
 
 start_sidekiq
-keeping_two_copies update
-say "updated"
-
-deploy servers.replicas=4
-await_servers 4
-deploy servers.replicas=3
-await_servers 3
-say "grown and shrunk"
-
+for step in change_image update_while_a_pod_is_down grow_and_shrink roll_back_a_scale_up lose_a_volume_and_stop_the_next; do
+    keeping_two_copies "$step"
+    say "$step"
+done
 await_all_jobs
 
+expect_forwarded_ping "$work/ca.crt"
 kvclient put saved value >/dev/null
 kubectl create job --from cronjob/ring-ringcask-backup backup >/dev/null
 await "the backup is made" kubectl wait --for condition=Complete job/backup --timeout 1s
-kvclient delete saved >/dev/null
-kubectl exec --stdin ring-ringcask-server-0 --container server -- kvclient restore --cluster --keep-existing - <"$(echo "$work"/volume*/backup-*.backup)" >/dev/null
+kubectl exec ring-ringcask-server-0 --container server -- kvclient backup --to - >"$work/own.backup"
+for file in "$work"/volume*/backup-*.backup "$work/own.backup"; do
+    kvclient delete saved >/dev/null
+    kubectl exec --stdin ring-ringcask-server-0 --container server -- kvclient restore --cluster --keep-existing - <"$file" >"$work/last" 2>&1
+    [ "$(kvclient get saved)" = value ] || fail "$file lacks a key"
+done
 say "backed up and restored"
 
-lose ring-ringcask-server-1
-await_servers 3
 lose ring-ringcask-ecs-1
-await_servers 3
-say "healed after two lost volumes"
-
 kubectl delete pods --selector app.kubernetes.io/name=ringcask --grace-period 1 >/dev/null
-await_servers 3
+await_pods
+await "the cluster is healthy" kvclient cluster health --settled
+# The server that has lost its volume is listed for the rejoin grace.
+expect_status " serving " 3
 [ "$(kvclient get saved)" = value ] || fail "the restored key is lost"
 say "all pods have new addresses, and the data is there"
+helm uninstall ring >/dev/null
+
+# This version of Kubernetes gives pods their zone only with a feature gate.
+release=plain
+deploy "${on_this_host[@]}" image.tag=new spreadOverZones=true skipChecks=true
+kvclient cluster status --json | grep -o '"zone":"[^"]*"' | sort -u >"$work/zones"
+[ "$(cat "$work/zones")" = '"zone":"east"' ] || fail "the zones are: $(cat "$work/zones")"
+expect_forwarded_ping
+say "a release without TLS works, and its servers know their zone"

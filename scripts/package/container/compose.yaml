@@ -31,21 +31,21 @@ x-other: &other
 services:
   ecs:
     <<: *common
-    build: .
+    build: {context: .}
     command: ["ecs", "--address", "ecs", "--advertise", "ecs:5152", "--join", "ecs:5152,ecs2:5152,ecs3:5152", "--zone", "machine1", "--insecure", "--page-port", "8152", "--page-address", "ecs", "--metrics-port", "9152", "--metrics-address", "ecs"]
-    environment: {"RINGCASK_SERVERS": "ecs:5152", "RINGCASK_ECS_PIN": "${RINGCASK_ECS_PIN:-}"}
+    environment: {"RINGCASK_SERVERS": "ecs:5152", "RINGCASK_ECS_PIN": null}
     volumes: ["ecs:/data"]
     ports: ["127.0.0.1:8152:8152", "127.0.0.1:9152:9152"]
   ecs2:
     <<: *other
     command: ["ecs", "--address", "ecs2", "--advertise", "ecs2:5152", "--join", "ecs:5152,ecs2:5152,ecs3:5152", "--zone", "machine1", "--insecure", "--page-port", "8152", "--page-address", "ecs2", "--metrics-port", "9152", "--metrics-address", "ecs2"]
-    environment: {"RINGCASK_SERVERS": "ecs2:5152", "RINGCASK_ECS_PIN": "${RINGCASK_ECS_PIN:-}"}
+    environment: {"RINGCASK_SERVERS": "ecs2:5152", "RINGCASK_ECS_PIN": null}
     volumes: ["ecs2:/data"]
     ports: ["127.0.0.1:8151:8152", "127.0.0.1:9151:9152"]
   ecs3:
     <<: *other
     command: ["ecs", "--address", "ecs3", "--advertise", "ecs3:5152", "--join", "ecs:5152,ecs2:5152,ecs3:5152", "--zone", "machine1", "--insecure", "--page-port", "8152", "--page-address", "ecs3", "--metrics-port", "9152", "--metrics-address", "ecs3"]
-    environment: {"RINGCASK_SERVERS": "ecs3:5152", "RINGCASK_ECS_PIN": "${RINGCASK_ECS_PIN:-}"}
+    environment: {"RINGCASK_SERVERS": "ecs3:5152", "RINGCASK_ECS_PIN": null}
     volumes: ["ecs3:/data"]
     ports: ["127.0.0.1:8150:8152", "127.0.0.1:9150:9152"]
   server1:

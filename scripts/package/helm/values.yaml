@@ -10,6 +10,10 @@ image:
 
 # hard: no two servers, and no two nodes of the ECS, share a host. soft: only as far as possible.
 spread: hard
+# Also spread the pods over `topology.kubernetes.io/zone`, and place a slot's copies by these zones. It needs Kubernetes 1.35.
+spreadOverZones: false
+# Set "::" if pods have only IPv6 addresses.
+listenAddress: 0.0.0.0
 clusterDomain: cluster.local
 
 # The chart refuses changes that would break a running cluster. This lets them pass.
@@ -104,10 +108,19 @@ jobs:
   nodeSelector: {}
   tolerations: []
 
-# A CronJob that writes one file for each backup to a claim of yours. It deletes none.
+# A CronJob that writes one file for each backup, to a claim of yours or to object storage.
 backup:
   enabled: false
   schedule: "0 3 * * *"
   existingClaim: ""
   # A backup that takes longer is stopped, so that the next one can begin.
   deadlineSeconds: 21600
+  # With `remote` or `keepCount`, rclone runs after each complete backup.
+  rclone:
+    image: rclone/rclone:1.71
+    # A folder as rclone names it, such as s3:bucket/ringcask. Without a claim, the pod's host needs space for one backup.
+    remote: ""
+    # A secret of yours with rclone's settings as variables, such as RCLONE_CONFIG_S3_TYPE. A remote of the type `crypt` encrypts.
+    existingSecret: ""
+    # How many of the newest backups stay, at the remote or else on the claim. 0 keeps all.
+    keepCount: 0

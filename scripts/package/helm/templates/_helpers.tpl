@@ -41,6 +41,11 @@ app.kubernetes.io/component: {{ last . }}
 {{- end -}}
 {{- end }}
 
+{{/* Is not empty if the image's tag is a version before 0.1.14, whose kvclient lacks `cluster shrink`. */}}
+{{- define "ringcask.isOldImage" -}}
+{{ regexFind "^v?0[.]1[.]([0-9]|1[0-3])($|[^0-9])" .Values.image.tag }}
+{{- end }}
+
 {{/* What every pod has. */}}
 {{- define "ringcask.pod" -}}
 automountServiceAccountToken: false
@@ -121,19 +126,24 @@ resources: {{ (.Values.jobs).resources | default dict | toJson }}
 {{- define "ringcask.memberEnv" -}}
 - name: POD_NAME
   valueFrom: {fieldRef: {fieldPath: metadata.name}}
-- name: POD_IP
-  valueFrom: {fieldRef: {fieldPath: status.podIP}}
-- name: NODE_NAME
+- name: ZONE
+  {{- if .Values.spreadOverZones }}
+  # Kubernetes copies this label from the pod's host.
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+  {{- else }}
   valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+  {{- end }}
 {{ include "ringcask.clientEnv" . }}
 {{- end }}
 
 {{/* The flags that servers and nodes of the ECS share. */}}
 {{- define "ringcask.memberArgs" -}}
-- --address=$(POD_IP)
-- --zone=$(NODE_NAME)
+{{- /* `kubectl port-forward` needs the loopback. A pod's own name is in its /etc/hosts, so no cache has an old address for it. */}}
+{{- $address := .Values.listenAddress | default "0.0.0.0" -}}
+- "--address={{ $address }}"
+- --zone=$(ZONE)
 - --dir=/data/store
-- --metrics-address=$(POD_IP)
+- "--metrics-address={{ $address }}"
 - --secret-file=/secret/cluster-secret
 {{- if .Values.auth.enabled }}
 - --users=/users/users
@@ -231,6 +241,13 @@ affinity:
     {{- else }}
     preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ toJson $term }}}]
     {{- end }}
+{{- if (first .).Values.spreadOverZones }}
+topologySpreadConstraints:
+  - topologyKey: topology.kubernetes.io/zone
+    maxSkew: 1
+    whenUnsatisfiable: {{ ternary "DoNotSchedule" "ScheduleAnyway" (eq (first .).Values.spread "hard") }}
+    labelSelector: {matchLabels: {{ toJson $selector }}}
+{{- end }}
 nodeSelector: {{ toJson $values.nodeSelector }}
 tolerations: {{ toJson $values.tolerations }}
 {{- end }}

@@ -3,9 +3,5 @@
 {{- $name := include "ringcask.name" . }}
 {{- $servers := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-server" $name) }}
 {{- $ecs := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-ecs" $name) }}
-{{- $pods := list }}
-{{- range $index := until (dig "spec" "replicas" 0 $servers | int) }}
-{{- $pods = append $pods (lookup "v1" "Pod" $.Release.Namespace (printf "%s-server-%d" $name $index)) }}
-{{- end }}
-{{- dict "servers" $servers "ecs" $ecs "pods" $pods | toJson }}
+{{- dict "servers" $servers "ecs" $ecs | toJson }}
 {{- end }}

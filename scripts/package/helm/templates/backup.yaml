@@ -1,4 +1,9 @@
 {{- if .Values.backup.enabled }}
+{{- $rclone := .Values.backup.rclone | default dict }}
+{{- $has_rclone := or $rclone.remote $rclone.keepCount }}
+{{- if not (or .Values.backup.existingClaim $rclone.remote) }}
+{{- fail "backup.existingClaim or backup.rclone.remote must name the place for the backups" }}
+{{- end }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -13,7 +18,8 @@ spec:
       activeDeadlineSeconds: {{ .Values.backup.deadlineSeconds | default 21600 | int }}
       template:
         {{- include "ringcask.jobPod" . | nindent 8 }}
-          containers:
+          # rclone starts only after a complete backup, so a failed one deletes nothing.
+          {{ ternary "initContainers" "containers" (not (empty $has_rclone)) }}:
             - name: backup
               {{- include "ringcask.jobContainer" . | nindent 14 }}
               # The pod's name has the minute of its schedule, so the files sort by age.
@@ -24,9 +30,30 @@ spec:
               volumeMounts:
                 - {name: backups, mountPath: /backups}
                 - {name: tls, mountPath: /tls, readOnly: true}
+          {{- if $has_rclone }}
+          containers:
+            - name: rclone
+              {{- omit (include "ringcask.jobContainer" . | fromYaml) "image" "imagePullPolicy" | toYaml | nindent 14 }}
+              image: {{ $rclone.image | default "rclone/rclone:1.71" | quote }}
+              command: [sh, -c, {{ .Files.Get "keep-backups.sh" | quote }}]
+              workingDir: /backups
+              env:
+                - name: POD_NAME
+                  valueFrom: {fieldRef: {fieldPath: metadata.name}}
+                - {name: JOB_NAME, value: {{ include "ringcask.name" . }}-backup}
+                - {name: REMOTE, value: {{ $rclone.remote | default "" | quote }}}
+                - {name: KEEP_COUNT, value: {{ $rclone.keepCount | default 0 | int | quote }}}
+              {{- with $rclone.existingSecret }}
+              envFrom: [{secretRef: {name: {{ quote . }}}}]
+              {{- end }}
+              volumeMounts: [{name: backups, mountPath: /backups}]
+          {{- end }}
           volumes:
             - name: backups
-              persistentVolumeClaim:
-                claimName: {{ required "backup.existingClaim must name the claim for the backups" .Values.backup.existingClaim | quote }}
+              {{- if .Values.backup.existingClaim }}
+              persistentVolumeClaim: {claimName: {{ quote .Values.backup.existingClaim }}}
+              {{- else }}
+              emptyDir: {}
+              {{- end }}
             {{- include "ringcask.authorityVolume" . | nindent 12 }}
 {{- end }}

@@ -14,6 +14,10 @@
 {{- fail (printf "Nodes of the ECS that just stop still count for its majority. First run `kvclient cluster remove-node` for each surplus one. %s" $override) }}
 {{- end }}
 
+{{- if and (lt $wanted (int $present.servers.spec.replicas)) (include "ringcask.isOldImage" .) }}
+{{- fail (printf "An image before 0.1.14 cannot run the hook of a scale-down. Upgrade first, or run `kvclient cluster leave` for each surplus server. %s" $override) }}
+{{- end }}
+
 {{- $secrets := dict }}
 {{- range $pod.volumes }}
 {{- $_ := set $secrets .name (.secret).secretName }}
@@ -24,4 +28,24 @@
 {{- if ne (get $secrets "secret") (include "ringcask.secret" .) }}
 {{- fail (printf "Pods with different cluster secrets cannot talk to each other. Check that the new secret has the same cluster-secret. %s" $override) }}
 {{- end }}
+
+{{- /* Kubernetes stops the last pod although an earlier one is down (its issue 96218). */}}
+{{- $replaces_pods := false }}
+{{- $unready := list }}
+{{- range $template, $set := dict "ringcask.serverPod" $present.servers "ringcask.ecsPod" $present.ecs }}
+{{- $digest := dig "metadata" "annotations" "ringcask/pod-digest" "" $set }}
+{{- $replaces_pods = or $replaces_pods (ne $digest (include $template $ | sha256sum)) }}
+{{- $ready_count := dig "status" "readyReplicas" 0 $set | int }}
+{{- $count := dig "spec" "replicas" 0 $set | int }}
+{{- if lt $ready_count $count }}
+{{- $unready = append $unready (printf "%d of %d pods of %s" (sub $count $ready_count) $count $set.metadata.name) }}
+{{- end }}
+{{- end }}
+{{- if and $replaces_pods $unready }}
+{{- fail (printf "This upgrade replaces pods, but %s are not ready. Stopping another could leave slots with one copy, or the ECS without a leader. %s" (join " and " $unready) $override) }}
+{{- end }}
+{{- end }}
+
+{{- if and .Values.spreadOverZones (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) (not .Values.skipChecks) }}
+{{- fail "With spreadOverZones a pod needs its host's zone as a label, which Kubernetes sets from 1.35 on. If yours has the feature PodTopologyLabelsAdmission, the value skipChecks=true overrides this." }}
 {{- end }}

@@ -1,41 +1,33 @@
-{{- /* Before a scale-down, the surplus servers hand over their data. Otherwise their copies would be lost at once. */}}
-{{- $name := printf "%s-server" (include "ringcask.name" .) }}
-{{- $pods := (include "ringcask.present" . | fromJson).pods }}
+{{- /*
+Before a scale-down, the surplus servers hand over their data. Otherwise their copies would be lost at once.
+A rollback renders nothing, and runs the hook of the stored revision. So the hook asks the cluster who is surplus.
+*/}}
+{{- if not (include "ringcask.isOldImage" .) }}
 {{- $wanted := int .Values.servers.replicas }}
-{{- if gt (len $pods) $wanted }}
+{{- $present_count := dig "spec" "replicas" 0 (include "ringcask.present" . | fromJson).servers | int }}
 apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ include "ringcask.name" . }}-leave
   labels: {{- include "ringcask.selector" (list . "job") | nindent 4 }}
   annotations:
-    helm.sh/hook: pre-upgrade
+    helm.sh/hook: pre-rollback{{ if gt $present_count $wanted }},pre-upgrade{{ end }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
-  backoffLimit: 3
+  backoffLimit: 1
   template:
     {{- include "ringcask.jobPod" . | nindent 4 }}
-      initContainers:
-        {{- range $index, $pod := $pods }}
-        {{- /* A pod that has found no host can hand nothing over, and the cluster may never have heard of it. */}}
-        {{- $has_no_host := and $pod (not (dig "spec" "nodeName" "" $pod)) }}
-        {{- if and (ge $index $wanted) (not $has_no_host) }}
-        - name: leave-{{ $index }}
-          {{- include "ringcask.jobContainer" $ | nindent 10 }}
-          command: [kvclient, cluster, leave, "{{ $name }}-{{ $index }}.{{ include "ringcask.domain" $ }}:5153"]
-          env:
-            {{- include "ringcask.serviceEnv" $ | nindent 12 }}
-            {{- include "ringcask.clientEnv" $ | nindent 12 }}
-          volumeMounts: [{name: tls, mountPath: /tls, readOnly: true}]
-        {{- end }}
-        {{- end }}
       containers:
-        - name: wait
+        - name: leave
           {{- include "ringcask.jobContainer" . | nindent 10 }}
-          command: [kvclient, cluster, health, --settled, "--wait={{ int .Values.servers.leaveSeconds }}"]
-          env:
-            {{- include "ringcask.serviceEnv" . | nindent 12 }}
-            {{- include "ringcask.clientEnv" . | nindent 12 }}
+          # It asks the ECS, which answers also while no server is ready.
+          command: [kvclient, cluster, shrink]
+          args:
+            - {{ include "ringcask.name" . }}-server-
+            - {{ quote $wanted }}
+            - --ecs={{ include "ringcask.ecsNodes" . }}
+            - --wait={{ int .Values.servers.leaveSeconds }}
+          env: {{- include "ringcask.clientEnv" . | nindent 12 }}
           volumeMounts: [{name: tls, mountPath: /tls, readOnly: true}]
       volumes: {{- include "ringcask.authorityVolume" . | nindent 8 }}
 {{- end }}

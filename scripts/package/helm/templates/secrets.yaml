@@ -28,9 +28,9 @@ metadata:
 data: {{ toJson $old }}
 {{- else }}
 {{- $short := include "ringcask.name" . }}
-{{- $hosts := list $short (printf "%s.%s" $short .Release.Namespace) (printf "%s.%s.svc" $short .Release.Namespace) (include "ringcask.host" .) (printf "*.%s" (include "ringcask.domain" .)) }}
+{{- $hosts := list $short (printf "%s.%s" $short .Release.Namespace) (printf "%s.%s.svc" $short .Release.Namespace) (include "ringcask.host" .) (printf "*.%s" (include "ringcask.domain" .)) "localhost" }}
 {{- $authority := genCA (printf "%s authority" $short) 3650 }}
-{{- $certificate := genSignedCert $short nil $hosts 3650 $authority }}
+{{- $certificate := genSignedCert $short (list "127.0.0.1" "::1") $hosts 3650 $authority }}
 data:
   ca.crt: {{ b64enc $authority.Cert }}
   tls.crt: {{ b64enc $certificate.Cert }}
