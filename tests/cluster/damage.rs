@@ -196,6 +196,44 @@ fn no_older_value_comes_back_where_no_hint_file_names_the_damage_r81() {
     copies::assert_equal(&mut cluster);
 }
 
+/// Raises the tombstone floor to a key's record, in the folder of a server that has ended.
+fn pass_tombstone_age(server: &Server, key: &str) {
+    let store = records::open(server.dir()).unwrap();
+    let slot = SlotId::new(slot_of(key)).unwrap();
+    let floor = store.entry(slot, key.as_bytes()).unwrap().lsn;
+    store.set_tombstone_floors(&[(slot, floor)]).unwrap();
+    store.close().unwrap();
+}
+
+#[test]
+fn the_log_names_the_old_values_that_may_be_deleted_after_damage_on_all_copies_r81() {
+    let mut cluster = Setup::steady(3).with_servers(&FLAGS).start();
+    let keys = keys_of_one_slot(5);
+    keys.iter().for_each(|key| set(&cluster.servers[0], key, &value_of(key)));
+    // A backup stores the commit points.
+    for server in &cluster.servers {
+        eventually("all is committed", || figure(&server.ask("info"), "keys") == 5);
+        let backup = server.dir().with_file_name("backup");
+        assert!(server.ask(&format!("backup {}", backup.display())).starts_with("backup_success"));
+    }
+    cluster.servers.iter().for_each(Server::pause);
+    cluster.servers.iter_mut().for_each(Server::kill);
+    for (server, key) in cluster.servers.iter().zip(&keys) {
+        pass_tombstone_age(server, &keys[4]);
+        files(server, "hint").into_iter().for_each(|hint| fs::remove_file(hint).unwrap());
+        flip(server, key);
+    }
+    cluster.servers.iter_mut().for_each(Server::start_again);
+
+    // Nothing tells whether a member has lost such a value, or the others have lost its delete.
+    let is_named = |key: &String| {
+        let line = format!("key {key} of database 0 may be a deleted value");
+        cluster.servers.iter().any(|server| server.log().contains(&line))
+    };
+    eventually("the log names them", || keys[..3].iter().filter(|key| is_named(key)).count() >= 2);
+    assert!(!keys[3..].iter().any(is_named), "all members have these");
+}
+
 #[test]
 fn a_pulled_backup_takes_what_it_cannot_read_from_other_members_r80() {
     let cluster = Setup::steady(3).with_servers(&FLAGS).start();

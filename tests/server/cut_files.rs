@@ -55,6 +55,19 @@ fn a_standalone_server_reports_a_file_that_is_emptied_after_a_kill_r99() {
 }
 
 #[test]
+fn a_missing_data_file_refuses_the_start_r99() {
+    let mut server = Server::start(&[NO_MERGES]);
+    fill(&server);
+    server.terminate();
+    let paths = fs::read_dir(server.dir()).unwrap().map(|entry| entry.unwrap().path());
+    let newest = paths.filter(|it| it.extension().is_some_and(|it| it == "data")).max().unwrap();
+    fs::remove_file(&newest).unwrap();
+    let ended = run(Command::new(binary("kvserver")).args(["--port=0", "--dir"]).arg(server.dir()));
+    let name = newest.file_name().unwrap().to_str().unwrap();
+    assert!(ended.code() != 0 && ended.stderr.contains(name), "{ended:?}");
+}
+
+#[test]
 fn a_released_version_ignores_the_note_and_its_runs_raise_no_false_alarm_r99() {
     let Some(binaries) = released("ecf31804") else { return };
     let mut server = Server::start(&[NO_MERGES]);

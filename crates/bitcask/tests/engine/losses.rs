@@ -273,10 +273,14 @@ fn the_note_costs_writes_no_sync() {
 
 #[test]
 pub(crate) fn no_power_loss_raises_an_alarm() {
-    for seed in 0..40 {
+    let interval = SyncPolicy::Interval(std::time::Duration::from_millis(10));
+    let policies = [SyncPolicy::Always, interval, SyncPolicy::Never];
+    for (seed, sync) in (0..120).zip(policies.into_iter().cycle()) {
         for mode in CrashMode::ALL {
             let world = SimWorld::new(seed);
-            let (store, _) = open(&world);
+            let config = Config { sync, ..config() };
+            let (store, _) = Store::open_on(Arc::new(disk(&world)), config).unwrap();
+            store.create_slots(&[slot()]).unwrap();
             for lsn in 1..20 {
                 put(&store, lsn, &format!("key{lsn}"), &"x".repeat(600));
                 if (lsn + seed) % 7 == 0 {

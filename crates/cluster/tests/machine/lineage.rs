@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::{
-    Action, Change, CopyReport, CopyState, Epoch, Event, FromEcs, LogEnd, Lsn, Mark, Marks,
+    Action, Change, CopyReport, CopyState, Epoch, Event, FromEcs, LogEnd, Lsn, Mark, Marks, Notice,
     RepairMessage, ServerId, Slot, SlotMessage, State, Storage as _,
 };
 use hashring::Ring;
@@ -162,6 +162,16 @@ fn an_image_of_a_server_that_was_catching_up_waits_for_the_good_copy_and_gives_w
         wait_with_ecs(&mut host, 1);
         has_waited && host.asked().iter().any(|change| matches!(change, Change::GiveWay { .. }))
     });
+}
+
+#[test]
+fn an_unfinished_image_logs_its_wait_also_if_the_rejoin_grace_is_short_r101() {
+    let mut host = catching_up();
+    let alone = checked(held(5, ME, &[], None), Mark::new(B, CopyState::Unchecked));
+    host.restart_as_image(vec![(slot(0), alone)]);
+    host.step(Event::FromEcs(FromEcs::RejoinGrace(Duration::from_millis(100))));
+    wait_with_ecs(&mut host, 5);
+    assert!(host.actions.contains(&Action::Notice(Notice::Unfinished(1))));
 }
 
 /// Returns an unfinished image that is the primary, and has had the report of its replica `B`.
@@ -330,6 +340,21 @@ fn a_slot_s_first_record_is_never_stored_without_a_commit_point_r100() {
             disk.commit_point(slot(0)) == commit
         })
     });
+}
+
+#[test]
+fn a_copy_logs_the_pending_records_that_it_takes_for_leftovers_r101() {
+    for has_leftover in [false, true] {
+        let (mut host, link) = replica(held(1, B, &[ME], None));
+        if has_leftover {
+            let record = record(1, 3, "c", 9);
+            host.tell(link, 1, SlotMessage::Prepare { commit: None, record });
+        }
+        let listed = checked(held(5, C, &[], None), Mark::new(ME, CopyState::Unchecked));
+        host.change(vec![], vec![(slot(0), listed)]);
+        wait_with_ecs(&mut host, 1);
+        assert_eq!(host.actions.contains(&Action::Notice(Notice::Leftovers(1))), has_leftover);
+    }
 }
 
 #[test]

@@ -22,6 +22,9 @@ impl Node {
             Notice::Ahead(count) => log::warn!(
                 "this server has acknowledged writes in {count} slots that their primaries lack, and keeps its copies"
             ),
+            Notice::Leftovers(count) => log::warn!(
+                "this server drops its last writes in {count} slots, which their restarted primaries lack. No client was told that they were done, unless those servers were restored from images"
+            ),
             Notice::GivingWay(count) => {
                 log::warn!("this server gives {count} slots to a server with a better copy");
             }

@@ -39,6 +39,7 @@ struct Findings {
     ahead_count: usize,
     giving_way_count: usize,
     differing_count: usize,
+    leftover_count: usize,
 }
 
 impl Server {
@@ -66,6 +67,9 @@ impl Server {
                     && !self.stop_all_reads(slot, cx);
                 if !is_early && self.ask_once(slot, change, cx.now) {
                     findings.count(change, self.is_wrong(slot));
+                    if matches!(change, Change::Report { report: CopyReport::Behind, .. }) {
+                        findings.leftover_count += usize::from(self.has_pending_beyond_log(slot));
+                    }
                 }
             } else if self.is_wrong(slot) {
                 wrong.push(slot);
@@ -144,6 +148,14 @@ impl Server {
             && !mutant!("copied records of a lost history kept")
     }
 
+    /// Returns whether this server's marked copy has a pending record beyond the primary's log.
+    fn has_pending_beyond_log(&self, slot: SlotId) -> bool {
+        let Some(mark) = self.map.slot(slot).marks.of(self.me()) else { return false };
+        let Some(replica) = self.replica(slot) else { return false };
+        // Records of the checking primary's own term are no part of what it has lost.
+        replica.pending.last_between(mark.log_end, mark.checked_in.lsn(0)).is_some()
+    }
+
     /// Returns the report on this server's unchecked copy.
     fn check_copy(
         &self,
@@ -162,9 +174,7 @@ impl Server {
                 && !mutant!("a successor's log makes pending records leftovers");
         let is_log_suspect = is_log_old || is_whole && pending == PendingRecords::MayBeCommitted;
         let replica = self.replica(slot)?;
-        // Records of the checking primary's own term are no part of what it has lost.
-        let last_pending = replica.pending.last_between(mark.log_end, mark.checked_in.lsn(0));
-        let has_lost_writes = is_log_suspect && last_pending.is_some();
+        let has_lost_writes = is_log_suspect && self.has_pending_beyond_log(slot);
         // This copy lacks the end of that log, and may have what the log lacks before it.
         let may_fill_gap = mark.is_log_unproven
             && !self.is_unverified(slot)
@@ -263,5 +273,6 @@ impl Findings {
         report(self.ahead_count, Notice::Ahead);
         report(self.giving_way_count, Notice::GivingWay);
         report(self.differing_count, Notice::Differs);
+        report(self.leftover_count, Notice::Leftovers);
     }
 }

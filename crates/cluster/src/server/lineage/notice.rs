@@ -18,6 +18,9 @@ pub enum Notice {
     Unfinished(usize),
     /// In so many slots this server has committed records that the primary lacks (R101).
     Ahead(usize),
+    /// In so many slots this server has pending records that a restarted primary lacks. They are
+    /// overwritten, although that primary's disk may be old (R101).
+    Leftovers(usize),
     /// This server gives so many slots to a server with a better history (R101, R103).
     GivingWay(usize),
     /// In so many slots a comparison has found this replica different from its primary (R102).

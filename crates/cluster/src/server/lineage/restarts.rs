@@ -319,15 +319,14 @@ impl Server {
         if self.lineage.report_wait_at.take_if(|at| *at <= cx.now).is_none() {
             return;
         }
-        let is_waiting = |slot: &SlotId| {
-            self.is_in_rejoin_grace(*slot, cx.now)
-                && self.other_members(*slot).all(|id| self.is_missed(id, cx.now))
-        };
-        let waiting: Vec<SlotId> = self.all_slots().filter(is_waiting).collect();
-        if !waiting.is_empty() {
+        let is_alone =
+            |slot: &SlotId| self.other_members(*slot).all(|id| self.is_missed(id, cx.now));
+        let alone: Vec<SlotId> = self.all_slots().filter(is_alone).collect();
+        if alone.iter().any(|slot| self.is_in_rejoin_grace(*slot, cx.now)) {
             cx.actions.push(Action::Notice(Notice::Waiting(self.lineage.rejoin_grace())));
         }
-        let unfinished = waiting.iter().filter(|slot| self.lineage.unfinished.contains(**slot));
+        // These wait also when the grace is over.
+        let unfinished = alone.iter().filter(|slot| self.lineage.unfinished.contains(**slot));
         if let count @ 1.. = unfinished.count() {
             cx.actions.push(Action::Notice(Notice::Unfinished(count)));
         }
