@@ -5,6 +5,7 @@ use super::events::{HOSTED, Move};
 use super::{Redis, ask, standalone};
 use harness::resp::Resp;
 use harness::{Server, eventually, folder};
+use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
@@ -89,7 +90,7 @@ pub(super) fn a_source_that_comes_back_empty_neither_empties_nor_overwrites_the_
     assert_eq!(ask(target, "LRANGE jobs 0 -1"), "a b c", "the only copy is overwritten");
     drop(follower.says("Ringcask may have the only copy"));
 
-    drop(way.follow());
+    drop(way.start("import --follow").says("scanned for new keys"));
     way.start("import --finish").says("--finish --without-source").ends(1, "--trust-source");
     assert_eq!(ask(target, "DBSIZE"), ":103");
     way.start("import --finish --trust-source").ends(0, "copied 1 key again, and deleted 100");
@@ -97,27 +98,126 @@ pub(super) fn a_source_that_comes_back_empty_neither_empties_nor_overwrites_the_
 }
 
 #[test]
-fn after_a_restart_with_its_data_a_source_is_followed_and_only_deletes_need_the_flag_r86() {
-    for has_lost_key in [false, true] {
+fn a_restarted_source_needs_the_flag_only_if_it_differs_r86() {
+    let library = "#!lua name=late\nredis.register_function('f', function() return 1 end)";
+    for (unsaved, said) in [
+        (&["PING"][..], None),
+        (&["SET", "unsaved", "1"], Some("differs in the key unsaved")),
+        (&["RPUSH", "jobs", "b"], Some("differs in the key jobs")),
+        (&["FUNCTION", "LOAD", library], Some("lacks the library late")),
+    ] {
         let Some(mut redis) = hosted() else { return };
         let server = standalone();
         let way = Move { nodes: &[redis.address], target: server.address(), options: "" };
-        redis.fill(100, 10);
-        redis.write("SAVE");
-        if has_lost_key {
-            redis.write("SET unsaved 1");
-        }
+        redis.write("RPUSH jobs a, SAVE");
+        redis.connection.ask(unsaved);
         let follower = way.follow();
-        let mut redis = restart(redis, true);
-        let _follower = follower.says("deletes keys only with --trust-source");
-        redis.write("SET 1 changed");
-        eventually("the change is copied", || ask(server.address(), "GET 1") == "changed");
-        if has_lost_key {
-            way.start("import --finish").ends(1, "lacks the key unsaved");
-            way.start("import --finish --trust-source").ends(0, "deleted 1;");
+        let _redis = restart(redis, true);
+        let _follower = follower.says("scanned for new keys");
+        if let Some(said) = said {
+            way.start("import --finish").ends(1, said);
+            way.start("import --finish --trust-source").ends(0, "finished");
+            way.wait_until_equal();
         } else {
             way.finish();
         }
+    }
+}
+
+#[test]
+fn a_source_whose_data_a_synchronization_has_replaced_does_not_empty_the_target_r86() {
+    let (Some(mut redis), Some(empty)) = (hosted(), Redis::start("--repl-diskless-sync no")) else {
+        return;
+    };
+    let server = standalone();
+    let way = Move { nodes: &[redis.address], target: server.address(), options: "" };
+    redis.fill(100, 10);
+    drop(way.follow());
+    redis.write(&format!("REPLICAOF {} {}", empty.address.ip(), empty.address.port()));
+    eventually("it is empty", || redis.connection.number("DBSIZE") == Some(0));
+    redis.write("REPLICAOF NO ONE");
+    way.start("import --finish").ends(1, "--trust-source");
+    assert_eq!(ask(server.address(), "DBSIZE"), ":101");
+}
+
+#[test]
+fn a_first_copy_that_a_restart_has_cut_short_stays_incomplete_r86() {
+    let Some(mut redis) = hosted() else { return };
+    let server = standalone();
+    let way = Move { nodes: &[redis.address], target: server.address(), options: "" };
+    redis.fill(200_000, 1);
+    let follower = way.start("import --follow");
+    eventually("the copy has begun", || ask(server.address(), "DBSIZE") != ":0");
+    let _redis = restart(redis, false);
+    drop(follower.says("scanned for new keys"));
+    way.start("import --finish --without-source").ends(1, "first copy was not complete");
+}
+
+#[test]
+fn a_move_keeps_the_keys_of_a_database_that_its_source_has_not_used_r86() {
+    for is_used_later in [false, true] {
+        let Some(mut redis) = hosted() else { return };
+        let server = standalone();
+        let way = Move { nodes: &[redis.address], target: server.address(), options: "" };
+        redis.fill(10, 10);
+        drop(way.follow());
+        ask(server.address(), "SELECT 1,SET other 1");
+        if is_used_later {
+            redis.write("SELECT 1, SET other 2");
+            way.start("import --finish").ends(1, "not of this move");
+        } else {
+            way.start("import --finish")
+                .says("database 1 are not of this move")
+                .ends(0, "finished");
+        }
+        assert_eq!(ask(server.address(), "SELECT 1,GET other"), "1");
+    }
+}
+
+#[test]
+fn finishing_fails_if_databases_or_functions_change_meanwhile_r111() {
+    let library = "#!lua name=late\nredis.register_function('f', function() return 1 end)";
+    for change in [&["SWAPDB", "0", "1"], &["FUNCTION", "LOAD", library]] {
+        let Some(mut redis) = Redis::start("--notify-keyspace-events EA") else { return };
+        redis.write("ACL SETUSER default -psync, SELECT 1");
+        // Their comparison gives the test time for its change.
+        redis.fill(20_000, 1);
+        let server = standalone();
+        let way = Move { nodes: &[redis.address], target: server.address(), options: "" };
+        drop(way.follow());
+        let finish = way.start("import --finish").says("comparing");
+        redis.connection.ask(change);
+        finish.ends(1, "a client still changes the source");
+        way.finish();
+    }
+}
+
+#[test]
+fn finishing_sees_a_writer_also_if_only_expiry_is_announced_r111() {
+    for options in ["", " --map-db 0:0"] {
+        let flags = format!("{HOSTED} --notify-keyspace-events Ex");
+        let Some(mut redis) = Redis::start(&flags) else { return };
+        redis.write("SET n 0, SELECT 1, SET other 1");
+        let server = standalone();
+        let way = Move { nodes: &[redis.address], target: server.address(), options };
+        let follower = way.follow();
+        let is_over = AtomicBool::new(false);
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                let mut client = Resp::connect(redis.address);
+                for number in (0..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
+                    client.words(&format!("SET brief{number} 1 PX 5"));
+                    client.words("INCR n");
+                    client.words("BLPOP nothing 0.02");
+                }
+            });
+            let finish = std::panic::catch_unwind(AssertUnwindSafe(|| {
+                drop(follower.says("sends no events"));
+                way.start("import --finish").ends(1, "a client still");
+            }));
+            is_over.store(true, Ordering::Relaxed);
+            finish.unwrap();
+        });
     }
 }
 

@@ -19,7 +19,7 @@ pub(crate) struct FollowArgs {
     /// End a --follow after the writers have stopped: wait for the last changes, and let keys expire.
     #[arg(long, group = "move", conflicts_with_all = ["follow", "dry_run", "keep_going", "from_line"])]
     finish: bool,
-    /// With --follow or --finish: the source has restarted or been replaced, and has all data. Keys that it lacks are deleted.
+    /// With --follow or --finish: the source has restarted or been replaced, and has all data. Its keys replace Ringcask's, and those that it lacks are deleted.
     #[arg(long, requires = "move", conflicts_with = "without_source")]
     trust_source: bool,
     /// With --finish: do not ask the Redis, keep the keys that Ringcask has, and give up any changes that have not been applied.

@@ -43,9 +43,14 @@ impl Info {
     }
 
     /// Returns an id that changes when the server's data may be lost. Ringcask keeps its data over
-    /// a restart, and all servers of a cluster have the same.
-    pub(crate) fn store_id(&self) -> Option<&str> {
-        self.ringcask_id().or_else(|| self.field("run_id"))
+    /// a restart, and all servers of a cluster have the same. A Redis gets another
+    /// `master_replid` when a full synchronization replaces its data.
+    pub(crate) fn store_id(&self) -> Option<String> {
+        if let Some(id) = self.ringcask_id() {
+            return Some(id.to_owned());
+        }
+        let history = self.field("master_replid").unwrap_or_default();
+        self.field("run_id").map(|run| format!("{run}/{history}"))
     }
 
     /// Returns the id of a Ringcask cluster or standalone server, from version 0.1.14 on.

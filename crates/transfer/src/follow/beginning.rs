@@ -3,6 +3,7 @@
 use super::options::{Options, START_OVER};
 use super::report::say;
 use crate::connections::redis_address::Redis;
+use crate::connections::redis_databases::DatabaseMap;
 use crate::moves::checkpoint::{self, Checkpoint};
 use crate::moves::mutants::is_planted;
 use crate::moves::stop::Stop;
@@ -44,13 +45,21 @@ pub(super) fn begin(
     redis.databases.targets().into_iter().try_for_each(|database| target.clear(database))
 }
 
+/// Returns whether a database of the target has keys besides the move's checkpoint.
+pub(super) fn has_keys(
+    target: &mut Target,
+    databases: &DatabaseMap,
+    database: u8,
+) -> Result<bool, Stop> {
+    let has_checkpoint = database == checkpoint::home(databases) && target.checkpoint.is_some();
+    Ok(target.key_count(database)? > u64::from(has_checkpoint))
+}
+
 /// Checks that the move cannot delete or change a key. Nothing tells the keys of an earlier copy
 /// from those that clients have written since, so both count (R86).
 fn check_empty(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
-    let home = checkpoint::home(&redis.databases);
     for database in redis.databases.targets() {
-        let checkpoint_count = u64::from(database == home && target.checkpoint.is_some());
-        if target.key_count(database)? <= checkpoint_count {
+        if !has_keys(target, &redis.databases, database)? {
             continue;
         }
         let why = match target.checkpoint {

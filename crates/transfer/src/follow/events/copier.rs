@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use super::backlog::{Cause, Round, SourceKey};
 use super::fault::{Fault, check_all_read};
 use super::origin::{Origin, Page, Primary};
+use crate::connections::redis_databases::DatabaseMap;
+use crate::follow::beginning;
 use crate::keys::entry::{End, Found};
 use crate::keys::piece::{LEN_GOAL, Piece, len_of, shown_key};
 use crate::moves::event_move::EventMove;
@@ -49,6 +51,7 @@ pub(super) fn copy_round(
         let primary = origin.primary(page.primary_index);
         let source_database = page.database;
         let Some(database) = primary.redis.databases.target_of(source_database)? else { continue };
+        claim(target, &primary.redis.databases, database)?;
         let source_key = |name: Vec<u8>| SourceKey { database: source_database, name };
         let mut writer = KeyWriter::new(target, database);
         let missing = read_page(primary, page, &mut writer)?;
@@ -62,6 +65,21 @@ pub(super) fn copy_round(
         }
     }
     Ok(target.flush()?)
+}
+
+/// Notes in the checkpoint that the move writes to a database. Since the move began, a client or
+/// another move may have taken one that the source did not use.
+fn claim(target: &mut Target, databases: &DatabaseMap, database: u8) -> Result<(), Stop> {
+    if state_of(target).filled.contains(&database) {
+        return Ok(());
+    }
+    if beginning::has_keys(target, databases, database)? {
+        return Err(format!(
+            "the source now uses database {database}, where Ringcask has keys that are not of this move"
+        )
+        .into());
+    }
+    update_state(target, |state| state.filled.extend([database]))
 }
 
 /// Gives the keys of a page to the writer. Returns those that the source lacks.

@@ -23,6 +23,8 @@ const KEY_OVERHEAD_LEN: usize = 64;
 struct Inbox {
     keys: HashSet<SourceKey>,
     memory_len: usize,
+    /// Whether an event of a client's write has come. Many a Redis announces only expiry.
+    has_write: bool,
     /// Why events may be missing.
     loss: Option<io::Error>,
 }
@@ -43,7 +45,7 @@ impl Inbox {
 /// The subscriptions at all primaries. Their threads end soon after it is dropped.
 pub(super) struct Feed {
     inbox: Arc<Mutex<Inbox>>,
-    /// Whether events are known to be on: the source has said so, or has sent one.
+    /// Whether events are known to be on: the source has said so, or has announced a write.
     pub(super) is_confirmed: bool,
 }
 
@@ -68,7 +70,7 @@ impl Feed {
     pub(super) fn take(&mut self) -> HashSet<SourceKey> {
         let mut inbox = lock(&self.inbox);
         inbox.memory_len = 0;
-        self.is_confirmed |= !inbox.keys.is_empty();
+        self.is_confirmed |= inbox.has_write;
         std::mem::take(&mut inbox.keys)
     }
 
@@ -84,7 +86,9 @@ fn collect(mut subscription: Subscription, inbox: &Weak<Mutex<Inbox>>) -> io::Re
         let event = subscription.next()?;
         let Some(inbox) = inbox.upgrade() else { return Ok(()) };
         if let Some(event) = event {
-            lock(&inbox).add(event.key)?;
+            let mut inbox = lock(&inbox);
+            inbox.has_write |= !matches!(&event.name[..], b"expired" | b"hexpired" | b"evicted");
+            inbox.add(event.key)?;
         }
     }
 }

@@ -26,7 +26,7 @@ use crate::follow::beginning;
 use crate::follow::options::{BY_FILE, Options};
 use crate::follow::report::{IDLE_PAUSE, Report, say};
 use crate::moves::checkpoint::{Checkpoint, Phase};
-use crate::moves::event_move::{EventMove, Trust};
+use crate::moves::event_move::EventMove;
 use crate::moves::mutants::is_planted;
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
@@ -204,7 +204,7 @@ impl Follower<'_> {
     }
 
     fn copy(&mut self, round: &mut Round) -> Result<(), Fault> {
-        if state_of(self.target).trust == Trust::Depleted {
+        if state_of(self.target).is_in_doubt {
             self.keep_only_new_keys(round)?;
         }
         let backlog = &mut self.backlog;
@@ -227,13 +227,18 @@ impl Follower<'_> {
     }
 
     fn end_scan(&mut self) -> Result<(), Stop> {
-        if !self.is_same_store && state_of(self.target).trust != Trust::Depleted {
+        self.scan = None;
+        // Such a source may lack keys that the first scan had not reached, so the copy stays incomplete.
+        if state_of(self.target).is_in_doubt {
+            say("scanned for new keys; waiting for --trust-source or --without-source");
+            return Ok(());
+        }
+        if !self.is_same_store {
             copier::copy_libraries(&self.origin, self.target)?;
         }
         if self.target.checkpoint.as_ref().is_some_and(|stored| stored.phase == Phase::Copying) {
             self.target.update(|checkpoint| checkpoint.phase = Phase::Following)?;
         }
-        self.scan = None;
         say(&format!(
             "scanned about {}. --finish compares all keys on both sides, so its pause grows with the data",
             show::count(self.origin.key_count(), "key")
@@ -298,21 +303,18 @@ impl Follower<'_> {
         Ok(self.meet_source(false)?)
     }
 
-    /// Stores how far the source can be trusted, and tells the user if that is less than before.
+    /// Stores whether the source can be trusted, and tells the user if not.
     fn meet_source(&mut self, is_vouched_for: bool) -> Result<(), Stop> {
         copier::remove_staging(self.target)?;
-        let state = sides::meet(self.redis, &self.origin, self.target, is_vouched_for)?;
+        let mut state = state_of(self.target);
+        state.meet(self.origin.ids(), is_vouched_for);
         if state != state_of(self.target) {
             update_state(self.target, |stored| stored.clone_from(&state))?;
         }
-        match state.trust {
-            Trust::Full => {}
-            Trust::Replaced => complain(
-                &"note: the source has restarted or been replaced, so --finish deletes keys only with --trust-source",
-            ),
-            Trust::Depleted => complain(&format!(
-                "warning: the source has restarted or been replaced, and lacks many keys. Ringcask may have the only copy, so only new keys are copied. {IF_REPLACED}"
-            )),
+        if state.is_in_doubt {
+            complain(&format!(
+                "warning: the source has restarted or been replaced. Ringcask may have the only copy, so only new keys are copied. {IF_REPLACED}"
+            ));
         }
         Ok(())
     }

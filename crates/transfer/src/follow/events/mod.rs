@@ -13,6 +13,7 @@
 //! **May call** the files of `follow/`.
 
 mod backlog;
+mod comparison;
 mod copier;
 mod fault;
 mod feed;

@@ -79,13 +79,41 @@ impl Origin {
 
     /// Returns the ids of its primaries, or none if any does not tell.
     pub(super) fn ids(&self) -> BTreeSet<String> {
-        let ids = self.primaries.iter().map(|it| it.info.store_id().map(str::to_owned));
+        let ids = self.primaries.iter().map(|it| it.info.store_id());
         ids.collect::<Option<_>>().unwrap_or_default()
     }
 
     /// Returns how many keys the followed databases had when the connections were made.
     pub(super) fn key_count(&self) -> u64 {
-        self.primaries.iter().flat_map(|primary| primary.survey.key_counts.values()).sum()
+        self.key_counts().values().sum()
+    }
+
+    /// Names a change that this source shows against an earlier look, and that no expiry explains.
+    pub(super) fn change_since(&self, before: &Self) -> Option<String> {
+        if self.ids() != before.ids() {
+            return Some("it has been replaced".to_owned());
+        }
+        if self.libraries() != before.libraries() {
+            return Some("its functions".to_owned());
+        }
+        let counts_before = before.key_counts();
+        let has_grown =
+            |(database, count): &(u32, u64)| count > counts_before.get(database).unwrap_or(&0);
+        let (database, _) = self.key_counts().into_iter().find(has_grown)?;
+        Some(format!("database {database} has more keys"))
+    }
+
+    fn key_counts(&self) -> BTreeMap<u32, u64> {
+        let mut counts = BTreeMap::new();
+        for (database, count) in self.primaries.iter().flat_map(|it| &it.survey.key_counts) {
+            *counts.entry(*database).or_default() += count;
+        }
+        counts
+    }
+
+    /// Returns the source code of its libraries of functions.
+    pub(super) fn libraries(&self) -> BTreeSet<&[u8]> {
+        self.primaries.iter().flat_map(|it| &it.survey.libraries).map(Vec::as_slice).collect()
     }
 
     /// Returns the primary that has a key.

@@ -1,12 +1,10 @@
-//! Checks that a source and a target fit together, and notes what a new connection shows of them.
+//! Checks that a source and a target fit together.
 
 use terminal::exit_status::complain;
 
-use super::copier::state_of;
 use super::origin::Origin;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::RedisConnection;
-use crate::moves::event_move::{EventMove, Sighting, Trust};
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
 
@@ -51,28 +49,4 @@ pub(super) fn note_other_databases(origin: &Origin) {
     for keys in origin.primaries.iter().flat_map(|primary| &primary.survey.unchosen) {
         complain(&format!("note: not imported: {keys}"));
     }
-}
-
-/// Returns the state of the move after it has met the source as that is now.
-pub(super) fn meet(
-    redis: &Redis,
-    origin: &Origin,
-    target: &mut Target,
-    is_vouched_for: bool,
-) -> Result<EventMove, Stop> {
-    let mut key_count = 0;
-    for database in redis.databases.targets() {
-        key_count += target.key_count(database)?;
-    }
-    let mut state = state_of(target);
-    state.meet(&Sighting {
-        source_ids: origin.ids(),
-        source_key_count: origin.key_count(),
-        // One is the checkpoint.
-        target_key_count: key_count.saturating_sub(1),
-    });
-    if is_vouched_for {
-        state.trust = Trust::Full;
-    }
-    Ok(state)
 }

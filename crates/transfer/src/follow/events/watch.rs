@@ -20,6 +20,8 @@ pub(super) struct Watch {
     subscriptions: Vec<Subscription>,
     /// Whether events are known to be on.
     is_confirmed: bool,
+    /// Whether neither events nor the count of changes can rule a write out.
+    pub(super) may_have_missed_write: bool,
     /// The keys that the source has evicted by itself.
     evicted: Round,
     /// The hashes in which a field has expired. After its last field, a hash is deleted.
@@ -37,8 +39,13 @@ impl Watch {
             subscription.drain(drop)?;
         }
         let is_confirmed = subscriptions.iter().all(|subscription| subscription.is_confirmed);
-        let mut watch =
-            Self { subscriptions, is_confirmed, evicted: Round::new(), thinned: HashSet::new() };
+        let mut watch = Self {
+            subscriptions,
+            is_confirmed,
+            may_have_missed_write: false,
+            evicted: Round::new(),
+            thinned: HashSet::new(),
+        };
         watch.check(origin)?;
         Ok(watch)
     }
@@ -57,11 +64,13 @@ impl Watch {
             self.subscriptions.push(subscription);
         }
         // If events may be off, the count of changes tells. It includes all other databases.
-        for primary in origin.primaries.iter_mut().filter(|it| it.survey.unchosen.is_empty()) {
-            if !self.is_confirmed
-                && primary.keys.connection().info()?.has_changed_since(&primary.info) == Some(true)
-            {
-                first_write.get_or_insert_with(|| "its count of changes has risen".to_owned());
+        for primary in origin.primaries.iter_mut().filter(|_| !self.is_confirmed) {
+            match primary.keys.connection().info()?.has_changed_since(&primary.info) {
+                Some(false) => {}
+                Some(true) if primary.survey.unchosen.is_empty() => {
+                    first_write.get_or_insert_with(|| "its count of changes has risen".to_owned());
+                }
+                Some(true) | None => self.may_have_missed_write = true,
             }
         }
         match first_write {
@@ -72,7 +81,6 @@ impl Watch {
 
     /// Notes an event. Names it if only a client can have caused it.
     fn note(&mut self, Event { key, name }: Event) -> Option<String> {
-        self.is_confirmed = true;
         match name.as_slice() {
             // The target has the same deadlines.
             b"expired" => {}

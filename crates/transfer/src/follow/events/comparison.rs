@@ -1,0 +1,202 @@
+//! Compares all keys of the source and the target, for the finishing step (R111).
+
+use std::collections::{BTreeMap, HashMap};
+use std::panic::resume_unwind;
+use std::time::Duration;
+use std::{io, thread};
+
+use terminal::{progress, show};
+
+use super::backlog::{Cause, Round, SourceKey};
+use super::copier::{self, state_of};
+use super::fault::{Fault, check_all_read};
+use super::origin::{Origin, Page};
+use crate::compare::summary::{Summary, difference, summarize};
+use crate::connections::redis_databases::DatabaseMap;
+use crate::keys::entry::End;
+use crate::keys::piece::shown_key;
+use crate::moves::stop::Stop;
+use crate::sources::redis_keys::RedisKeys;
+use crate::sources::source::Source as _;
+use crate::writer::target::Target;
+
+/// By how much deadlines may differ if the source tells only times to live, as before Redis 7.0.
+const TTL_TOLERANCE: Duration = Duration::from_secs(1);
+
+/// A key that expires so soon may be gone on one side only, because clocks differ.
+const EXPIRING_SOON: Duration = Duration::from_secs(5);
+
+/// So many keys that differ are copied together.
+const ROUND_COUNT: usize = 20_000;
+
+/// What the comparison of all keys has done.
+#[derive(Default)]
+pub(super) struct Mended {
+    pub(super) copied_count: usize,
+    /// Keys that would show a change without an event: each stream with consumer groups, and the
+    /// longest-lived key of each database, which a flush or `SWAPDB` would take. Each has its deadline.
+    witnesses: HashMap<SourceKey, End>,
+}
+
+/// The summaries of the same keys on both sides.
+struct Summaries {
+    source: HashMap<Vec<u8>, Summary>,
+    target: HashMap<Vec<u8>, Summary>,
+    tolerance: Duration,
+}
+
+impl Summaries {
+    fn differ(&self, name: &[u8]) -> bool {
+        match self.source.get(name) {
+            Some(source) => difference(source, self.target.get(name), self.tolerance).is_some(),
+            None => self.target.contains_key(name),
+        }
+    }
+
+    /// Returns whether a key differs, and expiry does not explain that.
+    fn differ_for_good(&self, name: &[u8]) -> bool {
+        let either = self.source.get(name).or(self.target.get(name));
+        self.differ(name)
+            && either.is_some_and(|summary| !summary.has_deadline_before(End::after(EXPIRING_SOON)))
+    }
+}
+
+/// Reads the same keys from both sides.
+pub(super) struct Comparison<'o> {
+    pub(super) origin: &'o mut Origin,
+    pub(super) databases: &'o DatabaseMap,
+    pub(super) target_keys: RedisKeys,
+}
+
+impl Comparison<'_> {
+    /// Visits the keys that only the target has, each with its database there. Only databases that
+    /// the move has written to count.
+    pub(super) fn visit_extra_keys(
+        &mut self,
+        target: &mut Target,
+        mut visit: impl FnMut(&mut Target, u8, &[u8]) -> Result<(), Stop>,
+    ) -> Result<(), Stop> {
+        let filled = state_of(target).filled;
+        for (source_database, database) in self.databases.pairs() {
+            if !filled.contains(&database) {
+                continue;
+            }
+            target.scan(database, |target, names| {
+                let missing = self.origin.missing(source_database, names);
+                let missing = missing.map_err(|error| format!("the source: {error}"))?;
+                missing.iter().try_for_each(|name| visit(target, database, name))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Changes nothing, and fails at the first key that differs. `complaint` gets its name.
+    pub(super) fn check_equal(
+        &mut self,
+        target: &mut Target,
+        complaint: impl Fn(&str) -> String,
+    ) -> Result<(), Fault> {
+        let mut scan = self.origin.begin_scan();
+        while let Some(page) = self.origin.scan(&mut scan)? {
+            let summaries = self.summarize(&page)?;
+            if let Some(name) = page.names.iter().find(|name| summaries.differ_for_good(name)) {
+                let database = self.databases.target_of(page.database)?.unwrap_or_default();
+                return Err(complaint(&shown_key(database, name)).into());
+            }
+        }
+        let staging = state_of(target).staging;
+        Ok(self.visit_extra_keys(target, |_, database, name| {
+            let is_staging = staging.as_ref().is_some_and(|(_, staging)| staging == name);
+            if is_staging { Ok(()) } else { Err(complaint(&shown_key(database, name)).into()) }
+        })?)
+    }
+
+    /// Copies each key of the source that differs in the target.
+    pub(super) fn mend_all(&mut self, target: &mut Target) -> Result<Mended, Fault> {
+        let bar = progress::bar(progress::RECORDS, "comparing", Some(self.origin.key_count()));
+        let mut mended = Mended::default();
+        let mut longest_lived = BTreeMap::<(usize, u32), (End, SourceKey)>::new();
+        let mut round = Round::new();
+        let mut scan = self.origin.begin_scan();
+        while let Some(page) = self.origin.scan(&mut scan)? {
+            let summaries = self.summarize(&page)?;
+            bar.inc(page.names.len() as u64);
+            for name in page.names {
+                let source = summaries.source.get(&name);
+                let end = source.map_or(End(0), |source| source.end.unwrap_or(End(u64::MAX)));
+                // The digest leaves out counts and times of deliveries, so such a stream is always copied.
+                let has_groups = source.is_some_and(|source| source.has_groups);
+                let key = SourceKey { database: page.database, name };
+                if has_groups {
+                    mended.witnesses.insert(key.clone(), end);
+                }
+                if has_groups || summaries.differ(&key.name) {
+                    round.insert(key.clone(), Cause::Change);
+                }
+                let place = (page.primary_index, page.database);
+                if longest_lived.get(&place).is_none_or(|(latest, _)| end > *latest) {
+                    longest_lived.insert(place, (end, key));
+                }
+            }
+            if round.len() >= ROUND_COUNT {
+                mended.copied_count += self.copy(target, &mut round)?;
+            }
+        }
+        mended.copied_count += self.copy(target, &mut round)?;
+        mended.witnesses.extend(longest_lived.into_values().map(|(end, key)| (key, end)));
+        bar.finish_and_clear();
+        Ok(mended)
+    }
+
+    /// Copies and empties a round. Returns the number of its keys.
+    fn copy(&mut self, target: &mut Target, round: &mut Round) -> Result<usize, Fault> {
+        copier::copy_round(self.origin, target, round, &mut |_, _| {})?;
+        Ok(std::mem::take(round).len())
+    }
+
+    /// Fails if a key that was equal differs again, or has left the source before its time.
+    pub(super) fn check_witnesses(
+        &mut self,
+        mended: &Mended,
+        evicted: &Round,
+    ) -> Result<(), Fault> {
+        let witnesses = mended.witnesses.keys().filter(|key| !evicted.contains_key(key));
+        for page in self.origin.pages_of(witnesses)? {
+            let summaries = self.summarize(&page)?;
+            for name in page.names {
+                let key = SourceKey { database: page.database, name };
+                let is_lasting =
+                    mended.witnesses.get(&key).is_some_and(|end| *end > End::after(EXPIRING_SOON));
+                // The target may lack it too by now, because it was deleted as an extra key.
+                let has_vanished = is_lasting && !summaries.source.contains_key(&key.name);
+                if has_vanished || summaries.differ_for_good(&key.name) {
+                    let key = show::key(&key.name);
+                    return Err(format!("a client still changes the source (key {key})").into());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads a page on both sides at the same time.
+    fn summarize(&mut self, page: &Page) -> Result<Summaries, Fault> {
+        let primary = self.origin.primary(page.primary_index);
+        let database = primary.redis.databases.target_of(page.database)?.unwrap_or_default();
+        let read = |keys: &mut RedisKeys, database: u32| -> io::Result<_> {
+            keys.demand(database, page.names.iter().cloned())?;
+            summarize(keys)
+        };
+        let target_keys = &mut self.target_keys;
+        let (source, target) = thread::scope(|scope| {
+            let target = scope.spawn(|| read(target_keys, database.into()));
+            let source = read(&mut primary.keys, page.database);
+            (source, target.join().unwrap_or_else(|panic| resume_unwind(panic)))
+        });
+        let source = source?;
+        check_all_read(primary.keys.left_out())?;
+        let target =
+            target.map_err(|error| format!("Ringcask: {error}; it is safe to run this again"))?;
+        let tolerance = if primary.keys.has_own_clock() { Duration::ZERO } else { TTL_TOLERANCE };
+        Ok(Summaries { source, target, tolerance })
+    }
+}
