@@ -1,4 +1,4 @@
-//! `export`: writes every entry to a file, for `import`, for other programs, or for people to read. [`data`](transfer::sources::files) has the formats.
+//! `export`: writes every entry to a file, for `import`, for other programs, or for people to read. `transfer::formats` has the formats.
 //!
 //! Entries are fetched in pages. The size of the next page follows from the last one, so that a page has about [`PAGE_LEN_GOAL`]
 //! bytes whatever the length of the values. An export is not a snapshot: if an entry is written during the export, its old or its
