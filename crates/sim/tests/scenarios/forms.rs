@@ -28,3 +28,9 @@ fn every_planted_defect_of_changes_of_form_is_found() {
         assert!((195..2000).any(is_found), "{name}");
     }
 }
+
+#[test]
+fn a_primary_has_the_copies_of_an_absent_server_forgotten_when_that_is_told_to_leave_r101() {
+    let violation = run::run(&Plan::with_forms(2_388_941_429_012_614_256)).violation;
+    assert!(violation.is_none(), "{violation:?}");
+}

@@ -51,3 +51,14 @@ fn a_comparison_ends_an_uncommitted_value_whose_tombstone_is_lost_r81() {
     let violation = run::run(&Plan::with_rot(1_436_528_359_884_574_711)).violation;
     assert!(violation.is_none(), "{violation:?}");
 }
+
+#[test]
+fn a_deleted_value_comes_back_only_with_its_key_in_the_log_r81() {
+    // About one seed in two hundred ends so. A value that comes back unnamed is a violation.
+    let has_revival = |seed: u64| {
+        let report = run::run(&Plan::with_rot(seed));
+        assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
+        report.revived > 0
+    };
+    assert!((180..2000).any(has_revival));
+}

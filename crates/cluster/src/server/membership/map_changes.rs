@@ -91,6 +91,10 @@ impl Server {
         if delta.ring.is_some() || delta.servers.iter().any(|(_, server)| server.is_stopping) {
             self.touched.extend(self.all_slots());
             self.membership.unsettled.extend(self.all_slots());
+        } else if !delta.servers.is_empty() {
+            // An absent server that is told to leave waits until its copies are forgotten (R101).
+            let with_marks = self.all_slots().filter(|slot| self.map.has_needless_marks(*slot));
+            self.membership.unsettled.extend(with_marks);
         }
         // A primary that must give way takes no write first.
         self.attend_marks(cx);
