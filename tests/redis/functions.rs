@@ -112,3 +112,33 @@ fn a_function_has_the_permissions_of_its_caller_who_cannot_replace_it_r96() {
     assert!(client.last_of("FCALL add 1 other").starts_with("-NOPERM"));
     assert!(load(client, 2).starts_with("-NOPERM"));
 }
+
+#[test]
+fn no_call_sees_what_an_earlier_one_has_left_in_its_library_r96() {
+    let server = Server::start(&NO_SYNC);
+    let client = &mut Resp::connect(server.address());
+    for (top_level, body) in [
+        ("local n = 0", "n = n + 1 return n"),
+        ("local seen = {}", "seen[#seen + 1] = true return #seen"),
+        ("local digit = ('123'):gmatch('%d')", "return tonumber(digit())"),
+        // These have no state, and run once.
+        ("local ONE = 1 local function one() return ONE end", "return one()"),
+        ("local M = {one = 1} function M.get(name) return M[name] end", "return M.get('one')"),
+        ("local add = redis.register_function", "add('next', function() return 2 end) return 1"),
+        ("", "return pcall(function() return KEYS end) and 0 or 1"),
+        ("", "local was = rawget(redis, 'left') rawset(redis, 'left', 2) return was or 1"),
+    ] {
+        let function = format!("redis.register_function('Next', function() {body} end)");
+        client.send(&[
+            "FUNCTION",
+            "LOAD",
+            "REPLACE",
+            &format!("#!lua name=l\n{top_level} {function}"),
+        ]);
+        assert_eq!(client.gist(), "l");
+        for _ in 0..3 {
+            client.ask(&["EVAL", "return 0", "1", "k"]);
+            assert_eq!(client.last_of("FCALL NEXT 0"), ":1", "{top_level} {body}");
+        }
+    }
+}

@@ -418,9 +418,8 @@ local function register(library)
     return is_done, is_done and functions or cause
 end
 
--- The library runs anew for each call, so its variables never carry anything from one call to another.
--- Its functions were checked when it was loaded, so only the wanted one is looked for.
-local function call_function(library, name, keys, arguments)
+-- Runs a library, and returns its function of this name. Its functions were checked when it was loaded.
+local function new_callback(library, name)
     local wanted, name_len = nil, #name
     local is_done, cause = run_library(library, function(given, callback)
         if callback == nil then
@@ -430,11 +429,51 @@ local function call_function(library, name, keys, arguments)
             wanted = callback
         end
     end)
+    return is_done, is_done and wanted or cause
+end
+
+-- For each compiled library that has been called: whether it is stateless, and the functions of one that is.
+local known_libraries = base.setmetatable({}, {__mode = "k"})
+
+-- Returns a stateless library's function of this name. The library runs again only if the version that it may have read changes.
+local function kept_callback(library, known, name)
+    if known.version ~= redis.REDIS_VERSION then
+        local callbacks = {}
+        local is_done, cause = run_library(library, function(given, callback)
+            if callback == nil then
+                given, callback = given.function_name, given.callback
+            end
+            if callbacks then
+                callbacks[lower(given)] = callback
+            end
+        end)
+        if not is_done then
+            return false, cause
+        end
+        known.callbacks = callbacks
+        -- The library may have kept the function that registers.
+        callbacks = nil
+        known.version = redis.REDIS_VERSION
+    end
+    base.KEYS, base.ARGV = nil, nil
+    return true, known.callbacks[name]
+end
+
+-- A library's variables never carry anything from one call to another. So one that has any state runs anew for each call.
+local function call_function(library, name, keys, arguments)
+    local known = known_libraries[library] or {is_stateless = host.is_stateless(library)}
+    known_libraries[library] = known
+    local is_done, found
+    if known.is_stateless then
+        is_done, found = kept_callback(library, known, name)
+    else
+        is_done, found = new_callback(library, name)
+    end
     if not is_done then
-        return false, cause
+        return false, found
     end
     redis.call = redis_call
-    return pcall(function() return wanted(keys, arguments) end)
+    return pcall(function() return found(keys, arguments) end)
 end
 
 -- After a script's time is over, every instruction fails and no memory is given, in this file too.
@@ -442,4 +481,4 @@ local function recover()
     redis.register_function = nil
     catch(nil)
 end
-return base, shared, compile, run, pcall, register, call_function, recover
+return base, shared, compile, run, pcall, register, call_function, known_libraries, recover

@@ -14,6 +14,7 @@ use super::kill::KILLED;
 use super::limits::{self, TOO_LONG};
 use super::redis_library::{self, ScriptProtocol};
 use super::source::Script;
+use super::stateless::is_stateless;
 use super::{bit, deadline, json, msgpack, random, shebang, string_library, structs, values};
 use crate::execution::keyspace::Keyspace;
 use crate::functions::library;
@@ -93,8 +94,10 @@ pub(super) struct Vm {
     pcall: Function,
     /// Runs a library, and returns what it registers.
     register: Function,
-    /// Runs a library, and calls one of its functions.
+    /// Calls one of a library's functions, and runs the library first if it must.
     call_function: Function,
+    /// The functions that stateless libraries have registered.
+    known_libraries: Table,
     /// Completes the prelude's work that an interrupted script has cut short.
     recover: Function,
     /// The library `redis`, and the version that it shows. That rises with the format level.
@@ -124,6 +127,8 @@ fn host_functions(lua: &Lua) -> mlua::Result<Table> {
     host.set("seed", lua.create_function(seed)?)?;
     let is_lua = |_: &Lua, work: Function| Ok(work.info().what != "C");
     host.set("is_lua", lua.create_function(is_lua)?)?;
+    let is_stateless = |_: &Lua, library: Function| Ok(is_stateless(&library.dump(false)));
+    host.set("is_stateless", lua.create_function(is_stateless)?)?;
     let first = |args: &Arguments<'_>| args.get(1).cloned().unwrap_or(Value::Nil);
     host.set(
         "catch",
@@ -159,7 +164,7 @@ impl Vm {
         host.set("bit", bit::library(&lua)?)?;
         host.set("struct", structs::library(&lua)?)?;
         let prelude = errors::load_own(&lua, include_str!("prelude.lua"));
-        let (base, shared, compile, run, pcall, register, call_function, recover) =
+        let (base, shared, compile, run, pcall, register, call_function, known_libraries, recover) =
             prelude.call(host)?;
         Ok(Self {
             base,
@@ -169,6 +174,7 @@ impl Vm {
             pcall,
             register,
             call_function,
+            known_libraries,
             recover,
             redis,
             redis_version: "",
@@ -351,6 +357,8 @@ impl Vm {
             return Some(self);
         }
         ["KEYS", "ARGV"].into_iter().try_for_each(|name| self.base.raw_set(name, false)).ok()?;
+        // A library can run again, which costs less than a new state.
+        self.known_libraries.clear().ok()?;
         self.lua.gc_collect().ok()?;
         (self.lua.used_memory() <= len_max).then_some(self)
     }
