@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use bitcask::reserved::DATABASE_PREFIX_LEN;
 use names::cursors::ScanOrder;
@@ -331,11 +332,13 @@ pub(crate) fn check_name_len(len: usize) -> Outcome<()> {
 pub(crate) struct KnownScript {
     pub(crate) sha: String,
     pub(crate) source: Vec<u8>,
+    /// Whether this server has forwarded it before, so that others may know its hash (R107).
+    pub(crate) was_forwarded: AtomicBool,
 }
 
 impl KnownScript {
     pub(crate) fn new(sha: String, source: &[u8]) -> Self {
-        Self { sha, source: source.into() }
+        Self { sha, source: source.into(), was_forwarded: false.into() }
     }
 }
 

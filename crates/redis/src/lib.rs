@@ -88,6 +88,8 @@ pub use connection::permissions::NO_LOGIN;
 pub use connection::session::{Accepted, Session};
 pub use connection::stats::Meter;
 pub use execution::change::{PresentValue, Written};
+#[doc(hidden)]
+pub use execution::forwarded::UNKNOWN_SOURCE;
 pub use execution::keyspace::REPLY_LEN_MAX;
 pub use execution::request::Request;
 pub use execution::run_records::Version;

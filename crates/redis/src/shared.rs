@@ -46,6 +46,8 @@ pub struct Shared {
     pub(crate) clients: Arc<Clients>,
     pub(crate) monitors: Arc<Monitors>,
     pub(crate) scripts: ScriptCache,
+    /// The scripts and libraries that other servers have forwarded. No client can name these.
+    pub(crate) forwarded_sources: ScriptCache,
     pub(crate) stats: Stats,
     pub(crate) subscriptions: Arc<Registry>,
     pub(crate) recent_receivers: RecentReceivers,
@@ -80,7 +82,9 @@ impl Shared {
     pub fn with_memory(self, clients_len: usize, scripts_len: usize) -> Self {
         let client_budget = Arc::new(ClientBudget::new(clients_len));
         let tracking = Arc::new(tracking::registry::Registry::within(clients_len));
-        Self { client_budget, tracking, scripts: ScriptCache::within(scripts_len), ..self }
+        let scripts = ScriptCache::within(scripts_len);
+        let forwarded_sources = ScriptCache::within(scripts_len);
+        Self { client_budget, tracking, scripts, forwarded_sources, ..self }
     }
 
     /// Returns the bytes that are counted for transactions, watched keys and subscriptions.

@@ -3,7 +3,7 @@
 use harness::resp::Resp;
 use harness::secrets::Secrets;
 use harness::tool::kvclient_succeeds;
-use harness::{Setup, eventually};
+use harness::{Cluster, Setup, eventually};
 
 use super::{client_of, pinned, sum_of};
 
@@ -139,4 +139,49 @@ fn the_status_shows_each_database_in_use_and_names_one_whose_writes_need_votes()
     let shown = kvclient_succeeds(&cluster.servers[0], &["cluster", "status"]).stdout;
     assert!(shown.contains("allkeys-lru") && shown.contains("cluster pin 2"), "{shown}");
     assert!(!shown.contains("cluster pin 1"), "{shown}");
+}
+
+#[test]
+fn a_long_source_is_forwarded_by_its_hash_and_a_new_primary_gets_it_in_order_r107() {
+    const CALL_COUNT: usize = 100;
+    let mut cluster = Setup::of(3).with_servers(&["--sync=never"]).with_ecs(&["--pin=0"]).start();
+    let padding = format!("--{}\n", "x".repeat(20_000));
+    let push = "return redis.call('rpush', 'log', ARGV[1])";
+    let library = format!(
+        "#!lua name=log\n{padding}redis.register_function('push', function(_, ARGV) {push} end)"
+    );
+    let primary = cluster.primary("any");
+    let others = [(primary + 1) % 3, (primary + 2) % 3];
+    let mut clients = others.map(|index| client_of(&cluster.servers[index], 0));
+    clients[0].send(&["FUNCTION", "LOAD", &library]);
+    assert_eq!(clients[0].gist(), "log");
+    clients[0].send(&["SCRIPT", "LOAD", &format!("{padding}{push}")]);
+    let sha = clients[0].gist();
+
+    // Each reply is the list's length, so it shows the order of execution.
+    let push_all = |client: &mut Resp, call: &str| {
+        client.last_of("DEL log");
+        let mut requests = vec![call.to_owned(); CALL_COUNT];
+        requests[CALL_COUNT / 2] = "RPUSH log plain".to_owned();
+        client.send_together(&requests);
+        for count in 1..=CALL_COUNT {
+            assert_eq!(client.gist(), format!(":{count}"), "{call}");
+        }
+    };
+    let calls = [format!("EVALSHA {sha} 1 log a"), "FCALL push 1 log a".to_owned()];
+    let forwarded_count = |cluster: &Cluster, clients: &mut [Resp]| {
+        let count_before = sum_of(cluster, "requests_forwarded");
+        for client in clients {
+            calls.iter().for_each(|call| push_all(client, call));
+        }
+        sum_of(cluster, "requests_forwarded") - count_before
+    };
+    // The primary gets the sources.
+    forwarded_count(&cluster, &mut clients);
+
+    // One of the two becomes the primary, and has never been sent the sources.
+    cluster.servers[primary].kill();
+    eventually("a failover", || clients.iter_mut().all(|it| it.last_of("SET k v") == "+OK"));
+    let with_retries = forwarded_count(&cluster, &mut clients);
+    assert!(with_retries > forwarded_count(&cluster, &mut clients), "no hash was refused");
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use cluster::{ForwardingCapabilities, Version};
 use net::{Next, Replies};
 use node::{Attempt, Broadcast, Node, Outcomes};
-use redis::{CallContext, Failure, Request};
+use redis::{CallContext, Failure, Request, UNKNOWN_SOURCE};
 use resp::{Arg, Limits, RequestReader};
 
 use super::in_flight::{Expected, InFlight};
@@ -92,6 +92,8 @@ pub struct ForwardedSession {
     spare_batch: Option<Arc<Outcomes>>,
     /// Whether a request of the round that is arriving was postponed or refused.
     is_cut: bool,
+    /// Whether one was refused because its script's hash is unknown. Its next try has the source.
+    lacks_source: bool,
 }
 
 impl ForwardedSession {
@@ -116,6 +118,7 @@ impl ForwardedSession {
             in_flight: VecDeque::new(),
             spare_batch: None,
             is_cut: false,
+            lacks_source: false,
         }
     }
 
@@ -131,7 +134,7 @@ impl ForwardedSession {
     }
 
     /// Takes one request, and answers it at once if it needs no keys.
-    fn accept<'a>(&self, mut args: Vec<Arg<'a>>, cx: Option<CallContext>) -> Arrival<'a> {
+    fn accept<'a>(&mut self, mut args: Vec<Arg<'a>>, cx: Option<CallContext>) -> Arrival<'a> {
         if let Some(tag) = args.first().and_then(|first| Tag::read(first)) {
             args.remove(0);
             let incoming = self.accept_command(tag, args, cx);
@@ -149,7 +152,7 @@ impl ForwardedSession {
     }
 
     fn accept_command<'a>(
-        &self,
+        &mut self,
         tag: Tag,
         args: Vec<Arg<'a>>,
         cx: Option<CallContext>,
@@ -160,11 +163,20 @@ impl ForwardedSession {
             None => {}
         }
         let Some(cx) = cx else { return Incoming::NotReady };
-        match Request::from_forwarded(args, cx.with_protocol(tag.protocol)) {
+        // The rest of a round must not overtake a refused request (R30).
+        self.lacks_source &= !tag.attempt.is_first;
+        if self.lacks_source {
+            return Incoming::NotReady;
+        }
+        match Request::read_forwarded(args, cx.with_protocol(tag.protocol), &self.context.redis) {
             Ok((request, is_update)) => Incoming::Job(
                 Job::new(&self.node, None, request),
                 Attempt { is_update, ..tag.attempt },
             ),
+            Err(Failure(text)) if text == UNKNOWN_SOURCE => {
+                self.lacks_source = true;
+                Incoming::NotReady
+            }
             Err(Failure(text)) => Incoming::Answered(error(&text)),
         }
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::Instant;
 
 use bitcask::Found;
@@ -57,6 +57,8 @@ pub(crate) struct Job<'a> {
     pub(crate) request: Request<'a>,
     pub(crate) route: Route,
     is_retry: bool,
+    /// Whether a try has gone to another server, which may not have known a script's hash (R107).
+    was_forwarded: AtomicBool,
     pub(crate) choice: Choice,
     /// Whether it needs a transaction, and could also be executed key by key.
     pub(crate) may_split: bool,
@@ -190,6 +192,7 @@ impl<'a> Job<'a> {
             route,
             refused,
             is_retry: false,
+            was_forwarded: false.into(),
             choice,
             may_put_blindly: !needs_run && node.allows_blind_puts(route.slot),
             servers: if route.may_run_long { servers.cloned() } else { None },
@@ -210,6 +213,7 @@ impl<'a> Job<'a> {
             request: self.request.to_owned(),
             route,
             is_retry: false,
+            was_forwarded: false.into(),
             choice,
             may_split,
             may_put_blindly,
@@ -388,7 +392,11 @@ impl LocalRequest for Job<'_> {
 impl RoutedRequest for Job<'_> {
     fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>) {
         let mut args = Vec::with_capacity(self.request.call().args.len());
-        self.request.to_forwarded(attempt.is_update, &mut args);
+        if self.was_forwarded.swap(true, Relaxed) {
+            self.request.to_forwarded(attempt.is_update, &mut args);
+        } else {
+            self.request.to_first_forwarded(attempt.is_update, &mut args);
+        }
         write_request(self.request.call().protocol(), attempt, &args, out);
     }
 

@@ -4,6 +4,7 @@
 //!
 //! **May call** `blocking/`, `cache/`, `connection/`, `execution/`, `host/`, `peers/` and `pubsub/`.
 
+mod forwarded;
 pub(crate) mod records;
 pub(crate) mod server;
 

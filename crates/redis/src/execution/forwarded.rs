@@ -17,29 +17,48 @@
 //!
 //! From level 7 on, the mark `,p` has the bits of the pinned databases by which the sender has named
 //! and routed the request (R106). If a script may use undeclared keys (R107), its form ends in `+`,
-//! or in `=` and the rights of its user.
+//! or in `=` and the rights of its user. With the mark `,h`, a script or a library has its SHA-1 in
+//! the place of its source.
 
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use access::Login;
 use names::Pinned;
 use resp::{Arg, parse_integer};
 
-use crate::call::{Call, CallContext, Failure, KnownScript, Outcome};
+use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::commands::all_keys::CLEAR;
 use crate::commands::members::field_expiry::REMOVE_EXPIRED;
 use crate::commands::transactions::{EXEC, VERSION};
 use crate::execution::request::{KEY_COUNT_MAX, Multi, MultiStep, Request, Scope};
 use crate::execution::watch::DELETE_EXPIRED;
 use crate::flag::Flag;
-use crate::script::sha1_hex;
+use crate::script::cache::ScriptCache;
+use crate::shared::Shared;
 use crate::system_keys::{EXCHANGE, PEEK};
 use crate::table::find;
 
 const TRANSACTION: &[u8] = b"transaction";
 
 const UNKNOWN: &str = "ERR the key's server has another version and does not know the command";
+
+/// The error for a request whose source must come with its next try. No client gets it.
+pub const UNKNOWN_SOURCE: &str = "ERR the key's server does not know the script's hash";
+
+/// The last mark of a call that has a hash in the place of its source.
+const HASH_MARK: &[u8] = b",h";
+
+/// A shorter source always travels whole. That costs less than the retry after an unknown hash.
+const HASHED_SOURCE_LEN_MIN: usize = 512;
+
+/// How the sources of scripts and libraries travel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Sources {
+    Whole,
+    /// By their hashes, if the other server may know those.
+    Hashed,
+}
 
 fn number(count: usize) -> Arg<'static> {
     Cow::Owned(count.to_string().into_bytes())
@@ -88,8 +107,17 @@ fn arg_count(call: &Call<'_>) -> usize {
     call.args.len() + usize::from(call.command.is(Flag::Function))
 }
 
+/// Returns the hash that may stand for a call's source. A source that is new travels whole once.
+fn hash_for_source<'r>(call: &'r Call<'_>) -> Option<&'r str> {
+    let script = call.script.as_deref()?;
+    if !call.cx.has_forwarded_rights || script.source.len() < HASHED_SOURCE_LEN_MIN {
+        return None;
+    }
+    if script.was_forwarded.swap(true, Relaxed) { Some(&script.sha) } else { None }
+}
+
 /// Appends a command's arguments. The name in the table tells subcommands apart.
-fn push_call<'r>(call: &'r Call<'_>, args: &mut Vec<Arg<'r>>) {
+fn push_call<'r>(call: &'r Call<'_>, sources: Sources, args: &mut Vec<Arg<'r>>) {
     let is_function = call.command.is(Flag::Function);
     let name = match (&call.script, is_function, call.command.is(Flag::ReadOnly)) {
         (None, ..) => call.command.name,
@@ -98,19 +126,34 @@ fn push_call<'r>(call: &'r Call<'_>, args: &mut Vec<Arg<'r>>) {
         (Some(_), true, true) => "fcall_ro",
         (Some(_), true, false) => "fcall",
     };
-    args.push(marked_name(name, &call.cx));
-    let arg = |at| if at == 1 && !is_function { call.source() } else { call.arg(at) };
+    let mut name = marked_name(name, &call.cx);
+    let mut source = call.source();
+    if let Some(hash) = hash_for_source(call).filter(|_| sources == Sources::Hashed) {
+        name.to_mut().extend_from_slice(HASH_MARK);
+        source = hash.as_bytes();
+    }
+    args.push(name);
+    let arg = |at| if at == 1 && !is_function { source } else { call.arg(at) };
     args.extend((1..call.args.len()).map(|at| arg(at).into()));
     if is_function {
-        args.push(call.source().into());
+        args.push(source.into());
     }
 }
 
-/// Returns the command of these arguments.
-fn read_call<'a>(mut args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Call<'a>> {
+/// Returns the command of these arguments. `known` has the sources that servers have sent before.
+fn read_call<'a>(
+    mut args: Vec<Arg<'a>>,
+    cx: CallContext,
+    known: &ScriptCache,
+) -> Outcome<Call<'a>> {
+    // Take the marks off the name.
     let name = args.first().map_or(&[][..], |name| name);
+    let is_hashed = name.ends_with(HASH_MARK);
+    let name = name.strip_suffix(HASH_MARK).unwrap_or(name);
     let (name, marks) = name.split_at(memchr::memchr(b'@', name).unwrap_or(name.len()));
     let cx = marks.get(1..).map_or(Some(cx), |it| marked_context(it, cx)).ok_or(Failure::SYNTAX)?;
+
+    // Find the command.
     if name == CLEAR.name.as_bytes() && CLEAR.has_right_arity(args.len()) {
         // Its key is reserved, which the check of keys would refuse.
         return Ok(Call { command: &CLEAR, args, cx, script: None });
@@ -124,10 +167,17 @@ fn read_call<'a>(mut args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<Call<'a>> {
         is_whole && command.needs_keys() && !command.is(Flag::Hashed)
     });
     let command = command.ok_or(Failure::from(UNKNOWN))?.form(args.len());
-    let source = if command.is(Flag::Function) { args.pop() } else { None };
-    let script = source.map(|source| Arc::new(KnownScript::new(sha1_hex(&source), &source)));
-    let call = Call { command, args, cx, script };
-    call.check_lengths().map(|()| call)
+
+    // Find its script or library, if it has one.
+    let library = if command.is(Flag::Function) { args.pop() } else { None };
+    let mut call = Call { command, args, cx, script: None };
+    call.check_lengths()?;
+    if call.runs_script() {
+        let source = library.as_deref().unwrap_or(call.arg(1));
+        let script = if is_hashed { known.get(source) } else { Some(known.add_evaluated(source)) };
+        call.script = Some(script.ok_or(UNKNOWN_SOURCE)?);
+    }
+    Ok(call)
 }
 
 /// Returns the keys that a forwarded request may use, by the end of its form.
@@ -160,9 +210,19 @@ impl<'a> Request<'a> {
     /// Appends the arguments with which another server gets it. `is_update` says that it must keep
     /// its place among writes.
     pub fn to_forwarded<'r>(&'r self, is_update: bool, args: &mut Vec<Arg<'r>>) {
+        self.push_forwarded(is_update, Sources::Whole, args);
+    }
+
+    /// Appends the arguments for its first try, in which hashes stand for long sources (R107). After
+    /// [`UNKNOWN_SOURCE`], the next try must come from [`to_forwarded`](Self::to_forwarded).
+    pub fn to_first_forwarded<'r>(&'r self, is_update: bool, args: &mut Vec<Arg<'r>>) {
+        self.push_forwarded(is_update, Sources::Hashed, args);
+    }
+
+    fn push_forwarded<'r>(&'r self, is_update: bool, sources: Sources, args: &mut Vec<Arg<'r>>) {
         let is_ordered_read = is_update && self.is_read();
         if self.is_simple() && !is_ordered_read || self.call.command.is(Flag::AtPrimary) {
-            return push_call(&self.call, args);
+            return push_call(&self.call, sources, args);
         }
         let keys = self.distinct_keys();
         let first = keys.first().copied().unwrap_or_default();
@@ -177,7 +237,7 @@ impl<'a> Request<'a> {
         }
         let push = |call: &'r Call<'_>, args: &mut Vec<Arg<'r>>| {
             args.push(number(arg_count(call)));
-            push_call(call, args);
+            push_call(call, sources, args);
         };
         let Some(transaction) = &self.transaction else { return push(&self.call, args) };
         transaction.steps.iter().for_each(|step| match step {
@@ -192,12 +252,17 @@ impl<'a> Request<'a> {
     /// Returns the request that another server has sent, and whether it must keep its place among writes.
     ///
     /// # Errors
-    /// This version does not know it, or it passes this server's limits.
-    pub fn from_forwarded(args: Vec<Arg<'a>>, cx: CallContext) -> Outcome<(Self, bool)> {
+    /// This version does not know it, it passes this server's limits, or [`UNKNOWN_SOURCE`].
+    pub fn read_forwarded(
+        args: Vec<Arg<'a>>,
+        cx: CallContext,
+        shared: &Shared,
+    ) -> Outcome<(Self, bool)> {
+        let known = &shared.forwarded_sources;
         // The names must be the sender's, even if this server has another map.
         let cx = CallContext { pinned: Pinned::NONE, ..cx };
         if args.first().is_none_or(|name| **name != *TRANSACTION) {
-            let request = Self::of(read_call(args, cx)?);
+            let request = Self::of(read_call(args, cx, known)?);
             let is_update = !request.is_read();
             return Ok((request, is_update));
         }
@@ -226,6 +291,7 @@ impl<'a> Request<'a> {
                 arg_count => MultiStep::Call(read_call(
                     (0..arg_count).map(|_| next()).collect::<Outcome<_>>()?,
                     cx,
+                    known,
                 )?),
             });
         }
@@ -238,6 +304,39 @@ impl<'a> Request<'a> {
         match transaction.steps.pop() {
             Some(MultiStep::Call(call)) => Ok((Self::new(call, None, scope), true)),
             _ => Err(Failure::SYNTAX),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_source_from_the_limit_on_travels_as_its_hash_once_it_was_forwarded_r107() {
+        let cx = CallContext::new(protocol::Limits::default());
+        for (len, is_hashed) in [(HASHED_SOURCE_LEN_MIN - 1, false), (HASHED_SOURCE_LEN_MIN, true)]
+        {
+            let source = vec![b' '; len];
+            let words: [&[u8]; 4] = [b"EVAL", &source, b"1", b"k"];
+            let mut request = Request::parse(words.map(Into::into).into(), cx).unwrap();
+            ScriptCache::default().attach(&mut request.call).unwrap();
+            let [mut first, mut second, mut retry] = [Vec::new(), Vec::new(), Vec::new()];
+            request.to_first_forwarded(true, &mut first);
+            request.to_first_forwarded(true, &mut second);
+            request.to_forwarded(true, &mut retry);
+            assert_eq!(first, retry);
+            assert_eq!(second.iter().any(|arg| **arg == *source), !is_hashed);
+
+            let primary = Shared::default();
+            let source_in = |args: &[Arg<'_>]| {
+                let read = Request::read_forwarded(args.to_vec(), cx, &primary);
+                read.map(|(request, _)| request.call.source().to_vec()).map_err(|it| it.0)
+            };
+            let expected = if is_hashed { Err(UNKNOWN_SOURCE.into()) } else { Ok(source.clone()) };
+            assert_eq!(source_in(&second), expected);
+            assert_eq!(source_in(&retry), Ok(source.clone()));
+            assert_eq!(source_in(&second), Ok(source.clone()));
         }
     }
 }

@@ -105,7 +105,7 @@ impl ScriptCache {
     }
 
     /// Keeps a script of `EVAL` for as long as there is space.
-    fn add_evaluated(&self, source: &[u8]) -> Arc<KnownScript> {
+    pub(crate) fn add_evaluated(&self, source: &[u8]) -> Arc<KnownScript> {
         let sha = sha1_hex(source);
         let mut known = self.lock();
         if let Some(script) = known.get(&sha) {

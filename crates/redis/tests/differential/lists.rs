@@ -8,7 +8,7 @@ use super::local::Local;
 
 fn say(local: &mut Local, line: &str) -> String {
     let args = line.split(' ').map(|word| word.as_bytes().into()).collect();
-    local.reply_to(Request::from_forwarded(args, local.cx).unwrap().0)
+    local.reply_to(Request::read_forwarded(args, local.cx, &redis::Shared::default()).unwrap().0)
 }
 
 fn has_buffers(local: &Local, key: &str) -> bool {

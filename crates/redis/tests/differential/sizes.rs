@@ -76,7 +76,11 @@ impl Local {
                     words.push(command.len().to_string());
                     words.extend(command);
                 }
-                self.reply_to(Request::from_forwarded(args(words), self.cx).unwrap().0)
+                self.reply_to(
+                    Request::read_forwarded(args(words), self.cx, &redis::Shared::default())
+                        .unwrap()
+                        .0,
+                )
             }
             Form::Script => {
                 let head = ["eval", LOOP, "0", &count.to_string(), &".".repeat(ELEMENT_LEN)];

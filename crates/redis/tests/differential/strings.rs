@@ -27,7 +27,7 @@ impl Local {
 
     fn raw(&mut self, line: &str) -> String {
         let args = line.split(' ').map(|word| word.as_bytes().into()).collect();
-        self.reply_to(Request::from_forwarded(args, self.cx).unwrap().0)
+        self.reply_to(Request::read_forwarded(args, self.cx, &redis::Shared::default()).unwrap().0)
     }
 
     /// Checks that code without commands reads each string in pages as `GET` does. Returns their number.
