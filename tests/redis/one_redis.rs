@@ -279,3 +279,35 @@ fn a_monitor_sees_commands_without_passwords_while_it_may_read_all_keys() {
     client.last_of("GET secret");
     assert!(monitor.try_reply().is_err());
 }
+
+#[test]
+fn each_expired_key_counts_once_at_its_primary_whatever_becomes_of_it() {
+    let mut server = Server::start(&["--sync", "always"]);
+    let cluster = Setup::steady(4).with_servers(&["--sync", "never"]).start();
+    for addresses in [vec![server.address()], cluster.running().map(Server::address).collect()] {
+        let mut clients: Vec<_> = addresses.into_iter().map(Resp::connect).collect();
+        let sum = |clients: &mut [Resp]| -> u64 {
+            clients.iter_mut().map(|it| field(it, "expired_keys").parse::<u64>().unwrap()).sum()
+        };
+        // These keys end in other ways.
+        clients[0].last_of("SET a v EX 99,SET a w,SET b v EX 99,DEL b,SET c v EX 99,SET d v");
+        for n in 0..30 {
+            clients[0].last_of(&format!("SET k{n} v PX 50,RPUSH list{n} v,PEXPIRE list{n} 50"));
+        }
+        eventually("the keys expire", || clients[0].last_of("DBSIZE") == ":3");
+        // Some are replaced before any count has seen them, and some after.
+        clients[0].last_of("SET k0 w,SET k1 w EX 99,RPUSH list0 w");
+        eventually("all are counted", || sum(&mut clients) == 60);
+        clients[0].last_of("SET k2 w,DEL k3,FLUSHALL");
+        assert_eq!(sum(&mut clients), 60);
+    }
+
+    // A start meets old values that were replaced in time.
+    let client = &mut Resp::connect(server.address());
+    client.last_of("SET k v PX 500,SET k w,SET probe v PX 500");
+    eventually("the old value's time is over", || client.last_of("EXISTS probe") == ":0");
+    client.last_of("SET probe w");
+    server.kill();
+    server.start_again();
+    assert_eq!(field(&mut Resp::connect(server.address()), "expired_keys"), "0");
+}

@@ -116,8 +116,12 @@ impl Running {
         let (store, recovery) = open_store(args, &sizes)?;
         let count_max = config.connection_count_max;
         let facts = facts(args, &addresses, count_max, &listener, redis_listener.as_ref());
+        // The keys that have expired before this start do not count for `INFO`.
+        drop(store.all_key_counts());
+        drop(store.take_expired_counts());
         let context = Arc::new(ServerContext {
             rounds: SharedRounds::new(&store),
+            expired_count: 0.into(),
             has_caught_up: AtomicBool::new(args.bootstrap.is_none()),
             store,
             security,

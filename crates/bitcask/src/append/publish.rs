@@ -106,6 +106,13 @@ impl Engine {
                 Published::Replaced(old) => {
                     (effect.is_live, effect.replaced) = (true, Some(old));
                 }
+                Published::ReplacedExpiring(old, expiry_ms) => {
+                    effect.is_live = true;
+                    effect.replaced = Some(old);
+                    if expiry_ms <= self.config.clock.now_ms() {
+                        slot.table.note_expired();
+                    }
+                }
             }
             if effect.is_live && info.entry.is_users() {
                 slot.table.note_write(hash, info.key, self.keydir.use_time_s());

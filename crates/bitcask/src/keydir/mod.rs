@@ -268,6 +268,11 @@ impl Keydir {
         self.lock(slot).table.shrink(&self.hasher);
     }
 
+    /// Forgets a slot's expired keys. Loading meets values that were replaced long before their expiry.
+    pub(crate) fn reset_expired_count(&self, slot: SlotId) {
+        self.lock(slot).unmarked_table().reset_expired_count();
+    }
+
     pub(crate) fn hash(&self, key: &[u8]) -> u64 {
         self.hasher.hash_one(key)
     }

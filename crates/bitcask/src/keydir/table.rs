@@ -70,6 +70,8 @@ pub(crate) enum Published {
     Inserted,
     /// The record is newer than this one, which is dead now.
     Replaced(Entry),
+    /// The same, and that one was the value of a user's key with this expiry time.
+    ReplacedExpiring(Entry, u64),
     /// The table has a newer record: the offered bytes are dead.
     Outdated,
     /// The table has this record of the same lsn: the offered bytes are dead.
@@ -86,6 +88,8 @@ pub(crate) struct Table {
     clearings: SmallVec<[Lsn; 1]>,
     /// The state of the dice for stamps that count uses.
     dice: u32,
+    /// How many keys were overwritten, deleted or merged away after they had expired.
+    expired_count: u64,
     /// Whether some part has reached [`ARENA_FULL_LEN`].
     is_full: bool,
 }
@@ -247,6 +251,11 @@ impl Table {
         };
         let Placed { entry: old, older_count, stamp, .. } = placed;
         let is_wide = placed.is_wide();
+        let old_expiry_ms = if old.has_expiry { placed.lives_until_ms() } else { None };
+        let replaced = || match old_expiry_ms {
+            Some(at_ms) if old.is_users() => Published::ReplacedExpiring(old, at_ms),
+            _ => Published::Replaced(old),
+        };
 
         // A cleared key begins anew: the clearing hides its older values.
         if editor.part.is_cleared(&old, editor.clearings) {
@@ -264,7 +273,7 @@ impl Table {
             editor.part.compact_beyond(VACANT_SHARE, hasher);
             let at = editor.insert(hash, key, (new, expires_at_ms), older_count, hasher);
             editor.part.set_stamp(at, stamp);
-            return Published::Replaced(old);
+            return replaced();
         }
 
         // Any other is changed in place.
@@ -280,7 +289,22 @@ impl Table {
             Some(bytes) => cache.overwrite(hash, bytes),
             None => cache.forget(hash),
         }
-        Published::Replaced(old)
+        replaced()
+    }
+
+    /// Notes that the value which a record has replaced had expired.
+    pub(crate) fn note_expired(&mut self) {
+        self.expired_count += 1;
+    }
+
+    /// Returns how many keys have expired, and are no longer here as values.
+    pub(crate) fn expired_count(&self) -> u64 {
+        self.expired_count
+    }
+
+    /// Lets that count begin anew.
+    pub(crate) fn reset_expired_count(&mut self) {
+        self.expired_count = 0;
     }
 
     /// Splits the part of a new key, if that has over `count_max` entries.
@@ -351,14 +375,18 @@ impl Table {
         let hidden_count = tombstones::hidden_after_expiry(older_count);
         editor.change(at, &Entry { is_tombstone: true, ..entry }, hidden_count);
         editor.uncache(hash);
+        self.expired_count += u64::from(entry.is_users());
     }
 
     /// Restores the entry of `key`, because the merge that [expired](Self::expire) it has failed.
     pub(crate) fn revive(&mut self, hash: u64, key: &[u8], entry: &Entry) {
         let mut editor = self.editor(key);
-        let Some((at, Placed { older_count, .. })) = editor.find(hash, key) else { return };
+        let Some((at, placed)) = editor.find(hash, key) else { return };
+        let was_counted = placed.entry.is_tombstone && !entry.is_tombstone && entry.is_users();
+        let older_count = placed.older_count;
         editor.change(at, entry, older_count);
         editor.part.databases.note_expiry(entry.space, 0);
+        self.expired_count = self.expired_count.saturating_sub(was_counted.into());
     }
 
     /// Notes that `count` more values of `key`, which are not its newest record, are in data files.

@@ -1,6 +1,7 @@
 //! Sums over all slots. Each keeps the share of every slot, and replaces those of the slots that
 //! have changed. So a question costs as much as has happened since the last.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use smallvec::SmallVec;
@@ -92,6 +93,8 @@ pub(super) struct KeptKeyCounts {
     counted_at_ms: u64,
     /// No share ends before this time.
     until_ms: u64,
+    /// How many keys of each slot have expired since they were last taken.
+    newly_expired: BTreeMap<SlotId, u64>,
 }
 
 /// A slot's live keys, by database.
@@ -100,6 +103,9 @@ pub(super) struct SlotKeyCounts {
     pub(super) databases: SmallVec<[KeyCounts; 1]>,
     /// None of them expires before this time.
     pub(super) until_ms: u64,
+    /// The keys that have expired, whether they are still in the table or not. It falls if some that
+    /// are still there are cleared.
+    pub(super) expired_count: u64,
 }
 
 impl SlotKeyCounts {
@@ -177,7 +183,7 @@ impl Keydir {
     fn present_key_counts(&self, now_ms: u64) -> MutexGuard<'_, KeptKeyCounts> {
         let changed = &self.changed.key_counts;
         let mut kept = lock(&self.key_counts);
-        let KeptKeyCounts { sums, shares, counted_at_ms, until_ms } = &mut *kept;
+        let KeptKeyCounts { sums, shares, counted_at_ms, until_ms, newly_expired } = &mut *kept;
         shares.resize(SLOT_COUNT.into(), SlotKeyCounts::default());
         // Under a clock that has gone back, expired keys are live again.
         let has_gone_back = now_ms < std::mem::replace(counted_at_ms, now_ms);
@@ -194,7 +200,10 @@ impl Keydir {
         changed.drain(|slot| {
             let Some(share) = shares.get_mut(usize::from(slot.index())) else { return };
             share.take_from(sums);
-            *share = self.count_live(slot, now_ms);
+            let old = std::mem::replace(share, self.count_live(slot, now_ms));
+            if share.expired_count > old.expired_count {
+                *newly_expired.entry(slot).or_default() += share.expired_count - old.expired_count;
+            }
             share.add_to(sums);
             *until_ms = share.until_ms.min(*until_ms);
         });
@@ -203,8 +212,10 @@ impl Keydir {
 
     /// Counts the live keys of a slot that has changed.
     fn count_live(&self, slot: SlotId, now_ms: u64) -> SlotKeyCounts {
-        let mut counts = SlotKeyCounts { databases: SmallVec::new(), until_ms: u64::MAX };
-        drop(self.lock_changed(slot));
+        // Read first, so that a key which is replaced during the walk does not count twice.
+        let expired_count = self.lock_changed(slot).table.expired_count();
+        let mut counts =
+            SlotKeyCounts { databases: SmallVec::new(), until_ms: u64::MAX, expired_count };
         let mut walk = Walk::new(slot);
         while let Some((mut locked, at)) = walk.step(self) {
             locked.unmarked_table().count_all_live(at, now_ms, &mut counts);
@@ -217,7 +228,12 @@ impl Keydir {
         self.present_key_counts(now_ms).sums.clone()
     }
 
-    /// Does the same for some slots.
+    /// Returns how many keys of each slot the counts since the last call have found expired.
+    pub(crate) fn take_expired_counts(&self) -> BTreeMap<SlotId, u64> {
+        std::mem::take(&mut lock(&self.key_counts).newly_expired)
+    }
+
+    /// Counts the keys of some slots that have not expired, by database.
     pub(crate) fn key_counts_of(
         &self,
         slots: impl Iterator<Item = SlotId>,

@@ -192,6 +192,7 @@ fn load_in_passes(engine: &Engine, sealed: &[SealedFile], keys_len_max: u64) -> 
                 engine.keydir.compact_early(slot);
             }
             engine.keydir.shrink(slot);
+            engine.keydir.reset_expired_count(slot);
         }
     }
     Ok(recovery)

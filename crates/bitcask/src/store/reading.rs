@@ -302,6 +302,13 @@ impl Store {
         self.engine.keydir.all_key_counts(self.engine.config.clock.now_ms())
     }
 
+    /// Returns how many keys of each slot have expired since the last call, as far as
+    /// [`all_key_counts`](Self::all_key_counts) has seen. Each key counts once, also if it is gone.
+    #[must_use]
+    pub fn take_expired_counts(&self) -> std::collections::BTreeMap<SlotId, u64> {
+        self.engine.keydir.take_expired_counts()
+    }
+
     /// Does the same for some slots.
     pub fn key_counts_by_database(&self, slots: impl Iterator<Item = SlotId>) -> Vec<KeyCounts> {
         self.engine.keydir.key_counts_of(slots, self.engine.config.clock.now_ms())

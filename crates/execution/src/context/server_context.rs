@@ -1,7 +1,7 @@
 //! The state that all connections of a server share.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use access::Security;
 use bitcask::Store;
@@ -33,6 +33,8 @@ pub struct ServerContext {
     pub redis: Arc<redis::Shared>,
     /// The last counts for `INFO keyspace`.
     pub key_counts: KeyCountCache,
+    /// The keys that have expired, for `INFO stats`.
+    pub expired_count: AtomicU64,
     /// How the databases are used.
     pub databases: DatabaseUse,
     /// The state of eviction.

@@ -162,6 +162,10 @@ impl Caches for ServerHandle {
         cache::questions::coldness(&self.context, &self.node, name)
     }
 
+    fn expired_count(&self) -> u64 {
+        key_counts::expired(&self.context, &self.node)
+    }
+
     fn hot_keys(&self) -> Vec<HotKey> {
         cache::questions::hot_keys(&self.context, &self.node)
     }

@@ -3,10 +3,11 @@
 //! A server that has a copy of every slot counts these. Any other adds the reports of the other
 //! primaries to its own count. So nothing is reported while all servers have all slots.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use bitcask::KeyCounts;
-use cluster::{Feature, Map, ServerId};
+use cluster::{Feature, Map, ServerId, SlotId};
 use names::DATABASE_COUNT;
 use node::Node;
 use redis::Exchange;
@@ -46,6 +47,22 @@ pub(crate) fn recent(context: &ServerContext, node: &Node) -> Vec<KeyCounts> {
         return for_all_databases(context.store.all_key_counts());
     }
     context.key_counts.get(Instant::now, || count_all(context, node))
+}
+
+/// Returns how many keys have expired in the slots that this server has led. Only primaries count,
+/// so that the sum of all servers has each key once.
+pub(crate) fn expired(context: &ServerContext, node: &Node) -> u64 {
+    // Counting the keys is what finds the expired ones.
+    recent(context, node);
+    let map = node.map();
+    let (own, _) = node.identity();
+    let is_led = |slot: bitcask::SlotId| {
+        let slot = SlotId::new(slot.index()).filter(|slot| slot.index() < map.slot_count());
+        slot.is_some_and(|slot| map.slot(slot).primary_id() == Some(own))
+    };
+    let counts = context.store.take_expired_counts().into_iter();
+    let new_count = counts.filter(|(slot, _)| is_led(*slot)).map(|(_, count)| count).sum();
+    context.expired_count.fetch_add(new_count, Relaxed) + new_count
 }
 
 fn count_all(context: &ServerContext, node: &Node) -> Vec<KeyCounts> {

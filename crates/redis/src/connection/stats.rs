@@ -32,7 +32,7 @@ const ARG_LEN_MAX: usize = 128;
 type Counts = [u64; 4];
 
 /// The fields of `INFO stats` that only rise, with their values since the server's start.
-pub(crate) type Totals = [(&'static str, u64); 8];
+pub(crate) type Totals = [(&'static str, u64); 9];
 
 /// A server's statistics.
 #[derive(Debug)]

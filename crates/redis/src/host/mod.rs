@@ -189,10 +189,15 @@ pub trait Status {
     fn other_copy_count(&self) -> usize;
 }
 
-/// Eviction, and the feed of changes for clients' caches and keyspace notifications.
+/// Eviction, expiry, and the feed of changes for clients' caches and keyspace notifications.
 pub trait Caches {
     /// Returns how little a key is used at all its copies, if the key has a value (R94).
     fn coldness(&self, name: &[u8]) -> Option<u32>;
+
+    /// Returns how many keys have expired in the slots that this server has led.
+    fn expired_count(&self) -> u64 {
+        0
+    }
 
     /// Returns the keys that have most of the requests of their servers.
     fn hot_keys(&self) -> Vec<HotKey>;

@@ -6,7 +6,7 @@ use resp::Writer;
 use crate::call::{Call, Outcome};
 use crate::connection::permissions::check_database;
 use crate::connection::session::Context;
-use crate::host::{Servers, Status};
+use crate::host::{Caches, Servers, Status};
 use crate::shared::Shared;
 
 /// A command whose reply does not depend on its request's changes.
@@ -20,6 +20,10 @@ pub(crate) struct Inquiry<'a> {
 }
 
 impl Inquiry<'_> {
+    pub(crate) fn caches(&self) -> &dyn Caches {
+        self.servers.caches()
+    }
+
     pub(crate) fn status(&self) -> &dyn Status {
         self.servers.status()
     }

@@ -134,6 +134,10 @@ impl Table {
         for database in self.parts.at(from).databases.numbers() {
             let (counts, until_ms) = self.count_live(from, database, now_ms);
             all.add(database, counts, until_ms);
+            if self.parts.is_start(from) {
+                let value_count = self.parts.at(from).databases.value_count(database);
+                all.expired_count += value_count.saturating_sub(counts.live) as u64;
+            }
         }
     }
 

@@ -157,6 +157,7 @@ pub(super) fn totals(cx: &Inquiry<'_>) -> Totals {
         ("total_net_input_bytes", traffic.received_len),
         ("total_net_output_bytes", traffic.sent_len),
         ("rejected_connections", facts.refused_count),
+        ("expired_keys", cx.caches().expired_count()),
         ("evicted_keys", cx.shared().cache.evicted_count()),
         ("keyspace_hits", hits::hit_count()),
         ("keyspace_misses", hits::miss_count()),
