@@ -10,6 +10,7 @@
 //! fails, no waiting connection gets a reply, and the process ends.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -130,9 +131,9 @@ impl Host {
         self.step(core, Event::Closed(connection));
     }
 
-    /// Handles another node's message.
-    pub(crate) fn receive_from_node(&self, message: Message) {
-        self.links.note_heard(message.address());
+    /// Handles another node's message, which came from `ip`.
+    pub(crate) fn receive_from_node(&self, message: Message, ip: IpAddr) {
+        self.links.note_heard(message.address(), ip);
         self.handle(Event::FromNode(Box::new(message)));
     }
 

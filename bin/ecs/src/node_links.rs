@@ -1,13 +1,17 @@
 //! The connections on which this node sends to the others. Each node dials every other, so nothing is
 //! answered on them but a refusal. A message for a node that cannot be reached is dropped: Raft repeats it.
+//!
+//! A node that comes back with another IP address is heard before a cache of names knows that address.
+//! So after an attempt by name has failed, the next one goes to where its last message came from.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use cluster::lines::GroupOpening;
-use net::{Next, Peer, Refusal, Replies};
+use net::{Next, Peer, Refusal, Remote, Replies};
 
 use crate::server_queries::ServerQueries;
 
@@ -26,6 +30,10 @@ const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// How long an address that is not used is remembered.
 const UNUSED_MAX: Duration = Duration::from_secs(10);
 
+/// How long a connection lasts that was not made by name. Behind NAT it may lead to another node.
+/// Caches of names last half as long, so the next attempt by name succeeds at once.
+const BY_IP_MAX: Duration = Duration::from_secs(60);
+
 /// The connections by address. Clones share them.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeLinks {
@@ -40,6 +48,12 @@ struct Link {
     used_at: Instant,
     /// When the connection was made, or the node was last heard.
     heard_at: Instant,
+    /// Where the node's last message came from, if its address is a name.
+    heard_from: Option<IpAddr>,
+    /// Whether the last attempt was by name, and has failed.
+    has_name_failed: bool,
+    /// When the last attempt began, if it was not by name.
+    by_ip_since: Option<Instant>,
     /// The last problem that was logged.
     problem: Option<String>,
 }
@@ -53,6 +67,32 @@ enum State {
     Open(net::Sender),
 }
 
+impl Link {
+    fn new(now: Instant) -> Self {
+        Self {
+            state: State::Closed(now),
+            used_at: now,
+            heard_at: now,
+            heard_from: None,
+            has_name_failed: false,
+            by_ip_since: None,
+            problem: None,
+        }
+    }
+
+    /// Returns where an attempt that begins now goes.
+    fn next_remote(&mut self, address: &str, now: Instant) -> Remote {
+        let ip = if std::mem::take(&mut self.has_name_failed) { self.heard_from } else { None };
+        self.by_ip_since = ip.map(|_| now);
+        Remote { address: address.to_owned(), ip }
+    }
+
+    fn is_stale(&self) -> bool {
+        self.heard_at.elapsed() >= SILENCE_MAX
+            || self.by_ip_since.is_some_and(|since| since.elapsed() >= BY_IP_MAX)
+    }
+}
+
 impl NodeLinks {
     pub(crate) fn new(access: ServerQueries) -> Self {
         Self { access, links: Arc::default() }
@@ -61,21 +101,27 @@ impl NodeLinks {
     /// Queues a line for a node, and returns the connection to flush. Without one, it begins to connect.
     pub(crate) fn queue(&self, address: &str, line: String) -> Option<net::Sender> {
         let (mut links, now) = (self.lock(), Instant::now());
-        let new = || Link { state: State::Closed(now), used_at: now, heard_at: now, problem: None };
-        let link = links.entry(address.to_owned()).or_insert_with(new);
+        let link = links.entry(address.to_owned()).or_insert_with(|| Link::new(now));
         link.used_at = now;
         match &link.state {
             State::Open(sender) => return queue_line(sender, &line).then(|| sender.clone()),
             State::Closed(due) if *due > now => {}
-            State::Closed(_) if !self.dial(address) => link.state = State::Closed(now + RETRY),
-            State::Closed(_) | State::Dialling(_) => link.state = State::Dialling(line),
+            State::Closed(_) => {
+                let is_dialling = self.dial(link.next_remote(address, now));
+                link.state =
+                    if is_dialling { State::Dialling(line) } else { State::Closed(now + RETRY) };
+            }
+            State::Dialling(_) => link.state = State::Dialling(line),
         }
         None
     }
 
-    /// Notes that a message came from this address.
-    pub(crate) fn note_heard(&self, address: &str) {
+    /// Notes that the node with this address has sent a message from `ip`.
+    pub(crate) fn note_heard(&self, address: &str, ip: IpAddr) {
         if let Some(link) = self.lock().get_mut(address) {
+            if address.parse::<SocketAddr>().is_err() {
+                link.heard_from = Some(ip);
+            }
             link.heard_at = Instant::now();
             if link.problem.take().is_some() {
                 log::info!("connected to the node at {address}");
@@ -88,9 +134,7 @@ impl NodeLinks {
         self.lock().retain(|_, link| {
             let is_unused = link.used_at.elapsed() >= UNUSED_MAX;
             match &link.state {
-                State::Open(sender) if is_unused || link.heard_at.elapsed() >= SILENCE_MAX => {
-                    sender.close()
-                }
+                State::Open(sender) if is_unused || link.is_stale() => sender.close(),
                 State::Closed(_) => return !is_unused,
                 State::Open(_) | State::Dialling(_) => {}
             }
@@ -107,13 +151,13 @@ impl NodeLinks {
     }
 
     /// Begins to connect. Returns whether a thread does that.
-    fn dial(&self, address: &str) -> bool {
-        let dial = Dial { links: self.clone(), address: address.to_owned() };
+    fn dial(&self, remote: Remote) -> bool {
+        let dial = Dial { links: self.clone(), address: remote.address.clone() };
         let of_failure = dial.clone();
         let failed = move |error| of_failure.end(RETRY, Some(&error));
         let (config, tls) =
             (net::Config { idle_timeout: None, ..net::Config::default() }, self.access.tls.clone());
-        net::dial(address, tls, &config, CONNECT_TIMEOUT, Arc::new(dial), failed).is_ok()
+        net::dial_remote(remote, tls, &config, CONNECT_TIMEOUT, Arc::new(dial), failed).is_ok()
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Link>> {
@@ -148,6 +192,7 @@ impl Dial {
         let Some(link) = links.get_mut(&self.address) else { return };
         link.state = State::Closed(Instant::now() + pause);
         let Some(problem) = problem.map(ToString::to_string) else { return };
+        link.has_name_failed = link.by_ip_since.is_none();
         if link.problem.replace(problem.clone()).is_none_or(|before| before != problem) {
             drop(links);
             log::warn!("cannot reach the node at {}: {problem}; retrying", self.address);
@@ -196,5 +241,35 @@ impl Drop for Session {
             Some(refusal) => self.dial.end(RETRY_REFUSED, Some(refusal)),
             None => self.dial.end(RETRY, None),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead as _, BufReader};
+    use std::net::TcpListener;
+    use std::thread;
+
+    use super::*;
+
+    #[test]
+    fn a_node_whose_name_leads_elsewhere_is_reached_where_it_was_heard() {
+        // The name has the address 127.0.0.1.
+        let node = TcpListener::bind("127.0.0.2:0").unwrap();
+        let listens_at = node.local_addr().unwrap();
+        let address = format!("localhost:{}", listens_at.port());
+        let links = NodeLinks::new(ServerQueries::default());
+        let (sender, lines) = crossbeam_channel::bounded(1);
+        thread::spawn(move || {
+            let line = BufReader::new(node.accept().unwrap().0).lines().nth(1);
+            sender.send(line.unwrap().unwrap())
+        });
+        let try_once = |_| {
+            links.queue(&address, "message".to_owned());
+            links.note_heard(&address, listens_at.ip());
+            lines.recv_timeout(RETRY).ok()
+        };
+        assert_eq!((0..600).find_map(try_once).as_deref(), Some("message"));
+        links.close_all();
     }
 }

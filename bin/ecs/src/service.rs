@@ -227,7 +227,7 @@ impl Session {
     /// Handles a further line of another node.
     fn handle_node_line(&self, line: &[u8], replies: &mut Replies) -> Next {
         match Message::from_line(line) {
-            Ok(message) => self.host.receive_from_node(message),
+            Ok(message) => self.host.receive_from_node(message, self.peer.remote.ip()),
             Err(why) => {
                 let why: String = why.chars().filter(|c| !c.is_control()).take(200).collect();
                 log::warn!("{}: invalid message from a node: {why}", self.peer.remote);

@@ -7,7 +7,7 @@
 //! to itself. This counts as a failure to connect. The caller decides how often to retry and how many connections to make.
 
 use std::io;
-use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +25,23 @@ use crate::threads::{ThreadKind, start_or_use_reserved};
 /// Time for a handshake. It takes milliseconds, but the peer may be busy with those of many clients.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Where to connect.
+#[derive(Clone, Debug)]
+pub struct Remote {
+    /// `ip:port` or `name:port`. A certificate must be for this host.
+    pub address: String,
+    /// Takes the place of the addresses that the name has.
+    pub ip: Option<IpAddr>,
+}
+
+impl Remote {
+    fn socket_addresses(&self) -> io::Result<Vec<SocketAddr>> {
+        let Some(ip) = self.ip else { return Ok(self.address.to_socket_addrs()?.collect()) };
+        let port = self.address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+        Ok(vec![SocketAddr::new(ip, port.ok_or(io::ErrorKind::InvalidInput)?)])
+    }
+}
+
 /// Connects to `address` (`ip:port` or `name:port`) on a thread of its own, which then serves the connection.
 ///
 /// If it cannot connect, it calls `failed` on that thread instead of `Service::open`. Each address of a host name is
@@ -40,8 +57,24 @@ pub fn dial<S: Service>(
     service: Arc<S>,
     failed: impl FnOnce(io::Error) + Send + 'static,
 ) -> Result<()> {
-    let (address, config) = (address.to_owned(), *config);
-    let life = move |_| match connect(&address, tls.as_ref(), connect_timeout, &config) {
+    let remote = Remote { address: address.to_owned(), ip: None };
+    dial_remote(remote, tls, config, connect_timeout, service, failed)
+}
+
+/// Connects like [`dial`], for a caller that may know the host's IP address better than its name does.
+///
+/// # Errors
+/// As for [`dial`].
+pub fn dial_remote<S: Service>(
+    remote: Remote,
+    tls: Option<Connector>,
+    config: &Config,
+    connect_timeout: Duration,
+    service: Arc<S>,
+    failed: impl FnOnce(io::Error) + Send + 'static,
+) -> Result<()> {
+    let config = *config;
+    let life = move |_| match connect(&remote, tls.as_ref(), connect_timeout, &config) {
         Ok((socket, peer)) => {
             let counters = Arc::default();
             let connection = Connection {
@@ -63,21 +96,21 @@ pub fn dial<S: Service>(
 }
 
 fn connect(
-    address: &str,
+    remote: &Remote,
     tls: Option<&Connector>,
     timeout: Duration,
     config: &Config,
 ) -> io::Result<(Socket, Peer)> {
     let mut outcome = Err(io::ErrorKind::AddrNotAvailable.into());
-    for remote in address.to_socket_addrs()? {
-        outcome = connect_to(remote, timeout, config);
+    for address in remote.socket_addresses()? {
+        outcome = connect_to(address, timeout, config);
         if outcome.is_ok() {
             break;
         }
     }
     let (socket, peer) = outcome?;
     if let Some(tls) = tls {
-        tls.connect(&socket, address, HANDSHAKE_TIMEOUT)?;
+        tls.connect(&socket, &remote.address, HANDSHAKE_TIMEOUT)?;
     }
     Ok((socket, peer))
 }

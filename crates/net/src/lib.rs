@@ -69,7 +69,7 @@ mod threads;
 
 pub use config::Config;
 pub use counters::{Counters, Counts};
-pub use dial::dial;
+pub use dial::{Remote, dial, dial_remote};
 pub use error::{Error, Result};
 pub use http::{HttpReply, HttpServer, Site, refuse_http};
 pub use listener::{Listener, raise_descriptor_limit};
