@@ -1,4 +1,4 @@
-# Sidekiq 6. Worker: sidekiq --require ./jobs.rb    Producer: ruby jobs.rb
+# Sidekiq 6 or 7. Worker: sidekiq --require ./jobs.rb    Producer: ruby jobs.rb
 require "openssl"
 require "sidekiq"
 
@@ -11,7 +11,9 @@ end
 options = { url: "redis://mymaster", sentinels: sentinels, role: :master, **login }
 options.update(ssl: true, ssl_params: { ca_file: authority }) if authority
 # A pop that times out loses its job, and a push that times out is sent twice.
-Sidekiq.redis = options.merge(network_timeout: 120)
+options[:network_timeout] = 120
+Sidekiq.configure_client { |config| config.redis = options }
+Sidekiq.configure_server { |config| config.redis = options }
 
 class Greeting
   include Sidekiq::Job

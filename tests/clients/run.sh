@@ -29,7 +29,7 @@ list() {
     local file
     for file in "$here"/*.{js,py,sh} "$here"/cluster/*.{js,py}; do
         case ${file##*/} in
-        run.sh | peers.sh | eslint.config.js) ;;
+        run.sh | peers.sh | sidekiq7.sh | eslint.config.js) ;;
         *) echo "${file#"$here"/}" ;;
         esac
     done

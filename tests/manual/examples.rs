@@ -66,15 +66,20 @@ impl Deployment {
 
     /// Runs the producer and the worker that the first line of a queue's example names.
     fn assert_greets(&self, example: &str, greeting: &str) {
+        self.assert_greets_under("", example, greeting);
+    }
+
+    /// Does the same, with both commands as the arguments of `wrapper`.
+    fn assert_greets_under(&self, wrapper: &str, example: &str, greeting: &str) {
         let text = read(&format!("docs/examples/{example}"));
         let (_, commands) = text.lines().next().unwrap().split_once("Worker: ").unwrap();
         let (worker, producer) = commands.split_once("Producer: ").unwrap();
-        self.output(producer);
+        self.output(&format!("{wrapper} {producer}"));
 
         let logs = folder();
         let path = logs.path().join("worker");
         let log = File::create(&path).unwrap();
-        let mut command = self.command(worker);
+        let mut command = self.command(&format!("{wrapper} {worker}"));
         let mut worker = Group::spawn(command.stdout(log.try_clone().unwrap()).stderr(log));
         eventually(&format!("the worker of {example} runs its job"), || {
             let log = fs::read_to_string(&path).unwrap();
@@ -134,6 +139,9 @@ fn the_examples_of_redis_clients_count_and_run_their_jobs() {
         assert_eq!(deployment.output("python counter.py"), "visit 2\n");
         deployment.assert_greets("tasks.py", "Hello, Celery!");
         deployment.assert_greets("jobs.rb", "Hello, Sidekiq!");
+        let sidekiq7 = "../../tests/clients/sidekiq7.sh";
+        assert!(deployment.output(&format!("{sidekiq7} sidekiq --version")).contains("Sidekiq 7."));
+        deployment.assert_greets_under(sidekiq7, "jobs.rb", "Hello, Sidekiq!");
         deployment.assert_greets("jobs.js", "Hello, BullMQ!");
     }
 }

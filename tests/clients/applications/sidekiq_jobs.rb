@@ -2,9 +2,13 @@
 require "sidekiq"
 
 # By default Sidekiq waits 10 to 15 seconds before it first looks for delayed jobs.
-Sidekiq.options[:poll_interval_average] = 1
+if Gem::Version.new(Sidekiq::VERSION) >= Gem::Version.new("7")
+  Sidekiq.default_configuration[:poll_interval_average] = 1
+else
+  Sidekiq.options[:poll_interval_average] = 1
+  Redis.silence_deprecations = true
+end
 Sidekiq.logger.level = Logger::WARN
-Redis.silence_deprecations = true
 
 class LoggedJob
   include Sidekiq::Job

@@ -25,10 +25,11 @@ use std::time::{Duration, Instant};
 use std::{env, thread};
 use tempfile::TempDir;
 
-const QUEUES: [&str; 7] = ["arq", "bullmq", "celery", "dramatiq", "huey", "rq", "sidekiq"];
+const QUEUES: [&str; 8] =
+    ["arq", "bullmq", "celery", "dramatiq", "huey", "rq", "sidekiq", "sidekiq7"];
 const OTHERS: [&str; 4] = ["channels_redis", "django_redis", "flask_limiter", "socket_io"];
 /// A queue, and which server is killed: one that its clients do not use, or their own.
-const KILLS: [&str; 7] = [
+const KILLS: [&str; 8] = [
     "bullmq/other",
     "bullmq/own",
     "celery/other",
@@ -36,6 +37,7 @@ const KILLS: [&str; 7] = [
     "rq/other",
     "rq/own",
     "sidekiq/other",
+    "sidekiq7/other",
 ];
 const BACKLOGS: [&str; 4] = ["bullmq/backlog", "celery/backlog", "rq/backlog", "sidekiq/backlog"];
 /// Jobs of a backlog. `tests/clients/backlogs/run.sh` runs the same phases with any number.
