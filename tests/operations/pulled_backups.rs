@@ -5,7 +5,7 @@ use harness::cluster::free_address;
 use harness::resp::Resp;
 use harness::secrets::Secrets;
 use harness::throttle::Throttle;
-use harness::{Ended, Launch, Server, eventually, figure, folder, kvclient, run, run_fed};
+use harness::{Ended, Launch, Server, Setup, eventually, figure, folder, kvclient, run, run_fed};
 use std::fs;
 use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
@@ -112,6 +112,28 @@ fn a_pull_that_is_killed_or_loses_its_pipe_leaves_nothing_on_the_server_r75() {
     assert_eq!(own_files(), before);
 }
 
+/// Pulls a backup of the keys of [`fill`] into a file, and calls `fail` when a part of it is written.
+fn pull_through_failure(address: &str, fail: impl FnOnce()) {
+    let home = folder();
+    let kvclient = |words: &[&str]| {
+        let mut command = Command::new(binary("kvclient"));
+        run(command.args(["-s", address]).args(words).current_dir(home.path())).succeeded()
+    };
+    let ended = std::thread::scope(|scope| {
+        let pull = scope.spawn(|| kvclient(&["backup", "--to", "all"]));
+        eventually("a part is written", || {
+            let mut files = fs::read_dir(home.path()).unwrap().flatten();
+            files.any(|file| file.metadata().is_ok_and(|it| it.len() > 0))
+        });
+        fail();
+        pull.join().unwrap()
+    });
+    assert!(ended.stderr.contains("begins again"), "{ended:?}");
+    assert!(ended.stderr.contains("saved 100 keys"), "{ended:?}");
+    assert_eq!(fs::read_dir(home.path()).unwrap().count(), 1);
+    assert!(kvclient(&["verify", "all"]).stdout.contains("100 keys"));
+}
+
 #[test]
 #[ignore = "heavy: waits for the pause before a retry"]
 fn a_pull_into_a_file_begins_again_when_its_server_dies() {
@@ -119,22 +141,26 @@ fn a_pull_into_a_file_begins_again_when_its_server_dies() {
     fill(&mut Resp::connect(server.address()), "old");
     let slow = Throttle::new(500_000);
     slow.lead_to(server.address());
-    let home = folder();
-    let mut command = Command::new(binary("kvclient"));
-    command.args(["-s", &slow.flags()[1], "backup", "--to", "all"]).current_dir(home.path());
-    let ended = std::thread::scope(|scope| {
-        let pull = scope.spawn(|| run(&mut command));
-        eventually("a part is written", || {
-            let mut files = fs::read_dir(home.path()).unwrap().flatten();
-            files.any(|file| file.metadata().is_ok_and(|it| it.len() > 0))
-        });
+    pull_through_failure(&slow.flags()[1], || {
         server.kill();
         server.start_again();
-        pull.join().unwrap().succeeded()
     });
-    assert!(ended.stderr.contains("begins again") && ended.stderr.contains("saved 100 keys"));
-    assert_eq!(fs::read_dir(home.path()).unwrap().count(), 1);
-    kvclient(&server, &["verify", home.path().join("all").to_str().unwrap()]).succeeded();
+}
+
+#[test]
+#[ignore = "heavy: waits for the pause before a retry"]
+fn a_pull_from_a_cluster_begins_again_without_the_server_that_has_died() {
+    let slow = Throttle::new(500_000);
+    let mut cluster = Setup::of(0).start_only();
+    for _ in 0..2 {
+        cluster.start_server(Launch::new(&FLAGS));
+    }
+    cluster.start_server(Launch::new(&FLAGS).with_flags(slow.flags()));
+    slow.lead_to(cluster.servers[2].address());
+    eventually("all copies are there", || cluster.status().slots.complete == 16);
+    let first = cluster.servers[0].address();
+    fill(&mut Resp::connect(first), "older");
+    pull_through_failure(&first.to_string(), || cluster.servers[2].kill());
 }
 
 #[test]

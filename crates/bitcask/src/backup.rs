@@ -15,6 +15,7 @@
 use std::path::Path;
 use std::sync::{Arc, MutexGuard};
 
+use crate::background::maintain;
 use crate::disk::folder_lock::lock;
 use crate::disk::{Disk, RealDisk};
 use crate::engine::Engine;
@@ -73,6 +74,11 @@ impl SealedFiles<'_> {
     /// Holds the files open, so that they can be read after merges have removed them.
     #[must_use]
     pub fn hold(self) -> Snapshot {
+        // Each pass over the snapshot would read a file without hints whole.
+        for file in self.engine.files.all().iter().filter(|it| self.state.files.contains(&it.id)) {
+            // Hints only save time. After a failure, the background tries again and reports it.
+            maintain::write_hint(self.engine, file, &mut |_| Ok(())).unwrap_or_default();
+        }
         Snapshot::new(self.engine, self.state)
     }
 

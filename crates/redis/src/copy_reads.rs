@@ -5,7 +5,7 @@ use records::{Current, Entry, Look, NewState, Records, Refusal};
 use resp::Writer;
 
 use crate::run::RunSettings;
-pub use crate::types::small::write_small_collection;
+pub use crate::types::small::encode_small_collection;
 use crate::{CallContext, Failure, FieldExpiry, Outcome, Request};
 
 /// Executes a command that reads one key, and returns its reply. Others get an error.

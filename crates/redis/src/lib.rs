@@ -61,6 +61,8 @@ mod key_indexes;
 #[doc(hidden)]
 pub mod memory_limits;
 mod peers;
+#[doc(hidden)]
+pub mod piece_body;
 pub mod pieces;
 mod pubsub;
 mod queries;

@@ -26,3 +26,22 @@ pub fn bar(form: &str, what: &'static str, len: Option<u64>) -> ProgressBar {
         Err(_) => bar,
     }
 }
+
+/// A bar advances at one of so many steps, because it reads the clock each time.
+const PACE_STEP_COUNT: u32 = 64;
+
+/// Advances a bar for work whose steps take less time than that would.
+#[derive(Debug, Default)]
+pub struct Pace {
+    step_count: u32,
+}
+
+impl Pace {
+    /// Counts a step, after which the work has reached `position`.
+    pub fn advance(&mut self, bar: &ProgressBar, position: u64) {
+        if self.step_count == 0 {
+            bar.set_position(position);
+        }
+        self.step_count = (self.step_count + 1) % PACE_STEP_COUNT;
+    }
+}

@@ -15,7 +15,6 @@ use terminal::progress;
 use terminal::show;
 use terminal::signals::Signals;
 use transfer::formats::part::Part;
-use transfer::sinks::sink;
 use transfer::sources::source::Source as _;
 
 use transfer::formats::backup_file::BackupWriter;
@@ -103,7 +102,7 @@ fn pull(client: &mut Client, output: &File) -> io::Result<Pulled> {
     let progress = progress::bar(progress::RECORDS, "pulling", Some(copy.key_count));
     let buffered = BufWriter::with_capacity(WRITE_LEN, output);
     let mut writer = BackupWriter::new(buffered, copy.cut_at, &copy.libraries())?;
-    sink::copy(&mut copy, &mut writer, &progress, |found| found)?;
+    copy.save(&mut writer, &progress)?;
     let len = writer.finish()?;
     if output.metadata()?.is_file() {
         output.sync_all()?;

@@ -10,7 +10,6 @@ use indicatif::HumanBytes;
 use terminal::exit_status::{Status, complain};
 use terminal::progress;
 use terminal::show;
-use transfer::keys::entry::Found;
 use transfer::sources::source::Source as _;
 
 use transfer::formats::backup_file::BackupReader;
@@ -35,8 +34,9 @@ pub(super) fn check(file: &File) -> io::Result<String> {
         len => progress::bar(progress::BYTES, "checking", Some(len)),
     };
     let mut reader = BackupReader::open(BufReader::new(file))?;
-    while reader.next()? != Found::End {
-        progress.set_position(reader.position());
+    let mut pace = progress::Pace::default();
+    while reader.check_next()? {
+        pace.advance(&progress, reader.position());
     }
     let mut text = String::new();
     for (database, count) in reader.key_counts.iter().enumerate().filter(|(_, it)| **it > 0) {

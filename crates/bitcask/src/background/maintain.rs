@@ -57,20 +57,30 @@ fn count_dropped_as_dead(engine: &Engine) {
 fn write_hints(engine: &Engine, is_due: fn(&DataFile) -> bool) -> Result<()> {
     for file in engine.files.all().iter().filter(|file| lacks_hint_file(file) && is_due(file)) {
         let _not_merged_away = engine.lock_merging();
-        if engine.files.with(file.id, |_| ()).is_none() || !has_room_for_hints(engine, file) {
-            continue;
-        }
-        let Some(footer) = file.read_footer()? else { continue };
-        let pace = &mut |len| engine.wait_for_merge_rate(len);
-        match hint_file::write(&engine.disk, engine.id, file, &footer, pace) {
-            Ok(()) | Err(Error::Corrupt { .. }) => {}
-            Err(error) => match error.into_refusal() {
-                error if error.is_passing() => {}
-                error => return Err(error),
-            },
+        if engine.files.with(file.id, |_| ()).is_some() {
+            write_hint(engine, file, &mut |len| engine.wait_for_merge_rate(len))?;
         }
     }
     Ok(())
+}
+
+/// Writes a file's hints, if it lacks them and there is room. The caller must keep merges from running.
+pub(crate) fn write_hint(
+    engine: &Engine,
+    file: &DataFile,
+    pace: &mut dyn FnMut(u64) -> Result<()>,
+) -> Result<()> {
+    if !lacks_hint_file(file) || !has_room_for_hints(engine, file) {
+        return Ok(());
+    }
+    let Some(footer) = file.read_footer()? else { return Ok(()) };
+    match hint_file::write(&engine.disk, engine.id, file, &footer, pace) {
+        Ok(()) | Err(Error::Corrupt { .. }) => Ok(()),
+        Err(error) => match error.into_refusal() {
+            error if error.is_passing() => Ok(()),
+            error => Err(error),
+        },
+    }
 }
 
 /// Returns whether a file's hints fit beside the reserve, which merges and deletes need (R8). They are

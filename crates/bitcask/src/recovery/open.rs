@@ -39,7 +39,7 @@ use crate::merge::data_file_writer::{DataFileWriter, remove_file};
 use crate::merge::sweep;
 use crate::recovery::loader::Loader;
 use crate::recovery::losses::Expected;
-use crate::recovery::passes::{Estimate, Pass};
+use crate::recovery::passes::{Estimate, LoadedSlots};
 use crate::recovery::survey::{
     Damage, Survey, damage, lost_end, survey_growing, survey_once_sealed,
 };
@@ -176,12 +176,13 @@ fn load_in_passes(engine: &Engine, sealed: &[SealedFile], keys_len_max: u64) -> 
     let estimate = Estimate::of(engine, sealed);
     let mut recovery = Recovery::default();
     for pass in estimate.passes(keys_len_max) {
+        let loaded_slots = pass.loaded_slots(engine);
         // Tables that grow key by key are copied many times over. But the room is divided evenly,
         // and is wasted if one slot has most of the keys.
         if estimate.fits(keys_len_max / 2) {
             engine.keydir.reserve(estimate.count, estimate.entries_len);
         }
-        let loaded = load_all(engine, sealed, pass)?;
+        let loaded = load_all(engine, sealed, &loaded_slots)?;
         if pass.is_first() {
             recovery = loaded;
         }
@@ -199,12 +200,12 @@ fn load_in_passes(engine: &Engine, sealed: &[SealedFile], keys_len_max: u64) -> 
 }
 
 /// Loads all sealed files, on several threads where the store has threads.
-fn load_all(engine: &Engine, sealed: &[SealedFile], pass: Pass) -> Result<Recovery> {
+fn load_all(engine: &Engine, sealed: &[SealedFile], slots: &LoadedSlots) -> Result<Recovery> {
     let next = AtomicUsize::new(0);
     let total = Mutex::new(Ok(Recovery::default()));
     let work = || {
         while let Some((file, footer)) = sealed.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let loaded = load(engine, file, footer, pass);
+            let loaded = load(engine, file, footer, slots);
             let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
             match (&mut *total, loaded) {
                 (Ok(total), Ok(loaded)) => total.add(loaded),
@@ -232,14 +233,19 @@ fn load_all(engine: &Engine, sealed: &[SealedFile], pass: Pass) -> Result<Recove
 }
 
 /// Loads one sealed file's records of the slots of a pass.
-fn load(engine: &Engine, file: &Arc<DataFile>, footer: &Footer, pass: Pass) -> Result<Recovery> {
+fn load(
+    engine: &Engine,
+    file: &Arc<DataFile>,
+    footer: &Footer,
+    slots: &LoadedSlots,
+) -> Result<Recovery> {
     let mut recovery = Recovery { file_count: 1, ..Recovery::default() };
     if file.is_damaged() {
         recovery.damage.push(damage(file, 0, FILE_HEADER_LEN, "file header"));
     }
     let mut loader = Loader::new(engine, file);
     let mut load_record = |info: &RecordInfo<'_>| {
-        if pass.loads(info.generation.slot()) {
+        if slots.contains(info.generation.slot()) {
             loader.push(info);
         }
     };

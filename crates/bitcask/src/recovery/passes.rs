@@ -35,13 +35,28 @@ impl Pass {
     }
 
     /// Returns whether the records of a slot are loaded in this pass.
-    #[inline]
-    pub(super) fn loads(self, slot: SlotId) -> bool {
+    fn loads(self, slot: SlotId) -> bool {
         self.count == 1 || u64::from(slot.index()) % self.count == self.index
+    }
+
+    pub(super) fn loaded_slots(self, engine: &Engine) -> LoadedSlots {
+        let is_loaded = |slot| self.loads(slot) && engine.keydir.generation(slot).is_some();
+        LoadedSlots(SlotId::all().map(is_loaded).collect())
     }
 
     pub(super) fn slots(self) -> impl Iterator<Item = SlotId> {
         SlotId::all().filter(move |slot| self.loads(*slot))
+    }
+}
+
+/// The slots of a pass that the store holds. A pass of a backup holds few of those in its files.
+#[derive(Debug)]
+pub(super) struct LoadedSlots(Vec<bool>);
+
+impl LoadedSlots {
+    #[inline]
+    pub(super) fn contains(&self, slot: SlotId) -> bool {
+        self.0.get(usize::from(slot.index())) == Some(&true)
     }
 }
 

@@ -1,16 +1,20 @@
 //! Sends the data of a held cut to the client that pulls it (R75).
 //!
-//! `keys` returns the next keys, and the values of the strings among them. `values` adds the elements
-//! of small collections. The client then reads the other collections with `read`, which executes Redis's
-//! commands on the copy. Requests and replies are in Redis's protocol, and travel in Base64.
+//! `keys` returns the next keys, and the values of the strings among them. `values` returns strings
+//! and small collections as the file of a backup has them. The client then reads the other collections
+//! with `read`, which executes Redis's commands on the copy. Requests and replies are in Redis's
+//! protocol, and travel in Base64.
 
 use std::collections::BTreeSet;
+use std::{panic, thread};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bitcask::{Record, SlotId};
 use node::{HeldCopy, Node, Pass, copies, engine_slot};
-use redis::copy_reads::{SlotRecords, execute, write_small_collection};
+use redis::copy_reads::{SlotRecords, encode_small_collection, execute};
+use redis::piece_body::{PieceBody, PieceHead};
+use redis::pieces::Part;
 use redis::{CallContext, FieldExpiry};
 use resp::{Protocol, Reply, Writer, read_reply};
 
@@ -19,11 +23,16 @@ const ANSWER_LEN_GOAL: usize = 256 * 1024;
 
 const MALFORMED: &str = "the step's argument is malformed";
 
-/// What is sent with the key of a collection without pages.
+/// By how much the thread of a step lowers its priority. It then has a tenth of a client's weight.
+const NICE_INCREMENT: i32 = 10;
+
+/// How a string, or a collection without pages, is sent.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum SmallCollection {
-    Type,
-    Elements,
+enum SmallKeys {
+    /// Like any other key, as versions before 0.1.14 expect.
+    Listed,
+    /// As the body of its only piece.
+    Encoded,
 }
 
 /// A backup that is being pulled.
@@ -48,20 +57,22 @@ impl Pull {
 
     /// Takes a step, and returns the JSON of its reply.
     pub(super) fn step(&mut self, step: &[u8], node: &Node) -> Result<String, String> {
-        let decode = |text| BASE64.decode(text).or(Err(MALFORMED));
-        if let Some(bits) = step.strip_prefix(b"choose ") {
-            return Ok(self.choose(&decode(bits)?, node).to_string());
+        match step.strip_prefix(b"choose ") {
+            Some(bits) => Ok(self.choose(&decode(bits)?, node).to_string()),
+            None => at_low_priority(|| self.send(step, node))?,
         }
+    }
+
+    /// Takes a step that reads the copy. It needs no lock that clients wait for, unless it meets damage.
+    fn send(&mut self, step: &[u8], node: &Node) -> Result<String, String> {
         let explain = |error: bitcask::Error| {
             node.note_failed_backup(&error);
             format!("{error}; try again, unless `kvclient cluster verify` says that this is lost")
         };
         let answer = match step.strip_prefix(b"read ") {
             Some(requests) => self.read(&decode(requests)?, node).ok_or(MALFORMED)?,
-            None if step == b"keys" => self.keys(SmallCollection::Type, node).map_err(explain)?,
-            None if step == b"values" => {
-                self.keys(SmallCollection::Elements, node).map_err(explain)?
-            }
+            None if step == b"keys" => self.keys(SmallKeys::Listed, node).map_err(explain)?,
+            None if step == b"values" => self.keys(SmallKeys::Encoded, node).map_err(explain)?,
             None => return Err("the next step was choose, keys, read or end".into()),
         };
         Ok(format!("\"{}\"", BASE64.encode(answer)))
@@ -87,8 +98,9 @@ impl Pull {
     }
 
     /// Returns the next keys, all of one pass. Only the answer after the last key is empty.
-    fn keys(&mut self, small: SmallCollection, node: &Node) -> bitcask::Result<Vec<u8>> {
+    fn keys(&mut self, small: SmallKeys, node: &Node) -> bitcask::Result<Vec<u8>> {
         let mut out = Vec::new();
+        let mut body = PieceBody::default();
         loop {
             if let Some(pass) = &mut self.pass {
                 while out.len() < ANSWER_LEN_GOAL {
@@ -97,7 +109,11 @@ impl Pull {
                             let record = with_whole_string(pass, slot, record, node)?;
                             // The copy may be older than the map, so its names tell the forms.
                             self.cx.pinned = self.cx.pinned.matching(&record.key);
-                            write_key(pass, slot, &record, self.cx, small, &mut out);
+                            if small == SmallKeys::Encoded && encode(&record, self.cx, &mut body) {
+                                Writer::new(&mut out, Protocol::Resp2).bulk(body.bytes());
+                            } else {
+                                write_key(pass, slot, &record, self.cx, &mut out);
+                            }
                         }
                         Ok(None) => break,
                         Err(_) if node.repair_copy(&pass.store) => {}
@@ -147,6 +163,25 @@ impl Pull {
     }
 }
 
+fn decode(text: &[u8]) -> Result<Vec<u8>, &'static str> {
+    BASE64.decode(text).or(Err(MALFORMED))
+}
+
+/// Does `work` on a thread that leaves the processors to clients. A thread cannot raise its priority
+/// again, so the connection's own would keep the low one.
+fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, String> {
+    let lowered = || {
+        // It is only a matter of speed.
+        rustix::process::nice(NICE_INCREMENT).unwrap_or_default();
+        work()
+    };
+    thread::scope(|scope| {
+        let thread = thread::Builder::new().name("pull".to_owned()).spawn_scoped(scope, lowered);
+        let thread = thread.map_err(|error| format!("cannot start a thread: {error}"))?;
+        Ok(thread.join().unwrap_or_else(|cause| panic::resume_unwind(cause)))
+    })
+}
+
 /// Returns a record with its whole value, if that is a string in pages (R91). It keeps its head if
 /// a page is missing.
 fn with_whole_string(
@@ -168,16 +203,22 @@ fn with_whole_string(
     }
 }
 
+/// Encodes a string or a small collection as its only piece. Returns whether the record is one.
+fn encode(record: &Record, cx: CallContext, body: &mut PieceBody) -> bool {
+    let Some((database, key)) = names::users_key_in(&record.key) else { return false };
+    let Some(value) = &record.value else { return false };
+    let head = PieceHead { database, key, end_ms: record.expires_at_ms, number: 1, is_last: true };
+    if names::is_head(value) {
+        return encode_small_collection(head, value, cx, body);
+    }
+    body.begin(head, Part::String);
+    body.add_row(&[value]);
+    true
+}
+
 /// Appends an array of slot, database, key, expiry or -1, whether fields expire, and a string's value
-/// or the reply to `TYPE`, or a small collection.
-fn write_key(
-    pass: &Pass,
-    slot: SlotId,
-    record: &Record,
-    mut cx: CallContext,
-    small: SmallCollection,
-    out: &mut Vec<u8>,
-) {
+/// or the reply to `TYPE`.
+fn write_key(pass: &Pass, slot: SlotId, record: &Record, mut cx: CallContext, out: &mut Vec<u8>) {
     let Some((database, key)) = names::users_key_in(&record.key) else { return };
     let Some(value) = &record.value else { return };
     // The record of a hash may expire with its last field, which is not the key's own expiry.
@@ -193,9 +234,6 @@ fn write_key(
     if names::is_paged_string(value) {
         writer.error("ERR a page of this key is missing");
     } else if names::is_head(value) {
-        if small == SmallCollection::Elements && write_small_collection(value, cx, &mut writer) {
-            return;
-        }
         cx.database = database;
         let records = &mut SlotRecords::new(&pass.store, slot, cx);
         writer.raw(&execute(records, cx, vec![b"TYPE".into(), key.into()]));

@@ -35,6 +35,9 @@ const RESOLVE_MAX: Duration = Duration::from_secs(1);
 /// Pause between two checks whether they are resolved. A check looks at all slots.
 const CHECK_EVERY: Duration = Duration::from_millis(5);
 
+/// How long a backup waits for the one before it. One whose client has gone ends only after its step.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(3);
+
 /// The result of a step of a cut.
 #[derive(Debug)]
 pub enum CutProgress {
@@ -98,8 +101,12 @@ impl Cut {
 
     fn start(node: &Arc<Node>, target: Option<Target>) -> Result<Self, String> {
         // Two backups that wait for each other's hold on merges would never end.
-        if node.disk.is_cutting.swap(true, Ordering::Relaxed) {
-            return Err("another backup of the cluster is under way".into());
+        let asked_at = clock::now();
+        while node.disk.is_cutting.swap(true, Ordering::Relaxed) {
+            if clock::now().since(asked_at) >= TURN_WAIT_MAX {
+                return Err("another backup of the cluster is under way".into());
+            }
+            thread::sleep(CHECK_EVERY);
         }
         let turn = Turn(Arc::clone(node));
         let ((steps, asked), (answer, answers)) = (bounded(1), bounded(1));

@@ -12,18 +12,18 @@
 //! |---|---|
 //! | head | the format's version; the time of the cut in Unix milliseconds |
 //! | library | `library`; the source of a library of functions. Only version 2 has such frames, and only a file with them has that version |
-//! | piece | the name of its part; database; key; expiry or 0; its number; whether it is its key's last; rows, as arrays of bytes |
+//! | piece | see `redis::piece_body` |
 //! | end | empty |
 
 use std::io::{self, Read, Write};
 
 use crc32fast::Hasher;
 use names::DATABASE_COUNT;
+use redis::piece_body::{PieceBody, PieceHead};
 use rmp::{decode, encode};
 
 use crate::keys::entry::{End, Found, Place};
 use crate::keys::piece::{Part, Piece, Row};
-use crate::sinks::sink::Sink;
 use crate::sources::source::Source;
 
 /// How the file begins.
@@ -41,7 +41,6 @@ const BODY_LEN_MAX: u32 = 512 << 20;
 /// Writes a backup.
 pub struct BackupWriter<W> {
     output: W,
-    body: Vec<u8>,
     checksum: Hasher,
     len: u64,
 }
@@ -49,57 +48,51 @@ pub struct BackupWriter<W> {
 impl<W: Write> BackupWriter<W> {
     pub fn new(mut output: W, cut_at: End, libraries: &[Vec<u8>]) -> io::Result<Self> {
         output.write_all(MAGIC)?;
-        let len = MAGIC.len() as u64;
-        let mut writer = Self { output, body: Vec::new(), checksum: Hasher::new(), len };
+        let mut writer = Self { output, checksum: Hasher::new(), len: MAGIC.len() as u64 };
         let version = if libraries.is_empty() { VERSION } else { VERSION_WITH_LIBRARIES };
-        encode::write_uint(&mut writer.body, version)?;
-        encode::write_uint(&mut writer.body, cut_at.0)?;
-        writer.end_frame()?;
+        let mut body = Vec::new();
+        encode::write_uint(&mut body, version)?;
+        encode::write_uint(&mut body, cut_at.0)?;
+        writer.write_frame(&body)?;
         for source in libraries {
-            encode::write_bin(&mut writer.body, LIBRARY)?;
-            encode::write_bin(&mut writer.body, source)?;
-            writer.end_frame()?;
+            body.clear();
+            encode::write_bin(&mut body, LIBRARY)?;
+            encode::write_bin(&mut body, source)?;
+            writer.write_frame(&body)?;
         }
         Ok(writer)
     }
 
     /// Ends the backup, and returns its length.
     pub fn finish(mut self) -> io::Result<u64> {
-        self.end_frame()?;
+        self.write_frame(&[])?;
         self.output.flush()?;
         Ok(self.len)
     }
 
-    fn end_frame(&mut self) -> io::Result<()> {
-        let len = u32::try_from(self.body.len()).ok().filter(|len| *len <= BODY_LEN_MAX);
+    /// Writes a frame around a body that is encoded already.
+    pub(crate) fn write_frame(&mut self, body: &[u8]) -> io::Result<()> {
+        let len = u32::try_from(body.len()).ok().filter(|len| *len <= BODY_LEN_MAX);
         let len = len.ok_or_else(|| io::Error::other("an element is too long"))?.to_le_bytes();
         self.checksum.update(&len);
-        self.checksum.update(&self.body);
-        for bytes in [&len, &*self.body, &self.checksum.clone().finalize().to_le_bytes()] {
+        self.checksum.update(body);
+        for bytes in [&len, body, &self.checksum.clone().finalize().to_le_bytes()] {
             self.output.write_all(bytes)?;
             self.len += bytes.len() as u64;
         }
-        self.body.clear();
         Ok(())
     }
-}
 
-impl<W: Write> Sink for BackupWriter<W> {
-    fn write(&mut self, piece: Piece) -> io::Result<()> {
-        let body = &mut self.body;
-        encode::write_bin(body, piece.part.name().as_bytes())?;
-        encode::write_uint(body, piece.database.into())?;
-        encode::write_bin(body, &piece.key)?;
-        encode::write_uint(body, piece.end.map_or(0, |end| end.0))?;
-        encode::write_uint(body, piece.number)?;
-        encode::write_bool(body, piece.is_last)?;
-        for row in &piece.rows {
-            encode::write_array_len(body, row.len().try_into().map_err(io::Error::other)?)?;
-            for word in row {
-                encode::write_bin(body, word)?;
-            }
+    /// Writes a piece. The pieces of a key follow each other.
+    pub(crate) fn write(&mut self, piece: Piece) -> io::Result<()> {
+        let Piece { database, key, end, number, is_last, part, rows } = piece;
+        let end_ms = end.map(|end| end.0);
+        let mut body = PieceBody::default();
+        body.begin(PieceHead { database, key: &key, end_ms, number, is_last }, part);
+        for row in rows {
+            body.add_row(&row);
         }
-        self.end_frame()
+        self.write_frame(body.bytes())
     }
 }
 
@@ -167,10 +160,13 @@ impl<R: Read> BackupReader<R> {
         self.offset += u64::from(len) + 8;
         Ok(body)
     }
-}
 
-impl<R: Read> Source for BackupReader<R> {
-    fn next(&mut self) -> io::Result<Found> {
+    /// Checks the next frame as [`Source::next`] does. Returns `false` after the last.
+    pub fn check_next(&mut self) -> io::Result<bool> {
+        Ok(self.read_next(Rows::Checked)? != Found::End)
+    }
+
+    fn read_next(&mut self, rows: Rows) -> io::Result<Found> {
         let offset = self.offset;
         let malformed = || invalid(format!("it is malformed after byte {offset}"));
         let body = self.read_frame()?;
@@ -183,10 +179,16 @@ impl<R: Read> Source for BackupReader<R> {
             self.libraries.push(source);
             return Ok(Found::Nothing);
         }
-        let piece = parse_piece(body).ok_or_else(malformed)?;
+        let piece = parse_piece(body, rows).ok_or_else(malformed)?;
         let count = self.key_counts.get_mut(usize::from(piece.database)).ok_or_else(malformed)?;
         *count += u64::from(piece.number == 1);
         Ok(piece.into())
+    }
+}
+
+impl<R: Read> Source for BackupReader<R> {
+    fn next(&mut self) -> io::Result<Found> {
+        self.read_next(Rows::Copied)
     }
 
     fn place(&self) -> Place {
@@ -202,7 +204,16 @@ impl<R: Read> Source for BackupReader<R> {
     }
 }
 
-fn parse_piece(mut body: &[u8]) -> Option<Piece> {
+/// What becomes of the rows of a piece that is parsed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rows {
+    Copied,
+    /// They are only checked, which needs no memory.
+    Checked,
+}
+
+/// Returns the piece in a frame's body, unless that is malformed.
+pub(crate) fn parse_piece(mut body: &[u8], rows: Rows) -> Option<Piece> {
     let body = &mut body;
     let name = take_bytes(body)?;
     let mut piece = Piece {
@@ -216,8 +227,16 @@ fn parse_piece(mut body: &[u8]) -> Option<Piece> {
     };
     while !body.is_empty() {
         let word_count = decode::read_array_len(body).ok()?;
-        let row: Option<Row> = (0..word_count).map(|_| Some(take_bytes(body)?.to_vec())).collect();
-        piece.rows.push(row?);
+        if rows == Rows::Checked {
+            (0..word_count).try_for_each(|_| take_bytes(body).map(drop))?;
+            continue;
+        }
+        // Each word has at least one byte, so a wrong count cannot ask for much memory.
+        let mut row = Row::with_capacity(body.len().min(word_count as usize));
+        for _ in 0..word_count {
+            row.push(take_bytes(body)?.to_vec());
+        }
+        piece.rows.push(row);
     }
     Some(piece)
 }

@@ -41,6 +41,10 @@ impl Piece {
 
     /// Returns it as one or more pieces within [`ROW_COUNT_MAX`] and [`LEN_GOAL`], numbered from its own on.
     pub fn split(mut self) -> Vec<Self> {
+        let len: usize = self.rows.iter().map(len_of).sum();
+        if self.rows.len() <= ROW_COUNT_MAX && len <= LEN_GOAL {
+            return vec![self];
+        }
         let (mut pieces, mut len) = (Vec::new(), 0);
         for row in std::mem::take(&mut self.rows) {
             let row_len = len_of(&row);

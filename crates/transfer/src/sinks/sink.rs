@@ -3,6 +3,7 @@
 use std::io;
 
 use indicatif::ProgressBar;
+use terminal::progress::Pace;
 
 use crate::keys::entry::Found;
 use crate::keys::piece::Piece;
@@ -22,6 +23,7 @@ pub fn copy(
     mut adapt: impl FnMut(Found) -> Found,
 ) -> io::Result<u64> {
     let mut key_count = 0;
+    let mut pace = Pace::default();
     loop {
         let piece = match adapt(source.next()?) {
             Found::Entry(entry) => Piece::from(entry),
@@ -32,12 +34,6 @@ pub fn copy(
         };
         key_count += u64::from(piece.is_last);
         sink.write(piece)?;
-        // A bar reads the clock each time.
-        if key_count % PROGRESS_STEP == 0 {
-            progress.set_position(source.position());
-        }
+        pace.advance(progress, source.position());
     }
 }
-
-/// The bar advances after so many keys.
-const PROGRESS_STEP: u64 = 64;

@@ -10,7 +10,7 @@
 //!
 //! Strings of database 0 go through the client's pipeline, and all other keys as pieces through a [`PieceWriter`]. The last of
 //! several lines for one key counts, so the pipeline is emptied before a batch of pieces is sent, and a string waits for a batch
-//! that has its key.
+//! that has its key. The strings of a backup join the pieces around them, with which they share a transaction.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -177,7 +177,9 @@ impl Import<'_> {
                     self.end_at(&place);
                 }
                 _ if is_skipped => {}
-                Found::Entry(entry) if self.is_for_redis_only(&place, &entry.key) => {
+                Found::Entry(entry)
+                    if self.is_for_redis_only(&place, &entry.key) || self.joins_batch(&place) =>
+                {
                     self.send_piece(&place, entry.into());
                 }
                 Found::Entry(entry) => self.send(place, &entry),
@@ -201,6 +203,13 @@ impl Import<'_> {
     fn is_for_redis_only(&self, place: &Place, key: &[u8]) -> bool {
         let is_long = (protocol::KEY_LEN_MAX + 1..=self.limits.key_len_max).contains(&key.len());
         self.writer.is_some() && (is_long || key.is_empty() && !matches!(place, Place::Line(..)))
+    }
+
+    /// Returns whether an entry is sent as a piece, because that is cheaper. Strings with no
+    /// collection among them keep to the pipeline, which sends them again after a lost connection.
+    fn joins_batch(&self, place: &Place) -> bool {
+        let has_collection = self.writer.as_ref().is_some_and(PieceWriter::has_collection);
+        has_collection && matches!(place, Place::Part(_)) && self.existing == Existing::Replace
     }
 
     /// Sends an entry when there is room for it.
@@ -249,7 +258,7 @@ impl Import<'_> {
         }
         for piece in piece.split() {
             if self.writer.as_ref().is_some_and(|writer| !writer.has_room()) {
-                self.flush();
+                self.send_batch();
             }
             let is_wanted = !self.is_key_dropped && !self.has_ended;
             let Some(writer) = self.writer.as_mut().filter(|_| is_wanted) else { return };
@@ -262,12 +271,35 @@ impl Import<'_> {
         }
     }
 
-    /// Reads the answers to all entries, and then stores the batch of pieces.
+    /// Stores all entries and pieces, and reads their answers.
     fn flush(&mut self) {
+        self.send_batch();
+        self.take_batch();
+    }
+
+    /// Reads the answers to all that was sent, and then sends the batch of pieces.
+    fn send_batch(&mut self) {
         while !self.places.is_empty() {
             self.take();
         }
-        let outcomes = self.writer.as_mut().map(PieceWriter::flush).unwrap_or_default();
+        let had_ended = self.has_ended;
+        self.take_batch();
+        match &mut self.writer {
+            // These pieces come after the one that has ended the import.
+            Some(writer) if self.has_ended && !had_ended => writer.discard(),
+            Some(writer) => writer.send(),
+            None => {}
+        }
+        // The list of kept keys follows one batch at a time.
+        if self.existing == Existing::Keep {
+            self.take_batch();
+            self.kept.end_batch();
+        }
+    }
+
+    /// Reads the answers to the batch that was sent.
+    fn take_batch(&mut self) {
+        let outcomes = self.writer.as_mut().map(PieceWriter::wait).unwrap_or_default();
         for pieces::Outcome { place, database, key, written } in outcomes {
             match written {
                 Written::Stored { has_replaced } => {
@@ -283,7 +315,6 @@ impl Import<'_> {
                 Written::Unknown(why) => self.unknown(&place, &why, true),
             }
         }
-        self.kept.end_batch();
     }
 
     /// Reads the answer to the oldest waiting entry.

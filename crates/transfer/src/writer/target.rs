@@ -21,6 +21,7 @@ use terminal::advice::explain;
 use terminal::exit_status::complain;
 
 use super::batches::{Batches, Command, Unit};
+use super::transaction::Transaction;
 use crate::connections::retries::Retries;
 use crate::moves::checkpoint::{self, Checkpoint, KEY, Transition, Verdict};
 use crate::moves::stop::Stop;
@@ -285,30 +286,25 @@ fn execute(
         Some(after) => Command::new(home, &[b"SET", KEY, &serde_json::to_vec(after)?]),
         None => Command::new(home, &[b"DEL", KEY]),
     };
-    // The commands must not follow a `MULTI` that was refused: they would run one by one.
-    connection.call(&[b"MULTI"], |_| Some(()))?;
-    connection.add(&[b"ABORTONERROR"]);
+    let mut transaction = Transaction::begin(connection)?.map_err(io::Error::other)?;
+    transaction.add(&[b"ABORTONERROR"]);
     // For each queued request, the command that it serves.
     let mut queued = vec![None];
     let mut database = home;
     for command in commands.iter().copied().chain([&last]) {
         if command.database != database {
             database = command.database;
-            connection.add(&[b"SELECT", database.to_string().as_bytes()]);
+            transaction.add(&[b"SELECT", database.to_string().as_bytes()]);
             queued.push(Some(command));
         }
-        connection.add(&command.words.iter().map(Vec::as_slice).collect::<Vec<_>>());
+        transaction.add(&command.words.iter().map(Vec::as_slice).collect::<Vec<_>>());
         queued.push(Some(command));
     }
-    connection.add(&[b"EXEC"]);
-    connection.send()?;
+    let (why, is_aborted, unqueued) = transaction
+        .execute(|reply, unqueued| (error_of(reply), *reply == Reply::Null, unqueued))?;
 
-    let mut first_refusal = None;
-    for command in &queued {
-        let why = connection.reply(error_of)?;
-        first_refusal = first_refusal.or_else(|| Some((*command, why?)));
-    }
-    let (why, is_aborted) = connection.reply(|reply| (error_of(reply), *reply == Reply::Null))?;
+    // Find the command that has failed.
+    let first_refusal = unqueued.and_then(|it| Some((*queued.get(it.index)?, it.why)));
     let Some(why) = why else { return Ok((!is_aborted).then_some(Outcome::Committed)) };
     if why == redis::RESULT_GONE {
         return Ok(None);

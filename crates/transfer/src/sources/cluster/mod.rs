@@ -1,7 +1,7 @@
 //! Reads the keys of a whole cluster as they were at one moment.
 //!
 //! ```text
-//!   running servers ──▶ cut ──▶ pulled_copy ──▶ pulled_share, pulled_keys
+//!   running servers ──▶ cut ──▶ pulled_copy ──▶ pulled_share, pulled_keys, bodies
 //!   the folders of `backup --cluster` ──▶ backup_source ──▶ stored
 //! ```
 //!
@@ -19,6 +19,7 @@
 //! **May call** no other folder of `sources/`.
 
 pub mod backup_source;
+mod bodies;
 pub mod cut;
 pub mod pulled_copy;
 mod pulled_keys;

@@ -4,22 +4,25 @@
 //! server holds its copy for as long as its connection lasts.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::io;
+use std::io::{self, Write};
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use client::{Client, Error, Limits};
 use hashring::SLOT_COUNT;
+use indicatif::ProgressBar;
 
 use crate::connections::redis_connection::RedisConnection;
 use crate::connections::server_info;
+use crate::formats::backup_file::{BackupWriter, Rows, parse_piece};
 use crate::keys::entry::{End, Found, Place};
 use crate::sources::source::Source;
 use crate::threads::at_once;
 use terminal::advice::explain;
 use terminal::progress;
 
+use super::bodies::Bodies;
 use super::cut::{self, Part};
 use super::pulled_share::{Delivery, Holder, Share};
 use crate::formats::backup_manifest::{Slots, all_slots};
@@ -29,11 +32,14 @@ pub struct PulledCopy {
     /// The servers that are still to be read. The first has made the last delivery.
     unread: VecDeque<Share>,
     /// What is left of that delivery.
+    bodies: Bodies,
     delivered: VecDeque<Found>,
     /// Whether the last piece was not its key's last, so that the same server must deliver again.
     is_within_key: bool,
     /// The other servers that have taken part in the cut.
     released: Vec<Part>,
+    /// Only the keys that begin with this are read.
+    prefix: Vec<u8>,
     /// The time of the cut.
     pub cut_at: End,
     /// About how many keys the store has.
@@ -55,7 +61,9 @@ impl PulledCopy {
         let holders = hold_cut(client, &mut problems)?;
         let mut copy = Self {
             unread: VecDeque::new(),
+            bodies: Bodies::default(),
             delivered: VecDeque::new(),
+            prefix: prefix.to_vec(),
             is_within_key: false,
             released: Vec::new(),
             cut_at: holders.first().map_or(End(0), |holder| holder.cut_at),
@@ -108,24 +116,57 @@ impl PulledCopy {
         at_once(&mut self.released, |part| part.ask::<()>("saved"));
     }
 
-    /// Takes the servers' deliveries in turn, until one has a key or a piece.
-    fn find(&mut self) -> io::Result<Found> {
+    /// Writes all keys into a backup. Those that the servers have encoded are not decoded.
+    pub fn save(
+        &mut self,
+        writer: &mut BackupWriter<impl Write>,
+        progress: &ProgressBar,
+    ) -> io::Result<()> {
+        assert!(self.prefix.is_empty(), "a backup has all keys");
         loop {
-            if let Some(found) = self.delivered.pop_front() {
-                return Ok(found);
+            while let Some(body) = self.bodies.pop() {
+                writer.write_frame(body)?;
+                self.position += 1;
             }
-            if !self.is_within_key && self.unread.len() > 1 {
-                self.unread.rotate_left(1);
-            }
-            let Some(share) = self.unread.front() else { return Ok(Found::End) };
-            match share.next()? {
-                Delivery::Keys(delivered) => self.delivered = delivered,
-                Delivery::End(part) => {
-                    self.unread.pop_front();
-                    self.release(*part);
+            while let Some(found) = self.take_delivered() {
+                match found {
+                    Found::Entry(entry) => writer.write(entry.into())?,
+                    Found::Piece(piece) => writer.write(piece)?,
+                    _ => unreachable!("only keys are delivered"),
                 }
             }
+            progress.set_position(self.position);
+            if !self.receive()? {
+                return Ok(());
+            }
         }
+    }
+
+    /// Returns the next key or piece of the last delivery that is not encoded.
+    fn take_delivered(&mut self) -> Option<Found> {
+        let found = self.delivered.pop_front()?;
+        self.is_within_key = matches!(&found, Found::Piece(piece) if !piece.is_last);
+        self.position += u64::from(!self.is_within_key);
+        Some(found)
+    }
+
+    /// Waits for the next delivery, from the servers in turn. Returns `false` after the last.
+    fn receive(&mut self) -> io::Result<bool> {
+        if !self.is_within_key && self.unread.len() > 1 {
+            self.unread.rotate_left(1);
+        }
+        let Some(share) = self.unread.front() else { return Ok(false) };
+        match share.next()? {
+            Delivery::Keys(bodies, delivered) => {
+                self.bodies = bodies;
+                self.delivered = delivered;
+            }
+            Delivery::End(part) => {
+                self.unread.pop_front();
+                self.release(*part);
+            }
+        }
+        Ok(true)
     }
 }
 
@@ -157,14 +198,22 @@ fn hold_cut(client: &mut Client, problems: &mut Vec<String>) -> Result<Vec<Holde
 
 impl Source for PulledCopy {
     fn next(&mut self) -> io::Result<Found> {
-        let found = self.find()?;
-        self.is_within_key = matches!(&found, Found::Piece(piece) if !piece.is_last);
-        self.position += match &found {
-            Found::Entry(_) => 1,
-            Found::Piece(piece) => piece.is_last.into(),
-            _ => 0,
-        };
-        Ok(found)
+        loop {
+            while let Some(body) = self.bodies.pop() {
+                let piece = parse_piece(body, Rows::Copied);
+                let piece = piece.ok_or_else(|| io::Error::other("a server's key is malformed"))?;
+                if piece.key.starts_with(&self.prefix) {
+                    self.position += 1;
+                    return Ok(piece.into());
+                }
+            }
+            if let Some(found) = self.take_delivered() {
+                return Ok(found);
+            }
+            if !self.receive()? {
+                return Ok(Found::End);
+            }
+        }
     }
 
     fn place(&self) -> Place {

@@ -7,9 +7,10 @@ use std::collections::VecDeque;
 use client::Limits;
 use resp::{Protocol, Reply, Writer, read_reply};
 
+use super::bodies::Bodies;
 use crate::connections::redis_connection::error_of;
 use crate::keys::entry::{End, Found};
-use crate::keys::piece::{Part, Piece, Row, shown_key};
+use crate::keys::piece::{Part, Piece, shown_key};
 use crate::keys::walk::Walk;
 
 /// Bytes after which a request ends.
@@ -36,7 +37,8 @@ pub(crate) enum Next {
 pub(crate) struct PulledKeys {
     /// The longest request that fits into a line.
     request_len_max: usize,
-    /// The keys that have come whole.
+    /// The keys that have come whole: encoded, or as strings from a server before 0.1.14.
+    pub(super) bodies: Bodies,
     whole: VecDeque<Piece>,
     collections: VecDeque<Collection>,
     /// The positions of the collections in the last request.
@@ -56,6 +58,7 @@ impl PulledKeys {
         Self {
             // Base64 has four characters for three bytes.
             request_len_max: (limits.line_len_max() - "cut read \n".len()) / 4 * 3,
+            bodies: Bodies::default(),
             whole: VecDeque::new(),
             collections: VecDeque::new(),
             asked: Vec::new(),
@@ -129,11 +132,18 @@ impl PulledKeys {
         Ok(())
     }
 
-    /// Takes an answer to `cut keys`, and keeps the keys that begin with `prefix`.
+    /// Takes an answer to `cut keys`, and keeps the encoded keys and those that begin with `prefix`.
     pub(crate) fn take_keys(&mut self, mut answer: &[u8], prefix: &[u8]) -> Result<(), String> {
         use Reply::{Array, Bulk, Integer, Simple};
         while !answer.is_empty() {
-            let Array(items) = take_reply(&mut answer)? else { return Err(MALFORMED.into()) };
+            let items = match take_reply(&mut answer)? {
+                Array(items) => items,
+                Bulk(body) => {
+                    self.bodies.push(body);
+                    continue;
+                }
+                _ => return Err(MALFORMED.into()),
+            };
             let [Integer(slot), Integer(database), Bulk(key), Integer(end_ms), has_deadlines, held] =
                 &*items
             else {
@@ -149,11 +159,6 @@ impl PulledKeys {
                     rows: vec![vec![value.to_vec()]],
                     ..Piece::new(database, key.to_vec(), end, Part::String)
                 }),
-                Array(words) => {
-                    let (part, rows) = rows_of(words).ok_or(MALFORMED)?;
-                    self.whole
-                        .push_back(Piece { rows, ..Piece::new(database, key.to_vec(), end, part) });
-                }
                 Simple(b"none") => {}
                 Simple(name) => {
                     let walk = Walk::new(database, key, &String::from_utf8_lossy(name), end);
@@ -174,20 +179,6 @@ impl PulledKeys {
         }
         Ok(())
     }
-}
-
-/// Returns the rows of a small collection, whose words follow its type.
-fn rows_of(words: &[Reply<'_>]) -> Option<(Part, Vec<Row>)> {
-    let [Reply::Simple(name), words @ ..] = words else { return None };
-    let part = Part::ALL.into_iter().find(|part| part.name().as_bytes() == *name)?;
-    let word =
-        |word: &Reply<'_>| if let Reply::Bulk(word) = word { Some(word.to_vec()) } else { None };
-    let width = part.layout().1.len();
-    let mut rows = Vec::with_capacity(words.len() / width);
-    for row in words.chunks(width) {
-        rows.push(row.iter().map(word).collect::<Option<Row>>()?);
-    }
-    Some((part, rows))
 }
 
 fn take_reply<'a>(answer: &mut &'a [u8]) -> Result<Reply<'a>, &'static str> {

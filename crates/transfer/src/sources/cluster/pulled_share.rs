@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use client::Limits;
 use crossbeam_channel::{Receiver, SendTimeoutError, Sender, bounded};
 
+use super::bodies::Bodies;
 use super::cut::Part;
 use super::pulled_keys::{Next, PulledKeys};
 use crate::keys::entry::{End, Found};
@@ -24,14 +25,15 @@ pub const SERVER_LOST: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 pub(super) struct Holder {
     pub(super) part: Part,
     pub(super) cut_at: End,
-    /// Whether it has version 0.1.14 or later, which sends small collections with their keys.
+    /// Whether it has version 0.1.14 or later, which encodes strings and small collections.
     pub(super) is_new: bool,
 }
 
 /// What comes from a server.
 pub(super) enum Delivery {
-    /// The keys of about one answer. The last may be continued in the next delivery.
-    Keys(VecDeque<Found>),
+    /// The keys of about one answer. The encoded ones come first, and the last of the others may be
+    /// continued in the next delivery.
+    Keys(Bodies, VecDeque<Found>),
     /// The server has sent all keys.
     End(Box<Part>),
 }
@@ -101,7 +103,7 @@ impl ShareReader {
     /// Hands keys over, and keeps the connection alive for as long as that takes. An empty delivery
     /// gives the other servers their turn.
     fn deliver(&mut self, found: VecDeque<Found>) -> Result<(), String> {
-        let mut delivery = Ok(Delivery::Keys(found));
+        let mut delivery = Ok(Delivery::Keys(mem::take(&mut self.keys.bodies), found));
         loop {
             match self.sender.send_timeout(delivery, KEEP_ALIVE_EVERY) {
                 Ok(()) => return Ok(()),

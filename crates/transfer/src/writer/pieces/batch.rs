@@ -1,6 +1,6 @@
 //! Joins pieces into writes, and decides over which connection and in which order they are sent.
 
-use std::collections::HashMap;
+use foldhash::HashMap;
 
 use crate::keys::entry::{End, Place};
 use crate::keys::piece::{LEN_GOAL, Part, Piece, ROW_COUNT_MAX, Row, len_of};
@@ -46,13 +46,16 @@ pub(super) struct Write {
     len: usize,
 }
 
+/// The number of writes for each key, by its [name](names).
+pub(super) type Names = HashMap<Vec<u8>, usize>;
+
 /// Writes that are not sent yet.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     writes: Vec<Write>,
-    /// The number of writes for each key, by its [name](names).
-    write_counts: HashMap<Vec<u8>, usize>,
+    write_counts: Names,
     memory_len: usize,
+    pub(super) has_collection: bool,
 }
 
 impl Batch {
@@ -64,12 +67,18 @@ impl Batch {
         self.write_counts.contains_key(name)
     }
 
+    /// Takes the names out of a batch that gets no more pieces.
+    pub(super) fn take_names(&mut self) -> Names {
+        std::mem::take(&mut self.write_counts)
+    }
+
     pub(super) fn has_room(&self) -> bool {
         self.writes.len() < WRITE_COUNT_MAX && self.memory_len < MEMORY_LEN_MAX
     }
 
     pub(super) fn add(&mut self, place: Place, piece: Piece) {
         let Piece { database, key, end, number, is_last, part, rows } = piece;
+        self.has_collection |= part != Part::String;
         let is_first = number == 1;
         let row_count = rows.len();
         let len = rows.iter().map(len_of).sum();

@@ -194,7 +194,7 @@ impl Lane {
     /// Takes the outcome of a write, and reports it if it is that of its key.
     fn note<'w>(&mut self, write: &'w Write, written: Written, outcomes: &mut Outcomes<'w>) {
         self.is_in_doubt |= matches!(written, Written::Unknown(_));
-        let earlier = self.open.remove(&id_of(write));
+        let earlier = if self.open.is_empty() { None } else { self.open.remove(&id_of(write)) };
         let Written::Stored { mut has_replaced } = written else {
             return outcomes.push((write, written));
         };

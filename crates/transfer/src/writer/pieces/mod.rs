@@ -1,6 +1,7 @@
 //! Stores pieces with Redis's commands, which a server's usual port also takes.
 //!
-//! The caller collects a batch with [`PieceWriter::add`], and [`PieceWriter::flush`] stores it. A server
+//! The caller collects a batch with [`PieceWriter::add`], and [`PieceWriter::send`] stores it while the
+//! caller collects the next. A server
 //! overlaps only requests of the same shape (R30), and only some of one connection. So a batch is
 //! sorted and sent over several connections, and hundreds of keys share a sync. The pieces of one key
 //! keep their order. Thousands of small keys that replace existing ones go in one *bulk transaction*,
@@ -20,14 +21,15 @@ mod batch;
 mod lane;
 mod requests;
 
-use std::io;
+use std::thread::{self, JoinHandle};
+use std::{io, mem, panic};
 
 use client::Config;
 
 use crate::keys::entry::Place;
 use crate::keys::piece::Piece;
 use crate::threads::at_once;
-use batch::{Batch, LANE_COUNT};
+use batch::{Batch, LANE_COUNT, Names};
 use lane::Lane;
 
 /// What happens to a key that the store has already.
@@ -67,22 +69,36 @@ pub(crate) struct PieceWriter {
     config: Config,
     existing: Existing,
     batch: Batch,
-    /// They are opened for the first piece.
+    /// They are opened for the first piece. A batch that is being stored has them.
     lanes: Vec<Lane>,
+    sent: Option<SentBatch>,
+}
+
+/// A batch that is being stored.
+#[derive(Debug)]
+struct SentBatch {
+    names: Names,
+    thread: JoinHandle<(Vec<Lane>, Vec<Outcome>)>,
 }
 
 impl PieceWriter {
     pub(crate) fn new(server: String, config: Config, existing: Existing) -> Self {
-        Self { server, config, existing, batch: Batch::default(), lanes: Vec::new() }
+        Self { server, config, existing, batch: Batch::default(), lanes: Vec::new(), sent: None }
     }
 
+    /// Returns whether all its pieces have their outcomes.
     pub(crate) fn is_empty(&self) -> bool {
-        self.batch.is_empty()
+        self.batch.is_empty() && self.sent.is_none()
     }
 
-    /// Returns whether the batch has a piece of this key of database 0.
+    /// Returns whether a piece of this key of database 0 has no outcome yet.
     pub(crate) fn has_key(&self, key: &[u8]) -> bool {
-        self.batch.has_name(key)
+        self.batch.has_name(key) || self.sent.as_ref().is_some_and(|it| it.names.contains_key(key))
+    }
+
+    /// Returns whether the batch has a piece that is no string.
+    pub(crate) fn has_collection(&self) -> bool {
+        self.batch.has_collection
     }
 
     /// Returns whether the batch can take another piece.
@@ -92,7 +108,7 @@ impl PieceWriter {
 
     /// Adds a piece for which there is room. After an error nothing of it is done.
     pub(crate) fn add(&mut self, place: Place, piece: Piece) -> io::Result<()> {
-        if self.lanes.is_empty() {
+        if self.lanes.is_empty() && self.sent.is_none() {
             let open = || Lane::open(&self.server, &self.config, self.existing);
             self.lanes.push(open()?);
             // A server that is short of connections gets fewer.
@@ -102,21 +118,49 @@ impl PieceWriter {
         Ok(())
     }
 
-    /// Stores the batch. Returns the keys that are complete now, and the first failure of each other
-    /// one, in the order in which they were added.
-    pub(crate) fn flush(&mut self) -> Vec<Outcome> {
-        let shares = std::mem::take(&mut self.batch).into_shares(self.lanes.len());
-        let mut work: Vec<_> = self.lanes.iter_mut().zip(&shares).collect();
-        work.retain(|(_, writes)| !writes.is_empty());
-        let outcomes = at_once(&mut work, |(lane, writes)| lane.store(writes));
-        let mut outcomes: Vec<_> = outcomes.into_iter().flatten().collect();
-        outcomes.sort_by_key(|(write, _)| write.index);
-        let outcomes = outcomes.into_iter().map(|(write, written)| Outcome {
-            place: write.place.clone(),
-            database: write.database,
-            key: write.key.clone(),
-            written,
+    /// Begins to store the batch. The one before it must have its outcomes.
+    pub(crate) fn send(&mut self) {
+        assert!(self.sent.is_none(), "the pieces of a key keep their order");
+        if self.batch.is_empty() {
+            return;
+        }
+        let mut batch = mem::take(&mut self.batch);
+        let names = batch.take_names();
+        let mut lanes = mem::take(&mut self.lanes);
+        let thread = thread::spawn(move || {
+            let outcomes = store(batch, &mut lanes);
+            (lanes, outcomes)
         });
-        outcomes.collect()
+        self.sent = Some(SentBatch { names, thread });
     }
+
+    /// Drops the batch that is not sent yet.
+    pub(crate) fn discard(&mut self) {
+        self.batch = Batch::default();
+    }
+
+    /// Waits for the batch that was sent. Returns the keys that are complete now, and the first
+    /// failure of each other one, in the order in which they were added.
+    pub(crate) fn wait(&mut self) -> Vec<Outcome> {
+        let Some(SentBatch { thread, .. }) = self.sent.take() else { return Vec::new() };
+        let (lanes, outcomes) = thread.join().unwrap_or_else(|cause| panic::resume_unwind(cause));
+        self.lanes = lanes;
+        outcomes
+    }
+}
+
+fn store(batch: Batch, lanes: &mut [Lane]) -> Vec<Outcome> {
+    let shares = batch.into_shares(lanes.len());
+    let mut work: Vec<_> = lanes.iter_mut().zip(&shares).collect();
+    work.retain(|(_, writes)| !writes.is_empty());
+    let outcomes = at_once(&mut work, |(lane, writes)| lane.store(writes));
+    let mut outcomes: Vec<_> = outcomes.into_iter().flatten().collect();
+    outcomes.sort_by_key(|(write, _)| write.index);
+    let outcomes = outcomes.into_iter().map(|(write, written)| Outcome {
+        place: write.place.clone(),
+        database: write.database,
+        key: write.key.clone(),
+        written,
+    });
+    outcomes.collect()
 }

@@ -11,6 +11,7 @@ use super::batch::Write;
 use crate::connections::redis_connection::{RedisConnection, error_of};
 use crate::keys::command_len::{command_len_goal, encoded_len, split};
 use crate::keys::piece::Part;
+use crate::writer::transaction::Transaction;
 
 /// What the error of a write with an unknown outcome contains.
 const UNKNOWN: &str = "may or may not";
@@ -71,6 +72,19 @@ impl Write {
         }
     }
 
+    /// Returns whether it is a string of database 0. An import says how many of those it has replaced.
+    fn is_entry(&self) -> bool {
+        self.is_string() && self.database == 0
+    }
+
+    /// Gives the same commands to `add`, after one that tells whether an entry's key exists.
+    fn replacing_commands(&self, key: &[u8], limits: Limits, add: &mut dyn FnMut(&[&[u8]])) {
+        if self.is_entry() {
+            add(&[b"EXISTS", key]);
+        }
+        self.commands(key, limits, add);
+    }
+
     /// Adds a request that stores it under `key`. Returns the number of its replies.
     pub(super) fn add_as(
         &self,
@@ -83,11 +97,11 @@ impl Write {
             connection.add(words);
             count += 1;
         };
-        if self.is_string() {
+        if self.is_string() && !self.is_entry() {
             self.commands(key, limits, &mut add);
         } else {
             add(&[b"MULTI"]);
-            self.commands(key, limits, &mut add);
+            self.replacing_commands(key, limits, &mut add);
             add(&[b"EXEC"]);
         }
         count
@@ -118,28 +132,14 @@ pub(super) fn store_in_bulk(
     writes: &[Write],
     limits: Limits,
 ) -> io::Result<Option<Vec<Written>>> {
-    // The commands must not follow a `MULTI` that was refused: they would run one by one.
-    connection.add(&[b"MULTI"]);
-    connection.send()?;
-    if connection.reply(error_of)?.is_some() {
-        return Ok(None);
-    }
+    let Ok(mut transaction) = Transaction::begin(connection)? else { return Ok(None) };
     let mut ranges = Vec::new();
-    let mut command_count = 0;
     for write in writes {
-        let start = command_count;
-        write.commands(&write.key, limits, &mut |words| {
-            connection.add(words);
-            command_count += 1;
-        });
-        ranges.push(start..command_count);
+        let start = transaction.command_count();
+        write.replacing_commands(&write.key, limits, &mut |words| transaction.add(words));
+        ranges.push(start..transaction.command_count());
     }
-    connection.add(&[b"EXEC"]);
-    connection.send()?;
-    for _ in 0..command_count {
-        connection.reply(|_| ())?;
-    }
-    connection.reply(|reply| match reply {
+    transaction.execute(|reply, _| match reply {
         Reply::Array(all) => ranges.into_iter().map(|it| all.get(it).map(outcome_of)).collect(),
         other => match after_error(error_of(other)?) {
             Written::Refused(_) => None,
@@ -168,7 +168,7 @@ pub(super) fn read(connection: &mut RedisConnection, reply_count: usize) -> io::
 
 /// Returns the outcome of a write whose commands have these replies in a transaction.
 fn outcome_of(replies: &[Reply<'_>]) -> Written {
-    // A key's first write begins with `DEL`.
+    // A key's first write begins with `DEL` or `EXISTS`.
     let has_replaced = replies.first() == Some(&Reply::Integer(1));
     replies.iter().find_map(error_of).map_or(Written::Stored { has_replaced }, after_error)
 }
