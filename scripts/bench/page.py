@@ -57,7 +57,7 @@ def headlines(results: Results) -> str:
         f"* **Three servers** execute {times('resp3-set-1', 'valkey')} times the `SET`s of a Valkey that also waits for three disks,"
         f" and {times('resp3-job', 'valkey')} times the jobs.\n"
         f"* **One queue does not scale:** with its workers spread over six servers and slow disks,"
-        f" it runs {times('w6-job-2ms', 'valkey')} times the jobs of that Valkey.\n"
+        f" it runs {times('w6-job-2ms', 'valkey')} times the jobs of that Valkey, and {times('pin6-job-2ms', 'valkey')} times in a pinned database.\n"
         f"* **Failover:** writes wait {rows['failover-kill'].median() / 1000:.1f} s after `kill -9` of a server.\n"
         f"* **Memory:** {results.settings.data_keys:,} values of 1 KB take {number(memory.median())} MB, not counting the page cache."
         f" Redis needs {number(memory.median('redis'))} MB.{warning(results)}"

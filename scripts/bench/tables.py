@@ -52,6 +52,14 @@ def names(prefix: str, endings: str) -> tuple[str, ...]:
 BESIDE_REDIS = (median_of("Ringcask"), median_of("Redis", "redis"), ratio_to("÷ Redis", "redis"))
 RATE_BESIDE_REDIS = (BESIDE_REDIS[0], spread(), *BESIDE_REDIS[1:])
 BESIDE_VALKEY = (median_of("Ringcask"), median_of("Valkey", "valkey"), ratio_to("÷ Valkey", "valkey"))
+WITH_BOTH_DISKS = (
+    median_of("Ringcask"),
+    spread(),
+    ratio_to("÷ Valkey", "valkey"),
+    median_of("with syncs 2 ms slower", suffix="-2ms"),
+    spread("-2ms"),
+    ratio_to("÷ Valkey", "valkey", "-2ms"),
+)
 
 TABLES = {
     "standalone": Table(
@@ -66,16 +74,20 @@ TABLES = {
     "cluster": Table(
         "operations a second",
         names("resp3-", "set-1 set-16 mset lpush script enqueue job"),
-        (
-            median_of("Ringcask"),
-            spread(),
-            ratio_to("÷ Valkey", "valkey"),
-            median_of("with syncs 2 ms slower", suffix="-2ms"),
-            spread("-2ms"),
-            ratio_to("÷ Valkey", "valkey", "-2ms"),
-        ),
+        WITH_BOTH_DISKS,
     ),
     "queues": Table("jobs a second", ("w3-job-2ms", "w3-300-job-2ms", "w6-job-2ms", "w3-sidekiq-2ms", "w3-bullmq-2ms"), (BESIDE_VALKEY[0], spread(), *BESIDE_VALKEY[1:])),
+    "pinned": Table("jobs a second", ("pin3-job", "pin6-job", "pin3-sidekiq", "pin3-bullmq"), WITH_BOTH_DISKS),
+    "pinned_syncs": Table(
+        "syncs in a row",
+        names("count-syncs-", "mset2-20ms enqueue-20ms job-20ms"),
+        (median_of("pinned", suffix="-pinned"), median_of("Valkey", "valkey", suffix="-pinned")),
+    ),
+    "pinned_processor": Table(
+        "µs of processor",
+        names("count-cpu-", "mset50 del1000"),
+        (median_of("pinned", suffix="-pinned"), ratio_to("÷ Redis", "redis", "-pinned")),
+    ),
     "failover": Table(
         "outage, ms",
         names("failover-", "term kill stop"),
@@ -102,7 +114,12 @@ TABLES = {
             median_of("its bystander", "valkey", "bystander_ms"),
         ),
     ),
-    "moving": Table("keys a second", names("move-", "import backup restore"), BESIDE_VALKEY),
+    "moving": Table(
+        "keys a second",
+        names("move-", "import backup restore"),
+        (median_of("100,000 keys"), ratio_to("÷ Valkey", "valkey"), median_of("1,000,000 keys", suffix="-1m"), ratio_to("÷ Valkey", "valkey", "-1m")),
+    ),
+    "beside": Table("", ("move-beside-1m",), (median_of("÷ its rate alone"), median_of("the backup's keys a second", figure="backup_keys"))),
     "instructions": Table("instructions", names("count-instr-", "get set hget hset lpush zadd script enqueue job idle"), BESIDE_REDIS),
     "syncs": Table(
         "latency ÷ that of a `SET`",

@@ -136,6 +136,7 @@ def pinned_rows() -> list[Row]:
     spread = [
         *(row(f"pin3-{name}", title, measure) for name, title, measure in operations),
         *(row(f"pin3-{name}-2ms", title, measure, 2) for name, title, measure in operations),
+        row("pin6-job", "job, over six servers", Rate(JOBS), server_count=6),
         *(row(f"pin6-{name}-2ms", f"{title}, over six servers", measure, 2, server_count=6) for name, title, measure in operations[:2]),
     ]
     return [replace(one, ours=replace(PINNED, server_count=one.ours.server_count), is_new=True) for one in spread]

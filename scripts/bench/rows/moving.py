@@ -7,13 +7,16 @@ from dataclasses import replace
 from functools import partial
 from itertools import cycle
 from pathlib import Path
+from statistics import mean
 
-from processes import output_of
+from load import Load
+from processes import client, output_of
 from resp import WAIT_FOR_DISKS, Command, encode, expect, try_call
 from results import Figures
 from row import PER_SECOND, Row, Turn
-from settings import Settings
+from settings import BenchError, Settings
 from stores import CLUSTER, VALKEY, Store, addresses, peer_program, temporary
+from workloads import SET
 
 KEY_COUNT = 100_000
 WORDS = ["alpha", "bravo", "charlie", "delta", "echo"]
@@ -45,12 +48,12 @@ def valkey_import_rate(store: Store, count: int) -> Figures:
     """Sends all keys as one pipeline, as `valkey-cli --pipe` does."""
     commands = [(name, f"key:{index}", *rest) for index, (name, *rest) in zip(range(count), cycle(COMMANDS))]
     requests = encode([*commands, *WAIT_FOR_DISKS])
-    with store.client() as client:
+    with store.client() as connection:
         begun_at = time.monotonic()
-        client.socket.sendall(requests)
+        connection.socket.sendall(requests)
         for _ in commands:
-            client.input.readline()
-        expect([client.read(), client.read()], [2, [1, 2]])
+            connection.input.readline()
+        expect([connection.read(), connection.read()], [2, [1, 2]])
         return rate_since(begun_at, store, count)
 
 
@@ -70,10 +73,10 @@ def valkey_restore_rate(store: Store, count: int, backup: Path) -> Figures:
     begun_at = time.monotonic()
     primary.start()
     primary.wait_until(lambda: try_call(store.ports[0], "DBSIZE"))
-    with store.client() as client:
-        client.call("CONFIG", "SET", "appendonly", "yes")
-        primary.wait_until(lambda: str(client.call("INFO", "replication")).count("state=online") == 2)
-        client.write("SET", "key:0", 1)
+    with store.client() as connection:
+        connection.call("CONFIG", "SET", "appendonly", "yes")
+        primary.wait_until(lambda: str(connection.call("INFO", "replication")).count("state=online") == 2)
+        connection.write("SET", "key:0", 1)
     return rate_since(begun_at, store, count)
 
 
@@ -110,13 +113,46 @@ def restore_rate(count: int, turn: Turn) -> Figures:
         return kvclient_rate(empty, count, "restore", "--cluster", turn.store.folder / "backup")
 
 
-def rows(settings: Settings) -> list[Row]:
-    count = settings.scaled(KEY_COUNT)
+def rate_beside_backup(count: int, turn: Turn) -> Figures:
+    """Returns the share of their rate that clients keep while a backup runs."""
+    import_rate(count, turn)
+    store = turn.store
+    backup = [store.programs / "kvclient", "-s", addresses(store.ports[:1]), "backup", "--to", store.folder / "beside"]
+
+    with Load(store, SET, ports=store.ports, connection_count=50) as load:
+
+        def rate() -> float:
+            outcome = load.run(seconds=turn.settings.seconds)
+            return len(outcome.latencies) / outcome.seconds
+
+        load.run(seconds=turn.settings.warm_up_seconds())
+        alone = rate()
+        begun_at = time.monotonic()
+        with client(backup) as process:
+            beside = [rate()]
+            while process.poll() is None:
+                beside.append(rate())
+            if process.returncode != 0:
+                raise BenchError("the backup has failed")
+            seconds = time.monotonic() - begun_at
+    # The backup has ended during the last turn.
+    return {"value": mean(beside[:-1] or beside) / alone, "backup_keys": count / seconds}
+
+
+def rows_of(count: int, suffix: str) -> list[Row]:
     commands = [
-        ("import", f"`import` of {count:,} keys as JSON Lines", import_rate),
+        ("import", "`import` of JSON Lines", import_rate),
         ("backup", "`backup --to`", backup_rate),
         ("restore", "`restore --cluster`", restore_rate),
     ]
-    ours = replace(CLUSTER, purpose="moving")
-    peers = {"valkey": replace(VALKEY, purpose="moving")}
-    return [Row(f"move-{name}", title, PER_SECOND, partial(measure, count), ours, peers, has_one_round=True) for name, title, measure in commands]
+    ours = replace(CLUSTER, purpose=f"moving{suffix}")
+    peers = {"valkey": replace(VALKEY, purpose=ours.purpose)}
+    return [Row(f"move-{name}{suffix}", title, PER_SECOND, partial(measure, count), ours, peers, has_one_round=True) for name, title, measure in commands]
+
+
+def rows(settings: Settings) -> list[Row]:
+    count = settings.scaled(KEY_COUNT)
+    many = rows_of(10 * count, "-1m")
+    # It adds keys, so it comes last.
+    beside = Row("move-beside-1m", "`SET` during `backup --to`", "of their rate", partial(rate_beside_backup, 10 * count), many[0].ours, {}, has_one_round=True)
+    return [*rows_of(count, ""), *many, beside]
