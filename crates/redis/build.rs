@@ -1,4 +1,5 @@
-//! Builds Lua 5.1 from the unchanged sources of `lua-src`, with headers that change its hashes and its stack.
+//! Builds Lua 5.1 from the unchanged sources of `lua-src`, with headers that change its hashes and
+//! its stack, and add a write barrier.
 
 use std::error::Error;
 use std::process::Command;
@@ -19,7 +20,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     // `lua-src` takes flags only from the environment, which safe code can set only for a child.
     // Flags are split at spaces, so the headers are named without their folder.
     let folder = env::var("OUT_DIR")?;
-    for header in ["seeded_hash.h", "settings.h", "string_hash.h"] {
+    for header in ["seeded_hash.h", "settings.h", "string_hash.h", "undo.h"] {
         println!("cargo::rerun-if-changed={header}");
         fs::copy(header, format!("{folder}/{header}"))?;
     }

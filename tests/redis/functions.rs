@@ -113,29 +113,144 @@ fn a_function_has_the_permissions_of_its_caller_who_cannot_replace_it_r96() {
     assert!(load(client, 2).starts_with("-NOPERM"));
 }
 
+/// Libraries that run once: their top level, and a function that returns 1 unless it sees a change.
+const KEPT: [(&str, &str); 23] = [
+    ("local n = 0", "n = n + 1 return n"),
+    ("local seen = {}", "seen[#seen + 1] = true return #seen"),
+    ("local ONE = 1 local function one() return ONE end", "return one()"),
+    ("local M = {one = 1} function M.get(name) return M[name] end", "return M.get('one')"),
+    ("local add = redis.register_function", "add('next', function() return 2 end) return 1"),
+    ("", "return pcall(function() return KEYS end) and 0 or 1"),
+    ("", "local was = rawget(redis, 'left') rawset(redis, 'left', 2) return was or 1"),
+    ("local M = {n = 0} function M:add() self.n = self.n + 1 return self.n end", "return M:add()"),
+    ("local all = {a = {b = {0}}}", "local b = all.a.b b[1] = b[1] + 1 return b[1]"),
+    ("local all = {3, 1, 2}", "local was = all[2] table.sort(all) return was"),
+    ("local all = {}", "table.insert(all, 1) return #all"),
+    ("local all = {1}", "return table.remove(all)"),
+    ("local all = {a = 1}", "local was = all.a rawset(all, 'a', nil) return was"),
+    (
+        "local key = {0} local all = {[key] = 1} key = nil",
+        "local k = next(all) k[1] = k[1] + 1 return k[1]",
+    ),
+    (
+        "local function counter() local n = 0 return function() n = n + 1 return n end end local add = counter()",
+        "return add()",
+    ),
+    (
+        "local all = setmetatable({}, {__index = {a = 1}, __newindex = {}})",
+        "local was = all.a all.b = 1 setmetatable(all, nil) return was",
+    ),
+    // The length of a table with holes depends on its layout.
+    (
+        "local all = {1, nil, 3}",
+        "local was = #all all[3] = nil for n = 1, 99 do all['k' .. n] = n end return was - 2",
+    ),
+    ("local step = ipairs({})", "return step({7}, 0)"),
+    ("local register = redis.register_function", "return redis.acl_check_cmd('get', 'k') and 1"),
+    (
+        "local mode = {} local all = setmetatable({function() end}, mode)",
+        "local was = #all mode.__mode = 'v' collectgarbage() return was",
+    ),
+    // These variables are more than an idle state may keep otherwise.
+    (
+        "local all = {} for n = 1, 10000 do all[n] = {0} end",
+        "all[1][1] = all[1][1] + 1 return all[1][1]",
+    ),
+    (
+        "local all = {} for n = 1, 32 do all[n] = {0} end",
+        "local sum = 0 for _, it in ipairs(all) do it[1] = it[1] + 1 sum = sum + it[1] end return sum / 32",
+    ),
+    // The collector runs while the saved values are out of the library's reach.
+    (
+        "local all, name = {{'a' .. 1}}, 'b' .. 1",
+        "local was = all[1][1] .. name all[1] = nil all, name = nil collectgarbage() return was == 'a1b1' and 1",
+    ),
+];
+
+/// The same for libraries whose top level has done what cannot be put back.
+const RUN_ANEW: [(&str, &str); 7] = [
+    ("local digit = ('123'):gmatch('%d')", "return tonumber(digit())"),
+    ("local count = coroutine.wrap(function() coroutine.yield(1) return 2 end)", "return count()"),
+    (
+        "local json = cjson.new()",
+        "local was = json.encode_max_depth() json.encode_max_depth(5) return was / 1000",
+    ),
+    ("cjson.encode_number_precision(1)", "return tonumber(cjson.encode(1.25))"),
+    ("rawset(redis, 'one', 1)", "return redis.one"),
+    ("local all = setmetatable({{}}, {__mode = 'v'})", "collectgarbage() return #all + 1"),
+    (
+        "math.randomseed(7) local drawn = math.random() math.randomseed(7)",
+        "return drawn == math.random() and 1",
+    ),
+];
+
+/// Stores a library with the function `Next`, and `where`, which returns the address of a table
+/// that the top level has made.
+fn load_with(client: &mut Resp, top_level: &str, body: &str) {
+    let source = format!(
+        "#!lua name=l\n{top_level} redis.register_function('Next', function() {body} end)
+         local mark = {{}} redis.register_function('where', function() return tostring(mark) end)"
+    );
+    client.send(&["FUNCTION", "LOAD", "REPLACE", &source]);
+    assert_eq!(client.gist(), "l");
+}
+
+#[test]
+fn a_library_runs_once_whatever_its_functions_change_r96() {
+    let server = Server::start(&NO_SYNC);
+    let client = &mut Resp::connect(server.address());
+    for (top_level, body) in KEPT {
+        load_with(client, top_level, body);
+        let address = client.last_of("FCALL where 0");
+        assert!(address.starts_with("table: "), "{address}");
+        assert_eq!(client.last_of("FCALL next 0,FCALL where 0"), address, "{top_level} {body}");
+    }
+}
+
+#[test]
+fn a_library_that_is_too_large_to_keep_is_called_all_the_same_r96() {
+    let server = Server::start(&["--max-memory=64MiB", "--sync=never"]);
+    let client = &mut Resp::connect(server.address());
+    for count in [500, 700, 900, 14_000, 17_000, 20_000] {
+        let top_level = format!("local all = {{}} for n = 1, {count} do all[n] = {{0}} end");
+        let body =
+            "local more = {} for n = 1, 2000 do more[n] = {} end all[#all + 1] = 1 return #all - 1";
+        load_with(client, &top_level, body);
+        for _ in 0..3 {
+            assert_eq!(client.last_of("FCALL next 0"), format!(":{count}"));
+        }
+    }
+}
+
+#[test]
+fn a_call_that_fails_or_returns_its_library_s_table_leaves_nothing_in_it_r96() {
+    let server = Server::start(&["--max-memory=64MiB", "--sync=never"]);
+    let client = &mut Resp::connect(server.address());
+    let other = "#!lua name=o\nlocal n = 0 redis.register_function('other', function() n = n + 1 return n end)";
+    client.ask(&["FUNCTION", "LOAD", other]);
+    for (body, reply) in [
+        ("return all", "*1\r\n:1\r\n"),
+        ("error('no')", "-ERR user_function:2: no "),
+        ("for n = 2, 1e9 do all[n] = n end", "-ERR the script needs too much memory"),
+    ] {
+        let check = "if #all > 0 then return 'left' end all[1] = 1";
+        load_with(client, "local all = {}", &format!("{check} {body}"));
+        for _ in 0..3 {
+            let found = client.words("FCALL next 0");
+            assert!(found.starts_with(reply), "{body}: {found}");
+            assert_eq!(client.last_of("FCALL other 0"), ":1");
+        }
+    }
+}
+
 #[test]
 fn no_call_sees_what_an_earlier_one_has_left_in_its_library_r96() {
     let server = Server::start(&NO_SYNC);
     let client = &mut Resp::connect(server.address());
-    for (top_level, body) in [
-        ("local n = 0", "n = n + 1 return n"),
-        ("local seen = {}", "seen[#seen + 1] = true return #seen"),
-        ("local digit = ('123'):gmatch('%d')", "return tonumber(digit())"),
-        // These have no state, and run once.
-        ("local ONE = 1 local function one() return ONE end", "return one()"),
-        ("local M = {one = 1} function M.get(name) return M[name] end", "return M.get('one')"),
-        ("local add = redis.register_function", "add('next', function() return 2 end) return 1"),
-        ("", "return pcall(function() return KEYS end) and 0 or 1"),
-        ("", "local was = rawget(redis, 'left') rawset(redis, 'left', 2) return was or 1"),
-    ] {
-        let function = format!("redis.register_function('Next', function() {body} end)");
-        client.send(&[
-            "FUNCTION",
-            "LOAD",
-            "REPLACE",
-            &format!("#!lua name=l\n{top_level} {function}"),
-        ]);
-        assert_eq!(client.gist(), "l");
+    let reaches_the_barrier = "return table.save_table or table.take_change or 1";
+    assert_eq!(client.ask(&["EVAL", reaches_the_barrier, "0"]), b":1\r\n");
+    for (top_level, body) in KEPT.into_iter().chain(RUN_ANEW) {
+        load_with(client, top_level, body);
         for _ in 0..3 {
             client.ask(&["EVAL", "return 0", "1", "k"]);
             assert_eq!(client.last_of("FCALL NEXT 0"), ":1", "{top_level} {body}");

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from functools import partial
 
+from resp import Client
 from results import Figures
 from row import PER_SECOND, Row, Turn
 from settings import Settings
@@ -13,6 +14,7 @@ from workloads import INCREMENT
 # redis-benchmark runs for a number of requests. So many take about a second.
 REQUESTS_PER_SECOND = 30_000
 PIPELINED_REQUESTS_PER_SECOND = 250_000
+FUNCTION_CALLS_PER_SECOND = 5_000
 ANY = "__rand_int__"
 SET = ("-t", "set")
 GET = ("-t", "get")
@@ -22,6 +24,19 @@ def resp_rate(words: tuple[object, ...], depth: int, turn: Turn, fill: tuple[obj
     turn.store.once(str(fill), lambda: redis_benchmark(turn.store, max(6400, turn.settings.scaled(300_000)), "-P", 64, *fill))
     count = turn.settings.seconds * (PIPELINED_REQUESTS_PER_SECOND if depth > 1 else REQUESTS_PER_SECOND)
     return redis_benchmark(turn.store, max(1000, int(count)), "-P", depth, *words)
+
+
+def function_rate(function_count: int, turn: Turn) -> Figures:
+    """Calls one function of a library whose functions share a table and a counter."""
+    function = "function M:f{0}(keys) calls = calls + 1 return redis.call('get', keys[1]) end register('f{0}')"
+    top_level = (
+        "#!lua name=bench\nlocal M, calls = {}, 0\n"
+        "local function register(name) redis.register_function(name, function(keys) return M[name](M, keys) end) end"
+    )
+    with Client(turn.store.ports[0]) as client:
+        client.call("FUNCTION", "LOAD", "REPLACE", "\n".join([top_level, *map(function.format, range(function_count))]))
+    # A store that runs the library anew for each call is a hundred times slower.
+    return redis_benchmark(turn.store, max(1000, int(turn.settings.seconds * FUNCTION_CALLS_PER_SECOND)), "fcall", "f0", 1, "k")
 
 
 def line_rate(mix: str, depth: int, key_count: int, value_len: int, turn: Turn) -> Figures:
@@ -44,6 +59,7 @@ def rows(_: Settings) -> list[Row]:
         ("resp-get-16", "`GET`, depth 16", partial(resp_rate, GET, 16)),
         ("resp-incr-16", "`INCR`, depth 16, not synced", partial(resp_rate, ("-t", "incr"), 16)),
         ("resp-hget-1", "`HGET`", partial(resp_rate, ("hget", "hash", ANY), 1, fill=("hset", "hash", ANY, "." * 100))),
+        *((f"resp-fcall-{count}", f"`FCALL`, a library of {count:,}", partial(function_rate, count)) for count in (1, 100, 1000)),
         ("line-get-1", "line protocol: get", partial(line_rate, "get", 1, 100_000, 100)),
         ("line-get-16", "line protocol: get, depth 16", partial(line_rate, "get", 16, 100_000, 100)),
         ("line-set-16", "line protocol: put, depth 16, not synced", partial(line_rate, "set", 16, 100_000, 100)),

@@ -15,7 +15,7 @@ pub(super) enum Choice {
 }
 
 /// The settings of one `cjson`.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Settings {
     /// Whether arrays with mostly holes become objects. Otherwise they are an error.
     pub(super) sparse_convert: Choice,
@@ -55,6 +55,10 @@ pub(super) struct Shared(Arc<Mutex<Settings>>);
 impl Shared {
     pub(super) fn lock(&self) -> MutexGuard<'_, Settings> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn is_default(&self) -> bool {
+        *self.lock() == Settings::default()
     }
 
     pub(super) fn reset(&self) {

@@ -18,7 +18,7 @@
 //! | `arguments`, `errors`, `values`, `tables` | what passes between Lua and Rust |
 //! | `string_library`, `pattern` | Lua's own functions, in versions that can be interrupted |
 //! | `cache` | the scripts that a server knows |
-//! | `stateless`, `bytecode` | whether a library of functions must run anew for each call; reading its compiled code |
+//! | `undo.lua` | puts back what a call has changed in the variables of its library |
 //! | the others | the libraries `redis`, `cjson`, `cmsgpack`, `bit` and `struct` |
 //!
 //! **Owns** the Lua states and the cache of scripts.
@@ -28,7 +28,6 @@
 
 mod arguments;
 mod bit;
-mod bytecode;
 pub(crate) mod cache;
 mod deadline;
 mod errors;
@@ -46,7 +45,6 @@ mod redis_library;
 mod run;
 mod shebang;
 mod source;
-mod stateless;
 mod string_library;
 mod structs;
 mod tables;

@@ -273,7 +273,15 @@ table.foreachi = relocating(function(list, work) return foreachi(list, counted(w
 
 -- C's generator is shared by all threads, so a script that runs again would draw other numbers. The originals check the arguments.
 local random, randomseed, floor = math.random, math.randomseed, math.floor
+-- Whether the generator or the clock has been used since a library began to run.
+local has_varied = false
+local clock = host.os.clock
+function host.os.clock()
+    has_varied = true
+    return clock()
+end
 math.random = relocating(function(...)
+    has_varied = true
     random(...)
     local low, high = ...
     if low == nil then
@@ -285,6 +293,7 @@ math.random = relocating(function(...)
     return floor(host.random() * (modf(high) - low + 1)) + low
 end)
 math.randomseed = relocating(function(...)
+    has_varied = true
     randomseed(...)
     host.seed((modf((...))))
 end)
@@ -299,7 +308,15 @@ end
 -- The tables that scripts share. They are empty, unless a script goes around their lock.
 local globals = {}
 local shared = {globals}
+-- The tables and functions that scripts find in a new state.
+local is_builtin = {}
+local function add_builtins(library)
+    for _, value in next, library do
+        is_builtin[value] = true
+    end
+end
 local function read_only(library)
+    add_builtins(library)
     shared[#shared + 1] = setmetatable({}, {__index = library, __newindex = locked, __metatable = false})
     return shared[#shared]
 end
@@ -312,6 +329,8 @@ end
 -- Valkey's name for it.
 base.server = base.redis
 base._G = globals
+add_builtins(base)
+add_builtins({(ipairs({})), (pairs({}))})
 
 -- The globals are a new table, which is quicker to search for leftovers than one that has been emptied.
 local pairs, setfenv = pairs, setfenv
@@ -330,6 +349,7 @@ local redis, redis_call, protected = host.redis, host.call, host.protected
 function redis.pcall(...)
     return redis.call(protected, ...)
 end
+is_builtin[redis.pcall] = true
 
 -- Runs a script. For the host, each of these assignments would be a protected call.
 local function run(script, keys, arguments)
@@ -396,10 +416,13 @@ local function described_function(...)
     return {name = name, callback = callback, flags = {}}
 end
 
+-- A library's top level does not depend on its caller, so it has neither commands nor permissions.
+local acl_check_cmd = redis.acl_check_cmd
 local function run_library(library, register_function)
+    redis.acl_check_cmd = nil
     redis.register_function, redis.call, base.KEYS, base.ARGV = register_function, nil, nil, nil
     local is_done, cause = pcall(library)
-    redis.register_function = nil
+    redis.register_function, redis.acl_check_cmd = nil, acl_check_cmd
     return is_done, cause
 end
 
@@ -418,67 +441,128 @@ local function register(library)
     return is_done, is_done and functions or cause
 end
 
--- Runs a library, and returns its function of this name. Its functions were checked when it was loaded.
-local function new_callback(library, name)
-    local wanted, name_len = nil, #name
+-- Runs a library, and returns its functions by their names in small letters. They were checked when it was loaded.
+local function new_callbacks(library)
+    local callbacks, is_running = {}, true
+    has_varied = false
     local is_done, cause = run_library(library, function(given, callback)
         if callback == nil then
             given, callback = given.function_name, given.callback
         end
-        if not wanted and #given == name_len and (given == name or lower(given) == name) then
-            wanted = callback
+        if is_running then
+            -- The library may have caught the refusal of a second function with this name.
+            local name = lower(given)
+            callbacks[name] = callbacks[name] or callback
         end
     end)
-    return is_done, is_done and wanted or cause
+    -- The library may have kept the function that registers.
+    is_running = false
+    return is_done, is_done and callbacks or cause
 end
 
--- For each compiled library that has been called: whether it is stateless, and the functions of one that is.
-local known_libraries = base.setmetatable({}, {__mode = "k"})
-
--- Returns a stateless library's function of this name. The library runs again only if the version that it may have read changes.
-local function kept_callback(library, known, name)
-    if known.version ~= redis.REDIS_VERSION then
-        local callbacks = {}
-        local is_done, cause = run_library(library, function(given, callback)
-            if callback == nil then
-                given, callback = given.function_name, given.callback
-            end
-            if callbacks then
-                callbacks[lower(given)] = callback
-            end
-        end)
-        if not is_done then
-            return false, cause
+-- Returns whether the library that has just run has done more than set its own variables.
+local function has_side_effects()
+    for index = 1, #shared do
+        if next(shared[index]) ~= nil then
+            return true
         end
-        known.callbacks = callbacks
-        -- The library may have kept the function that registers.
-        callbacks = nil
-        known.version = redis.REDIS_VERSION
     end
-    base.KEYS, base.ARGV = nil, nil
-    return true, known.callbacks[name]
+    return has_varied or host.has_settings()
 end
 
--- A library's variables never carry anything from one call to another. So one that has any state runs anew for each call.
-local function call_function(library, name, keys, arguments)
-    local known = known_libraries[library] or {is_stateless = host.is_stateless(library)}
-    known_libraries[library] = known
-    local is_done, found
-    if known.is_stateless then
-        is_done, found = kept_callback(library, known, name)
-    else
-        is_done, found = new_callback(library, name)
+-- What is known of each compiled library that has been called:
+--
+--   callbacks   its functions
+--   saved       its variables as they were before any call. Without them it must run again
+--   len         about their bytes
+--   version     the version of Redis that it may have read
+--   runs_anew   whether its variables cannot be saved
+--
+-- The entry `last` is that of the library that was called last. Only its variables can have changed.
+local known_libraries = base.setmetatable({last = {}}, {__mode = "k"})
+local save, restore = host.save, host.restore
+
+-- The bytes of all saved variables, or more if the collector has freed some.
+local saved_len = 0
+
+-- Undoes the last call's changes, and returns `saved_len`. That waits until now, because the call's reply may be one of the
+-- library's tables.
+local function undo_last_call()
+    local known = known_libraries.last
+    local saved = known.saved
+    -- If the time or the memory ends meanwhile, the library runs again.
+    known.saved = nil
+    if restore(saved) then
+        known.saved = saved
     end
+    return saved_len
+end
+
+-- Makes room for `len` bytes of variables. If they do not fit beside the other libraries', those must run again.
+local function make_room(len, len_max)
+    saved_len = len
+    for key, known in next, known_libraries do
+        if key ~= "last" and known.saved then
+            saved_len = saved_len + known.len
+        end
+    end
+    if saved_len > len_max then
+        for _, known in next, known_libraries do
+            known.saved, known.callbacks = nil, nil
+        end
+        saved_len = len
+    end
+end
+
+-- Saves the variables of the library that has just run, or notes that they cannot be saved.
+local function keep(known, callbacks)
+    if has_side_effects() then
+        known.runs_anew = true
+        return
+    end
+    local len_max = host.saved_len_max()
+    local is_done, saved, len = pcall(save, callbacks, is_builtin, len_max)
+    if is_done and saved then
+        make_room(len, len_max)
+        known.callbacks, known.len, known.saved = callbacks, len, saved
+    else
+        -- The copies must not take the call's memory.
+        collectgarbage()
+        known.runs_anew = true
+    end
+end
+
+-- Returns a library's functions, with its variables as its own code has left them.
+local function fresh_callbacks(library, known)
+    if known.saved and known.version == redis.REDIS_VERSION then
+        base.KEYS, base.ARGV = nil, nil
+        return true, known.callbacks
+    end
+    known.saved, known.callbacks, known.version = nil, nil, redis.REDIS_VERSION
+    local is_done, callbacks = new_callbacks(library)
+    if is_done and not known.runs_anew then
+        keep(known, callbacks)
+    end
+    return is_done, callbacks
+end
+
+-- Calls a library's function. The library's variables never carry anything from one call to another.
+local function call_function(library, name, keys, arguments)
+    undo_last_call()
+    local known = known_libraries[library] or {}
+    known_libraries[library], known_libraries.last = known, known
+    local is_done, callbacks = fresh_callbacks(library, known)
     if not is_done then
-        return false, found
+        return false, callbacks
     end
     redis.call = redis_call
-    return pcall(function() return found(keys, arguments) end)
+    local callback = callbacks[name]
+    return pcall(function() return callback(keys, arguments) end)
 end
 
 -- After a script's time is over, every instruction fails and no memory is given, in this file too.
 local function recover()
-    redis.register_function = nil
+    redis.register_function, redis.acl_check_cmd = nil, acl_check_cmd
     catch(nil)
 end
-return base, shared, compile, run, pcall, register, call_function, known_libraries, recover
+return base, shared, compile, run, pcall, register, call_function, undo_last_call, recover

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use foldhash::fast::RandomState;
 use lru::LruCache;
 use mlua::{Function, Lua, LuaOptions, LuaString, RegistryKey, StdLib, Table, Value};
-use resp::{Arg, Writer};
+use resp::{Arg, Protocol, Writer};
 
 use super::arguments::{self, Arguments, function};
 use super::errors::{self, Caught, NO_MEMORY};
@@ -14,10 +14,10 @@ use super::kill::KILLED;
 use super::limits::{self, TOO_LONG};
 use super::redis_library::{self, ScriptProtocol};
 use super::source::Script;
-use super::stateless::is_stateless;
 use super::{bit, deadline, json, msgpack, random, shebang, string_library, structs, values};
 use crate::execution::keyspace::Keyspace;
 use crate::functions::library;
+use crate::memory_limits::lone_request_len_max;
 
 /// Most compiled scripts of a state, and most bytes of their sources. The least recently used ones
 /// are compiled again when they are needed. A larger heap would slow all scripts down.
@@ -27,6 +27,11 @@ const SOURCES_LEN_MAX: usize = 1 << 20;
 /// The heap that a state may keep between scripts: this much, and so much for each byte of source.
 const IDLE_LEN_MAX: usize = 1 << 20;
 const IDLE_LEN_PER_BYTE: usize = 4;
+
+/// Beside that, it may keep so many bytes of libraries' variables and their copies. With little memory
+/// it is this part of what a request may have.
+const SAVED_LEN_MAX: usize = 16 << 20;
+const SAVED_PART: usize = 16;
 
 /// About what a text in a table takes besides its bytes.
 const TEXT_HEAD_LEN: usize = 48;
@@ -96,8 +101,9 @@ pub(super) struct Vm {
     register: Function,
     /// Calls one of a library's functions, and runs the library first if it must.
     call_function: Function,
-    /// The functions that stateless libraries have registered.
-    known_libraries: Table,
+    /// Puts back what the last call has changed in its library's variables. Returns the bytes of all
+    /// libraries' variables.
+    undo_last_call: Function,
     /// Completes the prelude's work that an interrupted script has cut short.
     recover: Function,
     /// The library `redis`, and the version that it shows. That rises with the format level.
@@ -127,8 +133,12 @@ fn host_functions(lua: &Lua) -> mlua::Result<Table> {
     host.set("seed", lua.create_function(seed)?)?;
     let is_lua = |_: &Lua, work: Function| Ok(work.info().what != "C");
     host.set("is_lua", lua.create_function(is_lua)?)?;
-    let is_stateless = |_: &Lua, library: Function| Ok(is_stateless(&library.dump(false)));
-    host.set("is_stateless", lua.create_function(is_stateless)?)?;
+    let (save, restore): (Function, Function) =
+        errors::load_own(lua, include_str!("undo.lua")).call(())?;
+    host.set("save", save)?;
+    host.set("restore", restore)?;
+    let saved_len_max = |_: &Lua, ()| Ok(SAVED_LEN_MAX.min(lone_request_len_max() / SAVED_PART));
+    host.set("saved_len_max", lua.create_function(saved_len_max)?)?;
     let first = |args: &Arguments<'_>| args.get(1).cloned().unwrap_or(Value::Nil);
     host.set(
         "catch",
@@ -163,8 +173,12 @@ impl Vm {
         host.set("cmsgpack", msgpack::library(&lua)?)?;
         host.set("bit", bit::library(&lua)?)?;
         host.set("struct", structs::library(&lua)?)?;
+        let chosen = (json_settings.clone(), protocol.clone());
+        let has_settings =
+            move |_: &Lua, ()| Ok(!chosen.0.is_default() || chosen.1.get() != Protocol::Resp2);
+        host.set("has_settings", lua.create_function(has_settings)?)?;
         let prelude = errors::load_own(&lua, include_str!("prelude.lua"));
-        let (base, shared, compile, run, pcall, register, call_function, known_libraries, recover) =
+        let (base, shared, compile, run, pcall, register, call_function, undo_last_call, recover) =
             prelude.call(host)?;
         Ok(Self {
             base,
@@ -174,7 +188,7 @@ impl Vm {
             pcall,
             register,
             call_function,
-            known_libraries,
+            undo_last_call,
             recover,
             redis,
             redis_version: "",
@@ -357,8 +371,12 @@ impl Vm {
             return Some(self);
         }
         ["KEYS", "ARGV"].into_iter().try_for_each(|name| self.base.raw_set(name, false)).ok()?;
-        // A library can run again, which costs less than a new state.
-        self.known_libraries.clear().ok()?;
+        // The script may have used up its memory.
+        limits::start(&self.lua).ok()?;
+        let len_max = len_max + self.undo_last_call.call::<usize>(()).ok()?;
+        if self.lua.used_memory() <= 2 * len_max {
+            return Some(self);
+        }
         self.lua.gc_collect().ok()?;
         (self.lua.used_memory() <= len_max).then_some(self)
     }
