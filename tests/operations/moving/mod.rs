@@ -1,6 +1,7 @@
 //! Moving from a real Redis: `import --follow`, `--finish`, `compare`, and what an import by `SCAN`
 //! reports.
 
+mod bulks;
 mod event_safety;
 mod events;
 mod following;

@@ -27,7 +27,7 @@ pub(super) fn begin(
     options: &Options,
     first: &Checkpoint,
 ) -> Result<(), Stop> {
-    eviction_pause::pause_until_checkpoint_is_seen(target.server(), &target.config);
+    eviction_pause::pause_until_checkpoint_is_seen(&target.link);
     if target.checkpoint.is_none() {
         check_empty(redis, target)?;
         return target.replace(Some(first.clone()));

@@ -2,14 +2,14 @@
 //!
 //! A pause ends by itself, and a thread prolongs it. So a killed command leaves none behind.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::Duration;
 
-use client::{Client, Config};
+use client::Config;
 
+use super::link::Link;
 use crate::connections::redis_connection::RedisConnection;
 use terminal::exit_status::complain;
 
@@ -42,8 +42,8 @@ fn pause_or_warn(server: &str, config: &Config, time_ms: &[u8]) -> bool {
 
 /// Pauses all eviction for a moment. Then the servers see a move's checkpoint, and spare only its
 /// databases.
-pub(crate) fn pause_until_checkpoint_is_seen(server: &str, config: &Config) {
-    pause_or_warn(server, config, CHECKPOINT_PAUSE_MS);
+pub(crate) fn pause_until_checkpoint_is_seen(link: &Link) {
+    pause_or_warn(link.server(), &link.config, CHECKPOINT_PAUSE_MS);
 }
 
 /// Returns whether a server says that its cluster's policy evicts.
@@ -54,17 +54,13 @@ fn may_evict(server: &str, config: &Config) -> bool {
 
 impl EvictionPause {
     /// Returns once nothing is evicted. It only warns if the cluster refuses, as an older one does.
-    pub(crate) fn begin(client: &mut Client) -> Self {
-        let config = client.config().clone();
-        let mut servers: Vec<_> = client.server().into_iter().map(str::to_owned).collect();
+    pub(crate) fn begin(link: &Link) -> Self {
         let (stop, stopped) = channel();
-        let Some(first) = servers.first() else { return Self { _stop: stop } };
-        if !pause_or_warn(first, &config, PAUSE_MS) {
+        if !pause_or_warn(link.server(), &link.config, PAUSE_MS) {
             return Self { _stop: stop };
         }
-        let others = client.keyrange_read().unwrap_or_default().into_iter();
-        let others: BTreeSet<_> = others.map(|range| range.server.to_string()).collect();
-        servers.extend(others);
+        let config = link.config.clone();
+        let mut servers: Vec<_> = link.servers().map(str::to_owned).collect();
         thread::spawn(move || {
             while stopped.recv_timeout(PROLONG_EVERY) == Err(RecvTimeoutError::Timeout) {
                 let first_good =

@@ -4,6 +4,7 @@ use std::io;
 
 use client::Client;
 
+use super::link::{Link, final_refusal};
 use super::pieces::Existing;
 use crate::connections::redis_connection::RedisConnection;
 
@@ -23,17 +24,12 @@ pub fn load(connection: &mut RedisConnection, source: &[u8], existing: Existing)
     }
 }
 
-/// Loads libraries at a server. Returns a line for each that it does not take.
-pub(crate) fn load_all(
-    server: &str,
-    config: &client::Config,
-    sources: &[Vec<u8>],
-    existing: Existing,
-) -> Vec<String> {
+/// Loads libraries. Returns a line for each that the cluster does not take.
+pub(crate) fn load_all(link: &mut Link, sources: &[Vec<u8>], existing: Existing) -> Vec<String> {
     let failure = |source: &Vec<u8>| {
-        let loaded =
-            RedisConnection::to(server, config).and_then(|mut it| load(&mut it, source, existing));
-        Some(format!("the function library {}: {}", rdb::library_name(source), loaded.err()?))
+        let loaded = link.retry(|connection| final_refusal(load(connection, source, existing)));
+        let error = loaded.flatten().err()?;
+        Some(format!("the function library {}: {error}", rdb::library_name(source)))
     };
     sources.iter().filter_map(failure).collect()
 }

@@ -1,12 +1,17 @@
 //! Writes keys into a cluster.
 //!
-//! | where | writes | after a lost reply |
-//! |---|---|---|
-//! | `store`, `pieces/` | all keys of a source, over several connections | strings are sent again; otherwise it says where to continue |
-//! | `target`, `batches` | the changes of a move, in transactions with its checkpoint (R74) | the checkpoint tells the outcome |
+//! ```text
+//!   store ──▶ pieces/ ──┐                             all keys of a source
+//!                       ├──▶ transaction ──▶ link
+//!   target ─▶ batches ──┘                             the changes of a move (R74)
+//! ```
 //!
-//! Both send a `transaction`. Only a checkpoint or a request id makes it safe to repeat one: a try
-//! that commits late would undo what has followed it.
+//! Everything in Redis's protocol goes over a `link`, which repeats a transaction at the next server
+//! after a lost reply. A try that commits late would undo what has followed it. So each transaction
+//! watches a key that it writes: a move's checkpoint, or the first of its keys.
+//!
+//! `store` has two exceptions. Too few pieces for a transaction are sent singly, and not repeated.
+//! Plain strings are left to the client library, because a server may speak only the line protocol.
 //!
 //! **Owns** the connections to the cluster, and the keys that wait for them.
 //!
@@ -16,6 +21,7 @@ pub(crate) mod batches;
 pub(crate) mod eviction_pause;
 mod kept_keys;
 pub mod libraries;
+pub(crate) mod link;
 pub mod pieces;
 pub(crate) mod staging;
 pub mod store;

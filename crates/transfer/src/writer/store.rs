@@ -3,7 +3,7 @@
 //! Entries are sent without waiting for the answer to each. When the input pauses, all answers are read, so that the output of a slow
 //! program is stored as it arrives. Blank lines and comments are skipped. A line that cannot be read, or that the server refuses,
 //! is reported with its number and ends the import. With `--keep-going` it is skipped. If the connection is lost, strings
-//! are sent again until they reach their time limit. A piece with an unknown outcome ends the import.
+//! and bulk transactions are sent again until they reach their time limit. Any other piece with an unknown outcome ends the import.
 //!
 //! An import that ended early names the first line that may not be stored, and `--from-line` continues there. Importing a file again does
 //! no harm if no other client has written since, because each record is stored under its key.
@@ -29,6 +29,7 @@ use terminal::{progress, show};
 use super::eviction_pause::EvictionPause;
 use super::kept_keys::KeptKeys;
 use super::libraries;
+use super::link::Link;
 use super::pieces::{self, Existing, PieceWriter, Written};
 use crate::connections::redis_address::shown;
 use crate::keys::entry::{Entry, Found, Place};
@@ -58,11 +59,15 @@ pub fn store(
     path: &Path,
     Rules { moves, from, keep_going, has_pieces, existing }: Rules,
 ) -> io::Result<Status> {
-    let _pause = has_pieces.then(|| EvictionPause::begin(client));
-    let server = client.server().unwrap_or_default().to_owned();
-    let config = client.config().clone();
-    let writer = has_pieces.then(|| PieceWriter::new(server.clone(), config.clone(), existing));
-    let limits = config.limits;
+    let mut link = Link::beside(client);
+    // Pieces are repeated for as long as the client repeats a string.
+    link.time_limit = link.config.timeout;
+    if has_pieces {
+        link.add_other_servers(client);
+    }
+    let _pause = has_pieces.then(|| EvictionPause::begin(&link));
+    let writer = has_pieces.then(|| PieceWriter::new(link.unconnected_copy(), existing));
+    let limits = link.config.limits;
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
     let pipeline = match client.pipeline() {
         Ok(pipeline) => pipeline,
@@ -101,7 +106,7 @@ pub fn store(
     // Those that were met are stored after an early end too, because a later run may skip them. But
     // a source that could not be read may be damaged.
     let sources = if read.is_ok() { import.source.libraries() } else { Vec::new() };
-    let failures = libraries::load_all(&server, &config, &sources, existing);
+    let failures = libraries::load_all(&mut link, &sources, existing);
     if sources.len() > failures.len() {
         let count = sources.len() - failures.len();
         complain(&format!("note: function libraries stored: {count}"));

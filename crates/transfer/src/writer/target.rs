@@ -6,11 +6,10 @@
 //!
 //! After a lost reply the same steps run at the next server, and the `GET` tells the outcome.
 
-use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
-use std::{io, mem, thread};
+use std::{io, mem};
 
-use client::{Client, Config};
+use client::Client;
 use resp::Reply;
 
 use crate::connections::redis_connection::{RedisConnection, error_of, is_transient};
@@ -18,11 +17,10 @@ use crate::connections::redis_databases::DatabaseMap;
 use crate::connections::server_info;
 use crate::keys::command_len;
 use terminal::advice::explain;
-use terminal::exit_status::complain;
 
 use super::batches::{Batches, Command, Unit};
+use super::link::Link;
 use super::transaction::Transaction;
-use crate::connections::retries::Retries;
 use crate::moves::checkpoint::{self, Checkpoint, KEY, Transition, Verdict};
 use crate::moves::stop::Stop;
 
@@ -41,10 +39,7 @@ enum Outcome {
 
 /// The servers that get the keys.
 pub(crate) struct Target {
-    /// The first is in use.
-    servers: VecDeque<String>,
-    pub(crate) config: Config,
-    connection: Option<RedisConnection>,
+    pub(crate) link: Link,
     /// The checkpoint's database.
     home: u8,
     /// The checkpoint that was last read or written.
@@ -56,16 +51,11 @@ impl Target {
     /// Connects, and reads the checkpoint.
     pub(crate) fn open(client: &mut Client, databases: &DatabaseMap) -> Result<Self, Stop> {
         server_info::adopt_limits(client).map_err(|error| explain(&error))?;
-        let mut servers = VecDeque::from([client.server().unwrap_or_default().to_owned()]);
-        if client.ecs().is_ok() {
-            let ranges = client.keyrange_read().map_err(|error| explain(&error))?;
-            servers.extend(ranges.iter().map(|it| it.server.to_string()).collect::<BTreeSet<_>>());
-        }
-        let timeout = client.config().timeout.max(TIMEOUT_MIN);
+        let mut link = Link::beside(client);
+        link.add_other_servers(client);
+        link.config.timeout = link.config.timeout.max(TIMEOUT_MIN);
         let mut target = Self {
-            servers,
-            config: Config { timeout, ..client.config().clone() },
-            connection: None,
+            link,
             home: checkpoint::home(databases),
             checkpoint: None,
             batches: Batches::default(),
@@ -78,16 +68,6 @@ impl Target {
             ).into());
         }
         Ok(target)
-    }
-
-    /// Returns the server that is in use.
-    pub(crate) fn server(&self) -> &str {
-        self.servers.front().map_or("", String::as_str)
-    }
-
-    /// Opens a connection to the server that is in use.
-    pub(crate) fn connect(&self) -> io::Result<RedisConnection> {
-        RedisConnection::to(self.server(), &self.config)
     }
 
     /// Executes a `FUNCTION` command that may be repeated, after all earlier changes.
@@ -103,26 +83,10 @@ impl Target {
     /// Runs requests that may be repeated, at one server after the other.
     pub(crate) fn retry<T>(
         &mut self,
-        mut work: impl FnMut(&mut RedisConnection) -> io::Result<T>,
+        work: impl FnMut(&mut RedisConnection) -> io::Result<T>,
     ) -> Result<T, Stop> {
-        let mut retries = Retries::FOR_RINGCASK;
-        loop {
-            let connection = self.connection.take().map_or_else(|| self.connect(), Ok);
-            let error = match connection.and_then(|it| work(self.connection.insert(it))) {
-                Ok(result) => return Ok(result),
-                Err(error) => error,
-            };
-            self.connection = None;
-            let is_first_failure = retries == Retries::FOR_RINGCASK;
-            let Some(pause) = retries.pause_after(&error) else {
-                return Err(format!("Ringcask: {error}; it is safe to run this again").into());
-            };
-            if is_first_failure {
-                complain(&format!("Ringcask: {error}; trying again"));
-            }
-            self.servers.rotate_left(1);
-            thread::sleep(pause);
-        }
+        let advise = |error| format!("Ringcask: {error}; it is safe to run this again").into();
+        self.link.retry(work).map_err(advise)
     }
 
     pub(crate) fn read_checkpoint(&mut self) -> Result<Option<Checkpoint>, Stop> {
@@ -199,7 +163,7 @@ impl Target {
         next: Option<Checkpoint>,
     ) -> Result<Option<String>, Stop> {
         for command in commands {
-            if let Err(why) = command_len::check(&command.words, self.config.limits) {
+            if let Err(why) = command_len::check(&command.words, self.link.config.limits) {
                 return Ok(Some(refusal(Some(command), &why)));
             }
         }

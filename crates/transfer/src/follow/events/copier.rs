@@ -89,7 +89,7 @@ fn read_page(
     writer: &mut KeyWriter<'_>,
 ) -> Result<Vec<Vec<u8>>, Fault> {
     let has_own_clock = primary.keys.has_own_clock();
-    let limits = writer.target.config.limits;
+    let limits = writer.target.link.config.limits;
     let connection = primary.keys.connection();
     connection.select(page.database)?;
     let mut reader =
@@ -176,7 +176,7 @@ impl<'t> KeyWriter<'t> {
             return Ok(staging.clone());
         }
         let database = self.database;
-        let staging = staging_key(database, key, self.target.config.limits.key_len_max);
+        let staging = staging_key(database, key, self.target.link.config.limits.key_len_max);
         update_state(self.target, |state| state.staging = Some((database, staging.clone())))?;
         Ok(self.staging.insert(staging).clone())
     }
@@ -203,7 +203,7 @@ impl<'t> KeyWriter<'t> {
     fn take_held(&mut self, name: &[u8]) -> Unit {
         let mut unit = Unit::default();
         for piece in self.held.drain(..) {
-            piece.commands(name, self.target.config.limits, &mut |words| {
+            piece.commands(name, self.target.link.config.limits, &mut |words| {
                 unit.commands.push(Command::new(self.database, words));
             });
         }

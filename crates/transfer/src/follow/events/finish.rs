@@ -65,7 +65,7 @@ fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<S
     say(&format!("comparing {keys} on both sides; the pause grows with the data"));
     check_real_deadlines(redis, &mut origin)?;
     let mut watch = Watch::begin(&mut origin)?;
-    let target_keys = RedisKeys::on_demand(target.connect().map_err(Stop::from)?);
+    let target_keys = RedisKeys::on_demand(target.link.connect().map_err(Stop::from)?);
     let mut comparison =
         Comparison { origin: &mut origin, databases: &redis.databases, target_keys };
     check_trust(&mut comparison, target, options)?;

@@ -216,7 +216,7 @@ fn restore_fields(target: &mut Target, database: u8, keys: &[Vec<u8>]) -> Result
     let is_hash = |reply: &Reply<'_>| Some(*reply == Reply::Simple(b"hash"));
     let are_hashes = target.retry(|it| it.ask_each(database.into(), b"TYPE", keys, is_hash))?;
     let hashes = keys.iter().zip(are_hashes).filter(|(_, is_hash)| *is_hash);
-    let mut reader = RedisKeys::on_demand(target.connect()?);
+    let mut reader = RedisKeys::on_demand(target.link.connect()?);
     reader.demand(database.into(), hashes.map(|(key, _)| key.clone()))?;
     let mut count = 0;
     loop {

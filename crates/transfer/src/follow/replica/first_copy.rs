@@ -46,7 +46,7 @@ pub(super) fn run(redis: &Redis, target: &mut Target, options: &Options) -> Resu
     })?;
     let stream = Stream::start(redis, link, first.position.database)?;
     let snapshot = BufReader::with_capacity(READ_LEN, snapshot);
-    let mut source = RdbSource::open(snapshot, target.config.limits, redis.databases.clone())?;
+    let mut source = RdbSource::open(snapshot, target.link.config.limits, redis.databases.clone())?;
     beginning::begin(redis, target, options, &first)?;
     let key_count = store(&mut source, len, target)?;
     target.update(|checkpoint| checkpoint.phase = Phase::Following)?;
@@ -72,7 +72,7 @@ fn store(source: &mut dyn Source, len: u64, target: &mut Target) -> Result<u64, 
         let mut unit = Unit::default();
         let received_at = End::after(Duration::ZERO);
         Translator { database: piece.database, received_at, out: &mut unit.commands }
-            .store(&piece, target.config.limits)
+            .store(&piece, target.link.config.limits)
             .map_err(refusal)?;
         target.push(unit)?;
         bar.set_position(source.position());

@@ -5,14 +5,15 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::time::Duration;
+use std::iter::repeat;
 
-use client::{Config, Interrupt, Limits};
+use client::{Interrupt, Limits};
 use resp::Reply;
 
 use super::batch::{Write, bulk_count, flight_count};
-use super::requests::{read, store_in_bulk};
+use super::requests::{Bulk, read, store_in_bulk};
 use crate::connections::redis_connection::RedisConnection;
+use crate::writer::link::{Link, final_refusal};
 use crate::writer::pieces::{Existing, Written};
 use crate::writer::staging::staging_key;
 
@@ -25,14 +26,10 @@ type Outcomes<'w> = Vec<(&'w Write, Written)>;
 /// A connection that stores writes.
 #[derive(Debug)]
 pub(super) struct Lane {
-    connection: RedisConnection,
-    server: String,
+    link: Link,
     existing: Existing,
     limits: Limits,
-    timeout: Duration,
     interrupt: Interrupt,
-    /// Why the connection cannot be used any more.
-    loss: Option<String>,
     /// Whether a write has had an unknown outcome. Nothing is sent after that.
     is_in_doubt: bool,
     /// The keys that are stored in part, by database and key. Of other keys only a first write is sent.
@@ -46,15 +43,12 @@ struct OpenKey {
 }
 
 impl Lane {
-    pub(super) fn open(server: &str, config: &Config, existing: Existing) -> io::Result<Self> {
+    pub(super) fn open(link: &Link, existing: Existing) -> io::Result<Self> {
         Ok(Self {
-            connection: RedisConnection::to(server, config)?,
-            server: server.to_owned(),
+            link: link.unconnected_copy().connected()?,
             existing,
-            limits: config.limits,
-            interrupt: config.interrupt.clone().unwrap_or_default(),
-            timeout: config.timeout,
-            loss: None,
+            limits: link.config.limits,
+            interrupt: link.config.interrupt.clone().unwrap_or_default(),
             is_in_doubt: false,
             open: HashMap::new(),
         })
@@ -87,9 +81,11 @@ impl Lane {
                 flight.iter().filter(is_due).partition(is_direct);
             self.send(&direct, &mut outcomes);
             for write in staged {
-                let written = match self.select(write.database) {
-                    Ok(()) => self.stage(write).unwrap_or_else(|error| self.fail(&error)),
-                    Err(written) => written,
+                let limits = self.limits;
+                let written = match self.exchange(write.database, |it| Ok(stage(it, write, limits)))
+                {
+                    Ok(Ok(written)) | Err(written) => written,
+                    Ok(Err(error)) => self.outcome_after(&error),
                 };
                 self.note(write, written, &mut outcomes);
             }
@@ -97,98 +93,81 @@ impl Lane {
         outcomes
     }
 
-    /// Selects a database, or returns the outcome of writes that cannot be sent. It waits for the
-    /// reply: after a refusal the writes would change another database.
-    fn select(&mut self, database: u8) -> Result<(), Written> {
+    /// Selects a database, and calls `work`, which is repeated if it fails. The error is the outcome
+    /// of the writes if that never succeeds.
+    fn exchange<T>(
+        &mut self,
+        database: u8,
+        mut work: impl FnMut(&mut RedisConnection) -> io::Result<T>,
+    ) -> Result<T, Written> {
         if self.interrupt.is_raised() || self.is_in_doubt {
             return Err(Written::Unsent);
         }
-        self.connection.select(database.into()).map_err(|error| self.fail(&error))
+        let mut has_begun = false;
+        let outcome = self.link.retry(|connection| {
+            // This waits for the reply: after a refusal the writes would change another database.
+            if let Err(refusal) = final_refusal(connection.select(database.into()))? {
+                return Ok(Err(refusal));
+            }
+            has_begun = true;
+            work(connection).map(Ok)
+        });
+        // A refusal of a later try says nothing about an earlier one.
+        let after =
+            |error| if has_begun { self.unknown(&error) } else { self.outcome_after(&error) };
+        outcome.flatten().map_err(after)
     }
 
     /// Returns the outcome of a write that met `error`: a server's refusal, or a lost connection.
-    fn fail(&mut self, error: &io::Error) -> Written {
+    fn outcome_after(&self, error: &io::Error) -> Written {
         if error.kind() == io::ErrorKind::Other {
             return Written::Refused(error.to_string());
         }
-        self.lose(error)
+        self.unknown(error)
     }
 
-    fn lose(&mut self, error: &io::Error) -> Written {
-        let why = format!("no answer from {}: {error}", self.server);
-        self.loss = Some(why.clone());
-        Written::Unknown(why)
+    fn unknown(&self, error: &io::Error) -> Written {
+        Written::Unknown(format!("no answer from {}: {error}", self.link.server()))
     }
 
     /// Sends a bulk transaction. Returns the outcome of each write, unless it is refused whole.
     fn send_bulk(&mut self, writes: &[Write]) -> Option<Vec<Written>> {
-        if let Err(written) = self.select(writes.first()?.database) {
-            return Some(vec![written; writes.len()]);
-        }
-        let mut send = || {
-            self.connection.set_timeout(self.timeout.saturating_mul(BULK_TIMEOUT_FACTOR))?;
-            let all = store_in_bulk(&mut self.connection, writes, self.limits)?;
-            self.connection.set_timeout(self.timeout).map(|()| all)
-        };
-        send().unwrap_or_else(|error| Some(vec![self.lose(&error); writes.len()]))
+        let timeout = self.link.config.timeout;
+        let limits = self.limits;
+        let mut is_repeated = false;
+        let sent = self.exchange(writes.first()?.database, |connection| {
+            let was_sent = std::mem::replace(&mut is_repeated, true);
+            connection.set_timeout(timeout.saturating_mul(BULK_TIMEOUT_FACTOR))?;
+            let bulk = store_in_bulk(connection, writes, limits)?;
+            connection.set_timeout(timeout)?;
+            match bulk {
+                Bulk::Executed(all) => Ok(Some(all)),
+                // An earlier try may have stored what single writes would now call refused.
+                Bulk::Refused(why) if was_sent => Err(io::Error::other(why)),
+                Bulk::Refused(_) | Bulk::Overtaken => Ok(None),
+            }
+        });
+        sent.unwrap_or_else(|written| Some(vec![written; writes.len()]))
     }
 
-    /// Sends writes of one database together, and reads their replies.
+    /// Sends writes of one database together, and reads their replies. They are not repeated,
+    /// because nothing would keep a late first try from undoing later writes.
     fn send<'w>(&mut self, writes: &[&'w Write], outcomes: &mut Outcomes<'w>) {
         let Some(first) = writes.first() else { return };
-        if let Err(written) = self.select(first.database) {
-            for write in writes {
-                self.note(write, written.clone(), outcomes);
-            }
-            return;
-        }
-        let add = |write: &&Write| match self.existing {
-            Existing::Replace => write.add_as(&write.key, self.limits, &mut self.connection),
-            Existing::Keep => {
-                write.add_unless_exists(self.limits, &mut self.connection);
-                1
-            }
+        let existing = self.existing;
+        let limits = self.limits;
+        let mut answered = Vec::new();
+        let sent = self.exchange(first.database, |connection| {
+            Ok(send_each(connection, writes, existing, limits, &mut answered))
+        });
+        let unanswered = match sent {
+            Ok(Ok(())) => Written::Unsent,
+            Ok(Err(error)) => self.unknown(&error),
+            Err(written) => written,
         };
-        let reply_counts: Vec<usize> = writes.iter().map(add).collect();
-        if let Err(error) = self.connection.send() {
-            self.lose(&error);
-        }
-        for (write, reply_count) in writes.iter().zip(reply_counts) {
-            let written = match &self.loss {
-                Some(why) => Written::Unknown(why.clone()),
-                None => read(&mut self.connection, reply_count).unwrap_or_else(|it| self.lose(&it)),
-            };
+        for (write, written) in writes.iter().zip(answered.into_iter().chain(repeat(unanswered))) {
             self.note(write, written, outcomes);
         }
-    }
-
-    /// Stores a write under its staging key, and renames that after the last.
-    fn stage(&mut self, write: &Write) -> io::Result<Written> {
-        let staging = staging_key(write.database, &write.key, self.limits.key_len_max);
-        let connection = &mut self.connection;
-        let is_one = |reply: &Reply<'_>| Some(*reply == Reply::Integer(1));
-        let mut written = Written::Kept;
-        if !write.is_first || !connection.call(&[b"EXISTS", &write.key], is_one)? {
-            let reply_count = write.add_as(&staging, self.limits, connection);
-            connection.send()?;
-            written = read(connection, reply_count)?;
-        }
-        if write.is_last && matches!(written, Written::Stored { .. }) {
-            connection.add(&[b"RENAMENX", &staging, &write.key]);
-            connection.send()?;
-            written = read(connection, 1)?;
-        }
-        match &written {
-            Written::Stored { .. } => {}
-            // The key, or the last field of a hash, has expired meanwhile.
-            Written::Refused(why) if why == "ERR no such key" => {}
-            _ => {
-                connection.add(&[b"DEL", &staging]);
-                connection.send()?;
-                return read(connection, 1).map(|_| written);
-            }
-        }
-        Ok(Written::Stored { has_replaced: false })
     }
 
     /// Takes the outcome of a write, and reports it if it is that of its key.
@@ -207,6 +186,57 @@ impl Lane {
             self.open.insert(id_of(write), OpenKey { has_replaced });
         }
     }
+}
+
+/// Sends each write as a request of its own, and appends the outcomes as they arrive.
+fn send_each(
+    connection: &mut RedisConnection,
+    writes: &[&Write],
+    existing: Existing,
+    limits: Limits,
+    answered: &mut Vec<Written>,
+) -> io::Result<()> {
+    let add = |write: &&Write| match existing {
+        Existing::Replace => write.add_as(&write.key, limits, connection),
+        Existing::Keep => {
+            write.add_unless_exists(limits, connection);
+            1
+        }
+    };
+    let reply_counts: Vec<usize> = writes.iter().map(add).collect();
+    connection.send()?;
+    for reply_count in reply_counts {
+        answered.push(read(connection, reply_count)?);
+    }
+    Ok(())
+}
+
+/// Stores a write under its staging key, and renames that after the last.
+fn stage(connection: &mut RedisConnection, write: &Write, limits: Limits) -> io::Result<Written> {
+    let staging = staging_key(write.database, &write.key, limits.key_len_max);
+    let is_one = |reply: &Reply<'_>| Some(*reply == Reply::Integer(1));
+    let mut written = Written::Kept;
+    if !write.is_first || !connection.call(&[b"EXISTS", &write.key], is_one)? {
+        let reply_count = write.add_as(&staging, limits, connection);
+        connection.send()?;
+        written = read(connection, reply_count)?;
+    }
+    if write.is_last && matches!(written, Written::Stored { .. }) {
+        connection.add(&[b"RENAMENX", &staging, &write.key]);
+        connection.send()?;
+        written = read(connection, 1)?;
+    }
+    match &written {
+        Written::Stored { .. } => {}
+        // The key, or the last field of a hash, has expired meanwhile.
+        Written::Refused(why) if why == "ERR no such key" => {}
+        _ => {
+            connection.add(&[b"DEL", &staging]);
+            connection.send()?;
+            return read(connection, 1).map(|_| written);
+        }
+    }
+    Ok(Written::Stored { has_replaced: false })
 }
 
 fn id_of(write: &Write) -> (u8, Vec<u8>) {

@@ -15,7 +15,7 @@
 //!
 //! **Owns** the batch, and the connections that store it.
 //!
-//! **May call** no other folder of `writer/`.
+//! **May call** `link`, `transaction` and `staging`.
 
 mod batch;
 mod lane;
@@ -24,11 +24,10 @@ mod requests;
 use std::thread::{self, JoinHandle};
 use std::{io, mem, panic};
 
-use client::Config;
-
 use crate::keys::entry::Place;
 use crate::keys::piece::Piece;
 use crate::threads::at_once;
+use crate::writer::link::Link;
 use batch::{Batch, LANE_COUNT, Names};
 use lane::Lane;
 
@@ -62,11 +61,11 @@ pub struct Outcome {
     pub written: Written,
 }
 
-/// Writes pieces to one server.
+/// Writes pieces to a cluster.
 #[derive(Debug)]
 pub(crate) struct PieceWriter {
-    server: String,
-    config: Config,
+    /// Each lane gets a copy of it.
+    link: Link,
     existing: Existing,
     batch: Batch,
     /// They are opened for the first piece. A batch that is being stored has them.
@@ -82,8 +81,8 @@ struct SentBatch {
 }
 
 impl PieceWriter {
-    pub(crate) fn new(server: String, config: Config, existing: Existing) -> Self {
-        Self { server, config, existing, batch: Batch::default(), lanes: Vec::new(), sent: None }
+    pub(crate) fn new(link: Link, existing: Existing) -> Self {
+        Self { link, existing, batch: Batch::default(), lanes: Vec::new(), sent: None }
     }
 
     /// Returns whether all its pieces have their outcomes.
@@ -109,7 +108,7 @@ impl PieceWriter {
     /// Adds a piece for which there is room. After an error nothing of it is done.
     pub(crate) fn add(&mut self, place: Place, piece: Piece) -> io::Result<()> {
         if self.lanes.is_empty() && self.sent.is_none() {
-            let open = || Lane::open(&self.server, &self.config, self.existing);
+            let open = || Lane::open(&self.link, self.existing);
             self.lanes.push(open()?);
             // A server that is short of connections gets fewer.
             self.lanes.extend((1..LANE_COUNT).map_while(|_| open().ok()));

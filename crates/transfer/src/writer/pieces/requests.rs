@@ -8,9 +8,10 @@ use resp::Reply;
 
 use super::Written;
 use super::batch::Write;
-use crate::connections::redis_connection::{RedisConnection, error_of};
+use crate::connections::redis_connection::{RedisConnection, error_of, refused};
 use crate::keys::command_len::{command_len_goal, encoded_len, split};
 use crate::keys::piece::Part;
+use crate::writer::link::final_refusal;
 use crate::writer::transaction::Transaction;
 
 /// What the error of a write with an unknown outcome contains.
@@ -125,27 +126,54 @@ impl Write {
     }
 }
 
-/// Stores whole keys in one transaction, and returns the outcome of each. Returns `None` if the
-/// server refuses it whole.
+/// What became of a bulk transaction.
+pub(super) enum Bulk {
+    /// The outcome of each write.
+    Executed(Vec<Written>),
+    /// The server has refused it whole, for this reason.
+    Refused(String),
+    /// Nothing was done, because its first key was written meanwhile.
+    Overtaken,
+}
+
+/// Stores whole keys in one transaction.
+///
+/// After an error it is safe to repeat. Each try watches the first key and replaces it, so a try
+/// cannot commit behind a later one.
 pub(super) fn store_in_bulk(
     connection: &mut RedisConnection,
     writes: &[Write],
     limits: Limits,
-) -> io::Result<Option<Vec<Written>>> {
-    let Ok(mut transaction) = Transaction::begin(connection)? else { return Ok(None) };
+) -> io::Result<Bulk> {
+    let Some(first) = writes.first() else { return Ok(Bulk::Executed(Vec::new())) };
+    if let Err(why) = final_refusal(connection.call(&[b"WATCH", &first.key], |_| Some(())))? {
+        return Ok(Bulk::Refused(why.to_string()));
+    }
+    let mut transaction = match Transaction::begin(connection)? {
+        Ok(transaction) => transaction,
+        Err(why) => return connection.call(&[b"UNWATCH"], |_| Some(Bulk::Refused(why.clone()))),
+    };
     let mut ranges = Vec::new();
     for write in writes {
         let start = transaction.command_count();
         write.replacing_commands(&write.key, limits, &mut |words| transaction.add(words));
         ranges.push(start..transaction.command_count());
     }
-    transaction.execute(|reply, _| match reply {
-        Reply::Array(all) => ranges.into_iter().map(|it| all.get(it).map(outcome_of)).collect(),
-        other => match after_error(error_of(other)?) {
-            Written::Refused(_) => None,
-            written => Some(vec![written; writes.len()]),
-        },
-    })
+    transaction.execute(|reply, _| {
+        if let Reply::Array(all) = reply {
+            let outcomes = ranges.into_iter().map(|range| all.get(range).map(outcome_of));
+            return outcomes
+                .collect::<Option<_>>()
+                .map(Bulk::Executed)
+                .ok_or_else(|| refused(None));
+        }
+        match error_of(reply).map(after_error) {
+            None => Ok(Bulk::Overtaken),
+            Some(Written::Refused(why)) => Ok(Bulk::Refused(why)),
+            Some(Written::Unknown(why)) => Err(io::Error::other(why)),
+            Some(written) => Ok(Bulk::Executed(vec![written; writes.len()])),
+        }
+    })?
 }
 
 /// Reads the replies to one request.

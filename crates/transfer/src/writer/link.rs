@@ -1,0 +1,109 @@
+//! The connection on which imports, restores and moves write, and the one loop that repeats their
+//! requests at the cluster's next server.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use client::{Client, Config};
+use terminal::exit_status::complain;
+
+use crate::connections::redis_connection::RedisConnection;
+use crate::connections::retries::Retries;
+
+/// A connection to any server of a cluster.
+#[derive(Debug)]
+pub(crate) struct Link {
+    /// The first is in use.
+    servers: VecDeque<String>,
+    pub(crate) config: Config,
+    /// After so long a request gets no further try, however few it has had.
+    pub(crate) time_limit: Duration,
+    connection: Option<RedisConnection>,
+}
+
+impl Link {
+    /// Returns a link to the server of `client`. It connects when it is first used.
+    pub(crate) fn beside(client: &Client) -> Self {
+        let servers = VecDeque::from([client.server().unwrap_or_default().to_owned()]);
+        let config = client.config().clone();
+        Self { servers, config, time_limit: Duration::MAX, connection: None }
+    }
+
+    /// Adds the other servers of the cluster, if `client` can name any.
+    pub(crate) fn add_other_servers(&mut self, client: &mut Client) {
+        if client.ecs().is_ok() {
+            let ranges = client.keyrange_read().unwrap_or_default();
+            let others: BTreeSet<_> = ranges.iter().map(|it| it.server.to_string()).collect();
+            self.servers.extend(others);
+        }
+    }
+
+    /// Returns a second link to the same cluster.
+    pub(crate) fn unconnected_copy(&self) -> Self {
+        Self {
+            servers: self.servers.clone(),
+            config: self.config.clone(),
+            time_limit: self.time_limit,
+            connection: None,
+        }
+    }
+
+    /// Connects now, with a single try.
+    pub(crate) fn connected(self) -> io::Result<Self> {
+        Ok(Self { connection: Some(self.connect()?), ..self })
+    }
+
+    /// Returns the servers, beginning with the one that is in use.
+    pub(crate) fn servers(&self) -> impl Iterator<Item = &str> {
+        self.servers.iter().map(String::as_str)
+    }
+
+    /// Returns the server that is in use.
+    pub(crate) fn server(&self) -> &str {
+        self.servers().next().unwrap_or_default()
+    }
+
+    /// Opens a further connection to the server that is in use.
+    pub(crate) fn connect(&self) -> io::Result<RedisConnection> {
+        RedisConnection::to(self.server(), &self.config)
+    }
+
+    /// Calls `work` until it succeeds, at one server after the other. It must return an error only
+    /// where it is safe to repeat it.
+    pub(crate) fn retry<T>(
+        &mut self,
+        mut work: impl FnMut(&mut RedisConnection) -> io::Result<T>,
+    ) -> io::Result<T> {
+        let mut retries = Retries::FOR_RINGCASK;
+        let begun_at = Instant::now();
+        loop {
+            let connection = self.connection.take().map_or_else(|| self.connect(), Ok);
+            let error = match connection.and_then(|it| work(self.connection.insert(it))) {
+                Ok(result) => return Ok(result),
+                Err(error) => error,
+            };
+            self.connection = None;
+            let is_first_failure = retries == Retries::FOR_RINGCASK;
+            let is_interrupted = self.config.interrupt.as_ref().is_some_and(|it| it.is_raised());
+            let may_go_on = !is_interrupted && begun_at.elapsed() < self.time_limit;
+            let Some(pause) = retries.pause_after(&error).filter(|_| may_go_on) else {
+                return Err(error);
+            };
+            if is_first_failure {
+                complain(&format!("Ringcask: {error}; trying again"));
+            }
+            self.servers.rotate_left(1);
+            thread::sleep(pause);
+        }
+    }
+}
+
+/// Moves a server's refusal into the inner result, so that [`Link::retry`] repeats a request only
+/// after a lost connection.
+pub(super) fn final_refusal<T>(outcome: io::Result<T>) -> io::Result<io::Result<T>> {
+    match outcome {
+        Err(error) if error.kind() != io::ErrorKind::Other => Err(error),
+        outcome => Ok(outcome),
+    }
+}
