@@ -242,6 +242,10 @@ impl Loop<'_> {
             // The answered requests no longer need their memory for parsing.
             self.replies.input_claim.shrink_to(self.input.extra_len());
         }
+        if self.input.is_large() && self.replies.input_claim.is_too_large(self.input.bytes().len())
+        {
+            return Some(End::Refuse(Refusal::NoMemory));
+        }
         let extra_len = self.replies.wanted_read_len.saturating_sub(START_LEN);
         if extra_len > self.input.extra_len()
             && self.replies.input_claim.grow_if_plentiful(extra_len)

@@ -216,7 +216,8 @@ impl Service for HttpService {
         let status = match refusal {
             Refusal::TooManyConnections { .. }
             | Refusal::NoThread
-            | Refusal::TooMuchInput { .. } => "503 Service Unavailable",
+            | Refusal::TooMuchInput { .. }
+            | Refusal::NoMemory => "503 Service Unavailable",
             Refusal::NeedsTls | Refusal::NeedsLogin => "400 Bad Request",
             Refusal::LineTooLong { .. } => TOO_LARGE,
             Refusal::RequestTimedOut { .. } => "408 Request Timeout",

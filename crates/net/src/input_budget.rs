@@ -9,6 +9,7 @@
 //! Lines that hold memory and wait for more could wait for each other forever. So each line gets a *turn* number when
 //! it first needs more memory, and the lowest number is always granted, even beyond the limit. That line ends within
 //! the request time, and the next one follows. So at most the limit and one line are held.
+//! That line is refused when it has outgrown what the server's memory could execute.
 //!
 //! ```text
 //!                 fits, or has the turn                       answered
@@ -30,7 +31,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use spare::{Pool, SPARE};
+use spare::{LargeValue, Pool, SPARE};
 
 use crate::counters::Counters;
 
@@ -197,6 +198,12 @@ impl InputClaim {
             input_budget.give(&mut input_budget.lock(), self.len - len);
             self.len = len;
         }
+    }
+
+    /// Returns whether the server has too little memory for a line of `len` bytes, even without its
+    /// other clients (R78).
+    pub(crate) fn is_too_large(&self, len: usize) -> bool {
+        self.input_budget.is_some() && !SPARE.fits_alone(LargeValue::Received(len))
     }
 
     /// Raises the claim to `len` bytes if three quarters of the limit stay free for those that need

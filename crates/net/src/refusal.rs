@@ -27,6 +27,8 @@ pub enum Refusal {
         /// The limit for all connections together, in bytes.
         limit: usize,
     },
+    /// The request needs more memory than the server has for all its clients.
+    NoMemory,
     /// A request was not complete in time.
     RequestTimedOut {
         /// The time allowed.
@@ -47,6 +49,7 @@ impl fmt::Display for Refusal {
             Self::TooMuchInput { limit } => {
                 write!(f, "too many large requests at once (limit {limit} bytes), try again")
             }
+            Self::NoMemory => f.write_str("request needs more memory than --max-memory leaves"),
             Self::RequestTimedOut { limit } => {
                 write!(f, "request not finished in time (limit {} ms)", limit.as_millis())
             }

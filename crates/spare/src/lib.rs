@@ -7,10 +7,16 @@
 //! most servers fill only one or two. So a pool also gets no more than the others have left.
 //!
 //! A small part is always left for each pool, so that none can stop the others.
+//!
+//! A [large value](LargeValue) may pass its pool's limit, but not what the others have left.
 
 #![doc(hidden)]
 
+mod large_values;
+
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+pub use large_values::{HeldValue, LargeValue};
 
 /// The spare memory of this process.
 pub static SPARE: SpareMemory = SpareMemory::new();
@@ -49,17 +55,29 @@ pub enum Pool {
     Sessions,
     /// The heaps of running scripts.
     Scripts,
+    /// The copies of large values that are being written or read.
+    Values,
 }
 
 impl Pool {
-    const ALL: [Self; 6] =
-        [Self::Input, Self::Runs, Self::Replies, Self::Pushes, Self::Sessions, Self::Scripts];
+    const ALL: [Self; 7] = [
+        Self::Input,
+        Self::Runs,
+        Self::Replies,
+        Self::Pushes,
+        Self::Sessions,
+        Self::Scripts,
+        Self::Values,
+    ];
 }
 
 /// The spare memory, and the bytes that each pool holds of it.
 #[derive(Debug)]
 pub struct SpareMemory {
     len: AtomicUsize,
+    /// The part of it that the allocator keeps from deleted keys. It is in pieces, so no large value
+    /// can use it.
+    kept_len: AtomicUsize,
     held_lens: [AtomicUsize; Pool::ALL.len()],
 }
 
@@ -75,6 +93,7 @@ impl SpareMemory {
     pub const fn new() -> Self {
         Self {
             len: AtomicUsize::new(usize::MAX),
+            kept_len: AtomicUsize::new(0),
             held_lens: [const { AtomicUsize::new(0) }; Pool::ALL.len()],
         }
     }
@@ -82,6 +101,11 @@ impl SpareMemory {
     /// Sets the bytes of spare memory. The server calls this as its keys and connections change.
     pub fn set_len(&self, len: usize) {
         self.len.store(len, Relaxed);
+    }
+
+    /// Sets how much of it the allocator keeps from deleted keys.
+    pub fn set_kept_len(&self, len: usize) {
+        self.kept_len.store(len, Relaxed);
     }
 
     /// Counts `len` more bytes in a pool.
@@ -117,6 +141,18 @@ impl SpareMemory {
     #[inline]
     #[must_use]
     pub fn left_for(&self, pool: Pool) -> usize {
+        let least_len = self.len.load(Relaxed) / LEAST_PART;
+        let left_len = self.left_by_others(pool);
+        match pool {
+            Pool::Runs => (left_len / RUN_FACTOR).max(RUN_LEN_MIN),
+            Pool::Input => (left_len / INPUT_FACTOR).max(least_len),
+            _ => left_len.max(least_len),
+        }
+    }
+
+    /// Returns the memory that all pools but this one leave.
+    #[inline]
+    fn left_by_others(&self, pool: Pool) -> usize {
         let len = self.len.load(Relaxed);
         let others = Pool::ALL.into_iter().filter(|other| *other != pool);
         let needed_lens = others.map(|other| match other {
@@ -128,12 +164,7 @@ impl SpareMemory {
             Pool::Replies => self.held_len(other).min(len / REPLIES_PART),
             _ => self.held_len(other),
         });
-        let left_len = needed_lens.fold(len, usize::saturating_sub);
-        match pool {
-            Pool::Runs => (left_len / RUN_FACTOR).max(RUN_LEN_MIN),
-            Pool::Input => (left_len / INPUT_FACTOR).max(len / LEAST_PART),
-            _ => left_len.max(len / LEAST_PART),
-        }
+        needed_lens.fold(len, usize::saturating_sub)
     }
 
     #[inline]

@@ -1,16 +1,22 @@
 //! Clients fill all kinds of memory at once, and their sum stays within the limit.
 
-use harness::Server;
-use harness::resp::Resp;
+use std::collections::BTreeSet;
 
-use super::{LIMITED, assert_unharmed, at_once, clients_of};
-use crate::server::memory_limit::{Load, fill};
+use harness::resp::Resp;
+use harness::{Launch, Server, Setup, eventually};
+
+use super::{LIMITED, MIB, assert_unharmed, at_once, clients_of};
+use crate::server::memory_limit::{Load, fill, is_full};
 
 const CLIENT_COUNT_OF_KIND: usize = 8;
 const ROUND_COUNT: usize = 12;
 
 /// What each kind of client does in a round.
-const KINDS: [fn(&mut Resp); 6] = [queue, publish, pipeline, grow_heap, read_large, write_large];
+const KINDS: [fn(&mut Resp); 8] =
+    [queue, publish, pipeline, grow_heap, read_large, write_large, read_largest, rewrite_largest];
+
+/// The default of `--max-value-bytes`.
+const LARGEST_LEN: usize = 16 * MIB;
 
 /// Checks that a reply begins as `expected`, or is a refusal for want of memory.
 fn assert_served_or_refused(reply: &[u8], expected: &str) {
@@ -49,7 +55,26 @@ fn read_large(client: &mut Resp) {
 }
 
 fn write_large(client: &mut Resp) {
-    assert_served_or_refused(&client.ask(&["SET", "other", &"v".repeat(2_000_000)]), "+OK");
+    let address = client.peer_address();
+    let reply = client.ask(&["SET", "other", &"v".repeat(2_000_000)]);
+    assert_served_or_refused(&reply, "+OK");
+    if reply.starts_with(b"-OOM this request") {
+        // Such a refusal may close the connection.
+        *client = Resp::connect(address);
+    }
+}
+
+fn read_largest(client: &mut Resp) {
+    assert_served_or_refused(&client.ask(&["GET", "largest"]), "$16777216");
+}
+
+fn rewrite_largest(client: &mut Resp) {
+    assert_served_or_refused(&client.ask(&["EXPIRE", "largest", "1000"]), ":1");
+}
+
+/// Sends the largest value on a new connection, which a refusal closes. Returns the reply.
+fn write_largest(server: &Server) -> Vec<u8> {
+    clients_of(server, 1)[0].ask(&["SET", "largest", &"v".repeat(LARGEST_LEN)])
 }
 
 fn start(flags: &[&str]) -> Server {
@@ -59,6 +84,7 @@ fn start(flags: &[&str]) -> Server {
         assert_eq!(client.ask(&["SET", &format!("s{key}"), &"v".repeat(200_000)]), b"+OK\r\n");
     }
     assert_eq!(client.ask(&["SET", "large", &"v".repeat(1_000_000)]), b"+OK\r\n");
+    assert_eq!(write_largest(&server), b"+OK\r\n");
     server
 }
 
@@ -70,6 +96,12 @@ fn load(server: &Server) {
     }
     at_once(&mut clients_of(server, KINDS.len() * CLIENT_COUNT_OF_KIND), |index, client| {
         (0..ROUND_COUNT).for_each(|_| KINDS[index % KINDS.len()](client));
+        if index < KINDS.len() {
+            let reply = write_largest(server);
+            if !reply.starts_with(b"-ERR too many large requests at once") {
+                assert_served_or_refused(&reply, "+OK");
+            }
+        }
     });
 }
 
@@ -82,10 +114,63 @@ fn clients_of_all_kinds_together_keep_an_empty_server_within_its_limit_r78() {
 
 #[test]
 fn clients_of_all_kinds_together_keep_a_full_server_within_its_limit_r78() {
-    // With less, the value and the request that always pass take most of what the keys leave.
-    let server = start(&["--max-memory=256MiB", "--sync=never"]);
+    let server = start(&LIMITED);
     fill(&server, Load::LongKeys);
     load(&server);
     assert_eq!(Resp::connect(server.address()).words("FLUSHALL"), "+OK\r\n");
+    assert_unharmed(&server);
+}
+
+#[test]
+fn a_value_that_a_full_server_has_no_memory_for_is_refused_until_it_has_room_r78() {
+    let mut server = Server::start(&LIMITED);
+    assert_eq!(write_largest(&server), b"+OK\r\n");
+    fill(&server, Load::LongKeys);
+    let no_memory = "-OOM this request needs more memory";
+    assert!(write_largest(&server).starts_with(no_memory.as_bytes()));
+
+    // The requests around a refused one are answered in order.
+    let mut client = Resp::connect(server.address());
+    let requests = ["STRLEN largest", "GET largest", "EXPIRE largest 9", "TTL largest"];
+    client.send_together(&requests.map(str::to_owned));
+    for expected in [":16777216", no_memory, no_memory, ":-1"] {
+        assert!(client.reply().starts_with(expected.as_bytes()), "{expected}");
+    }
+    let line = server.ask("get largest");
+    assert!(line.contains("needs more memory than --max-memory leaves"), "{line:.99}");
+
+    // The allocator may keep the memory of the keys, and then the value must not come on top of it.
+    assert_eq!(client.words("FLUSHALL"), "+OK\r\n");
+    eventually("the server has room", || !is_full(&server));
+    assert_served_or_refused(&write_largest(&server), "+OK");
+    assert_unharmed(&server);
+
+    server.kill();
+    server.start_again();
+    eventually("the value fits again", || write_largest(&server) == b"+OK\r\n");
+    assert_eq!(Resp::connect(server.address()).ask(&["GET", "largest"]).len(), LARGEST_LEN + 13);
+}
+
+#[test]
+fn a_primary_refuses_a_forwarded_value_that_only_its_client_s_server_has_memory_for_r78() {
+    let small = Launch::new(&["--max-memory=64MiB", "--sync=never"]);
+    let cluster = Setup::steady(2).with_ecs(&["--replicas=1"]).with_launch(1, small).start();
+    cluster.wait_until_settled();
+    let mut client = Resp::connect(cluster.servers[0].address());
+    let value = "v".repeat(8 * MIB);
+    let replies = (0..16).map(|key| client.ask(&["SET", &format!("k{key}"), &value]));
+    let kinds: BTreeSet<_> = replies.map(|reply| reply[..3].to_vec()).collect();
+    assert_eq!(Vec::from_iter(kinds), [b"+OK", b"-OO"]);
+    assert_unharmed(&cluster.servers[1]);
+}
+
+#[test]
+fn a_pipeline_of_values_that_each_fit_is_stored_whole_r78() {
+    let server = Server::start(&["--max-memory=64MiB", "--sync=never"]);
+    let mut client = Resp::connect(server.address());
+    let value = "v".repeat(2_500_000);
+    let requests: Vec<_> = (0..8).map(|key| format!("SET k{key} {value}")).collect();
+    client.send_together(&requests);
+    requests.iter().for_each(|_| assert_eq!(client.reply(), b"+OK\r\n"));
     assert_unharmed(&server);
 }

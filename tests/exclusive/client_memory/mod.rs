@@ -4,6 +4,7 @@ mod every_command;
 mod mixed;
 
 use std::thread;
+use std::time::Instant;
 
 use harness::resp::Resp;
 use harness::tool::kvclient;
@@ -39,9 +40,11 @@ fn assert_unharmed(server: &Server) {
     let limit_len = info(server, "max_memory_bytes");
     let peak_len = peak_len(server);
     assert!(peak_len < limit_len, "{} of {} MiB", peak_len / MIB, limit_len / MIB);
+    let begun_at = Instant::now();
     eventually("a new client's write is taken", || {
         try_connect(server).is_some_and(|mut client| client.words("SET later v") == "+OK\r\n")
     });
+    println!("peak {} MiB, a write after {:.1?}", peak_len / MIB, begun_at.elapsed());
 }
 
 /// Has 30 clients each pipeline `first` and 128 reads of 200 KB, and checks the replies.

@@ -37,6 +37,11 @@ impl Resp {
         Ok(Self { socket: stream.into(), unread: Vec::new() })
     }
 
+    /// Returns the address of its server.
+    pub fn peer_address(&self) -> SocketAddr {
+        self.socket.tcp().peer_addr().expect("the connection has a peer")
+    }
+
     /// Connects to `address` with TLS.
     pub fn open_encrypted(address: SocketAddr, tls: &Connector) -> io::Result<Self> {
         let connection = Self::open(address, DEADLINE)?;

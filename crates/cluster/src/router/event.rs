@@ -170,6 +170,8 @@ pub enum RouterEvent {
     Tried(TryId, TryOutcome),
     /// The memory of [`RouterAction::Claim`] is there.
     Claimed,
+    /// The server has too little memory for [`RouterAction::Claim`], so its command is refused (R78).
+    ClaimRefused,
     /// The client has had all replies, and has sent nothing more so far.
     PipelineEnded,
 }

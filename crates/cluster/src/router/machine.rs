@@ -195,6 +195,14 @@ impl Router {
             (RouterEvent::Reroute(index, route), RouterPhase::Paused { .. }) => {
                 self.reroute(index, route);
             }
+            (RouterEvent::ClaimRefused, RouterPhase::Claiming) => {
+                if let Some(first) = self.commands.get_mut(self.answered_count) {
+                    first.state = RouteState::Open(Refusal::NoMemory);
+                    first.give_up();
+                }
+                self.restart_timeout(now);
+                self.begin_round(now, view, actions);
+            }
             (RouterEvent::PipelineEnded, RouterPhase::Idle) => {
                 self.has_written = false;
                 self.is_late = false;

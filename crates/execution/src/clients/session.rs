@@ -150,6 +150,7 @@ impl RespSession {
         match refusal {
             Refusal::TooManyConnections { .. } | Refusal::NoThread => error(TOO_MANY_CLIENTS),
             Refusal::NeedsLogin => error(NO_LOGIN),
+            Refusal::NoMemory => error(NO_MEMORY),
             refusal => error(&format!("ERR {refusal}")),
         }
     }

@@ -14,6 +14,7 @@ use hashring::Token;
 use net::Replies;
 use node::{BATCH_COUNT_MAX, Node, Operation, OperationOutcome, Outcomes, Task, failed_requests};
 use protocol::{Dialect, Reply};
+use spare::HeldValue;
 
 use crate::recycle::recycle;
 
@@ -49,6 +50,8 @@ pub(super) struct ClientRequests<'a> {
     pub(super) write_tokens: Vec<Token>,
     /// The keys of the reads.
     pub(super) read_tokens: Vec<Token>,
+    /// The memory of large values among the writes.
+    pub(super) held: Vec<HeldValue>,
 }
 
 /// What a reply repeats of its request: the kind, the key's name, and in some dialects the value.
@@ -92,13 +95,14 @@ impl<'a> ClientRequests<'a> {
 
     /// Gives the requests to the node. Returns whether they are answered already.
     pub(super) fn submit(
-        &self,
+        &mut self,
         (node, dialect): (&Arc<Node>, Dialect),
         (batch, number): (&mut Arc<Outcomes>, u64),
         replies: &mut Replies,
     ) -> bool {
         node.prefetch(self.requests.iter().map(|it| (it.slot, &*it.key)), Intent::Write);
         Outcomes::renew(batch, self.requests.len(), number);
+        self.held.drain(..).for_each(|value| batch.keep(value));
         let all = self.requests.iter().enumerate();
         node.submit(
             all.map(|(index, it)| Operation { index, slot: it.slot, task: it.task() }),
@@ -146,8 +150,8 @@ impl<'a> ClientRequests<'a> {
     /// Drops all requests, and keeps the memory for other lines.
     pub(super) fn into_empty<'b>(mut self) -> ClientRequests<'b> {
         self.clear();
-        let Self { requests, write_tokens, read_tokens } = self;
-        ClientRequests { requests: recycle(requests), write_tokens, read_tokens }
+        let Self { requests, write_tokens, read_tokens, held } = self;
+        ClientRequests { requests: recycle(requests), write_tokens, read_tokens, held }
     }
 
     /// Drops all requests.
@@ -155,6 +159,7 @@ impl<'a> ClientRequests<'a> {
         self.requests.clear();
         self.write_tokens.clear();
         self.read_tokens.clear();
+        self.held.clear();
     }
 }
 
@@ -240,6 +245,9 @@ fn encode(
     reply.encode_into(dialect, out);
 }
 
+/// Why a value is not read or stored while the server's memory is short (R78).
+pub(super) const NO_MEMORY_REASON: &str = "the value needs more memory than --max-memory leaves";
+
 /// Appends the reply to a request that the state machine refused.
 fn encode_refusal(kind: Kind, key: &[u8], refusal: &Refusal, dialect: Dialect, out: &mut Vec<u8>) {
     let reason = match refusal {
@@ -262,13 +270,13 @@ fn encode_refusal(kind: Kind, key: &[u8], refusal: &Refusal, dialect: Dialect, o
             "fewer servers have a complete copy than --min-copies asks for; try again when they have"
         }
         Refusal::Full => "disk full or memory full at a server that has the key; deletes go on",
+        Refusal::NoMemory => NO_MEMORY_REASON,
         Refusal::TooLarge => "the values have too many bytes together",
         Refusal::NeedsLocks
         | Refusal::CrossSlot
         | Refusal::TooManyKeys
         | Refusal::TooManyBytes
         | Refusal::TooMuchUsed
-        | Refusal::NoMemory
         | Refusal::SlotOverflow => {
             unreachable!("it has one key")
         }

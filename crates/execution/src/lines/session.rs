@@ -19,10 +19,11 @@ use node::{
 };
 use node::{copies, request_counts};
 use protocol::{Condition, Error, Framer, Limits, Range, Reply, Request, With, write_ranges};
+use spare::{LargeValue, SPARE};
 
 use super::backups::Backup;
 use super::info;
-use super::requests::{ClientRequest, ClientRequests, Kind, answer};
+use super::requests::{ClientRequest, ClientRequests, Kind, NO_MEMORY_REASON, answer, refuse};
 use super::scan::{Scanner, Source};
 use super::unsettled_keys::UnsettledKeys;
 use super::{backups, multi_key, permissions, read_replies};
@@ -372,7 +373,18 @@ impl LineSession {
         if requests.write_tokens.contains(&token) {
             self.submit(requests, replies);
         }
-        let is_large = self.claim_for_value(token, &key, requests, replies);
+        let len = self.node.record_len(read.slot, &key);
+        let is_large = self.claim_for_value(len, requests, replies);
+        if is_large && !SPARE.fits_now(LargeValue::Read(len)) {
+            self.submit(requests, replies);
+            return refuse(
+                kind,
+                key_of(&key),
+                NO_MEMORY_REASON,
+                self.context.dialect,
+                replies.buffer(),
+            );
+        }
         self.unsettled_writes.wait_for(token, replies);
         requests.read_tokens.push(token);
         let request = ClientRequest::read(kind, self.node.slot_of(token), key);
@@ -416,12 +428,10 @@ impl LineSession {
     /// the value is large.
     fn claim_for_value(
         &mut self,
-        token: Token,
-        key: &[u8],
+        len: usize,
         requests: &mut ClientRequests<'_>,
         replies: &mut Replies,
     ) -> bool {
-        let len = self.node.record_len(self.node.slot_of(token), key);
         if requests.is_empty() && replies.is_settled() {
             self.waiting_values_len = 0;
         } else {
@@ -468,6 +478,28 @@ impl LineSession {
         if value.as_ref().is_some_and(|it| !self.is_admitted(&key, it.len(), requests, replies)) {
             return;
         }
+        let len = value.as_ref().map_or(0, |value| value.len());
+        let held = if len < LARGE_REPLY_LEN {
+            None
+        } else {
+            // The memory of this connection's earlier values is free when they are answered.
+            let hold = || SPARE.hold(LargeValue::Received(len));
+            let held = hold().or_else(|| {
+                self.submit(requests, replies);
+                replies.wait_completed();
+                hold()
+            });
+            if held.is_none() {
+                return refuse(
+                    kind,
+                    key_of(&key),
+                    NO_MEMORY_REASON,
+                    self.context.dialect,
+                    replies.buffer(),
+                );
+            }
+            held
+        };
         let has_echo = self.context.dialect == protocol::Dialect::Toronto;
         let mut old = None;
         match &value {
@@ -485,6 +517,7 @@ impl LineSession {
         }
         self.unsettled_reads.wait_for(token, replies);
         requests.write_tokens.push(token);
+        requests.held.extend(held);
         let slot = self.node.slot_of(token);
         let request = ClientRequest { kind, slot, key, value, ttl_ms, condition, request: id, old };
         self.gather(request, requests, replies);

@@ -19,6 +19,7 @@ use cluster::{Refusal, Reply, SlotId};
 use names::cached_token_of;
 use net::LARGE_REPLY_LEN;
 use smallvec::SmallVec;
+use spare::{LargeValue, SPARE};
 
 use crate::node::Node;
 use crate::request::front_end::{Attempt, LocalRequest};
@@ -82,6 +83,10 @@ impl Node {
                 *is_cut = true;
                 is_leading = false;
                 ended.push((index, outcome));
+            } else if len.max(task.map_or(0, Task::value_len)) >= LARGE_REPLY_LEN
+                && !holds_memory(request, task, attempt, len, batch)
+            {
+                ended.push((index, OperationOutcome::refused(Refusal::NoMemory)));
             } else if let Some(task) = task {
                 if len > CACHED_LEN_MAX && request.route().may_run_long {
                     self.fetch_long_values(request, &mut buf);
@@ -154,6 +159,33 @@ impl Node {
             }
         });
     }
+}
+
+/// Counts the memory of a command for one string, which reads `stored_len` bytes. Returns whether it
+/// may be executed (R78). Any other request counts its memory as it runs.
+#[cold]
+fn holds_memory(
+    request: &impl LocalRequest,
+    task: Option<Task<'_>>,
+    attempt: Attempt,
+    stored_len: usize,
+    batch: &Outcomes,
+) -> bool {
+    let route = request.route();
+    if route.may_run_long || !request.is_plain_command() {
+        return true;
+    }
+    let value = match task.map_or(0, Task::value_len) {
+        len if len > stored_len => LargeValue::Received(len),
+        _ if route.access == Access::Write => LargeValue::Rewritten(stored_len),
+        _ => LargeValue::Read(stored_len),
+    };
+    let Some(held) = SPARE.hold(value) else {
+        // An earlier try may have committed, and only this one can find that out.
+        return attempt.is_retry;
+    };
+    batch.keep(held);
+    true
 }
 
 /// Returns the outcome of a try that must wait for a later round. Otherwise counts the `len` bytes

@@ -45,6 +45,20 @@ pub enum Task<'a> {
     Step(&'a Step),
 }
 
+impl Task<'_> {
+    /// Returns about how many bytes of values it brings.
+    #[inline]
+    pub(crate) fn value_len(self) -> usize {
+        match self {
+            Self::Get(_) | Self::Step(_) => 0,
+            Self::Write(write) | Self::Put(write) | Self::Timed { write, .. } => {
+                write.value.map_or(0, <[u8]>::len)
+            }
+            Self::Run { program, .. } => program.byte_len(),
+        }
+    }
+}
+
 /// An operation that refers to the bytes that a client sent. It is copied only if it must wait.
 #[derive(Clone, Copy, Debug)]
 pub struct Operation<'a> {

@@ -12,6 +12,7 @@ use std::thread::{self, Thread};
 use std::time::Duration;
 
 use cluster::{Refusal, Reply};
+use spare::HeldValue;
 
 use crate::simulation::{self, Signal};
 
@@ -67,6 +68,8 @@ struct OutcomesState {
     unsynced: Option<u64>,
     waiter: Option<Thread>,
     then: Option<Then>,
+    /// The memory of large values, which is counted until all outcomes are there.
+    held: Vec<HeldValue>,
 }
 
 impl fmt::Debug for Outcomes {
@@ -118,6 +121,11 @@ impl Outcomes {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Keeps the memory of a large value counted until all outcomes are there (R78).
+    pub fn keep(&self, value: HeldValue) {
+        self.lock().held.push(value);
+    }
+
     /// Adds outcomes, each for another position. No client may learn of them before `unsynced` is synced.
     pub(crate) fn add(
         &self,
@@ -141,6 +149,7 @@ impl Outcomes {
         if state.left_count > 0 {
             return;
         }
+        state.held.clear();
         if let Some(waiter) = state.waiter.take() {
             drop(state);
             waiter.unpark();

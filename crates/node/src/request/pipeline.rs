@@ -6,10 +6,12 @@ use std::sync::Arc;
 use cluster::execution::Way;
 use cluster::execution::batch::GroupId;
 use cluster::router::{
-    Candidates, Grouping, Memory, Place, Router, RouterAction, RouterEvent, RouterView, Try,
+    Access, Candidates, Grouping, Memory, Place, Route, Router, RouterAction, RouterEvent,
+    RouterView, Try,
 };
 use cluster::{Map, ServerId, Time};
 use net::SMALL_REPLY_LEN;
+use spare::LargeValue;
 
 use crate::host::BorrowedMap;
 use crate::node::Node;
@@ -62,6 +64,14 @@ struct Needs {
     candidates: Option<Candidates>,
     /// The outcomes of its tries, or a tick at this time.
     wake_at: Option<Time>,
+}
+
+/// Returns whether this server can hold the reply to a read of `len` bytes, wherever that is executed
+/// (R78). Any other request is judged where it runs.
+fn has_memory_for_reply(route: Route, len: usize) -> bool {
+    route.may_run_long
+        || route.access == Access::Write
+        || spare::SPARE.fits_now(LargeValue::Read(len))
 }
 
 impl Pipeline {
@@ -180,7 +190,10 @@ impl Pipeline {
                 if len >= SMALL_REPLY_LEN && !client.claim(len) {
                     return;
                 }
-                map = self.step(clock::now(), [RouterEvent::Claimed]);
+                let route = requests.get(answered_count).map(|request| request.route());
+                let fits = route.is_none_or(|route| has_memory_for_reply(route, len));
+                let event = if fits { RouterEvent::Claimed } else { RouterEvent::ClaimRefused };
+                map = self.step(clock::now(), [event]);
             } else if let Some(wake_at) = needs.wake_at {
                 if self.router.is_paused() {
                     self.follow_forms(requests, answered_count);

@@ -1,7 +1,8 @@
 //! Counts the heaps of running scripts in the spare memory, and limits each to what is left (R78).
 //!
 //! `mlua` enforces one fixed limit for each state. So the script's hook and its garbage collections
-//! count what the heap has grown by, and set that limit anew.
+//! count what the heap has grown by, and set that limit anew. In between, each script may take only
+//! its share of what is free, so all of them together never take more than is free.
 
 use std::cell::Cell;
 
@@ -14,6 +15,9 @@ const LEN_MAX: usize = 256 << 20;
 
 /// A heap may always grow by so much, whatever other clients hold.
 const GROWTH_LEN_MIN: usize = 1 << 20;
+
+/// Most scripts that run at the same time: one under the state machine's lock, and two beside it.
+const RUNNING_COUNT_MAX: usize = 3;
 
 /// Growth is counted in such steps, so an ordinary script counts nothing.
 const STEP_LEN: usize = 128 << 10;
@@ -46,10 +50,10 @@ pub(super) fn count(used_len: usize) -> usize {
     let Heap { start_len, counted_len: old_len, .. } = HEAP.get();
     let counted_len = used_len.saturating_sub(start_len) / STEP_LEN * STEP_LEN;
     SPARE.replace(Pool::Scripts, old_len, counted_len);
-    let others_len = SPARE.held_len(Pool::Scripts).saturating_sub(counted_len);
+    let free_len = SPARE.left_for(Pool::Scripts).saturating_sub(SPARE.held_len(Pool::Scripts));
     // Garbage is collected only when the heap has doubled.
     let least_len = start_len.max(GROWTH_LEN_MIN);
-    let growth_len = SPARE.left_for(Pool::Scripts).saturating_sub(others_len).max(least_len);
+    let growth_len = (counted_len + free_len / RUNNING_COUNT_MAX).max(least_len);
     let len_max = start_len.saturating_add(growth_len).min(lone_request_len_max()).min(LEN_MAX);
     HEAP.set(Heap { start_len, counted_len, len_max });
     len_max
