@@ -82,6 +82,22 @@ fn the_oldest_client_is_served_first_and_one_that_has_gone_takes_nothing_r57() {
 }
 
 #[test]
+fn a_blocked_client_that_closes_its_sending_half_is_let_go_before_its_first_poll() {
+    let server = Server::start(&NO_SYNC);
+    // A busy machine may take any time, so one quick round is enough.
+    eventually("it is let go at once", || {
+        let mut socket = std::net::TcpStream::connect(server.address()).unwrap();
+        std::io::Write::write_all(&mut socket, b"*3\r\n$5\r\nBLPOP\r\n$1\r\nq\r\n$1\r\n0\r\n")
+            .unwrap();
+        let begun_at = std::time::Instant::now();
+        await_blocked(&server, 1);
+        socket.shutdown(std::net::Shutdown::Write).unwrap();
+        assert_eq!(std::io::read_to_string(socket).unwrap(), "");
+        begun_at.elapsed().as_millis() < 200
+    });
+}
+
+#[test]
 fn a_write_at_any_server_wakes_a_client_before_its_first_poll() {
     let cluster = Setup::steady(3).with_servers(&NO_SYNC).start();
     let own = &cluster.servers[0];

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use bitcask::{Lsn, SlotId};
 use harness::resp::Resp;
-use harness::{Server, eventually, records};
+use harness::{Server, eventually, figure, records};
 
 use super::{client_of, cluster_of, count_existing, everywhere, for_all, info_number, store};
 
@@ -45,6 +45,30 @@ fn a_nearly_full_cache_keeps_its_keys_when_servers_fail_and_return_r93() {
 }
 
 #[test]
+fn a_nearly_full_database_takes_overwrites_while_a_server_fails_and_returns_r93() {
+    let mut cluster = cluster_of(4);
+    let client = &mut client_of(&cluster.servers[0], 0);
+    store(client, "SET session# <value>", 0..5000);
+    limit(client, "5500kb", "noeviction");
+    eventually("it is nearly full", || info_number(client, "used_memory") > 5_000_000);
+    thread::scope(|scope| {
+        let restart = scope.spawn(|| {
+            cluster.servers[1].kill();
+            eventually("all keys are served", || {
+                client_of(&cluster.servers[0], 0).number("DBSIZE").is_some()
+            });
+            cluster.servers[1].start_again();
+            cluster.wait_until_level();
+        });
+        let value = "v".repeat(900);
+        for key in (0..100).cycle().take_while(|_| !restart.is_finished()) {
+            let reply = client.last_of(&format!("SET session{key} {value}"));
+            assert!(!reply.starts_with("-OOM"), "{reply}");
+        }
+    });
+}
+
+#[test]
 fn the_pages_of_a_replaced_collection_cost_no_other_key_r93() {
     everywhere(|servers| {
         let client = &mut client_of(&servers[0], 0);
@@ -67,10 +91,12 @@ fn the_pages_of_trimmed_and_overwritten_collections_refuse_no_write_r93() {
     for (add, remove) in [
         ("RPUSH list <value>", "LTRIM list 0 0"),
         ("XADD stream * f <value>", "XTRIM stream MAXLEN 1"),
+        ("ZADD ranked # #<value>", "ZREMRANGEBYSCORE ranked 1 +inf"),
         ("RPUSH list <value>", "SET list v"),
         ("HSET hash f# <value>", "SORT none STORE hash"),
     ] {
-        store(client, add, 0..4000);
+        // A sorted set has each member twice.
+        store(client, add, 0..if add.starts_with("ZADD") { 2000 } else { 4000 });
         assert!(!client.last_of(remove).starts_with('-'), "{remove}");
         await_rounds(client);
         assert!(info_number(client, "used_memory") < 100_000, "{remove}");
@@ -121,6 +147,19 @@ fn a_volatile_policy_keeps_hashes_of_which_only_the_fields_expire_r93() {
 }
 
 #[test]
+fn expired_values_stop_counting_before_the_limit_is_reached_r93() {
+    let server = Server::start(&["--sync", "never"]);
+    let client = &mut client_of(&server, 0);
+    limit(client, "12mb", "noeviction");
+    store(client, "RPUSH list <value>", 0..500);
+    store(client, "SET k# <value> PX 1", 0..4000);
+    client.last_of("PEXPIRE list 1");
+    // By itself the engine keeps an expired value for a minute, and writes no tombstone for it.
+    eventually("they are deleted", || figure(&server.ask("info"), "tombstones") > 4000);
+    eventually("nothing counts", || info_number(client, "used_memory") < 100_000);
+}
+
+#[test]
 fn a_busy_expiring_key_does_not_turn_the_limit_off_r93() {
     let server = Server::start(&["--sync", "never"]);
     let client = &mut client_of(&server, 0);
@@ -162,19 +201,21 @@ fn hot_values_stay_in_a_cluster_with_room_for_ten_r94() {
 #[test]
 fn a_look_at_a_record_that_is_not_cached_is_no_use_r94() {
     let mut server = Server::start(&["--sync", "never"]);
-    store(&mut client_of(&server, 0), "SET k# <value> EX 1000", 0..13);
+    store(&mut client_of(&server, 0), "SET k# <value> EX 1000", 0..21);
     // The cache is empty after a start, and each look has a key of its own.
     server.kill();
     server.start_again();
     let client = &mut client_of(&server, 0);
-    await_idle_time(client, "k12", 2);
+    await_idle_time(client, "k20", 2);
     let mut numbers = 0..;
+    let script = "EVAL redis.call(unpack({[1]=ARGV[1];[2]=KEYS[1]})) 1 @";
     for look in ["EXISTS", "TTL", "TYPE", "GET"] {
         client.last_of(if look == "GET" { "CLIENT NO-TOUCH on" } else { "PING" });
-        for form in ["#", "SET other v,#", "MULTI,#,#,EXEC"] {
+        for form in ["#", "SET other v,#", "MULTI,#,#,EXEC", "MULTI,GET other,#,EXEC", script] {
             let key = format!("k{}", numbers.next().unwrap());
-            let requests = form.replace('#', &format!("{look} {key}"));
-            client.last_of(&requests);
+            let requests =
+                form.replace('#', &format!("{look} {key}")).replace('@', &format!("{key} {look}"));
+            assert!(!client.last_of(&requests).starts_with('-'), "{requests}");
             assert!(client.number(&format!("OBJECT IDLETIME {key}")) >= Some(2), "{requests}");
         }
     }

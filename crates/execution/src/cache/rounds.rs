@@ -127,6 +127,7 @@ impl Rounds {
         let settings = stored.ok().and_then(|value| Settings::from_stored(value.as_deref()).ok());
         if let Some(settings) = &settings {
             self.apply_own_channels(settings);
+            self.node.note_limit_of_data(settings.pools().any(|pool| pool.rule.len_max > 0));
         }
         match settings {
             Some(settings) if settings.is_active() => self.round(&settings, until_ms),

@@ -91,6 +91,16 @@ impl Node {
         self.cache.evicted_count.load(Relaxed)
     }
 
+    /// Says whether any database has a limit of data. Expired values are then deleted at once,
+    /// because they would count for it (R93).
+    pub fn note_limit_of_data(&self, has_limit: bool) {
+        self.cache.has_limit.store(has_limit, Relaxed);
+    }
+
+    pub(crate) fn has_limit_of_data(&self) -> bool {
+        self.cache.has_limit.load(Relaxed)
+    }
+
     /// Says whether any server needs the memory of deleted keys soon.
     pub fn note_memory_short(&self, is_short: bool) {
         self.with_core(|core| core.note_memory_short(is_short));

@@ -15,7 +15,7 @@ mod evictions;
 mod gate;
 pub(crate) mod hot_keys;
 
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use gate::Gate;
 use hot_keys::HotKeys;
@@ -25,5 +25,7 @@ use hot_keys::HotKeys;
 pub(crate) struct Cache {
     gate: Gate,
     evicted_count: AtomicU64,
+    /// Whether any database has a limit of data.
+    has_limit: AtomicBool,
     hot_keys: HotKeys,
 }

@@ -1,5 +1,5 @@
 //! Deletes expired values while `expired` is announced (R71), while clients' caches must hear of
-//! them (R95), and while they count for a limit that refuses writes (R93).
+//! them (R95), and while they would count for a limit of data (R93).
 //!
 //! One thread goes round the slots whose primary this server is, and finds such values in the
 //! keydir. That is only a hint: each [`Expiry`] looks again. The next round finds what is left.
@@ -10,7 +10,6 @@ use std::time::Duration;
 use cluster::feed::{Classes, Expiry};
 use cluster::{SlotId, Update};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
-use eviction::Databases;
 
 use crate::node::Node;
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
@@ -58,8 +57,8 @@ impl Expirer<'_> {
     fn round(&mut self) -> Option<()> {
         let node = self.node;
         let classes = node.event_classes();
-        let is_at_limit = node.refused_databases() != Databases::default();
-        if !classes.has(Classes::EXPIRED) && !classes.has(Classes::CHANGED) && !is_at_limit {
+        let is_heard = classes.has(Classes::EXPIRED) || classes.has(Classes::CHANGED);
+        if !is_heard && !node.has_limit_of_data() {
             return Some(());
         }
         let map = node.map();

@@ -11,7 +11,7 @@
 //! **Owns** the feed's state machine, and the file `notifications`.
 //!
 //! **May call** `host/` for the events, `peer/` to broadcast, `storage/` and `request/` to write,
-//! and `metrics/` for the times of syncs.
+//! `cache/` for whether there is a limit of data, and `metrics/` for the times of syncs.
 
 pub(crate) mod expirer;
 mod frames;

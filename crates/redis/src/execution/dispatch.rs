@@ -46,7 +46,10 @@ fn execute_one(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Vec<u8>) 
         return keyspace.put(key, Some((value.to_vec(), expires_at_ms)));
     }
     if call.command.is(Flag::NoValue) {
-        return keyspace.read_outline(key, &mut |current| _ = call.change(current, out));
+        let mut read = || keyspace.read_outline(key, &mut |current| _ = call.change(current, out));
+        // A look such as `TTL` is no use of its key, also among commands that are (R94).
+        let is_look = call.command.is(Flag::NoTouch);
+        return if is_look { bitcask::counting_uses(false, read) } else { read() };
     }
     if !call.command.is(Flag::Blind) {
         let mut needs_pages = false;
