@@ -758,6 +758,15 @@ impl Storage for SimStorage {
         Some(Entry { lsn: held.record.lsn, is_live: !held.record.is_over(self.now_ms) })
     }
 
+    /// Like the engine it counts in memory, so a key whose record cannot be read counts too.
+    fn key_count(&self, slot: SlotId, database: u8) -> usize {
+        let is_counted = |key: &&Bytes| {
+            names::key_in(key).is_some_and(|(of, _)| of == database)
+                && self.newest(slot, key).is_some_and(|entry| entry.is_live)
+        };
+        self.get(slot).map_or(0, |s| s.newest.keys().filter(is_counted).count())
+    }
+
     fn read(&self, slot: SlotId, key: &[u8]) -> Option<Record> {
         let s = self.get(slot)?;
         let name = (*s.newest.get(key)?, Bytes::from(key));

@@ -34,3 +34,9 @@ fn a_primary_has_the_copies_of_an_absent_server_forgotten_when_that_is_told_to_l
     let violation = run::run(&Plan::with_forms(2_388_941_429_012_614_256)).violation;
     assert!(violation.is_none(), "{violation:?}");
 }
+
+#[test]
+fn a_key_whose_record_cannot_be_read_keeps_its_database_from_changing_its_form_r106() {
+    let violation = run::run(&Plan::with_forms(2_652_981_265_977_030_004)).violation;
+    assert!(violation.is_none(), "{violation:?}");
+}
