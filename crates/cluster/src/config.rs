@@ -57,6 +57,8 @@ pub struct Config {
     pub pending_len_max: usize,
     /// How long a client may be silent in a slot before its last request there is forgotten (R24).
     pub request_age: Duration,
+    /// So many clients of a slot are remembered for that long. The others' age is shorter.
+    pub lasting_request_count: usize,
     /// How long tombstones are kept after their commit, at least. While a copy is missing they are kept ten times as long.
     pub tombstone_age: Duration,
 }
@@ -120,6 +122,8 @@ impl Default for Config {
             // Four values of the greatest length. All of them may be read at once for a learner.
             pending_len_max: 64 << 20,
             request_age: Duration::from_secs(3600),
+            // They take 80 KiB.
+            lasting_request_count: 1024,
             tombstone_age: Duration::from_secs(60),
         }
     }

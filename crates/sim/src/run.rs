@@ -10,6 +10,7 @@ use crate::plan::{Plan, Policy};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::report::Report;
 use crate::workloads::client::{Client, slot_of};
+use crate::workloads::queues;
 use crate::world::{READER_COUNT, World};
 
 /// Things that may happen in a run; more means that it goes round in circles.
@@ -175,10 +176,9 @@ impl World {
         self.check_subscriptions();
         let has_queues = self.plan.has_lists && self.plan.drill.is_none() && !self.plan.has_crowds;
         if self.violation.is_none() && self.plan.has_transactions && has_queues {
-            crate::workloads::queues::run(self.plan.seed)
-                .err()
-                .into_iter()
-                .for_each(|text| self.fail(text));
+            let pins = self.plan.settings.pinned != names::Pinned::NONE;
+            let run = if pins { queues::run_with_change_of_form } else { queues::run };
+            run(self.plan.seed).err().into_iter().for_each(|text| self.fail(text));
         }
         if self.forks.is_any_forked() {
             let is_forked = |key: &[u8]| self.forks.is_forked(slot_of(key, self.plan.slots));

@@ -101,6 +101,8 @@ pub struct World {
     pub clearings: Vec<Clearings>,
     /// When a database last changed its form.
     pub form_changed_at: Nanos,
+    /// The scan of a pinned database that is under way.
+    pub scan: Option<crate::workloads::scans::Scan>,
     /// The connections that send transactions.
     pub transactions: Transactions,
     pub coordinators: BTreeMap<usize, crate::workloads::transactions::Coordinator>,
@@ -183,6 +185,7 @@ impl World {
             pairs: (0..pair_count).map(|slot| Pair::new(slot, plan.slots)).collect(),
             pipelines: Pipelines::new(plan.rng(21)),
             form_changed_at: 0,
+            scan: None,
             clearings: vec![Clearings::default(); usize::from(plan.slots)],
             transactions: Transactions::new(plan),
             coordinators: BTreeMap::new(),

@@ -85,7 +85,7 @@ fn plan_of_mode(seed: u64, args: &Args) -> Plan {
         return Plan::with_images(seed);
     }
     if args.has_forms {
-        return Plan::with_forms(seed);
+        return Plan::with_pinned(seed);
     }
     if args.has_clearings {
         return Plan::with_clearings(seed);

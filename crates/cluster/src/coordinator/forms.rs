@@ -140,7 +140,8 @@ impl Coordinator {
             // A count covers a slot only if its server led the slot in that map.
             let count = slot.primary_id().and_then(|primary| closing.counts.get(&primary));
             count.is_some_and(|count| count.version >= slot.changed)
-                && slot.members().all(|member| closing.counts.contains_key(&member))
+                && (slot.members().all(|member| closing.counts.contains_key(&member))
+                    || mutant!("a form changed before a replica has the map"))
         };
         if self.map.slots().all(|(_, slot)| is_counted(slot))
             || !closing.counts.is_empty() && mutant!("a form changed after the first count")

@@ -274,7 +274,11 @@ impl Session {
             self.cx.now_ms = call.cx.now_ms;
             tried = match step {
                 WaitStep::End(end) => break end,
-                _ if connection.servers().pinned() != call.cx.pinned => return Ok(Waited::Renamed),
+                _ if connection.servers().pinned() != call.cx.pinned
+                    && !mutant!("a blocked client that keeps its old name") =>
+                {
+                    return Ok(Waited::Renamed);
+                }
                 WaitStep::Sleep(_) if connection.has_client_ended() => Tried::Gone,
                 WaitStep::Sleep(_) => Tried::Nothing,
                 WaitStep::Try(indexes) => {

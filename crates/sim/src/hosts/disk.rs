@@ -19,7 +19,7 @@ mod expiry;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bitcask::MemoryPressure;
+use bitcask::{MemoryPressure, ScanHash};
 use cluster::{
     Bytes, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused, RequestEntry,
     SlotId, Storage, Write,
@@ -101,6 +101,16 @@ pub trait Disk: Storage + std::fmt::Debug {
     fn records(&self, slot: SlotId, above: Lsn, upto: Lsn) -> Vec<&Record>;
     /// Returns the published records of a slot by key, tombstones too.
     fn published(&self, slot: SlotId) -> Vec<Record>;
+    /// Returns a page of a database's keys, and the next cursor. Only the engine can.
+    fn keys_from(
+        &self,
+        _: u8,
+        _: SlotId,
+        _: ScanHash,
+        _: usize,
+    ) -> (Vec<Vec<u8>>, Option<ScanHash>) {
+        unreachable!("the model has no parts")
+    }
     /// Merges what is worth it.
     fn merge(&mut self);
     /// Loses what the crash takes and recovers what is left; positions begin anew.

@@ -23,8 +23,8 @@ use std::sync::Arc;
 
 use bitcask::reserved::CLEARING;
 use bitcask::{
-    Config, CrashMode, Error, Fault, FaultKind, MemoryPressure, MergeConfig, SimWorld, Store,
-    SyncPolicy,
+    Config, CrashMode, Error, Fault, FaultKind, MemoryPressure, MergeConfig, ScanHash, SimWorld,
+    Store, SyncPolicy,
 };
 use cluster::{
     Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused, Request,
@@ -384,6 +384,16 @@ impl Disk for EngineStorage {
         let mut all: Vec<_> = walked.collect();
         all.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         all
+    }
+
+    fn keys_from(
+        &self,
+        database: u8,
+        slot: SlotId,
+        from: ScanHash,
+        count: usize,
+    ) -> (Vec<Vec<u8>>, Option<ScanHash>) {
+        self.store().keys_from(database, id(slot), from, count)
     }
 
     fn merge(&mut self) {

@@ -15,14 +15,18 @@ use cluster::{Ask, Bytes, Compute, NewState, Record, Records, Reply, SlotId, Upd
 use names::{Form, Pinned, database_and_form};
 
 use crate::hosts::asks::Owner;
-use crate::plan::{Plan, Policy};
+use crate::plan::{Plan, Policy, Under};
 use crate::queue::{MS, Nanos, What};
 use crate::workloads::client::slot_of;
+use crate::workloads::scans;
 use crate::world::World;
 
 /// The database whose form changes. No other workload uses it.
 const DATABASE: u8 = 2;
 const KEY_COUNT: u8 = 4;
+
+/// The database that the workloads of transactions use beside database 0.
+pub const SHARED_DATABASE: u8 = 1;
 
 /// The longest pause between two visits.
 const PAUSE_MAX: Nanos = 60 * MS;
@@ -72,6 +76,25 @@ impl Plan {
             ..plan
         }
     }
+
+    /// Returns such a plan in which further databases are pinned from the start: one with half of the
+    /// keys of transactions, lists, crowds or caches, and one that is scanned.
+    pub fn with_pinned(seed: u64) -> Self {
+        let mut plan = match seed % 8 {
+            2 => Self::with_crowds(seed),
+            6 => Self::with_caches(seed),
+            _ => Self::with_forms(seed),
+        };
+        plan.has_forms = true;
+        plan.policy = Policy::Always;
+        plan.settings.pinned = [SHARED_DATABASE, scans::DATABASE].into_iter().collect();
+        plan.config.lasting_request_count = 1;
+        // Only the engine has parts, which may be tiny.
+        if seed % 16 == 1 {
+            plan.storage = Under::Engine;
+        }
+        plan
+    }
 }
 
 impl World {
@@ -81,6 +104,7 @@ impl World {
             return;
         }
         self.queue.push(self.now + self.net_rng.u64(0..PAUSE_MAX), What::Visit);
+        self.go_on_scanning();
         let form = self.present_form();
         match self.net_rng.u8(0..10) {
             0 | 1 => {
@@ -113,7 +137,8 @@ impl World {
     }
 
     fn put_key(&mut self, form: Form) {
-        let ask = if self.net_rng.bool() {
+        // This update announces no events, so it would leave a gap in them (R70).
+        let ask = if self.net_rng.bool() && !self.plan.has_events {
             Ask::Update { update: Update(Arc::new(Store)), request: None }
         } else {
             let value = Bytes::from(*b"put");
@@ -124,7 +149,7 @@ impl World {
     }
 
     /// Sends an operation to its slot's primary. A read may go to any member.
-    fn send_visit(&mut self, name: Bytes, ask: Ask) {
+    pub(super) fn send_visit(&mut self, name: Bytes, ask: Ask) {
         let slot = slot_of(&name, self.plan.slots);
         let count = if ask == Ask::Get { usize::MAX } else { 1 };
         let members: Vec<_> = self.ecs.map.slot(slot).members().take(count).collect();
@@ -164,7 +189,7 @@ impl World {
     /// Checks a decision of the ECS, before its map has it.
     pub fn check_form_change(&mut self, entry: &Entry) {
         let Some((_, forms)) = entry.delta.forms else { return };
-        if forms.pinned == self.ecs.map.forms().pinned {
+        if forms.pinned.form_of(DATABASE) == self.present_form() {
             return;
         }
         self.form_changed_at = self.now;

@@ -7,6 +7,7 @@
 //! | `transactions/` | use keys of several slots at once, or lists |
 //! | `queues/` | block, publish and scan, on a model of the store |
 //! | `pairs`, `clearings` | change two keys together; clear slots |
+//! | `forms`, `scans` | use a database while its form changes; scan a pinned one |
 //!
 //! **Owns** what each client has asked and was told.
 //!
@@ -25,6 +26,8 @@ pub mod pairs;
 pub mod pipelines;
 #[cfg(feature = "simulator")]
 pub mod queues;
+#[cfg(feature = "simulator")]
+pub mod scans;
 #[cfg(feature = "simulator")]
 pub mod transactions;
 pub mod wishes;

@@ -61,6 +61,10 @@ impl Table {
             return self.after(from);
         }
 
+        // Only a cursor from before a split or from another copy points into so small a part.
+        if part.index.len() <= count && mutant!("a scan that skips the rest of a part") {
+            return self.after(from);
+        }
         let hashed = wanted.map(|(at, placed)| (ScanHash::of(placed.key), at));
         let mut page: Vec<(ScanHash, usize)> = hashed.filter(|(hash, _)| *hash >= from).collect();
         let next = keep_lowest(&mut page, count.max(1));

@@ -11,7 +11,7 @@
 //! ───────────┬───────────────────────────────┬──────────────────▶ time
 //! ```
 //!
-//! A slot keeps only its newest [`LASTING_REQUEST_COUNT`] requests that long. The others have a short
+//! A slot keeps only its newest `lasting_request_count` requests that long. The others have a short
 //! age, which still outlasts every retry.
 //!
 //! Tombstones are kept for servers that come back. If the copy of such a server is older than the
@@ -40,10 +40,8 @@ const WAITS_MAX: u32 = 10;
 /// An age is divided by this while a server is full.
 const FULL_SPEEDUP: u32 = 12;
 
-/// So many clients of a slot are remembered for a whole age, in 80 KiB.
-const LASTING_REQUEST_COUNT: usize = 1024;
-
-/// The age of further requests is divided by this. That is two minutes by default, or four times as
+/// The age of a slot's requests beyond the lasting ones is divided by this.
+/// That is two minutes by default, or four times as
 /// long as a router repeats a request.
 const CROWDED_SPEEDUP: u32 = 30;
 
@@ -141,8 +139,10 @@ impl Server {
     fn age_requests(&mut self, cx: &mut Context<'_>) {
         let age = self.config.request_age;
         let has_age_passed = cx.now.since(self.replication.request_floors_at) >= age;
-        let has_short_age_passed =
-            cx.now.since(self.replication.crowded_floors_at) >= age / CROWDED_SPEEDUP;
+        let has_short_age_passed = cx.now.since(self.replication.crowded_floors_at)
+            >= age / CROWDED_SPEEDUP
+            || mutant!("a request pushed out by other clients");
+        let lasting_count = self.config.lasting_request_count;
         if !has_age_passed && !has_short_age_passed {
             return;
         }
@@ -168,7 +168,7 @@ impl Server {
             }
             if has_short_age_passed {
                 let aged = std::mem::replace(&mut primary.next_crowded_floor, next_floor);
-                floor = floor.max(aged.min(first_lasting_request(slot, cx.storage)));
+                floor = floor.max(aged.min(first_lasting_request(slot, lasting_count, cx.storage)));
             }
             if floor > old_floor {
                 risen.push((slot, floor));
@@ -184,12 +184,12 @@ impl Server {
 }
 
 /// Returns the lsn from which on a slot's requests are kept for a whole age. It is zero if all are.
-fn first_lasting_request(slot: SlotId, storage: &dyn Storage) -> Lsn {
-    if storage.request_count(slot) <= LASTING_REQUEST_COUNT {
+fn first_lasting_request(slot: SlotId, lasting_count: usize, storage: &dyn Storage) -> Lsn {
+    if storage.request_count(slot) <= lasting_count {
         return Lsn(0);
     }
     let requests = storage.requests(slot, Lsn(0));
-    requests.iter().rev().nth(LASTING_REQUEST_COUNT - 1).map_or(Lsn(0), |entry| entry.lsn)
+    requests.iter().rev().nth(lasting_count.saturating_sub(1)).map_or(Lsn(0), |entry| entry.lsn)
 }
 
 impl Replica {

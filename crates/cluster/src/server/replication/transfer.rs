@@ -165,6 +165,10 @@ impl Server {
         let Some(transfer) = self.transfer_of(slot, id) else { return };
         let Some(follower) = self.follower_mut(slot, id) else { return };
         match (meaning, transfer) {
+            (Meaning::Chunk, _) if mutant!("a copy complete while a chunk is under way") => {
+                follower.acked = follower.acked.max(follower.sent_above);
+                follower.stage = Stage::Live { transfer: Transfer::Done };
+            }
             (Meaning::Chunk, _) => {
                 follower.unstored_chunk_count = follower.unstored_chunk_count.saturating_sub(1);
                 self.tell_progress(slot, id, cx);

@@ -159,7 +159,7 @@ impl State {
                     let given_count = self.store.given_counts.get(group.as_bytes()).copied();
                     given_count.unwrap_or(0) < self.store.entry_count()
                 }
-                _ => wish.keys.iter().any(|key| self.store.records.contains_key(key.as_bytes())),
+                _ => wish.keys.iter().any(|key| self.store.has(key)),
             };
             wish.since = has_something.then(|| wish.since.unwrap_or(now));
             if wish.is_asleep && wish.since.is_some_and(|since| now - since > patience) {

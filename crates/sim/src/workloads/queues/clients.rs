@@ -33,6 +33,21 @@ pub fn draw(rng: &mut Rng) -> Vec<Client> {
     kinds.into_iter().flat_map(|(client, counts)| vec![client; rng.usize(counts)]).collect()
 }
 
+/// Draws workers, and adds a producer who first pins their database.
+pub fn draw_for_change_of_form(rng: &mut Rng) -> Vec<Client> {
+    let mut all = vec![work as Client; rng.usize(1..=6)];
+    all.push(pin_and_produce);
+    all
+}
+
+/// Pins the database while workers wait, and gives them the time that R106 allows to follow.
+fn pin_and_produce(client: &mut Connection<'_>) {
+    client.host.pause(UPGRADED_AT + client.draw(SECOND));
+    client.host.state().store.pinned = names::Pinned::from_iter([0]);
+    client.host.pause(SECOND + 10 * MS);
+    produce(client);
+}
+
 fn is_error(reply: &[u8]) -> bool {
     reply.starts_with(b"-")
 }

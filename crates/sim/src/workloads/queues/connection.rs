@@ -61,6 +61,9 @@ impl<'t> Connection<'t> {
     pub fn ask(&mut self, words: &[impl AsRef<[u8]>]) -> Vec<u8> {
         let (args, mut out) = (words.iter().map(|word| word.as_ref().into()).collect(), Vec::new());
         self.session.cx.has_collections = self.host.time() >= UPGRADED_AT;
+        if self.session.cx.pinned != self.host.pinned() {
+            self.session.follow_forms(self.host.pinned());
+        }
         match self.session.receive(args, &mut self.host, &mut out) {
             Accepted::Request(request) => out = self.host.try_once(&request),
             Accepted::Message(call) => {
@@ -194,6 +197,10 @@ impl host::Connection for Host<'_> {
 impl Servers for Host<'_> {
     fn is_cluster(&self) -> bool {
         self.peers.world.used_server_count > 1
+    }
+
+    fn pinned(&self) -> names::Pinned {
+        self.state().store.pinned
     }
 
     fn exchange(&self) -> &Exchange {

@@ -154,6 +154,18 @@ pub fn run(seed: u64) -> Result<(usize, usize), String> {
     run_clients(rng, mishap_rate, used_server_count, all)
 }
 
+/// Does the same with clients that block while their empty database is pinned (R106).
+///
+/// # Errors
+/// The first broken promise.
+pub fn run_with_change_of_form(seed: u64) -> Result<(usize, usize), String> {
+    fastrand::seed(seed);
+    let mut rng = Rng::with_seed(seed);
+    let mishap_rate = [0, 0, 20, 150][rng.usize(..4)];
+    let all = clients::draw_for_change_of_form(&mut rng);
+    run_clients(rng, mishap_rate, SERVER_COUNT, all)
+}
+
 fn run_clients(
     rng: Rng,
     mishap_rate: u32,

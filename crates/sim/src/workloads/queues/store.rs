@@ -16,6 +16,8 @@ pub const GROUPS: [&str; 2] = ["mail", "audit"];
 #[derive(Clone, Debug, Default)]
 pub struct Store {
     pub records: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// Whether database 0 is pinned.
+    pub pinned: names::Pinned,
     /// How many pages the last request has read.
     pub page_count: usize,
     /// The length of the stream, unless a write may have changed it.
@@ -36,7 +38,8 @@ impl Store {
         let mut reply = Vec::new();
         self.page_count = 0;
         self.is_held = false;
-        self.entry_count.take_if(|_| request.is_write() && request.key() == STREAM.as_bytes());
+        self.entry_count
+            .take_if(|_| request.is_write() && names::key_of(request.key()) == STREAM.as_bytes());
         let notices = request.run_on(self, &RunSettings::at_ms(request.now_ms()), &mut reply);
         if *request.call().args[0] == *b"XREADGROUP" && reply.starts_with(b"*1") {
             *self.given_counts.entry(request.call().args[2].to_vec()).or_default() += 1;
@@ -54,7 +57,14 @@ impl Store {
     /// Returns the reply to a command that only reads.
     pub fn ask(&mut self, words: &[&str]) -> Vec<u8> {
         let args = words.iter().map(|word| word.as_bytes().into()).collect();
-        self.execute(&Request::parse(args, crate::workloads::transactions::context()).unwrap())
+        let mut cx = crate::workloads::transactions::context();
+        cx.pinned = self.pinned;
+        self.execute(&Request::parse(args, cx).unwrap())
+    }
+
+    /// Returns whether a key of database 0 has a value.
+    pub fn has(&self, key: &str) -> bool {
+        self.records.contains_key(&*self.pinned.name(0, key.as_bytes()))
     }
 }
 

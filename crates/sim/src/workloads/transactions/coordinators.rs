@@ -78,6 +78,13 @@ pub struct Look {
     read: Read,
 }
 
+fn is_vote(step: &Step) -> bool {
+    match step {
+        Step::Drain(inner) | Step::Timed(_, _, inner) => is_vote(inner),
+        _ => matches!(step, Step::Vote(..) | Step::VotePart(..)),
+    }
+}
+
 impl World {
     pub(super) fn begin_coordinator(&mut self, index: usize, request: usize, tried: Try) {
         let all = &mut self.transactions;
@@ -88,7 +95,9 @@ impl World {
         program.is_apart = self.plan.has_lists;
         let mut budget = all.budget_of(request);
         // Where databases are pinned, most votes have a part for each key or page (R110).
-        if self.plan.has_forms && request % 3 < 2 {
+        let has_parts = self.plan.has_forms && request % 3 < 2;
+        let needs_no_vote = !has_parts && all.workload.is_within_pinned(&all.requests[request]);
+        if has_parts {
             budget.vote_len = 0;
             budget.piece_count = 1;
         }
@@ -99,6 +108,9 @@ impl World {
         let shared = &mut SharedByBatches { registry, history: &mut all.history };
         let batch = Batch::of_one(Box::new(program), kind, plan, &tried, budget, shared);
         self.add_coordinator(node, Coordinator::new(client, batch, Work::Request(tried.id)), 0);
+        if needs_no_vote {
+            self.transactions.voteless.insert(self.transactions.counter);
+        }
     }
 
     /// Lets a coordinator begin after some time.
@@ -251,6 +263,12 @@ impl World {
         (slot, step): (SlotId, Step),
         waiter: Option<Waiter>,
     ) {
+        if let Some(Waiter::Coordinator(number, _)) = waiter
+            && self.transactions.voteless.contains(&number)
+            && is_vote(&step)
+        {
+            self.fail("R105: a short request within a pinned database votes".to_owned());
+        }
         let is_unnumbered = matches!(&step, Step::Commit(commit) if commit.request.is_none());
         let (attempt, ask) = (self.attempts.len(), Ask::Step(Box::new(step)));
         self.transactions.waiters.extend(waiter.map(|it| (attempt, (it, Reply::Unknown))));

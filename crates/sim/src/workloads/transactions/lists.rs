@@ -14,7 +14,7 @@ use std::sync::Arc;
 use cluster::execution::Exit;
 use cluster::{Bytes, NewState, Records, Refusal, SlotId};
 use fastrand::Rng;
-use names::{is_page, key_in};
+use names::{Pinned, is_page, key_in};
 use records::{Current, Entry, Look};
 use redis::run::RunSettings;
 use redis::{CallContext, Written};
@@ -42,6 +42,7 @@ const LONG_LEN: usize = 32;
 #[derive(Clone, Debug)]
 pub struct Command {
     pub database: u8,
+    pub pinned: Pinned,
     pub words: Arc<[String]>,
 }
 
@@ -76,6 +77,7 @@ impl Command {
     pub fn parse(&self, now_ms: u64) -> redis::Request<'_> {
         let mut cx = context();
         (cx.now_ms, cx.database) = (now_ms, self.database);
+        cx.pinned = self.pinned;
         cx.cut_count_min = CUT_COUNT_MIN;
         cx.slot_len_max = SLOT_LEN_MAX;
         let args = self.words.iter().map(|word| word.as_bytes().into());
@@ -89,7 +91,8 @@ impl Workload {
         let key = |key: &usize| key_in(&self.keys[*key].1).unwrap();
         let words = keys.iter().map(|it| String::from_utf8_lossy(key(it).1).into_owned());
         let words = [name.to_owned()].into_iter().chain(words).chain(rest).collect();
-        Command { database: key(&keys[0]).0, words }
+        let pinned = Pinned::NONE.matching(&self.keys[keys[0]].1);
+        Command { database: key(&keys[0]).0, pinned, words }
     }
 
     /// Draws the request of this number, often for the key of the one before it.

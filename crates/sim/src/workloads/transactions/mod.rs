@@ -42,7 +42,7 @@ mod runs;
 mod sweeps;
 mod workload;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -60,6 +60,7 @@ use crate::hosts::connection::{Connection, Routed};
 use crate::plan::{Plan, Under};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
+use crate::workloads::forms::SHARED_DATABASE;
 use crate::world::World;
 pub(crate) use checks::Evidence;
 pub use coordinators::Coordinator;
@@ -151,6 +152,8 @@ pub struct Transactions {
     history: CallHistory,
     /// The attempts under way, with their replies once these have arrived.
     waiters: BTreeMap<usize, (Waiter, Reply)>,
+    /// The coordinators of short requests within a pinned database, which need no vote (R105).
+    voteless: BTreeSet<usize>,
     /// The last number given to a connection, a coordinator, a settlement, a look or a sweep.
     counter: usize,
     /// Mishaps in a thousand occasions.
@@ -188,6 +191,9 @@ impl Transactions {
         if plan.has_caches {
             workload.add_cache_database();
         }
+        if plan.settings.pinned.has(SHARED_DATABASE) {
+            workload.pin_shared_database(plan.slots);
+        }
         if plan.seed % 4 == 1 {
             workload.unannounced = Some(plan.rng(71).usize(..100));
         }
@@ -207,6 +213,7 @@ impl Transactions {
             lone_keys: BTreeMap::new(),
             history: CallHistory::default(),
             waiters: BTreeMap::new(),
+            voteless: BTreeSet::new(),
             counter: 0,
             mishap_rate: if plan.drill.is_some() { 0 } else { [0, 10, 40][rng.usize(..3)] },
             whole_at: None,

@@ -12,11 +12,12 @@ use cluster::router::{Access, Route};
 use cluster::txn::Plan;
 use cluster::{Bytes, Compute, Lsn, NewState, Records, Refusal, SlotId};
 use fastrand::Rng;
-use names::token_of;
+use names::{Pinned, token_of};
 
 use super::caches::Evicted;
 use super::lists;
 use crate::workloads::client::slot_of;
+use crate::workloads::forms::SHARED_DATABASE;
 
 /// Replies are kept until the year 2100, because the engine goes by the real clock.
 const REPLY_UNTIL_MS: u64 = 4_102_444_800_000;
@@ -181,6 +182,25 @@ impl Workload {
         for (_, key) in self.keys.iter_mut().skip(1).step_by(2) {
             *key = Bytes::from(&*names::of_key(1, key));
         }
+    }
+
+    /// Gives the keys of database 1 their pinned names. If there are none, every second key moves there.
+    pub fn pin_shared_database(&mut self, slot_count: u16) {
+        let is_shared = |name: &[u8]| names::key_in(name).unwrap().0 == SHARED_DATABASE;
+        let has_any = self.keys.iter().any(|(_, name)| is_shared(name));
+        for (index, (slot, name)) in self.keys.iter_mut().enumerate() {
+            if is_shared(name) || !has_any && index % 2 == 1 {
+                let pinned = Pinned::from_iter([SHARED_DATABASE]);
+                *name = Bytes::from(&*pinned.name(SHARED_DATABASE, names::key_of(name)));
+                *slot = slot_of(name, slot_count);
+            }
+        }
+    }
+
+    /// Returns whether a request can use only keys of a pinned database.
+    pub fn is_within_pinned(&self, request: &Request) -> bool {
+        let is_pinned = |key: &usize| Pinned::NONE.matching(&self.keys[*key].1) != Pinned::NONE;
+        request.keys.iter().all(is_pinned) && !matches!(request.kind, Kind::Peek | Kind::Follow)
     }
 
     /// Draws the keys of lists. In one workload in six, two requests make a list long.

@@ -1,0 +1,83 @@
+//! A client scans a pinned database whose slot has tiny parts, and asks another copy for each page (R108).
+//!
+//! Keys are put and deleted meanwhile, so the copies split and join their parts at different times. A
+//! scan must return each key that had the same record at every copy that it has asked.
+
+use std::collections::BTreeMap;
+
+use bitcask::ScanHash;
+use cluster::{Ask, Bytes, Lsn};
+use names::Pinned;
+
+use crate::workloads::client::slot_of;
+use crate::world::World;
+
+/// No other workload uses this database.
+pub const DATABASE: u8 = 3;
+
+/// The keys fill about ten parts.
+const KEY_COUNT: u8 = 32;
+
+/// A page has as many keys as a tiny part, so a copy's own cursors lie between its parts.
+const PAGE_COUNT: usize = 4;
+
+/// A scan that is under way.
+#[derive(Debug)]
+pub struct Scan {
+    cursor: ScanHash,
+    /// The keys that it has yet to return, with their records when it began.
+    due: BTreeMap<Bytes, Lsn>,
+}
+
+fn name_of(key: u8) -> Bytes {
+    Bytes::from(&*Pinned::from_iter([DATABASE]).name(DATABASE, &[key]))
+}
+
+impl World {
+    /// Changes a key now and then, and reads the next page at any member of the slot.
+    pub(super) fn go_on_scanning(&mut self) {
+        let has_parts = self.plan.storage == crate::plan::Under::Engine;
+        if !has_parts || !self.ecs.map.forms().pinned.has(DATABASE) {
+            return;
+        }
+        let name = name_of(self.net_rng.u8(..KEY_COUNT));
+        let slot = slot_of(&name, self.plan.slots);
+        match self.net_rng.u8(..8) {
+            0 => self.send_visit(name, Ask::Delete { request: None }),
+            1..4 => {
+                let value = Bytes::from(*b"scanned");
+                let put = Ask::Put { value, expires_at_ms: None, condition: None, request: None };
+                self.send_visit(name, put);
+            }
+            _ => {}
+        }
+
+        // Choose a copy, and forget the keys that have another record there.
+        let members: Vec<_> = self.ecs.map.slot(slot).members().collect();
+        let chosen = self.net_rng.choice(members);
+        let host = self.servers.iter().find(|host| Some(host.id) == chosen);
+        let Some(host) = host.filter(|host| host.machine.is_some() && host.disk.has(slot)) else {
+            return;
+        };
+        let version_of = |name: &Bytes| {
+            host.disk.newest(slot, name).filter(|entry| entry.is_live).map(|entry| entry.lsn)
+        };
+        let mut scan = self.scan.take().unwrap_or_else(|| {
+            let names = (0..KEY_COUNT).map(name_of);
+            let due = names.filter_map(|name| Some((name.clone(), version_of(&name)?))).collect();
+            Scan { cursor: ScanHash::FIRST, due }
+        });
+        scan.due.retain(|name, version| version_of(name) == Some(*version));
+
+        // Read the page.
+        let (names, next) = host.disk.keys_from(DATABASE, slot, scan.cursor, PAGE_COUNT);
+        for name in names {
+            scan.due.remove(name.as_slice());
+        }
+        match next {
+            Some(cursor) => self.scan = Some(Scan { cursor, ..scan }),
+            None if scan.due.is_empty() => {}
+            None => self.fail(format!("R108: a scan misses {} keys", scan.due.len())),
+        }
+    }
+}
