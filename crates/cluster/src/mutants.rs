@@ -380,7 +380,7 @@ const RENEWAL_MUTANTS: &[(&str, &str)] = &[
     ("a copy with unnamed damage continued", "R4"),
 ];
 
-/// The defects in the changes of a database's form, which `--pinned` finds.
+/// The defects of pinned databases. `--pinned` finds most; tests of one state machine find the others.
 #[doc(hidden)]
 pub const FORM_MUTANTS: &[(&str, &str)] = &[
     ("a closed database that takes requests", "R106"),

@@ -47,6 +47,8 @@ pub struct Report {
     pub elastic: u64,
     /// How often a database got another form.
     pub form_changes: u64,
+    /// Scans of a pinned database that have ended.
+    pub scans: u64,
     /// Attempts of clients that were done.
     pub ok: u64,
     /// Reads by permits, of which the machine heard nothing.

@@ -76,7 +76,7 @@ impl World {
         }
         match next {
             Some(cursor) => self.scan = Some(Scan { cursor, ..scan }),
-            None if scan.due.is_empty() => {}
+            None if scan.due.is_empty() => self.tally.scans += 1,
             None => self.fail(format!("R108: a scan misses {} keys", scan.due.len())),
         }
     }

@@ -1,4 +1,4 @@
-//! A database changes its form only while it is empty, whatever fails (R106).
+//! Pinned databases under all faults: their requests (R105), and changes of form (R106).
 
 use cluster::{FORM_MUTANTS, Planted};
 use sim::plan::Plan;
@@ -16,12 +16,50 @@ fn no_key_is_left_under_a_name_of_the_other_form_r106() {
 }
 
 #[test]
+fn transactions_lists_crowds_caches_and_scans_are_right_in_a_pinned_database_r105() {
+    let mut scan_count = 0;
+    for seed in 1..=8 {
+        let report = run::run_told(&Plan::with_pinned(seed));
+        assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
+        scan_count += report.scans;
+    }
+    assert!(scan_count >= 10, "{scan_count} scans have ended");
+}
+
+/// Defects of pinned databases and of the groups that they use, with a seed of `--pinned` for each.
+const PINNED_SEEDS: [(&str, u64); 9] = [
+    ("a form changed before a replica has the map", 44),
+    ("a blocked client that keeps its old name", 12),
+    ("a member that leaves without the later ones of its connection", 6),
+    ("the reply of another member", 2),
+    ("a commit before the last part", 4),
+    ("later parts lost at a failover", 8),
+    ("a request pushed out by other clients", 4),
+    ("a scan that skips the rest of a part", 1),
+    ("a copy complete while a chunk is under way", 1),
+];
+
+#[test]
+fn every_planted_defect_of_pinned_databases_is_found_by_its_seed() {
+    for (name, seed) in PINNED_SEEDS {
+        let is_found = || run::run(&Plan::with_pinned(seed)).violation.is_some();
+        assert!(!is_found(), "seed {seed} fails without a defect");
+        let _planted = Planted::new(name);
+        assert!(is_found(), "{name}");
+    }
+}
+
+#[test]
 fn every_planted_defect_of_changes_of_form_is_found() {
     let by_hand = concat!(
         include_str!("../../../cluster/tests/machine/votes.rs"),
         include_str!("../../../cluster/tests/machine/transactions.rs")
     );
-    for (name, _) in FORM_MUTANTS.iter().filter(|(name, _)| !by_hand.contains(name)) {
+    let has_seed = |name| PINNED_SEEDS.iter().any(|(seeded, _)| *seeded == name);
+    for (name, _) in FORM_MUTANTS {
+        if by_hand.contains(name) || has_seed(*name) {
+            continue;
+        }
         let _planted = Planted::new(name);
         let is_found = |seed| run::run(&Plan::with_forms(seed)).violation.is_some();
         // The rarest is found by seed 195, and by about one in two hundred.
