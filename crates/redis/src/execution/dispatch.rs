@@ -10,12 +10,11 @@ use crate::execution::strings::execute_on_pages;
 use crate::flag::Flag;
 use crate::types::collection::Database;
 
-/// Executes a command: appends the reply, and changes the keyspace.
+/// Executes a command whose lengths have been checked: appends the reply, and changes the keyspace.
 pub(crate) fn execute(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Vec<u8>) {
     let begin = out.len();
     // Scripts and transactions can ask for one large value a thousand times.
-    let checked = if begin > REPLY_LEN_MAX { Err(too_long()) } else { call.check_lengths() };
-    let checked = checked.and_then(|()| call.check_level());
+    let checked = if begin > REPLY_LEN_MAX { Err(too_long()) } else { call.check_level() };
     let done = checked.and_then(|()| match call.command.run {
         Run::One(_) => execute_one(call, keyspace, out),
         Run::Keys(run) => run(call, keyspace, &mut Writer::new(out, call.cx.protocol)),

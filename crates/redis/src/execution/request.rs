@@ -216,7 +216,14 @@ impl<'a> Request<'a> {
     }
 
     fn first_name(&self) -> &[u8] {
-        self.only_key().or_else(|| self.all_keys().next()).unwrap_or_default()
+        let name = self.only_key().or_else(|| self.plain_first_key());
+        name.or_else(|| self.all_keys().next()).unwrap_or_default()
+    }
+
+    /// Returns the key of its first command, if that is the name of its first key.
+    fn plain_first_key(&self) -> Option<&[u8]> {
+        let is_plain = self.names.is_empty() && self.watched().is_empty();
+        self.calls().next().filter(|call| is_plain && call.command.has_fixed_key()).map(Call::key)
     }
 
     /// Returns which of 4,096 positions on the ring is in the slot that it clears, if it clears one. Its key
@@ -428,10 +435,8 @@ impl<'a> Request<'a> {
     #[must_use]
     #[inline]
     pub fn implied_database(&self) -> Option<u8> {
-        if !self.key().is_empty() || !self.is_write() {
-            return None;
-        }
-        self.calls().next().filter(|call| call.cx.is_pinned()).map(|call| call.cx.database)
+        let first = self.calls().next().filter(|call| call.cx.is_pinned())?;
+        (self.key().is_empty() && self.is_write()).then_some(first.cx.database)
     }
 
     /// Gives the same keys to `visit`, which is quicker.

@@ -294,7 +294,10 @@ fn execute(
             return reply;
         }
         Ok(call) => {
-            dispatch::execute(call, keyspace, &mut reply);
+            match call.check_lengths().inspect_err(|failure| keyspace.note_failure(failure)) {
+                Ok(()) => dispatch::execute(call, keyspace, &mut reply),
+                Err(Failure(text)) => Writer::new(&mut reply, protocol).error(text.as_bytes()),
+            }
             return reply;
         }
     };
