@@ -149,6 +149,33 @@ fn a_page_lists_the_nodes_and_that_of_a_follower_says_who_leads() {
 }
 
 #[test]
+fn the_page_and_the_metrics_show_the_form_and_the_policy_of_each_database() {
+    let flags = [&PAGE[..], &["--metrics-port=0", "--replicas=2", "--pin=1"]].concat();
+    let cluster = Setup::steady(2).with_ecs(&flags).start();
+    Resp::connect(cluster.servers[0].address()).last_of("MSET a 1 b 2,SELECT 1,MSET a 1 b 2 c 3");
+    kvclient(&cluster.servers[0], &["cache", "--database=0", "--policy=allkeys-lru"]).succeeded();
+
+    for (labels, key_count) in [
+        (r#"{database="0",form="spread",policy="allkeys-lru"}"#, 2),
+        (r#"{database="1",form="pinned",policy="noeviction"}"#, 3),
+    ] {
+        eventually(labels, || {
+            let metrics = get(site_of(&cluster.ecs, "monitors"), "/metrics").1;
+            let value_of = |name| {
+                let sample = format!("ringcask_cluster_database_{name}{labels} ");
+                metrics.lines().find_map(|line| line.strip_prefix(&sample)?.parse::<u64>().ok())
+            };
+            value_of("keys") == Some(key_count) && value_of("bytes") > Some(0)
+        });
+    }
+
+    let Some(mut browser) = open(&cluster) else { return };
+    let rows = "document.querySelector('#databases').textContent";
+    browser
+        .wait_until(&format!(r"/^0spread2\d+.Ballkeys-lru1pinned3\d+.Bnoeviction$/.test({rows})"));
+}
+
+#[test]
 fn the_page_shows_the_keys_of_each_database_and_the_last_backup() {
     let cluster = Setup::steady(2).with_ecs(&[&PAGE[..], &["--replicas", "2"]].concat()).start();
     let mut redis = Resp::connect(cluster.servers[0].address());

@@ -70,6 +70,41 @@ fn a_backup_of_either_kind_is_restored_into_either_form_r105() {
 }
 
 #[test]
+fn a_cluster_client_is_not_redirected_by_any_server_r105() {
+    let setup = Setup::steady(5).with_servers(&["--sync=never", "--redis-mode=cluster"]);
+    let cluster = setup.with_ecs(&["--pin=0"]).start();
+    cluster.wait_until_settled();
+    for (number, server) in cluster.servers.iter().enumerate() {
+        let client = &mut client_of(server, 0);
+        let slots = client.words("CLUSTER SLOTS");
+        assert!(cluster.servers.iter().all(|it| slots.contains(&it.address().port().to_string())));
+        assert_eq!(client.last_of("CLUSTER KEYSLOT foo"), ":12182");
+        assert_eq!(client.last_of("INCR foo"), format!(":{}", number + 1));
+        assert_eq!(client.last_of(&format!("MSET a {number} b v,MGET a b")), format!("{number} v"));
+    }
+}
+
+#[test]
+fn keys_of_all_kinds_are_copied_and_moved_between_the_forms_r105() {
+    let cluster = pinned(5, "0,3");
+    fill(&cluster.servers[0]);
+    for (from, to) in [(0, 2), (1, 3)] {
+        let [source, target] = &mut [from, to].map(|it| client_of(&cluster.servers[4], it));
+        for key in ["key1", "list", "hash", "log", "large"] {
+            let read = |client: &mut Resp, name| {
+                (client.ask(&["DUMP", name]), client.number(&format!("PEXPIRETIME {name}")))
+            };
+            let original = read(source, key);
+            assert_eq!(source.last_of(&format!("COPY {key} copy DB {to} REPLACE")), ":1");
+            assert_eq!(source.last_of(&format!("MOVE {key} {to}")), ":1");
+            assert_eq!(source.last_of(&format!("EXISTS {key}")), ":0");
+            assert!(read(target, "copy") == original && read(target, key) == original, "{key}");
+        }
+        assert_eq!([source, target].map(|it| it.last_of("DBSIZE")), [":300", ":6"]);
+    }
+}
+
+#[test]
 fn a_pinned_database_is_whole_after_a_failover_a_join_and_a_return_r105() {
     let mut cluster = Setup::of(3).with_ecs(&["--pin=0,1"]).start();
     fill(&cluster.servers[0]);

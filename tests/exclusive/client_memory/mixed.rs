@@ -166,11 +166,17 @@ fn a_primary_refuses_a_forwarded_value_that_only_its_client_s_server_has_memory_
 
 #[test]
 fn a_pipeline_of_values_that_each_fit_is_stored_whole_r78() {
-    let server = Server::start(&["--max-memory=64MiB", "--sync=never"]);
+    let server = Server::start(&LIMITED);
     let mut client = Resp::connect(server.address());
-    let value = "v".repeat(2_500_000);
-    let requests: Vec<_> = (0..8).map(|key| format!("SET k{key} {value}")).collect();
+    // The spare memory holds one such value, and not two.
+    let value = "v".repeat(14_000_000);
+    let requests: Vec<_> = (0..4).map(|key| format!("SET k{key} {value}")).collect();
     client.send_together(&requests);
     requests.iter().for_each(|_| assert_eq!(client.reply(), b"+OK\r\n"));
+
+    let lines: Vec<_> = (0..4).map(|key| format!("put p{key} {value}")).collect();
+    let mut client = Resp::connect(server.address());
+    client.send_bytes((lines.join("\r\n") + "\r\n").as_bytes());
+    eventually("all are stored", || Resp::connect(server.address()).last_of("DBSIZE") == ":8");
     assert_unharmed(&server);
 }
