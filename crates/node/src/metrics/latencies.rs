@@ -42,9 +42,8 @@ impl Latencies {
     pub fn add(&self, session: u64, counts: [u32; KIND_COUNT], took: Duration) {
         let index = usize::try_from(session).unwrap_or_default() % SHARE_COUNT;
         let Some(Share(histograms)) = self.shares.get(index) else { return };
-        let bucket =
-            BOUNDS_US.partition_point(|bound| took > Duration::from_micros((*bound).into()));
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
+        let bucket = BOUNDS_US.partition_point(|bound| nanos > u64::from(*bound) * 1000);
         for (histogram, count) in histograms.iter().zip(counts).filter(|(_, count)| *count > 0) {
             if let Some(bucket) = histogram.buckets.get(bucket) {
                 bucket.fetch_add(count.into(), Relaxed);
