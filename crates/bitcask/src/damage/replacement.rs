@@ -22,7 +22,9 @@ impl Engine {
     /// published if it has none.
     pub(crate) fn replace(&self, head: &Head<'_>, value: &[u8]) -> Result<()> {
         let appended = self.append_from_reserve(head, value)?;
-        for info in appended.records() {
+        for mut info in appended.records() {
+            // The cache would serve the note of a lost record as a value.
+            info.bytes = info.bytes.filter(|_| head.kind != Kind::Lost);
             if !self.replace_twin(&info, &appended.file) {
                 self.publish(&info, &appended.file);
             }

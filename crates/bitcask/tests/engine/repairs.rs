@@ -175,6 +175,22 @@ pub(crate) fn damage_that_no_hint_file_names_keeps_its_file_until_the_store_is_c
 }
 
 #[test]
+fn the_note_of_a_lost_record_is_never_read_as_a_value_from_the_cache_r81() {
+    for is_deleted in [false, true] {
+        let (store, _) = open(&SimWorld::new(1));
+        put(&store, 1, "apple", "green");
+        assert_eq!(get(&store, "apple").as_deref(), Some("green"));
+        if is_deleted {
+            delete(&store, 2, "apple");
+        }
+        store.note_lost(&Write::put(slot(), Lsn(3), b"apple", b"")).unwrap();
+        assert!(try_get(&store, "apple").is_err(), "deleted before: {is_deleted}");
+        store.repair(&Write::put(slot(), Lsn(3), b"apple", b"red")).unwrap();
+        assert_eq!(get(&store, "apple").as_deref(), Some("red"));
+    }
+}
+
+#[test]
 fn a_file_that_an_opening_sets_aside_is_remembered_until_the_store_is_compared() {
     let world = SimWorld::new(1);
     let (store, _) = open(&world);
