@@ -43,6 +43,16 @@ const DOUBTED_COUNT: usize = 4096;
 /// A reply and the changes are each copied once on their way.
 const COPY_COUNT: usize = 2;
 
+/// Whether a run's attempt locks the head whose pages the run reads.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HeadLock {
+    /// The attempt only reads, so another one may change the pages meanwhile.
+    None,
+    /// The attempt has the lock, or takes it before the run counts.
+    Taken,
+}
+
 /// What a run needs from its server.
 #[doc(hidden)]
 pub trait RunHost {
@@ -58,7 +68,7 @@ pub trait RunHost {
     fn read_by_permit(&mut self, slot: SlotId, read: &Read) -> Option<Answer>;
 
     /// Reads this server's own copy by [`Server::read_busy_copy`](crate::Server::read_busy_copy).
-    fn read_busy_copy(&mut self, _slot: SlotId, _read: &Read) -> Option<Answer> {
+    fn read_busy_copy(&mut self, _slot: SlotId, _read: &Read, _head: HeadLock) -> Option<Answer> {
         None
     }
 
@@ -282,7 +292,11 @@ impl TxnRun<'_> {
             let answer = match check {
                 Check::None => self.host.read_unchecked(slot, &read),
                 Check::Permit => self.host.read_by_permit(slot, &read),
-                Check::Busy => self.host.read_busy_copy(slot, &read),
+                Check::Busy => {
+                    let has_locks = self.runner.keys.has_locks;
+                    let head = if has_locks { HeadLock::Taken } else { HeadLock::None };
+                    self.host.read_busy_copy(slot, &read, head)
+                }
             };
             match answer {
                 Some(Answer::Found(found, _)) => return Ok(found),

@@ -2,7 +2,8 @@
 //!
 //! Each part is a record of its own. It is cast in one step and resolved in another, which frees
 //! its keys. Pages come first, then anchors and cuts, and heads last. So neither a reader nor the
-//! sweep finds a way to a page that is still to change.
+//! sweep finds a way to a page that is still to change. A reader that has the old head must wait
+//! for the last part.
 
 use budget::Budget;
 use names::PagesId;

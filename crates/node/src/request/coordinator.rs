@@ -12,7 +12,8 @@ use std::time::Duration;
 use cluster::execution::batch::{Batch, ConnectionMembers, GroupId, Shared};
 use cluster::execution::{self, Budget, CallHistory, Choice, Exit, Profile};
 use cluster::txn::{
-    Answer, KEY_COUNT_MAX, Need, Plan, Read, RunHost, Supply, TxnAction, TxnEvent, TxnView,
+    Answer, HeadLock, KEY_COUNT_MAX, Need, Plan, Read, RunHost, Supply, TxnAction, TxnEvent,
+    TxnView,
 };
 use cluster::{SlotId, Time, TransactionCounts, router};
 use names::token_of;
@@ -208,12 +209,13 @@ impl<R: BatchRequest> RunHost for Coordinator<'_, R> {
         self.node.store.room().unwrap_or(0)
     }
 
-    fn read_busy_copy(&mut self, slot: SlotId, read: &Read) -> Option<Answer> {
+    fn read_busy_copy(&mut self, slot: SlotId, read: &Read, head: HeadLock) -> Option<Answer> {
         if !self.has_copy(slot) {
             return None;
         }
-        self.node
-            .read_stored(|server, storage| server.read_busy_copy(clock::now(), slot, read, storage))
+        self.node.read_stored(|server, storage| {
+            server.read_busy_copy(clock::now(), slot, read, head, storage)
+        })
     }
 
     fn wait(&mut self, need: Need) -> Option<Supply> {

@@ -18,6 +18,7 @@ use crate::rules::commits;
 use crate::server::lineage::Confirmation;
 use crate::server::membership::{Damage, Moves};
 use crate::storage_types::Position;
+use crate::txn::ledger::FIRST_VOTE;
 use crate::types::{Epoch, Incarnation, Lsn, ServerId, SlotId, Time};
 
 /// A slot on this server.
@@ -218,6 +219,11 @@ impl Replica {
 
     pub(crate) fn has_votes(&self) -> bool {
         self.has_votes
+    }
+
+    /// Returns whether the slot has a vote, or a pending record that casts or resolves one.
+    pub(crate) fn may_have_votes(&self) -> bool {
+        self.has_votes || self.pending.is_dirty(&FIRST_VOTE)
     }
 
     pub(crate) fn is_stored(&self) -> bool {

@@ -8,7 +8,6 @@ use crate::event::{Action, Ask, OpId, ReadTicket, Refusal, Reply};
 use crate::rules::{hand_over, reconciliation, safe_reads};
 use crate::server::replication::{Phase, Replica, RoleNumber, RoleState};
 use crate::server::server_machine::{Context, Server};
-use crate::txn::ledger::FIRST_VOTE;
 use crate::types::{Bytes, Lsn, SlotId, Time};
 
 impl Server {
@@ -23,12 +22,11 @@ impl Server {
         let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
         self.check_form(&key)?;
         let is_dirty = replica.pending.is_dirty(&key);
-        let has_votes = || replica.has_votes() || replica.pending.is_dirty(&FIRST_VOTE);
         // Only the primary knows whether a pending record is committed, and which keys a vote
         // writes (R14, R42).
         if replica.as_follower().is_some()
             && (safe_reads::must_backup_refuse(is_dirty)
-                || has_votes() && !mutant!("a replica reads over a vote"))
+                || replica.may_have_votes() && !mutant!("a replica reads over a vote"))
         {
             return Err(Refusal::NotResponsible);
         }

@@ -10,6 +10,7 @@ use crate::server::requests::ClientOperation;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::storage_types::Entry;
+use crate::txn::HeadLock;
 use crate::txn::steps::{Answer, Found, Read, Step};
 use crate::types::{Bytes, SlotId, Time};
 use crate::update::{Current, Extent};
@@ -34,18 +35,28 @@ impl Server {
     }
 
     /// Reads a head and its pages for a run at this server, where pending records or votes make a
-    /// permit useless. The run takes them only if the head has the version that it has locked. A
+    /// permit useless. The run takes them only if the head has the version that it has read. A
     /// member that has that batch has all before it (R53).
+    ///
+    /// A vote in parts changes pages before their head (R69). So while the slot has a vote, only a
+    /// run that locks the head may read here.
     #[doc(hidden)]
     pub fn read_busy_copy(
         &self,
         now: Time,
         slot: SlotId,
         read: &Read,
+        head: HeadLock,
         storage: &mut dyn Storage,
     ) -> Option<Answer> {
         let replica = self.replica(slot)?;
         if replica.pending.is_empty() && !replica.has_votes() {
+            return None;
+        }
+        if head == HeadLock::None
+            && replica.may_have_votes()
+            && !mutant!("a page read between the parts of a vote")
+        {
             return None;
         }
         self.may_read(slot, now).ok()?;

@@ -6,7 +6,7 @@ use std::fmt;
 
 use cluster::execution::Budget;
 use cluster::execution::batch::EndedRun;
-use cluster::txn::{Answer, Event, Need, Read, RunHost, Supply};
+use cluster::txn::{Answer, Event, HeadLock, Need, Read, RunHost, Supply};
 use cluster::{Bytes, Reply, SlotId, Time};
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 use node::optimistic_reads::{OfStorage, answer_unchecked};
@@ -23,7 +23,7 @@ enum Asked {
     Copy(SlotId),
     Unchecked(SlotId, Read),
     ByPermit(SlotId, Read),
-    BusyCopy(SlotId, Read),
+    BusyCopy(SlotId, Read, HeadLock),
     Wait(Need),
 }
 
@@ -72,8 +72,8 @@ impl RunHost for Host<'_> {
         self.0.suspend(Asked::ByPermit(slot, read.clone())).answer
     }
 
-    fn read_busy_copy(&mut self, slot: SlotId, read: &Read) -> Option<Answer> {
-        self.0.suspend(Asked::BusyCopy(slot, read.clone())).answer
+    fn read_busy_copy(&mut self, slot: SlotId, read: &Read, head: HeadLock) -> Option<Answer> {
+        self.0.suspend(Asked::BusyCopy(slot, read.clone(), head)).answer
     }
 
     fn wait(&mut self, need: Need) -> Option<Supply> {
@@ -134,11 +134,12 @@ impl World {
             CoroutineResult::Yield(Asked::ByPermit(slot, read)) => {
                 self.answer_by_permit(node, slot, &read)
             }
-            CoroutineResult::Yield(Asked::BusyCopy(slot, read)) => {
+            CoroutineResult::Yield(Asked::BusyCopy(slot, read, head)) => {
                 let host = &mut self.servers[node];
                 let now = host.local(self.now);
                 host.disk.set_clock(self.now / MS);
-                host.machine.as_ref().unwrap().read_busy_copy(now, slot, &read, &mut *host.disk)
+                let machine = host.machine.as_ref().unwrap();
+                machine.read_busy_copy(now, slot, &read, head, &mut *host.disk)
             }
             CoroutineResult::Yield(Asked::Wait(need)) => {
                 return self.defer(number, node, Due::Step(Event::Needs(need)), 0);
