@@ -159,6 +159,15 @@ impl Pusher {
         outbox.fail(&why.report(&outbox.socket));
     }
 
+    /// Queues a reply to the client's own request, in order with the messages. It never ends the
+    /// connection, whose thread must [wait for the reader](crate::Replies::wait_for_room) instead.
+    pub fn queue_reply(&self, bytes: Vec<u8>) {
+        let mut state = self.0.lock();
+        if !self.0.is_dead() {
+            self.0.add_pushed(&mut state, Ready::Own { bytes, _room: None });
+        }
+    }
+
     /// Sends what is queued, as far as the socket takes it. Another thread sends the rest.
     pub fn flush(&self) {
         self.0.write();

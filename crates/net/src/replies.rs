@@ -435,7 +435,7 @@ impl Replies {
     }
 
     /// Waits while too many replies are unsent or outstanding to read more requests.
-    pub(crate) fn wait_for_room(&mut self) {
+    pub fn wait_for_room(&mut self) {
         if !self.outbox.is_idle() {
             self.outbox.write();
             self.outbox.wait_for_room(self.len_max, self.awaited_max, &mut self.ahead);

@@ -185,6 +185,34 @@ fn subscribers_that_do_not_read_are_disconnected_and_one_that_reads_stays_r78() 
 }
 
 #[test]
+fn forty_monitors_that_do_not_read_end_no_server_r78() {
+    let server = Server::start(&LIMITED);
+    let mut clients = clients_of(&server, 41);
+    clients[1..].iter_mut().for_each(|client| assert_eq!(client.words("MONITOR"), "+OK\r\n"));
+    let value = "v".repeat(MIB);
+    for _ in 0..200 {
+        assert!(clients[0].ask(&["ECHO", &value]).len() > MIB);
+    }
+    assert_unharmed(&server);
+}
+
+#[test]
+fn clients_that_read_late_get_every_confirmation_of_long_commands_r78() {
+    let server = Server::start(&LIMITED);
+    let mut clients = clients_of(&server, 8);
+    // The confirmations of all clients have 50 MB, and take several times that in a queue.
+    let count = 200_000;
+    let request: Vec<_> = ["UNSUBSCRIBE"].into_iter().chain(vec!["c"; count]).collect();
+    at_once(&mut clients, |_, client| client.send(&request));
+    at_once(&mut clients, |_, client| {
+        for _ in 0..count {
+            assert_eq!(client.reply(), b"*3\r\n$11\r\nunsubscribe\r\n$1\r\nc\r\n:0\r\n");
+        }
+    });
+    assert_unharmed(&server);
+}
+
+#[test]
 fn a_full_cluster_that_never_syncs_restarts_within_its_limit_and_is_emptied_r78() {
     let flags = ["--max-memory=64MiB", "--sync=never"];
     let mut cluster = Setup::steady(3).with_many_slots().with_servers(&flags).start();

@@ -59,7 +59,7 @@ impl<F: FnMut(&[u8], &mut Replies) -> ControlFlow<()>> Client<Job<'_>> for Colle
             let pushes = self.server.invalidate_written(&job.request);
             if !pushes.is_empty() {
                 // The command's reply may be half written, and no push may come between its parts.
-                self.replies.pusher().queue(pushes.into());
+                self.replies.pusher().queue_reply(pushes);
             }
         }
         let reply = final_reply(&job.request, &reply, may_repeat, self.replies);

@@ -68,6 +68,11 @@ impl Connection for Window<'_, '_> {
         Box::new(Subscriber(self.replies.pusher()))
     }
 
+    fn await_reader(&mut self) {
+        self.flush();
+        self.replies.wait_for_room();
+    }
+
     fn wait(&mut self, wait: &mut dyn FnMut()) -> u64 {
         self.replies.flush_all();
         let begun_at = Instant::now();
@@ -95,6 +100,10 @@ struct Subscriber(Pusher);
 impl redis::Outlet for Subscriber {
     fn queue(&self, message: Arc<[u8]>) {
         self.0.queue(message);
+    }
+
+    fn queue_reply(&self, reply: Vec<u8>) {
+        self.0.queue_reply(reply);
     }
 
     fn flush(&self) {

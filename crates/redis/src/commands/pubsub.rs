@@ -44,6 +44,9 @@ pub(super) static COMMANDS: &[Command] = &[
 /// Most subscriptions of one kind that a connection can have.
 const SUBSCRIPTION_COUNT_MAX: usize = 1 << 20;
 
+/// Confirmations that are queued at once. With usual names they have a few kilobytes.
+const CONFIRMATION_COUNT_MAX: usize = 64;
+
 impl CallContext {
     /// Checks that a channel or a pattern can be used. Matching takes the product of their lengths.
     pub(crate) fn check_channel(&self, name: &[u8]) -> Outcome<()> {
@@ -114,6 +117,21 @@ pub(super) fn change<T>(cx: &mut Context<'_>, change: impl FnOnce(&mut Subscript
     outcome
 }
 
+/// Changes the subscription of each name. Between chunks of names it waits for a slow reader, so
+/// that the confirmations of a long command need little memory.
+fn change_each(
+    cx: &mut Context<'_>,
+    names: &[impl AsRef<[u8]>],
+    change_one: impl Fn(&mut Subscriptions, &[u8]),
+) {
+    for (index, chunk) in names.chunks(CONFIRMATION_COUNT_MAX).enumerate() {
+        if index > 0 {
+            cx.connection.await_reader();
+        }
+        change(cx, |own| chunk.iter().for_each(|name| change_one(own, name.as_ref())));
+    }
+}
+
 fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
     let names = call.args_from(1);
     for name in names {
@@ -139,19 +157,24 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
         cx.servers().exchange().look_up_master();
     }
     let budget = Arc::clone(&cx.session.shared.client_budget);
-    change(cx, |own| {
-        own.claim.grow(names.iter().map(|name| subscription_len(name)).sum(), &budget)?;
-        names.iter().for_each(|name| own.add(kind, name, call.cx.database));
-        Ok(())
-    })
+    let len = names.iter().map(|name| subscription_len(name)).sum();
+    change(cx, |own| own.claim.grow(len, &budget))?;
+    change_each(cx, names, |own, name| own.add(kind, name, call.cx.database));
+    Ok(())
 }
 
 fn unsubscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
-    change(cx, |own| match call.args_from(1) {
-        [] if own.names(kind).is_empty() => own.remove(kind, None),
-        [] => own.names(kind).clone().iter().for_each(|name| own.remove(kind, Some(name))),
-        names => names.iter().for_each(|name| own.remove(kind, Some(name))),
-    });
+    let remove = |own: &mut Subscriptions, name: &[u8]| own.remove(kind, Some(name));
+    match call.args_from(1) {
+        [] => {
+            let names = Vec::from_iter(change(cx, |own| own.names(kind).clone()));
+            if names.is_empty() {
+                change(cx, |own| own.remove(kind, None));
+            }
+            change_each(cx, &names, remove);
+        }
+        names => change_each(cx, names, remove),
+    }
     Ok(())
 }
 

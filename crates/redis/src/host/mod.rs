@@ -73,6 +73,9 @@ pub trait Connection {
     /// Returns an outlet to the client, whose messages follow the replies so far.
     fn outlet(&mut self) -> Box<dyn Outlet>;
 
+    /// Waits while the client has too many replies to read.
+    fn await_reader(&mut self) {}
+
     /// Sends the replies so far, and calls `wait`, whose time counts for no command. Requests get
     /// their full time limit afterwards. Returns the time of day in milliseconds.
     fn wait(&mut self, wait: &mut dyn FnMut()) -> u64;

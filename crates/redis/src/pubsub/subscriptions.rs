@@ -34,6 +34,12 @@ pub trait Outlet: fmt::Debug + Send + Sync {
     /// Queues a message, or closes the connection if the client is too slow. It never waits.
     fn queue(&self, message: Arc<[u8]>);
 
+    /// Queues the reply to a command of the client, in order with the messages. It never waits, and
+    /// closes no connection for lack of memory.
+    fn queue_reply(&self, reply: Vec<u8>) {
+        self.queue(reply.into());
+    }
+
     /// Sends what is queued. It never waits.
     fn flush(&self);
 
@@ -391,7 +397,7 @@ impl Subscriptions {
             let Listeners(subscribers) = names.get_mut(kind).entry(name).or_default();
             subscribers.insert(self.id, (database, Arc::clone(&self.subscriber)));
         }
-        self.subscriber.outlet.queue(reply.into());
+        self.subscriber.outlet.queue_reply(reply);
     }
 
     /// Keeps confirmations and new subscriptions back, because they are part of a transaction.
@@ -420,7 +426,7 @@ impl Subscriptions {
         let confirmation = self.confirmation(kind, b"unsubscribe", name);
         match &mut self.held {
             Some(held) => held.confirmations.extend(confirmation),
-            None => self.subscriber.outlet.queue(confirmation.into()),
+            None => self.subscriber.outlet.queue_reply(confirmation),
         }
     }
 
