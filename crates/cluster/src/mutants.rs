@@ -400,6 +400,7 @@ pub const FORM_MUTANTS: &[(&str, &str)] = &[
     ("parts without the keys that were read", "R110"),
     ("a commit before the last part", "R110"),
     ("later parts lost at a failover", "R110"),
+    ("a sweep that lists before staged pages are committed", "R54"),
     ("a page read between the parts of a vote", "R53"),
 ];
 

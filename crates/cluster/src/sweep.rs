@@ -3,7 +3,8 @@
 //! `DEL`, expiry and `SET` touch only a collection's head. The slot's primary then runs these updates
 //! for its pages, each after the one before is [done](Sweep::is_done):
 //!
-//! 1. One without pages. When it is done, the head's end is committed, and so are all pages.
+//! 1. One without pages. When it is done, the head's end is committed, and so are all pages,
+//!    staged ones too.
 //! 2. One for each batch of pages that a listing finds, which began after step 1.
 //! 3. One that also deletes the anchor, when that listing has ended.
 //!

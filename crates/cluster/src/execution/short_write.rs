@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use budget::{Allowance, Exit, Spent};
-use names::{Deadlines, FieldExpiry, Name, cached_token_of, is_page};
+use names::{Deadlines, FieldExpiry, Name, PagesId, cached_token_of, is_page};
 use smallvec::SmallVec;
 
 use crate::event::{Refusal, WriteOutcome};
@@ -158,6 +158,20 @@ impl ShortWriteRun<'_> {
         let pending = replica.newest(key, self.storage).filter(|newest| newest.is_pending);
         self.ran.pending = self.ran.pending.max(pending.map(|newest| newest.lsn));
         Ok(pending)
+    }
+
+    /// Makes the reply wait for the pending pages of a collection, if `name` is its anchor. A sweep
+    /// lists only committed pages, and an aborted attempt may just have staged more (R54).
+    fn await_pending_pages(&mut self, slot: SlotId, name: &[u8]) {
+        let Some(id) = PagesId::in_name(name) else { return };
+        let Some(replica) = self.server.replica(slot) else { return };
+        if *name != *id.anchor() || mutant!("a sweep that lists before staged pages are committed")
+        {
+            return;
+        }
+        let mut pending = replica.pending.iter().map(|item| &item.info);
+        let last = pending.rfind(|info| PagesId::in_name(&info.key) == Some(id));
+        self.ran.pending = self.ran.pending.max(last.map(|info| info.lsn));
     }
 
     /// Returns a pending record, if it is a value.
@@ -350,6 +364,7 @@ impl Records for ShortWriteRun<'_> {
         if self.server.is_locked(slot, key, Intent::Write) && !mutant!("a sweep passes locks") {
             return Err(Refusal::Locked);
         }
+        self.await_pending_pages(slot, key);
         match self.pending(slot, key)? {
             Some(newest) => self.value_of(key, newest, Extent::Whole),
             None if self.storage.newest(slot, key).is_none() => Ok(None),

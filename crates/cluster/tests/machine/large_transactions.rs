@@ -6,17 +6,21 @@ use std::sync::Arc;
 use bitcask::reserved::PREFIX;
 use cluster::execution::Budget;
 use cluster::router::Outcome;
-use cluster::txn::{Action, Event, Found, Names, Plan, Step, Transaction, View};
+use cluster::txn::{
+    Action, Answer, Edit, Event, Found, HeadLock, Names, Need, Plan, Read, RunHost, Step, Supply,
+    Transaction, View, VotePart,
+};
 use cluster::{
-    Bytes, Compute, Level, Lsn, NewState, Records, Refusal, Reply, SlotId, Storage as _, Time,
+    Ask, Bytes, Compute, Level, Lsn, NewState, Records, Refusal, Reply, SlotId, Storage as _, Time,
 };
 use names::{Cut, PagesId, Subtree};
 use sim::client::slot_of;
 
 use crate::heard::assert_caught;
-use crate::host::put;
+use crate::host::{Host, put, slot};
 use crate::reads::ms;
 use crate::rounds::{Rounds, key_of, keys_of, refusal_in};
+use crate::votes::{ask, lock, name, take};
 
 struct Function<F>(F);
 
@@ -301,4 +305,63 @@ fn a_blocked_client_waits_only_briefly_for_the_locks_of_a_silent_server_r57() {
         });
         assert_eq!(ended_ms, Some(limit_ms));
     }
+}
+
+/// A run's host that reads its server's busy copy, and cannot wait.
+struct BusyCopy<'a>(&'a mut Host);
+
+impl RunHost for BusyCopy<'_> {
+    fn read_unchecked(&mut self, _: SlotId, _: &Read) -> Option<Answer> {
+        None
+    }
+
+    fn read_by_permit(&mut self, _: SlotId, _: &Read) -> Option<Answer> {
+        None
+    }
+
+    fn read_busy_copy(&mut self, slot: SlotId, read: &Read, head: HeadLock) -> Option<Answer> {
+        self.0.machine.read_busy_copy(self.0.now, slot, read, head, &mut self.0.storage)
+    }
+
+    fn wait(&mut self, _: Need) -> Option<Supply> {
+        None
+    }
+}
+
+#[test]
+fn a_read_with_the_old_head_gets_no_page_of_a_vote_that_is_half_resolved_r53() {
+    assert_caught(&["a page read between the parts of a vote"], || {
+        let mut rounds = Rounds::new();
+        rounds.store_collection(1, 100);
+        let host = &mut rounds.host;
+        host.syncs = true;
+
+        // A read without locks gets the head.
+        let map = host.machine.shared_map();
+        let names = Names::new(2);
+        let view = View { map: &map, well_at: host.now, now_ms: 0, names: &names };
+        let mut read = Transaction::new(Plan { keys: vec![key_of(0)], ..Plan::default() });
+        let mut actions = Vec::new();
+        read.step(host.now, Event::Tick, view, &mut actions);
+        let Some(Action::Send(step_id, _, look)) = actions.first().cloned() else { panic!() };
+        let reply = host.ask("", Ask::Step(Box::new(look))).unwrap();
+        read.step(host.now, Event::Replied(step_id, reply), view, &mut actions);
+
+        // Another attempt changes the page and the head, and its first part is resolved.
+        let part = |key: &[u8], value: Vec<u8>| {
+            let edit = Edit { key: key.into(), value: Some(value.into()), expires_at_ms: None };
+            Step::VotePart(name(1), slot(1), VotePart { read: Vec::new(), edits: vec![edit] })
+        };
+        take(host, [lock(1, str::from_utf8(&key_of(0)).unwrap())]);
+        take(host, [part(&id().page(1), b"new".into()), part(&key_of(0), head())]);
+        assert_eq!(ask(host, Step::Resolve(name(1), true)), Some(Answer::Undecided));
+
+        let mut page = None;
+        read.begin_run().run_with(map.ring(), &mut BusyCopy(host), &mut |records| {
+            assert_eq!(get(records, &key_of(0)), Some(head()));
+            page = get(records, &id().page(1));
+            Vec::new()
+        });
+        page.is_none()
+    });
 }

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use bitcask::reserved::PREFIX;
-use cluster::txn::{Lock, Name, Read, Step};
+use cluster::txn::{Edit, Lock, Name, Read, Step};
 use cluster::{Ask, Storage as _, Sweep, Update};
 use names::PagesId;
 
 use crate::heard::assert_caught;
 use crate::host::{B, Host, put, slot};
+use crate::votes::{lock, name, take};
 
 const ID: PagesId = PagesId(7);
 const NOW_MS: u64 = 1 << 50;
@@ -118,4 +119,21 @@ fn a_full_disk_lets_a_collection_be_deleted_and_swept_r52() {
     host.storage.is_low = true;
     host.ask("k", Ask::Delete { request: None });
     assert_eq!(sweep(&mut host, true), (true, [false; 3]));
+}
+
+#[test]
+fn a_listing_waits_for_the_staged_pages_of_an_aborted_attempt_r54() {
+    assert_caught(&["a sweep that lists before staged pages are committed"], || {
+        let mut host = primary();
+        host.ask("k", Ask::Delete { request: None });
+        host.ack(host.out(B));
+        let page = Edit { key: ID.page(2).into(), value: Some([1].into()), expires_at_ms: None };
+        let stage = Step::Stage(name(1), b"k"[..].into(), vec![page]);
+        take(&mut host, [lock(1, "k"), stage, Step::Resolve(name(1), false)]);
+        begin(&mut host, Vec::new(), false);
+        let op = host.last_op();
+        let has_waited = host.reply(op).is_none();
+        host.ack(host.out(B));
+        has_waited && Sweep::is_done(&host.reply(op).unwrap())
+    });
 }

@@ -27,14 +27,13 @@ fn transactions_lists_crowds_caches_and_scans_are_right_in_a_pinned_database_r10
 }
 
 /// Defects of pinned databases and of the groups that they use, with a seed of `--pinned` for each.
-const PINNED_SEEDS: [(&str, u64); 10] = [
+const PINNED_SEEDS: [(&str, u64); 9] = [
     ("a form changed before a replica has the map", 44),
     ("a blocked client that keeps its old name", 12),
     ("a member that leaves without the later ones of its connection", 6),
     ("the reply of another member", 2),
     ("a commit before the last part", 4),
-    ("later parts lost at a failover", 8),
-    ("a page read between the parts of a vote", 2_903_876_686_557_510_308),
+    ("later parts lost at a failover", 32),
     ("a request pushed out by other clients", 7),
     ("a scan that skips the rest of a part", 1),
     ("a copy complete while a chunk is under way", 1),
@@ -54,6 +53,8 @@ fn every_planted_defect_of_pinned_databases_is_found_by_its_seed() {
 fn every_planted_defect_of_changes_of_form_is_found() {
     let by_hand = concat!(
         include_str!("../../../cluster/tests/machine/votes.rs"),
+        include_str!("../../../cluster/tests/machine/sweeps.rs"),
+        include_str!("../../../cluster/tests/machine/large_transactions.rs"),
         include_str!("../../../cluster/tests/machine/transactions.rs")
     );
     let has_seed = |name| PINNED_SEEDS.iter().any(|(seeded, _)| *seeded == name);
