@@ -191,6 +191,78 @@ pub fn rebalance_at(ring: &Ring, loads: &[u64], costs: &[u64], settings: Setting
     finish(draft, ring, settings).with_zones(ring.zones().cloned())
 }
 
+/// A slot that is too large to be moved for level shares.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FixedSlot {
+    /// The slot.
+    pub slot: SlotId,
+    /// Its stored bytes.
+    pub load: u64,
+    /// The servers that hold it.
+    pub members: Vec<ServerId>,
+}
+
+/// Like [`rebalance()`], but the `fixed` slots keep their members, and count for all of these. So other slots move away
+/// from the members. The servers of a zone are not levelled afterwards, because that would undo it.
+///
+/// # Panics
+///
+/// If there is not one load for each slot of the ring.
+#[doc(hidden)]
+#[must_use]
+pub fn rebalance_around(
+    ring: &Ring,
+    loads: &[u64],
+    fixed: &[FixedSlot],
+    settings: Settings,
+) -> Ring {
+    let servers = ring.servers();
+    if servers.len() < 2 {
+        return ring.clone();
+    }
+    let mut loads = loads.to_vec();
+    for (slot, load) in ring.slots().zip(&mut loads) {
+        if fixed.iter().any(|it| it.slot == slot) {
+            *load = 0;
+        }
+    }
+    let mut draft = draft(ring, &servers, ring.zones(), &loads);
+    fixed.iter().for_each(|slot| draft.fix(slot));
+    rebalance::rebalance(&mut draft, &rebalance::Costs::new(&loads), settings.tokens);
+    draft.ring(ring).with_zones(ring.zones().cloned())
+}
+
+/// Returns the ring in which `slot` and the slots behind it belong to `count` of `servers`, which then hold it. Earlier
+/// servers are preferred, and those that have too many arcs are left out.
+#[doc(hidden)]
+#[must_use]
+pub fn relocate(
+    ring: &Ring,
+    slot: SlotId,
+    servers: &[ServerId],
+    count: usize,
+    settings: Settings,
+) -> Ring {
+    let seated = ring.servers();
+    let loads = vec![0; usize::from(ring.slot_count())];
+    let mut draft = draft(ring, &seated, ring.zones(), &loads);
+    let score = score::Score::new(&draft, settings.tokens);
+    let mut chosen_count = 0;
+    for to in servers.iter().filter_map(|server| seated.iter().position(|it| it == server)) {
+        if chosen_count == count {
+            break;
+        }
+        let first = draft.wrap(usize::from(slot.index()) + chosen_count);
+        let span = Span { first, count: 1, owner: draft.owner(first) };
+        if score.gain(&draft, span, to).is_some() {
+            draft.give(span, to);
+        }
+        chosen_count += usize::from(draft.owner(first) == to);
+    }
+    draft.ring(ring).with_zones(ring.zones().cloned())
+}
+
 /// Returns the load that each server on the ring owns: the bytes of its slots, and a little for each slot, so that
 /// empty ones count.
 ///

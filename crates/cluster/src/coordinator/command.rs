@@ -31,7 +31,7 @@ impl Coordinator {
             Command::Join(server) => ("join", self.command_join(now, server, &mut draft)),
             Command::Leave(server) => ("leave", self.command_leave(server, &mut draft)),
             Command::Rebalance(by) => {
-                draft.set_ring(self.ring_planner.rebalance(self.map.ring(), by));
+                draft.set_ring(self.levelled_ring(now, by));
                 ("rebalance", None)
             }
             Command::Discard(server) => ("discard", self.command_discard(now, server, &mut draft)),

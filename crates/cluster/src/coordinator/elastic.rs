@@ -29,7 +29,8 @@
 //!
 //! **Disks.** A server with a full disk counts as the fullest, whatever it stores. One more server joins, and none is drained.
 //!
-//! **Pinned databases.** No server joins for one that alone nearly reaches the limit or fills a server.
+//! **Pinned databases.** No server joins for one that alone nearly reaches the limit or fills a server. Beside a large one, the
+//! shares are what servers store, with all copies.
 //!
 //! **Zones.** A standby server joins only if its zone lets it relieve a server that is too full. No
 //! server is drained if slots would then have copies in fewer zones.
@@ -43,6 +44,7 @@ use std::time::Duration;
 use hashring::{Ring, placement};
 use serde::{Deserialize, Serialize};
 
+use super::large_slots::{self, LargeSlots, most};
 use crate::rules::scaling;
 use crate::types::{ServerId, SlotId, Time};
 
@@ -352,9 +354,7 @@ impl RingFacts<'_> {
                 self.settings(),
             ),
             Step::Lack { .. } => self.ring.clone(),
-            Step::Level { by, .. } => {
-                levelled(self.ring, *by, (self.loads, self.rates), self.settings())
-            }
+            Step::Level { by, .. } => self.levelled_ring(*by),
             Step::Drain { server, .. } => {
                 placement::leave(self.ring, *server, self.loads, self.settings())
             }
@@ -430,15 +430,25 @@ impl RingFacts<'_> {
 
     /// Returns the bytes of each server, with all copies, if the ring were `ring`.
     fn stored(&self, ring: &Ring) -> BTreeMap<ServerId, u64> {
-        let copies = scaling::copy_count(self.replica_count);
-        let mut stored: BTreeMap<ServerId, u64> = BTreeMap::new();
-        for (slot, load) in ring.slots().zip(self.loads) {
-            for server in ring.ideal(slot, copies) {
-                let bytes = stored.entry(server).or_default();
-                *bytes = bytes.saturating_add(*load);
+        large_slots::stored(ring, self.loads, scaling::copy_count(self.replica_count))
+    }
+
+    /// Returns the large pinned databases, if shares count bytes.
+    fn large_slots(&self, by: By) -> Option<LargeSlots<'_>> {
+        match by {
+            By::Bytes => {
+                LargeSlots::find(self.ring, self.loads, &self.pinned_slots, self.replica_count)
             }
+            By::Operations => None,
         }
-        stored
+    }
+
+    /// Returns the ring with level shares.
+    pub(super) fn levelled_ring(&self, by: By) -> Ring {
+        match self.large_slots(by) {
+            Some(large) => large.levelled(self.settings()),
+            None => levelled(self.ring, by, (self.loads, self.rates), self.settings()),
+        }
     }
 
     /// Returns the step that levels the shares, if they are uneven and levelling helps.
@@ -448,7 +458,9 @@ impl RingFacts<'_> {
         stored: &BTreeMap<ServerId, u64>,
     ) -> Option<(Ring, Step)> {
         let by = self.level_by;
+        let has_large_slots = self.large_slots(by).is_some();
         let shares = |ring: &Ring| match by {
+            By::Bytes if has_large_slots => self.stored(ring),
             By::Bytes => placement::shares(ring, self.loads),
             By::Operations => placement::shares(ring, &weights(self.rates)),
         };
@@ -456,7 +468,7 @@ impl RingFacts<'_> {
         if before_percent <= LEVEL_ABOVE_PERCENT {
             return None;
         }
-        let ring = levelled(self.ring, by, (self.loads, self.rates), self.settings());
+        let ring = self.levelled_ring(by);
         let (_, after_percent) = busiest_percent(&shares(&ring))?;
         // Levelling by operations must not make a server too full. Otherwise the ring would grow, and then be levelled again.
         let most_bytes = limits.map_or(u64::MAX, |limits| limits.up_bytes).max(most(stored));
@@ -497,10 +509,6 @@ impl RingFacts<'_> {
         };
         spawned.and_then(without).or_else(|| without(emptiest))
     }
-}
-
-fn most(stored: &BTreeMap<ServerId, u64>) -> u64 {
-    stored.values().copied().max().unwrap_or_default()
 }
 
 /// Returns the largest share, in hundredths of the mean.

@@ -6,7 +6,6 @@
 
 use hashring::{Ring, placement};
 
-use super::elastic::{self, By};
 use crate::types::{ServerId, SlotId, SlotLoad};
 
 /// The loads that placement uses.
@@ -79,8 +78,8 @@ impl RingPlanner {
         (!is_empty).then_some(left)
     }
 
-    pub(super) fn rebalance(&self, ring: &Ring, by: By) -> Ring {
-        elastic::levelled(ring, by, (&self.loads, &self.rates), self.settings())
+    pub(super) fn rebalance(&self, ring: &Ring) -> Ring {
+        placement::rebalance(ring, &self.loads, self.settings())
     }
 
     fn settings(&self) -> placement::Settings {

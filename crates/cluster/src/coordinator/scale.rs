@@ -9,15 +9,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use hashring::Ring;
 use serde::{Deserialize, Serialize};
 
 use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
-use super::elastic::{self, Limits, Mode, NoStep, RingFacts, RingServer, Step, StepTimer};
+use super::elastic::{self, By, Limits, Mode, NoStep, RingFacts, RingServer, Step, StepTimer};
 use super::event::{Action, Entry};
 use crate::map::listed::Standing;
 use crate::rules::scaling;
-use crate::types::{ServerId, Time, millis};
+use crate::types::{ServerId, SlotId, Time, millis};
 
 /// How often the ring is checked in each cool-down.
 const LOOKS_PER_COOL_DOWN: u32 = 32;
@@ -137,11 +138,16 @@ impl Coordinator {
                 let _is_left = self.leave(*server, Standing::Standby, &mut draft);
             }
             Step::Level { by, .. } => {
-                draft.set_ring(self.ring_planner.rebalance(self.map.ring(), *by));
+                draft.set_ring(self.levelled_ring(now, *by));
             }
             Step::Add { .. } | Step::Lack { .. } => {}
         }
         draft.finish(&format!("elastic: {step}"))
+    }
+
+    /// Returns the ring with level shares.
+    pub(super) fn levelled_ring(&self, now: Time, by: By) -> Ring {
+        self.known(now).levelled_ring(by)
     }
 
     /// Returns the step that the byte limits and full servers ask for.
@@ -268,24 +274,34 @@ impl Coordinator {
 
     /// Returns hints about slots that are too large or too busy for levelling to help.
     pub(super) fn hot_hints(&self) -> Vec<String> {
-        let (ring, none) = (self.map.ring(), "more than a mean share of");
-        let bytes = elastic::hot_slot(ring, self.ring_planner.loads()).map(|hot| {
-            format!(
-                "slot {} alone stores {} bytes, {none} {}: moving slots cannot level this",
-                hot.slot.index(),
-                hot.bytes,
-                hot.mean_bytes
-            )
-        });
-        let rate = elastic::hot_key(ring, self.ring_planner.rates()).map(|(slot, rate, mean)| {
-            format!(
-                "slot {} alone answers {} operations a second, {none} {}: one or a few keys are hot, and moving slots cannot level this",
-                slot.index(),
+        let ring = self.map.ring();
+        let mut hints = Vec::new();
+        if let Some(hot) = elastic::hot_slot(ring, self.ring_planner.loads()) {
+            let fact =
+                format!("stores {} bytes, more than a mean share of {}", hot.bytes, hot.mean_bytes);
+            hints.push(self.hot_hint(hot.slot, &fact, "moving slots cannot level this"));
+        }
+        if let Some((slot, rate, mean)) = elastic::hot_key(ring, self.ring_planner.rates()) {
+            let fact = format!(
+                "answers {} operations a second, more than a mean share of {}",
                 rate / 60,
                 mean / 60
-            )
-        });
-        bytes.into_iter().chain(rate).collect()
+            );
+            let advice = "one or a few keys are hot, and moving slots cannot level this";
+            hints.push(self.hot_hint(slot, &fact, advice));
+        }
+        hints
+    }
+
+    /// Returns the hint about a slot. The `advice` does not hold for that of a pinned database.
+    fn hot_hint(&self, slot: SlotId, fact: &str, advice: &str) -> String {
+        let mut pinned = self.map.forms().pinned.iter();
+        match pinned.find(|database| self.map.pinned_slot(*database) == slot) {
+            Some(database) => format!(
+                "pinned database {database} {fact}: if it outgrows its servers, move it into a spread one, because more servers cannot share it"
+            ),
+            None => format!("slot {} alone {fact}: {advice}", slot.index()),
+        }
     }
 
     pub(super) fn is_full(&self, server: ServerId) -> bool {

@@ -16,7 +16,6 @@ use hashring::{Ring, Zones};
 
 use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
-use super::elastic::By;
 use super::event::{Action, Answer};
 use crate::map::feature::Feature;
 use crate::map::level::Level;
@@ -92,11 +91,7 @@ impl Coordinator {
     /// Returns the ring after the command `spread`.
     pub(super) fn spread_ring(&self) -> Ring {
         let ring = self.ring_with_present_zones();
-        if self.misplaced_count() == 0 {
-            ring
-        } else {
-            self.ring_planner.rebalance(&ring, By::Bytes)
-        }
+        if self.misplaced_count() == 0 { ring } else { self.ring_planner.rebalance(&ring) }
     }
 
     /// Returns why `spread` would be refused now. `room` has the free bytes on each server's disk.

@@ -67,7 +67,11 @@ impl Facts {
     }
 
     fn judge_by(&self, limits: Option<Limits>) -> Result<Step, NoStep> {
-        let known = RingFacts {
+        next_step(limits, &self.known())
+    }
+
+    fn known(&self) -> RingFacts<'_> {
+        RingFacts {
             standby_zones: Default::default(),
             ring: &self.ring,
             loads: &self.loads,
@@ -81,8 +85,7 @@ impl Facts {
             standbys: self.standbys.clone(),
             is_half_seen: self.is_half_seen,
             move_count: self.move_count,
-        };
-        next_step(limits, &known)
+        }
     }
 
     fn with(&self, change: impl FnOnce(&mut Self)) -> Self {
@@ -348,4 +351,82 @@ fn no_server_joins_for_a_pinned_database_that_is_too_large_by_itself_r105() {
         });
         assert_eq!(word(facts.next_step()) == "add", is_added, "{others} {pinned} {is_full}");
     }
+}
+
+impl Facts {
+    fn members(&self, slot: u16) -> Vec<ServerId> {
+        self.ring.ideal(self::slot(slot), 3)
+    }
+
+    fn stored_by(&self, server: ServerId) -> u64 {
+        let held = (0..SLOT_COUNT).filter(|slot| self.members(*slot).contains(&server));
+        held.map(|slot| self.loads[usize::from(slot)]).sum()
+    }
+
+    fn most(&self) -> u64 {
+        self.seated.iter().map(|server| self.stored_by(server.id)).max().unwrap()
+    }
+
+    fn pin(&mut self, index: u16, bytes: u64) {
+        self.loads[usize::from(index)] = bytes;
+        self.pinned_slots.push(slot(index));
+    }
+
+    /// Takes the steps of levelling, each of which must relieve the fullest server.
+    fn level(&mut self) {
+        for _ in 0..5 {
+            let Ok(step) = self.judge_by(None) else { return };
+            let before = self.most();
+            self.ring = self.known().ring_after(&step);
+            assert!(self.most() < before, "{step}");
+        }
+        panic!("levelling does not end");
+    }
+}
+
+#[test]
+fn levelling_moves_other_slots_away_from_all_members_of_a_pinned_database_r105() {
+    for (count, index, bytes) in
+        [(6, 8, 20 * GB), (6, 255, 40 * GB), (8, 100, 10 * GB), (12, 0, 20 * GB)]
+    {
+        let mut facts = facts(count, 10 * GB).with(|facts| facts.pin(index, bytes));
+        let members = facts.members(index);
+        let others_before = facts.most() - bytes;
+        facts.level();
+        assert_eq!(facts.members(index), members, "{count} servers, slot {index}");
+        let others = facts.most() - bytes;
+        assert!(others < others_before * 3 / 4, "{count} servers: {others} of {others_before}");
+    }
+}
+
+#[test]
+fn pinned_databases_that_share_their_servers_move_apart_r105() {
+    for (count, database_count) in [(6, 2), (8, 2), (9, 3), (13, 4)] {
+        for first in [8, 100, 250] {
+            let mut facts = facts(count, GB);
+            for database in 0..database_count {
+                facts.pin((first + 4 * database) % SLOT_COUNT, 20 * GB);
+            }
+            assert!(facts.most() > 40 * GB);
+            facts.level();
+            assert!(facts.most() < 24 * GB, "{count} servers, slot {first}: {}", facts.most());
+        }
+    }
+}
+
+#[test]
+fn servers_join_for_two_pinned_databases_only_until_each_has_its_own_r105() {
+    let mut facts = facts(3, GB);
+    facts.pin(8, 25 * GB);
+    facts.pin(24, 25 * GB);
+    for _ in 0..10 {
+        let Ok(step) = facts.next_step() else { break };
+        facts.ring = facts.known().ring_after(&step);
+        if let Step::Add { server, .. } = step {
+            facts.seated.push(RingServer { id: server, ..facts.seated[0] });
+            facts.standbys = vec![id(server.0 + 1)];
+        }
+    }
+    assert_eq!((facts.next_step(), facts.seated.len()), (Err(NoStep::Fits), 6));
+    assert!(facts.most() < 28 * GB, "{}", facts.most());
 }

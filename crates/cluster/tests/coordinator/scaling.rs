@@ -224,3 +224,20 @@ fn operations_are_levelled_by_hand_and_shown() {
         );
     }
 }
+
+#[test]
+fn the_plan_says_that_more_servers_cannot_share_a_pinned_database_r105() {
+    let mut play = Play::new(Settings { pinned: [3].into_iter().collect(), ..elastic(Mode::Off) });
+    play.upgraded = (1..=3).map(id).collect();
+    (1..=3).for_each(|name| play.start_as(id(name), true, false));
+    play.settle();
+    let pinned = play.map().pinned_slot(3);
+    let large = SlotLoad { stored_len: 900 * MB, op_rate: 900_000 };
+    play.tell(|slot| if slot == pinned { large } else { SlotLoad::of_len(0) });
+    let hints = play.machine.plan(play.now, PlannedCommand::Nothing).hints;
+    assert_eq!(hints.len(), 2, "{hints:?}");
+    for (hint, fact) in hints.iter().zip(["stores 943718400 bytes", "answers 15000 operations"]) {
+        assert!(hint.starts_with(&format!("pinned database 3 {fact}")), "{hint}");
+        assert!(hint.contains("move it into a spread one"), "{hint}");
+    }
+}

@@ -17,6 +17,7 @@
     reason = "the draft itself gives out the numbers of servers, slots and runs; one beyond its vectors is a bug"
 )]
 
+use super::FixedSlot;
 use crate::spread::{ServerIndex, Spread};
 use crate::{Ring, ServerId, SlotId, Zones};
 
@@ -76,6 +77,10 @@ pub(super) struct Draft {
     runs: Vec<Span>,
     /// The run of each slot.
     run_of: Vec<usize>,
+    /// The load of the [fixed](Self::fix) slots, which `before` leaves out.
+    fixed_load: i64,
+    /// The slots whose owners decide who holds a fixed slot.
+    frozen: Vec<Span>,
 }
 
 impl Draft {
@@ -103,11 +108,52 @@ impl Draft {
             Some(spread) if spread.has_effect() => spread,
             Some(_) | None => Spread::new(servers.iter().map(|_| ()), COPY_COUNT),
         };
-        let mut draft =
-            Self { servers, spread, owners, before, holdings, runs: Vec::new(), run_of };
+        let mut draft = Self {
+            servers,
+            spread,
+            owners,
+            before,
+            holdings,
+            runs: Vec::new(),
+            run_of,
+            fixed_load: 0,
+            frozen: Vec::new(),
+        };
         draft.find_runs();
         draft.count_holdings();
         draft
+    }
+
+    /// Charges a slot's load to all its members in equal parts, and freezes the slots from there to
+    /// the first slot of its last member, so that it keeps them. The slot must have no other load.
+    pub(super) fn fix(&mut self, fixed: &FixedSlot) {
+        let first = usize::from(fixed.slot.index());
+        let load = i64::try_from(fixed.load.min(SLOT_LOAD_MAX)).unwrap_or_default();
+        let part = load / i64::try_from(fixed.members.len().max(1)).unwrap_or(1);
+        let copy_count = i64::try_from(self.spread.copy_count()).unwrap_or(1);
+        let mut count = 1;
+        for member in &fixed.members {
+            let Ok(server) = self.servers.binary_search(member) else { continue };
+            self.holdings[server].own += part;
+            self.holdings[server].held += part * copy_count;
+            let distance = (0..self.slot_count()).find(|step| self.owner(first + step) == server);
+            count = count.max(distance.unwrap_or(0) + 1);
+        }
+        self.fixed_load += load;
+        self.frozen.push(Span { first, count, owner: self.owner(first) });
+    }
+
+    /// Returns whether a move of `span` could change the members of a fixed slot.
+    pub(super) fn is_frozen(&self, span: Span) -> bool {
+        let begins_in = |inner: Span, outer: Span| {
+            self.wrap(inner.first + self.slot_count() - outer.first) < outer.count
+        };
+        self.frozen.iter().any(|frozen| begins_in(span, *frozen) || begins_in(*frozen, span))
+    }
+
+    /// Returns the load that the servers share: that of all slots, the fixed ones too.
+    pub(super) fn shared_load(&self) -> i64 {
+        self.total() + self.fixed_load
     }
 
     /// Returns the draft as a ring.

@@ -63,13 +63,13 @@ impl Score {
         let spread = draft.spread();
         let (fair_held, held_cost) = if spread.has_effect() {
             let parts = spread.fair_parts().into_iter();
-            (parts.map(|part| part * draft.total() as f64).collect(), ZONED_HELD_COST)
+            (parts.map(|part| part * draft.shared_load() as f64).collect(), ZONED_HELD_COST)
         } else {
-            let copies = draft.total() * part(spread.copy_count());
+            let copies = draft.shared_load() * part(spread.copy_count());
             (vec![(copies / part(server_count)).max(1) as f64; server_count], HELD_COST)
         };
         Self {
-            fair: (draft.total() / part(server_count)).max(1),
+            fair: (draft.shared_load() / part(server_count)).max(1),
             fair_held,
             held_cost,
             tokens: part(tokens.max(1)),
@@ -78,7 +78,7 @@ impl Score {
 
     /// Returns the gain of giving `span` to `to`, or `None` if that is not allowed.
     pub(super) fn gain(&self, draft: &Draft, span: Span, to: ServerIndex) -> Option<f64> {
-        if span.owner == to {
+        if span.owner == to || draft.is_frozen(span) {
             return None;
         }
         self.gain_of(draft, &Change::of(draft, span, to))

@@ -426,7 +426,7 @@ impl Coordinator {
         match wish {
             PlannedCommand::Nothing => (self.without_unseen(now), None),
             PlannedCommand::Spread => (self.spread_ring(), None),
-            PlannedCommand::Rebalance(by) => (self.ring_planner.rebalance(ring, by), None),
+            PlannedCommand::Rebalance(by) => (self.levelled_ring(now, by), None),
             PlannedCommand::Join(id) | PlannedCommand::Leave(id) if !is_known(id) => {
                 (ring.clone(), Some("no such server"))
             }
