@@ -104,6 +104,35 @@ fn a_scrub_finds_damage_that_nobody_reads_and_its_file_goes_after_the_repair_r82
 }
 
 #[test]
+fn a_copy_of_a_pinned_database_that_is_repaired_after_a_flush_gets_no_flushed_key_r105() {
+    let setup = Setup::steady(3).with_servers(&FLAGS).with_servers(&["--scrub-interval-s=2"]);
+    let mut cluster = setup.with_ecs(&["--pin=0"]).start();
+    let [old, new] = ["<old>", "<new>"].map(str::to_owned);
+    for key in [&old, "<other>"] {
+        set(&cluster.servers[0], key, &value_of(key));
+    }
+    assert_eq!(Resp::connect(cluster.servers[0].address()).last_of("FLUSHDB"), "+OK");
+    fill(&cluster.servers, std::slice::from_ref(&new));
+
+    // One server loses a flushed record and a live one, and another the key of a flushed one.
+    flip(&cluster.servers[0], &value_of(&old));
+    let damaged = [flip(&cluster.servers[0], &new), flip(&cluster.servers[1], &old)];
+    for (server, file) in cluster.servers.iter().zip(&damaged) {
+        wait_until_whole(server, file);
+    }
+    for index in 0..3 {
+        cluster.servers[index].terminate();
+        cluster.servers[index].start_again();
+        cluster.wait_until_settled();
+        let client = &mut Resp::connect(cluster.servers[index].address());
+        assert_eq!(client.last_of("KEYS <*"), new);
+        assert_eq!(client.last_of("DBSIZE"), ":13");
+        assert_eq!(get(&cluster.servers[index], &new), value_of(&new));
+    }
+    copies::assert_equal(&mut cluster);
+}
+
+#[test]
 fn keys_with_one_good_copy_each_stay_readable_at_every_server_r80() {
     let mut cluster = Setup::steady(3).with_servers(&FLAGS).start();
     let keys = keys_of_one_slot(3);

@@ -112,6 +112,18 @@ fn a_folder_with_certificates_has_a_cluster_with_tls_and_the_suggested_commands_
 }
 
 #[test]
+fn the_flags_of_the_ecs_pin_databases_r106() {
+    let cluster = Cluster::with_ecs("--pin=0,3");
+    cluster.said(&["up", "--port", "0"]);
+    let status = cluster.client(&["cluster", "status", "--json"]).succeeded().stdout;
+    let status: serde_json::Value = serde_json::from_str(&status).unwrap();
+    let pinned = status["pinned"].as_array().unwrap().iter().map(|it| it["database"].as_u64());
+    assert_eq!(Vec::from_iter(pinned), [Some(0), Some(3)]);
+    cluster.client(&["put", "greeting", "hello"]).succeeded();
+    assert_eq!(cluster.client(&["get", "greeting"]).succeeded().stdout, "hello");
+}
+
+#[test]
 fn a_cluster_goes_up_lives_through_what_befalls_it_and_keeps_its_data() {
     let cluster = Cluster::new();
     assert_eq!(cluster.run(&["status"]).code(), 1);

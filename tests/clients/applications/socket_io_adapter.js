@@ -23,12 +23,33 @@ async function start(url) {
     return { io, socket, client };
 }
 
-async function main() {
-    const [one, other] = await Promise.all([start(process.env.REDIS_URL), start(process.env.OTHER_REDIS_URL)]);
+async function startApplication(database) {
+    const urls = [process.env.REDIS_URL, process.env.OTHER_REDIS_URL];
+    const both = await Promise.all(urls.map((url) => start(`${url}/${database}`)));
     // The adapter counts its peers with PUBSUB NUMSUB.
-    for (const { io } of [one, other]) {
-        while ((await io.of('/').adapter.serverCount()) !== 2) await sleep(20);
+    for (const { io } of both) {
+        while ((await io.of('/').adapter.serverCount()) < 2) await sleep(20);
     }
+    return both;
+}
+
+// Two further applications have the same channels, in databases of their own.
+async function checkThatApplicationsDoNotMeet() {
+    const operator = await createClient({ url: process.env.REDIS_URL }).connect();
+    await operator.configSet('own-channels-databases', '1,2');
+    const applications = [await startApplication(1), await startApplication(2)];
+    const heard = applications.map(() => []);
+    applications.forEach(([, other], index) => other.client.on('news', (text) => heard[index].push(text)));
+    for (const [index, [one, other]] of applications.entries()) {
+        one.io.emit('news', `from ${index}`);
+        const answers = await one.io.timeout(timeout).emitWithAck('question');
+        assert.deepEqual(answers.sort(), [one.client.id, other.client.id].sort());
+    }
+    assert.deepEqual(heard, [['from 0'], ['from 1']]);
+}
+
+async function main() {
+    const [one, other] = await startApplication(0);
 
     const news = [one, other].map(({ client }) => once(client, 'news'));
     one.io.emit('news', 'to all', Buffer.from([0, 255]));
@@ -46,6 +67,7 @@ async function main() {
     assert.deepEqual(sockets.map(({ id }) => id).sort(), [one.client.id, other.client.id].sort());
     other.io.on('ping', (reply) => reply('pong'));
     assert.deepEqual(await one.io.serverSideEmitWithAck('ping'), ['pong']);
+    await checkThatApplicationsDoNotMeet();
     process.exit();
 }
 

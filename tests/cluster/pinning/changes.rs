@@ -1,11 +1,13 @@
 //! `cluster pin` and `cluster unpin`, beside clients that use the database.
 
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
+use harness::binaries::{binary, folder};
 use harness::resp::Resp;
-use harness::tool::kvclient_succeeds;
-use harness::{Cluster, Setup, eventually, kvclient};
+use harness::tool::{kvclient_succeeds, run};
+use harness::{Cluster, Launch, Setup, eventually, kvclient};
 
 use super::{change, client_of, pinned, pinned_databases};
 
@@ -54,6 +56,31 @@ fn the_forms_outlast_a_restart_of_all_processes_and_the_flag_changes_no_old_clus
     let held = Setup::of(1).with_ecs(&["--pin=1", "--max-format-level=6"]).start();
     assert_eq!(pinned_databases(&held), [0_u8; 0]);
     assert!(held.status().hints.iter().any(|hint| hint.contains("--pin had no effect")));
+}
+
+#[test]
+fn a_rebuilt_ecs_has_the_forms_of_the_servers_maps_r106() {
+    let mut cluster = pinned(3, "0,1");
+    change(&cluster, "unpin", 1);
+    change(&cluster, "pin", 2);
+    for database in 0..3 {
+        assert_eq!(client_of(&cluster.servers[0], database).last_of("MSET a 1 b 2"), "+OK");
+    }
+    let home = folder();
+    let rebuilt = home.path().join("rebuilt");
+    cluster.ecs.kill();
+    let mut rebuild = Command::new(binary("ecs"));
+    rebuild.args(["rebuild", "--from", &cluster.addresses().join(","), "--dir"]).arg(&rebuilt);
+    eventually("the servers have lost the old ECS", || run(&mut rebuild).code() == 0);
+    let address = cluster.ecs.given_address();
+    cluster.ecs = Launch::new(&[]).of("ecs").at(address).on(&rebuilt).start();
+    cluster.wait_until_settled();
+
+    assert_eq!(pinned_databases(&cluster), [0, 2]);
+    change(&cluster, "pin", 3);
+    for database in 0..3 {
+        assert_eq!(client_of(&cluster.servers[1], database).last_of("MGET a b"), "1 2");
+    }
 }
 
 #[test]

@@ -271,3 +271,19 @@ fn a_client_s_own_input_leaves_memory_for_its_transaction_and_its_script_r78() {
     assert_eq!(client.ask(&["SET", "k", &value]), b"+QUEUED\r\n");
     assert_eq!(client.words("EXEC"), "*1\r\n+OK\r\n");
 }
+
+#[test]
+fn a_line_client_s_large_puts_wait_for_each_other_and_one_that_never_fits_is_refused_r78() {
+    let server = Server::start(&["--max-memory=64MiB", "--sync=never"]);
+    let reply = server.ask(&format!("put huge {}", "v".repeat(5 * MIB)));
+    assert_eq!(reply, "error request needs more memory than --max-memory leaves");
+
+    // Two of these do not fit at once.
+    let mut line = server.connect();
+    let value = "v".repeat(3 * MIB);
+    line.send(String::from_iter((0..20).map(|key| format!("put {key} {value}\n"))));
+    for key in 0..20 {
+        assert_eq!(line.line(), format!("put_success {key}"));
+    }
+    assert_unharmed(&server);
+}

@@ -112,6 +112,35 @@ fn questions_and_scripts_go_by_the_selected_database_and_events_reach_all_r104()
 }
 
 #[test]
+fn invalidations_and_changes_of_the_master_reach_a_database_with_its_own_channels_r104() {
+    let mut cluster = cluster();
+    separate(&cluster.servers[0], "1,2");
+    let ask = "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster";
+    let master = client_of(&cluster.servers[0], 0).last_of(ask);
+    let is_master = |server: &Server| master.ends_with(&format!(" {}", server.address().port()));
+    let old = cluster.servers.iter().position(is_master).unwrap();
+    let server = &cluster.servers[(old + 1) % 4];
+
+    // Clients often keep the connection for invalidations in another database than their keys.
+    let mut listener = client_of(server, 2);
+    let id = listener.number("CLIENT ID").unwrap();
+    listener.last_of("SUBSCRIBE __redis__:invalidate");
+    let mut reader = client_of(server, 1);
+    reader.last_of(&format!("CLIENT TRACKING ON REDIRECT {id},GET k"));
+    client_of(&cluster.servers[old], 1).last_of("SET k v");
+    assert_eq!(listener.gist(), "message __redis__:invalidate k");
+
+    let mut sentinel = subscriber(server, 1, "SUBSCRIBE +switch-master");
+    // On a busy machine the master may have changed by now.
+    let is_still_named = reader.last_of(ask) == master;
+    cluster.servers[old].kill();
+    if is_still_named {
+        let start = format!("message +switch-master mymaster {master} ");
+        eventually("the change is announced", || sentinel.gist().starts_with(&start));
+    }
+}
+
+#[test]
 fn a_server_that_restarts_or_joins_keeps_the_channels_apart_from_its_first_request_r104() {
     let mut cluster = cluster();
     separate(&cluster.servers[0], "1");
