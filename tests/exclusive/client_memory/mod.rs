@@ -213,6 +213,20 @@ fn clients_that_read_late_get_every_confirmation_of_long_commands_r78() {
 }
 
 #[test]
+fn a_pipeline_of_transactions_that_unsubscribe_waits_for_its_reader_r78() {
+    let server = Server::start(&LIMITED);
+    let mut client = Resp::connect(server.address());
+    assert_eq!(client.ask(&["SET", "k", &"v".repeat(2 * MIB)]), b"+OK\r\n");
+    let transaction = ["MULTI", "GET k", "UNSUBSCRIBE", "EXEC"].map(str::to_owned);
+    client.send_together(&Vec::from_iter(transaction.into_iter().cycle().take(4 * 150)));
+    for _ in 0..150 {
+        let replies = [(); 4].map(|()| client.reply());
+        assert!(replies[3].starts_with(b"*2\r\n$2097152\r\n"));
+    }
+    assert_unharmed(&server);
+}
+
+#[test]
 fn a_full_cluster_that_never_syncs_restarts_within_its_limit_and_is_emptied_r78() {
     let flags = ["--max-memory=64MiB", "--sync=never"];
     let mut cluster = Setup::steady(3).with_many_slots().with_servers(&flags).start();
