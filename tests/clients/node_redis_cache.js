@@ -1,5 +1,6 @@
 // node-redis's client-side cache, which needs RESP3 and CLIENT TRACKING.
 const assert = require('node:assert/strict');
+const { setTimeout: sleep } = require('node:timers/promises');
 const { BasicClientSideCache, createClient } = require('redis');
 
 async function main() {
@@ -11,14 +12,14 @@ async function main() {
 
     await writer.set(key, 'first');
     for (const value of ['second', 'third']) {
-        await reader.get(key);
-        const invalidated = new Promise((resolve) => cache.once('invalidate', resolve));
+        // The invalidation of the last write may come late, and drop the value once more.
+        const { hitCount } = cache.stats();
+        while (cache.stats().hitCount === hitCount) await reader.get(key);
         await writer.set(key, value);
-        await invalidated;
-        assert.equal(await reader.get(key), value);
+        // Only an invalidation ends this loop.
+        while ((await reader.get(key)) !== value) await sleep(5);
         assert.equal(await reader.get(key), value);
     }
-    assert.ok(cache.stats().hitCount > 0);
 
     await reader.del(key);
     assert.equal(await reader.get(key), null);
