@@ -203,8 +203,9 @@ pub struct FixedSlot {
     pub members: Vec<ServerId>,
 }
 
-/// Like [`rebalance()`], but the `fixed` slots keep their members, and count for all of these. So other slots move away
-/// from the members. The servers of a zone are not levelled afterwards, because that would undo it.
+/// Like [`rebalance()`], but the `fixed` slots keep their members, and count for all of these. So
+/// other slots move away from the members. The servers of a zone are not levelled afterwards,
+/// because that would undo it.
 ///
 /// # Panics
 ///
@@ -233,8 +234,8 @@ pub fn rebalance_around(
     draft.ring(ring).with_zones(ring.zones().cloned())
 }
 
-/// Returns the ring in which `slot` and the slots behind it belong to `count` of `servers`, which then hold it. Earlier
-/// servers are preferred, and those that have too many arcs are left out.
+/// Returns the ring in which `slot` and the slots behind it belong to `count` of `servers`, which
+/// then hold it. Earlier servers are preferred, and those that have too many arcs are left out.
 #[doc(hidden)]
 #[must_use]
 pub fn relocate(

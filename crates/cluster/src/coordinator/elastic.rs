@@ -212,7 +212,7 @@ pub enum Step {
         by: By,
         /// The server that owns most.
         busiest: ServerId,
-        /// What it owns now, in hundredths of the mean.
+        /// What it owns now, in hundredths of the mean. Beside a large pinned database, all copies count.
         before_percent: u64,
         /// What the busiest server would own afterwards.
         after_percent: u64,
@@ -282,7 +282,7 @@ pub fn next_step(limits: Option<Limits>, known: &RingFacts<'_>) -> Result<Step, 
     let bytes_of = |server: &RingServer| weigh(&server).1;
     let fullest = known.seated.iter().max_by_key(weigh).ok_or(NoStep::Nobody)?;
     let (is_full, bytes) = weigh(&fullest);
-    let level = known.levelled(limits, &stored);
+    let level = known.levelled(known.level_by, limits, &stored);
     if let Some(limits) = limits
         && (is_full || bytes > limits.up_bytes)
     {
@@ -290,6 +290,14 @@ pub fn next_step(limits: Option<Limits>, known: &RingFacts<'_>) -> Result<Step, 
             && !is_full
             && known.level_by == By::Bytes
             && most(&known.stored(&ring)) <= percent(limits.up_bytes, LEVEL_ENOUGH_PERCENT)
+        {
+            return Ok(step);
+        }
+        // A join relieves the members of a large pinned database only by chance.
+        if !is_full
+            && known.large_slots(By::Bytes).is_some()
+            && let Some((ring, step)) = known.levelled(By::Bytes, Some(limits), &stored)
+            && (RingFacts { ring: &ring, ..known.clone() }).is_within(limits)
         {
             return Ok(step);
         }
@@ -374,11 +382,20 @@ impl RingFacts<'_> {
             |slot: &&SlotId| self.ring.ideal(**slot, self.replica_count).contains(&server.id);
         let loads = self.pinned_slots.iter().filter(is_held);
         let loads = loads.filter_map(|slot| self.loads.get(usize::from(slot.index())));
+        let pinned_bytes: u64 = loads.clone().sum();
         let largest = loads.max().copied().unwrap_or_default();
-        let fills = |len: u64| largest > percent(len, LEVEL_ENOUGH_PERCENT);
-        let is_full = scaling::counts_as_fullest(server.is_full) && !fills(bytes);
-        let is_too_large = limits.is_some_and(|limits| fills(limits.up_bytes));
+        let is_full = scaling::counts_as_fullest(server.is_full)
+            && pinned_bytes <= percent(bytes, LEVEL_ENOUGH_PERCENT);
+        let is_too_large =
+            limits.is_some_and(|limits| largest > percent(limits.up_bytes, LEVEL_ENOUGH_PERCENT));
         (is_full, if is_too_large { bytes.saturating_sub(largest) } else { bytes })
+    }
+
+    /// Returns whether no server stores so much that another would join.
+    fn is_within(&self, limits: Limits) -> bool {
+        let stored = self.stored(self.ring);
+        let bytes_of = |server| self.relievable(server, &stored, Some(limits)).1;
+        self.seated.iter().all(|server| bytes_of(server) <= limits.up_bytes)
     }
 
     fn standby_zone(&self, server: ServerId) -> &str {
@@ -446,7 +463,11 @@ impl RingFacts<'_> {
     /// Returns the ring with level shares.
     pub(super) fn levelled_ring(&self, by: By) -> Ring {
         match self.large_slots(by) {
-            Some(large) => large.levelled(self.settings()),
+            Some(large) => {
+                let takers = self.seated.iter().filter(|server| server.is_seen && !server.is_full);
+                let takers: Vec<_> = takers.map(|server| server.id).collect();
+                large.levelled(&takers, self.settings())
+            }
             None => levelled(self.ring, by, (self.loads, self.rates), self.settings()),
         }
     }
@@ -454,13 +475,14 @@ impl RingFacts<'_> {
     /// Returns the step that levels the shares, if they are uneven and levelling helps.
     fn levelled(
         &self,
+        by: By,
         limits: Option<Limits>,
         stored: &BTreeMap<ServerId, u64>,
     ) -> Option<(Ring, Step)> {
-        let by = self.level_by;
-        let has_large_slots = self.large_slots(by).is_some();
+        if self.large_slots(by).is_some() {
+            return self.levelled_beside_large_slots(stored);
+        }
         let shares = |ring: &Ring| match by {
-            By::Bytes if has_large_slots => self.stored(ring),
             By::Bytes => placement::shares(ring, self.loads),
             By::Operations => placement::shares(ring, &weights(self.rates)),
         };
@@ -480,6 +502,27 @@ impl RingFacts<'_> {
             scaling::is_worth_moving(after_percent + LEVEL_GAIN_PERCENT <= before_percent);
         let step = Step::Level { by, busiest, before_percent, after_percent };
         is_better.then_some((ring, step))
+    }
+
+    /// Does the same by what servers store with all copies, in place of what they own.
+    fn levelled_beside_large_slots(
+        &self,
+        stored: &BTreeMap<ServerId, u64>,
+    ) -> Option<(Ring, Step)> {
+        let mean = stored.values().sum::<u64>().checked_div(stored.len() as u64)?;
+        let of_mean = |bytes: u64| bytes.saturating_mul(100) / mean.max(1);
+        if of_mean(most(stored)) <= LEVEL_ABOVE_PERCENT {
+            return None;
+        }
+        let ring = self.levelled_ring(By::Bytes);
+        let relief = large_slots::relief(stored, &self.stored(&ring))?;
+        let step = Step::Level {
+            by: By::Bytes,
+            busiest: relief.server,
+            before_percent: of_mean(relief.before),
+            after_percent: of_mean(relief.after),
+        };
+        Some((ring, step))
     }
 
     /// Returns the step that drains the emptiest server, if its data fits on the others.

@@ -161,7 +161,7 @@ impl ShortWriteRun<'_> {
     }
 
     /// Makes the reply wait for the pending pages of a collection, if `name` is its anchor. A sweep
-    /// lists only committed pages, and an aborted attempt may just have staged more (R54).
+    /// lists only committed pages (R54), and an aborted attempt may just have staged more (R63).
     fn await_pending_pages(&mut self, slot: SlotId, name: &[u8]) {
         let Some(id) = PagesId::in_name(name) else { return };
         let Some(replica) = self.server.replica(slot) else { return };

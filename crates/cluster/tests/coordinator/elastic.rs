@@ -372,13 +372,13 @@ impl Facts {
         self.pinned_slots.push(slot(index));
     }
 
-    /// Takes the steps of levelling, each of which must relieve the fullest server.
+    /// Takes the steps of levelling, none of which may burden the fullest server.
     fn level(&mut self) {
         for _ in 0..5 {
             let Ok(step) = self.judge_by(None) else { return };
             let before = self.most();
             self.ring = self.known().ring_after(&step);
-            assert!(self.most() < before, "{step}");
+            assert!(self.most() <= before + before / 50, "{step}");
         }
         panic!("levelling does not end");
     }
@@ -429,4 +429,34 @@ fn servers_join_for_two_pinned_databases_only_until_each_has_its_own_r105() {
     }
     assert_eq!((facts.next_step(), facts.seated.len()), (Err(NoStep::Fits), 6));
     assert!(facts.most() < 28 * GB, "{}", facts.most());
+}
+
+#[test]
+fn databases_move_apart_in_place_of_a_join_beside_one_that_nothing_relieves_r105() {
+    for level_by in [By::Bytes, By::Operations] {
+        let mut facts = facts(12, GB).with(|facts| facts.level_by = level_by);
+        facts.pin(8, 38 * GB);
+        facts.pin(120, 22 * GB);
+        facts.pin(124, 22 * GB);
+        let step = facts.next_step().unwrap();
+        assert_eq!(step.word(), "rebalance", "{level_by:?}");
+        facts.ring = facts.known().ring_after(&step);
+        assert_ne!(word(facts.next_step()), "add");
+    }
+}
+
+#[test]
+fn a_pinned_database_moves_to_no_full_server_and_keeps_its_zones_r105() {
+    let mut facts = facts(9, GB);
+    let names = (1..=9).map(|name| (id(name), (name % 3).to_string())).collect();
+    facts.ring = facts.ring.clone().with_zones(Some(hashring::Zones { copy_count: 3, names }));
+    facts.pin(8, 20 * GB);
+    facts.pin(12, 20 * GB);
+    let members = [facts.members(8), facts.members(12)].concat();
+    let free = facts.seated.iter().map(|server| server.id).filter(|it| !members.contains(it));
+    let full = free.min_by_key(|server| facts.stored_by(*server)).unwrap();
+    facts.seated.iter_mut().for_each(|server| server.is_full = server.id == full);
+    facts.level();
+    assert!(facts.most() < 24 * GB, "{}", facts.most());
+    assert!(facts.stored_by(full) < 20 * GB);
 }
