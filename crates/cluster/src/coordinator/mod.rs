@@ -24,7 +24,6 @@
 //! | `replaced` | forgets servers whose address another one has taken |
 //! | `moves` | counts the slots that do not have all their members yet |
 //! | `elastic` | decides whether the ring should grow, shrink or be levelled: a pure function |
-//! | `large_slots` | levels the other slots around large pinned databases |
 //! | `scale` | carries these steps out, or suggests them |
 //! | `full_disks` | servers whose disks stay full |
 //! | `zones` | the zones by which copies are placed |
@@ -57,7 +56,6 @@ mod forms;
 mod founding;
 mod full_disks;
 mod journal;
-mod large_slots;
 mod learners;
 mod levels;
 mod mark_changes;

@@ -283,6 +283,7 @@ impl TxnRun<'_> {
     ) -> Result<Vec<Found>, Refusal> {
         let mut read = Read { keys, len_max: None, now_ms: self.runner.now_ms };
         loop {
+            // Ask for no more bytes than are claimed, and claim more if the records have them.
             if used == KeyNeed::Value {
                 let free_len = self.runner.claimed_len.saturating_sub(self.memory_len());
                 read.len_max = Some(free_len.max(1) as u64);

@@ -25,6 +25,7 @@ impl Connection for Window<'_, '_> {
 
     fn settle(&mut self) {
         self.flush();
+        self.replies.wait_for_room();
     }
 
     fn execute(&mut self, requests: Vec<Request<'_>>, retries: Retries) -> Vec<Vec<u8>> {
@@ -66,11 +67,6 @@ impl Connection for Window<'_, '_> {
 
     fn outlet(&mut self) -> Box<dyn redis::Outlet> {
         Box::new(Subscriber(self.replies.pusher()))
-    }
-
-    fn await_reader(&mut self) {
-        self.flush();
-        self.replies.wait_for_room();
     }
 
     fn wait(&mut self, wait: &mut dyn FnMut()) -> u64 {

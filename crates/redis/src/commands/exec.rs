@@ -161,8 +161,8 @@ impl Execution {
         out.raw(reply.get(start..).unwrap_or_default());
         if listens {
             pubsub::change(cx, |own| own.release(std::mem::take(out.buffer())));
-            // The reply has bypassed the connection's limits, and may be large.
-            cx.connection.await_reader();
+            // The reply has bypassed the connection's limits, so wait for the reader of a large one.
+            cx.connection.settle();
         }
         Ok(())
     }

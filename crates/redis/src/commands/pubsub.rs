@@ -126,7 +126,7 @@ fn change_each(
 ) {
     for (index, chunk) in names.chunks(CONFIRMATION_COUNT_MAX).enumerate() {
         if index > 0 {
-            cx.connection.await_reader();
+            cx.connection.settle();
         }
         change(cx, |own| chunk.iter().for_each(|name| change_one(own, name.as_ref())));
     }

@@ -50,7 +50,8 @@ pub trait Connection {
     /// Returns the servers of the cluster.
     fn servers(&self) -> &dyn Servers;
 
-    /// Waits until the connection's earlier requests have ended.
+    /// Waits until the connection's earlier requests have ended, and while the client has too many
+    /// of their replies to read.
     fn settle(&mut self);
 
     /// Executes requests that have short replies, and returns the replies in the same order.
@@ -72,9 +73,6 @@ pub trait Connection {
 
     /// Returns an outlet to the client, whose messages follow the replies so far.
     fn outlet(&mut self) -> Box<dyn Outlet>;
-
-    /// Waits while the client has too many replies to read.
-    fn await_reader(&mut self) {}
 
     /// Sends the replies so far, and calls `wait`, whose time counts for no command. Requests get
     /// their full time limit afterwards. Returns the time of day in milliseconds.

@@ -30,12 +30,18 @@
 //! **Disks.** A server with a full disk counts as the fullest, whatever it stores. One more server joins, and none is drained.
 //!
 //! **Pinned databases.** No server joins for one that alone nearly reaches the limit or fills a server. Beside a large one, the
-//! shares are what servers store, with all copies.
+//! shares are what servers store, with all copies (`large_slots`).
 //!
 //! **Zones.** A standby server joins only if its zone lets it relieve a server that is too full. No
 //! server is drained if slots would then have copies in fewer zones.
 //!
 //! Not supported: growing by operations, forecasts, and servers of different sizes.
+//!
+//! **Owns** the timer of the next step.
+//!
+//! **May call** `rules/`.
+
+mod large_slots;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -44,9 +50,9 @@ use std::time::Duration;
 use hashring::{Ring, placement};
 use serde::{Deserialize, Serialize};
 
-use super::large_slots::{self, LargeSlots, most};
 use crate::rules::scaling;
 use crate::types::{ServerId, SlotId, Time};
+use large_slots::{LargeSlots, most};
 
 /// How long growing must have been right, as a part of a cool-down. A server that fills up cannot wait long.
 const GROW_PART: u32 = 8;
