@@ -523,7 +523,7 @@ impl Storage for NodeStorage {
         stage.points_to_persist.push(slot);
         stage.count += 1;
         self.appended += 1;
-        self.urgency = Some(Urgency::Now);
+        // It sets no urgency: a slot's first record may be a vote, which waits for others (R92).
         stage.flush(&self.store);
     }
 
@@ -907,5 +907,25 @@ pub(crate) fn page(store: &Store, slot: SlotId, above: Lsn, len_max: usize) -> P
             log::error!("slot {} cannot be read: {error}", slot.index());
             Page { has_unreadable: true, ..Page::default() }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cluster::txn::FIRST_VOTE;
+
+    use super::*;
+
+    #[test]
+    fn the_first_commit_point_of_a_slot_does_not_hurry_the_sync_of_a_vote_r92() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, _) = Store::open(folder.path(), bitcask::Config::default()).unwrap();
+        let mut storage = NodeStorage::new(store, 4096, false, None);
+        let vote =
+            Record { value: Some([1].into()), ..Record::tombstone(Lsn(2), FIRST_VOTE.into()) };
+        storage.set_commit_point(SlotId::FIRST, Lsn(1));
+        storage.keep_commit_point(SlotId::FIRST);
+        storage.append(SlotId::FIRST, &vote).unwrap();
+        assert_eq!(storage.take_urgency(), Some(Urgency::Vote));
     }
 }
