@@ -41,26 +41,33 @@ impl Capabilities {
 pub struct ForwardingCapabilities {
     /// It reads refusals as codes, and errors for the client with a mark.
     pub has_refusal_codes: bool,
+    /// It reads why a run has left its way.
+    pub has_exits: bool,
 }
 
 impl ForwardingCapabilities {
     /// Those of this version.
-    pub const OWN: Self = Self { has_refusal_codes: true };
+    pub const OWN: Self = Self { has_refusal_codes: true, has_exits: true };
 
     /// Those of a server that states none.
-    pub const NONE: Self = Self { has_refusal_codes: false };
+    pub const NONE: Self = Self { has_refusal_codes: false, has_exits: false };
 
     const REFUSAL_CODES_BIT: u64 = 1;
+    const EXITS_BIT: u64 = 2;
 
     /// Returns them as the number in a request.
     #[must_use]
     pub fn to_bits(self) -> u64 {
-        if self.has_refusal_codes { Self::REFUSAL_CODES_BIT } else { 0 }
+        let bit = |is_set, bit| if is_set { bit } else { 0 };
+        bit(self.has_refusal_codes, Self::REFUSAL_CODES_BIT) | bit(self.has_exits, Self::EXITS_BIT)
     }
 
     /// Reads that number. Unknown bits are ignored, so that later versions can state more.
     #[must_use]
     pub fn from_bits(bits: u64) -> Self {
-        Self { has_refusal_codes: bits & Self::REFUSAL_CODES_BIT != 0 }
+        Self {
+            has_refusal_codes: bits & Self::REFUSAL_CODES_BIT != 0,
+            has_exits: bits & Self::EXITS_BIT != 0,
+        }
     }
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
+use budget::Exit;
 use smallvec::SmallVec;
 
 #[doc(inline)]
@@ -240,7 +241,12 @@ wire!(enum Refusal {
     0 => NotResponsible, 1 => WriteLock, 2 => Stopped, 3 => Busy, 4 => FewCopies, 5 => Full, 6 => Failed,
     7 => Broken, 8 => TooLarge, 9 => OldRequest, 10 => Locked, 11 => NeedsLocks, 12 => CrossSlot,
     13 => TooManyKeys, 14 => TooManyBytes, 15 => Occupied, 16 => TooMuchUsed, 17 => SlotOverflow,
-    18 => NoMemory,
+    18 => NoMemory, 19 => Left(why),
+});
+
+wire!(enum Exit {
+    0 => Expiry, 1 => Held, 2 => UndeclaredKey, 3 => OtherSlot, 4 => Subscribers, 5 => Size, 6 => Time,
+    7 => Listing, 8 => LongScript,
 });
 
 /// A read whose value is being fetched. When it arrives, the server checks whether the value may still be returned.

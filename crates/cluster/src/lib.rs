@@ -46,6 +46,7 @@ extern crate mutant;
 mod backup_label;
 mod capabilities;
 mod clocks;
+mod compat;
 mod config;
 pub mod coordinator;
 mod event;

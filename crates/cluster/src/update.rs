@@ -46,29 +46,7 @@ pub trait Compute: fmt::Debug + Send + Sync {
     /// The default calls [`compute`](Self::compute), or [`compute_several`](Self::compute_several)
     /// if there are [`keys`](Self::keys).
     fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {
-        let several = self.keys();
-        let keys = if several.is_empty() { &[key][..] } else { &several };
-        let mut found = vec![None; keys.len()];
-        for (key, found) in keys.iter().zip(&mut found) {
-            let mut copy = |current: Option<Current<'_>>| {
-                *found = current.map(|it| (it.value.to_vec(), it.expires_at_ms, it.version));
-            };
-            if records.read(slot, key, &mut copy).is_err() {
-                return Vec::new();
-            }
-        }
-        let current = found.iter().map(|found| {
-            let (value, expires_at_ms, version) = found.as_ref()?;
-            Some(Current { value, expires_at_ms: *expires_at_ms, version: *version })
-        });
-        let (states, reply) = if several.is_empty() {
-            let Updated { state, reply } = self.compute(current.flatten().next());
-            (vec![state], reply)
-        } else {
-            self.compute_several(&current.collect::<Vec<_>>())
-        };
-        keys.iter().zip(states).for_each(|(key, state)| records.write(slot, key, state));
-        reply
+        crate::compat::run_by_values(self, slot, key, records)
     }
 
     /// Returns the thresholds of its runs.

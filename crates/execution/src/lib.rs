@@ -53,3 +53,8 @@ pub use request::budget::BudgetName;
 pub use servers::handle::exchange_of;
 pub use servers::key_counts::report_key_counts;
 pub use subscribers::EventSubscribers;
+
+// The simulator runs these without a node.
+pub use request::job::{EndWatch, Job};
+pub use wire::link_reply::LinkReply;
+pub use wire::link_requests::Tag;

@@ -83,5 +83,6 @@ pub use storage::sweeper::sweep_pause;
 #[doc(hidden)]
 pub use self::{
     ecs::standalone, peer::audience, request::front_end, request::listing::Listed,
-    request::optimistic_reads, request::read_runs, storage::copies,
+    request::multi_key::MultiKeyJob, request::optimistic_reads, request::read_runs,
+    request::server, storage::copies,
 };

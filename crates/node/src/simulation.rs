@@ -1,4 +1,5 @@
-//! Lets the simulator run a whole standalone server, one thread at a time and in virtual time.
+//! Lets the simulator run a server's code, one thread at a time and in virtual time: the path of
+//! requests in a cluster, and all of a standalone server.
 //!
 //! A thread that has [entered](enter) an [`Environment`] takes the time from it and waits in it. In
 //! all other threads these functions do nothing. Without the feature `mutants`, which only tests
@@ -6,23 +7,28 @@
 //!
 //! A simulated thread must not block in any other way, nor wait here while it holds a lock.
 
-use std::cell::OnceCell;
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bitcask::{Error, Write};
-use cluster::Time;
+use cluster::execution::batch::{Batch, Group};
+use cluster::router::Rest;
+use cluster::{Records, SlotId, Time};
 
 thread_local! {
-    static ENVIRONMENT: OnceCell<Box<dyn Environment>> = const { OnceCell::new() };
+    static ENVIRONMENT: RefCell<Option<Rc<dyn Environment>>> = const { RefCell::new(None) };
 }
+
+/// Runs a request on records, and returns its reply.
+pub type RunOn<'r> = &'r dyn Fn(&mut dyn Records) -> Vec<u8>;
 
 /// What threads wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signal {
-    /// A batch has all its outcomes.
-    BatchComplete,
-    /// A group's leader has its turn, or a connection has its replies.
-    GroupChanged,
+    /// A parked thread has all its outcomes, its turn to lead a group, or its group's replies.
+    Unparked,
     /// Batches wait in the inbox.
     InboxFilled,
     /// The helper thread must sync.
@@ -46,43 +52,108 @@ pub enum Delay {
     LongRun,
 }
 
-/// What stands in for the operating system, and watches the records.
+/// How a group has ended.
+#[derive(Debug)]
+pub struct GroupEnd {
+    /// When its leader began.
+    pub begun_at: Time,
+    /// Whether it went on without some members, after a refusal.
+    pub was_refused_before: bool,
+    /// The slots to blame, if it was refused.
+    pub failed_slots: Vec<SlotId>,
+    /// The number of each connection, and what becomes of its members that were not executed.
+    pub rests: Vec<(u64, Rest)>,
+}
+
+impl GroupEnd {
+    pub(crate) fn new<C>(begun_at: Time, batch: &Batch<'_, C>) -> Self {
+        Self {
+            begun_at,
+            was_refused_before: batch.group().is_some_and(Group::was_refused_before),
+            failed_slots: batch.transaction().failed_slots().to_vec(),
+            rests: Vec::new(),
+        }
+    }
+}
+
+/// What stands in for the operating system, and watches the runs and the records. The methods with
+/// defaults are needed only for a whole server.
 pub trait Environment {
-    /// Returns the time of all clocks.
+    /// Returns the time of leases.
     fn now(&self) -> Time;
-    /// Starts a thread in this environment. It is unwound when the simulated process ends.
-    fn spawn(&self, work: Box<dyn FnOnce() + Send>);
-    /// Waits for a signal, for `limit` at most.
-    fn wait(&self, signal: Option<Signal>, limit: Duration);
+    /// Returns the time since 1970.
+    fn time_of_day(&self) -> Duration;
+    /// Returns the first microsecond that `TIME` has not shown.
+    fn unused_us(&self) -> &AtomicU64;
     /// Wakes all threads that wait for a signal.
     fn signal(&self, signal: Signal);
     /// Lets as much time pass as the seed says.
     fn delay(&self, delay: Delay);
-    /// Returns whether a thread finds the state machine's lock taken.
-    fn is_lock_contended(&self) -> bool;
-    /// Notes a record or an atomic batch that is part of the next append.
-    fn note_staged(&self, batch: &[Write<'_>]);
-    /// Notes how that append has ended.
-    fn note_append(&self, error: Option<&Error>);
+    /// Calls `run` for the request of this number, and returns the reply that its client gets.
+    fn watch_run(&self, number: u64, records: &mut dyn Records, run: RunOn<'_>) -> Vec<u8>;
     /// Notes the replies of the members that a group's run has kept.
     fn note_group_run(&self, replies: &mut dyn Iterator<Item = &[u8]>);
+    /// Notes how a group has ended.
+    fn note_group_end(&self, _end: GroupEnd) {}
+    /// Starts a thread in this environment. It is unwound when the simulated process ends.
+    fn spawn(&self, _work: Box<dyn FnOnce() + Send>) {
+        unreachable!("this environment has no threads")
+    }
+    /// Waits for a signal, for `limit` at most.
+    fn wait(&self, _signal: Option<Signal>, _limit: Duration) {
+        unreachable!("this environment has no threads")
+    }
+    /// Returns whether a thread finds the state machine's lock taken.
+    fn is_lock_contended(&self) -> bool {
+        false
+    }
+    /// Notes a record or an atomic batch that is part of the next append.
+    fn note_staged(&self, _batch: &[Write<'_>]) {}
+    /// Notes how that append has ended.
+    fn note_append(&self, _error: Option<&Error>) {}
+}
+
+/// A thread is simulated until this is dropped.
+#[derive(Debug)]
+pub struct Entered(());
+
+impl Drop for Entered {
+    fn drop(&mut self) {
+        ENVIRONMENT.take();
+    }
 }
 
 /// Makes this thread a simulated one.
 ///
 /// # Panics
 /// If it is one already.
-pub fn enter(environment: Box<dyn Environment>) {
-    assert!(ENVIRONMENT.with(|own| own.set(environment).is_ok()), "a thread has one environment");
+#[must_use]
+pub fn enter(environment: Rc<dyn Environment>) -> Entered {
+    assert!(ENVIRONMENT.replace(Some(environment)).is_none(), "a thread has one environment");
+    Entered(())
 }
 
 /// Calls `call` if this thread is simulated.
 #[inline]
-pub(crate) fn with<T>(call: impl FnOnce(&dyn Environment) -> T) -> Option<T> {
+pub fn with<T>(call: impl FnOnce(&dyn Environment) -> T) -> Option<T> {
     if !cfg!(feature = "mutants") {
         return None;
     }
-    ENVIRONMENT.try_with(|own| own.get().map(|environment| call(&**environment))).ok()?
+    let environment = ENVIRONMENT.try_with(|own| own.borrow().clone()).ok()??;
+    Some(call(&*environment))
+}
+
+/// Calls `run`. The simulator watches what it reads and writes, as the request of this number.
+#[inline(always)]
+pub fn watch_run(
+    number: u64,
+    records: &mut dyn Records,
+    run: impl Fn(&mut dyn Records) -> Vec<u8>,
+) -> Vec<u8> {
+    match with(|environment| environment.watch_run(number, records, &run)) {
+        Some(reply) => reply,
+        None => run(records),
+    }
 }
 
 /// Returns whether this thread is simulated.

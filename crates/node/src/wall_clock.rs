@@ -33,10 +33,8 @@ fn agreed() -> AgreedTime {
 }
 
 fn own_time() -> Duration {
-    match simulation::with(|it| it.now()) {
-        Some(now) => Duration::from_nanos(now.0),
-        None => SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(),
-    }
+    simulation::with(|it| it.time_of_day())
+        .unwrap_or_else(|| SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
 /// Returns what this machine's own clock shows, in milliseconds since 1970-01-01 UTC.

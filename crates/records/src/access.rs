@@ -152,7 +152,7 @@ pub trait Records {
     /// Why the run cannot go on.
     #[doc(hidden)]
     fn ask_servers(&mut self, why: Exit, _ask: &mut dyn FnMut()) -> Result<(), Refusal> {
-        Err(if self.exit(why) { Refusal::NeedsLocks } else { Refusal::CrossSlot })
+        Err(if self.exit(why) { Refusal::Left(why) } else { Refusal::CrossSlot })
     }
 
     /// Returns what blocked clients want of a key (R90).

@@ -1,5 +1,7 @@
 //! Why a request is refused.
 
+use budget::Exit;
+
 /// Why an operation was refused. Nothing was done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
@@ -43,9 +45,17 @@ pub enum Refusal {
     SlotOverflow,
     /// The update's keys and values do not fit into its coordinator's memory. It never travels.
     NoMemory,
+    /// The same as [`NeedsLocks`](Self::NeedsLocks), with the reason why the run has left its way.
+    Left(Exit),
 }
 
 impl Refusal {
+    /// Returns whether the request must run again as a batch (R46).
+    #[must_use]
+    pub fn needs_batch(self) -> bool {
+        matches!(self, Self::NeedsLocks | Self::Left(_))
+    }
+
     /// Returns whether another try may succeed soon, here or at another server.
     #[must_use]
     pub fn is_transient(self) -> bool {

@@ -68,6 +68,9 @@ mod pubsub;
 mod queries;
 mod script;
 mod shared;
+#[cfg(feature = "mutants")]
+#[doc(hidden)]
+pub mod simulation;
 mod system_keys;
 mod table;
 mod tracking;

@@ -39,7 +39,7 @@ use crate::workloads::clearings::Clearings;
 use crate::workloads::client::{Client, ClientAction, ClientEvent, Mix};
 use crate::workloads::pairs::Pair;
 use crate::workloads::pipelines::Pipelines;
-use crate::workloads::transactions::Transactions;
+use crate::workloads::transactions::{Threads, Transactions};
 
 /// Clients that read everything at the end.
 pub const READER_COUNT: usize = 4;
@@ -105,7 +105,8 @@ pub struct World {
     pub scan: Option<crate::workloads::scans::Scan>,
     /// The connections that send transactions.
     pub transactions: Transactions,
-    pub coordinators: BTreeMap<usize, crate::workloads::transactions::Coordinator>,
+    /// Their threads.
+    pub threads: Threads,
     /// The feeds of events, and their subscribers.
     pub feeds: Feeds,
     /// The writers of the load.
@@ -156,6 +157,7 @@ impl World {
         let mix = if plan.storage == Under::Engine { mix.without_ends() } else { mix };
         let client = |id| Client::new(id as u32, plan.seed, &mix, plan.slots);
         let pair_count = if plan.has_pairs { plan.slots } else { 0 };
+        let transactions = Transactions::new(plan);
         Self {
             now: 0,
             queue: Queue::default(),
@@ -187,8 +189,8 @@ impl World {
             form_changed_at: 0,
             scan: None,
             clearings: vec![Clearings::default(); usize::from(plan.slots)],
-            transactions: Transactions::new(plan),
-            coordinators: BTreeMap::new(),
+            threads: Threads::new(plan, &transactions),
+            transactions,
             feeds: Feeds::new(plan),
             crowd: Crowd::default(),
             restarter: Restarter::new(plan.rng(41)),
@@ -311,7 +313,7 @@ impl World {
 
     /// Lets one thing happen.
     pub fn happen(&mut self, what: What) {
-        self.transactions.set_clock(self.now);
+        let _entered = self.plan.has_transactions.then(|| self.threads.enter(self.now));
         if let Some(node) = self.waits_for(&what) {
             let until = self.faults.paused_until[node].max(self.locked_until(node, &what));
             if until > self.now {

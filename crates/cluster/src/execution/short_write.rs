@@ -75,8 +75,6 @@ struct ShortWriteRun<'a> {
     counted_len: usize,
     allowance: &'a Allowance,
     spent: Spent,
-    /// Why the run has left, if it has.
-    exit: Option<Exit>,
 }
 
 impl KeyChange {
@@ -127,9 +125,9 @@ impl ShortWriteRun<'_> {
     #[inline]
     fn check(&mut self, slot: SlotId, key: &[u8], intent: Intent) -> Result<(), Refusal> {
         if slot != self.own_slot && !self.server.is_standalone() {
-            let refusal =
-                if self.exit(Exit::OtherSlot) { Refusal::NeedsLocks } else { Refusal::CrossSlot };
-            return self.refuse(refusal);
+            // The first refusal counts, so the second is for a cluster without transactions.
+            self.exit(Exit::OtherSlot);
+            return self.refuse(Refusal::CrossSlot);
         }
         if self.server.is_locked(slot, key, intent) && !mutant!("a sweep passes locks") {
             self.ran.locked.get_or_insert_with(|| Awaited::new(slot, key.into(), intent));
@@ -223,7 +221,7 @@ impl ShortWriteRun<'_> {
             && !mutant!("many pages read in the state machine")
             && self.exit(Exit::Size)
         {
-            return Err(Refusal::NeedsLocks);
+            return Err(Refusal::Left(Exit::Size));
         }
         Ok(())
     }
@@ -275,8 +273,8 @@ impl ShortWriteRun<'_> {
         key: &[u8],
         look: Look<'_>,
     ) -> Result<(), Refusal> {
-        if self.refusal == Some(Refusal::NeedsLocks) {
-            return Err(Refusal::NeedsLocks);
+        if let Some(left @ Refusal::Left(_)) = self.refusal {
+            return Err(left);
         }
         self.check_form(key)?;
         let mut len = 0;
@@ -419,9 +417,8 @@ impl Records for ShortWriteRun<'_> {
 
     fn exit(&mut self, why: Exit) -> bool {
         let may_leave = self.server.map().allows(Feature::Transactions);
-        if may_leave && self.refusal.is_none() {
-            self.refusal = Some(Refusal::NeedsLocks);
-            self.exit = Some(why);
+        if may_leave {
+            self.refusal.get_or_insert(Refusal::Left(why));
         }
         may_leave
     }
@@ -472,20 +469,17 @@ impl Server {
             counted_len: 0,
             allowance,
             spent: Spent::default(),
-            exit: None,
         };
         run.ran.reply = compute.run(slot, key, &mut run);
         run.check_changes(compute);
         if self.has_notifications() && run.refusal.is_none() {
             run.find_events();
         }
-        let ShortWriteRun { ran, refusal, exit, .. } = run;
-        if let Some(why) = exit {
-            self.count_exit(why);
-        }
+        let ShortWriteRun { ran, refusal, .. } = run;
         self.note_shown_time(ran.shown_us, storage);
         match refusal {
             None | Some(Refusal::Locked) => Ok(ran),
+            Some(Refusal::Left(why)) => Err(self.count_exit(why)),
             Some(refusal) => Err(refusal),
         }
     }

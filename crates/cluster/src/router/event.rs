@@ -1,6 +1,6 @@
 //! What a [`Router`](super::Router) is told, and what it asks of its host.
 
-use budget::Way;
+use budget::{Exit, Way};
 use hashring::Token;
 
 use super::compat::Command;
@@ -58,9 +58,17 @@ pub struct Route {
     pub may_run_long: bool,
     /// The way of the request unless a permit answers it: a short write, or a batch.
     pub way: Way,
+    /// Why a run of the request has left a cheaper way, if one has.
+    pub exit: Option<Exit>,
 }
 
 impl Route {
+    /// Makes the request a batch, because a run has taken this exit.
+    pub fn leave(&mut self, why: Exit) {
+        self.way = Way::Batch;
+        self.exit = Some(why);
+    }
+
     /// Returns the first half of a key's token. Keys that share it have one slot, so they keep
     /// their order.
     #[must_use]
@@ -124,6 +132,8 @@ pub struct Try {
     /// Whether the command is a blocked client's, and has a short time limit (R57).
     #[doc(hidden)]
     pub is_brief: bool,
+    /// Why the command has become a batch, if a run has said so.
+    pub exit: Option<Exit>,
 }
 
 impl Try {

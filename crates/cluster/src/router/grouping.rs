@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use budget::{Exit, Way};
+use budget::Exit;
 
 use super::event::Settings;
 use super::routed::{RouteState, Routed};
@@ -161,7 +161,7 @@ pub(super) fn apply(candidates: &mut [Routed], Grouped { replies, rest }: Groupe
         // Alone, a read needs no lock, and a replica may answer it.
         Rest::Refused(_) => next.may_join = false,
         Rest::Left(why) => {
-            next.route.way = Way::Batch;
+            next.route.leave(why);
             let shape = next.route.shape;
             // Later calls of the same script would leave too, unless they meet no blocked client.
             let count = if why == Exit::Held { 1 } else { left.len() };

@@ -549,6 +549,7 @@ impl Router {
                 ignores_waits: self.occupied_since.is_some_and(|at| now.since(at) >= HOLD_MAX)
                     && !mutant!("a hold without a limit"),
                 is_brief: self.is_brief,
+                exit: routed.route.exit,
             }));
         }
         sent_count

@@ -141,8 +141,12 @@ impl Routed {
                 self.state = RouteState::Large(len);
                 self.may_join = false;
             }
-            TryOutcome::Replied(Reply::Refused(Refusal::NeedsLocks)) if !was_coordinated => {
-                self.route.way = Way::Batch;
+            TryOutcome::Replied(Reply::Refused(left)) if left.needs_batch() && !was_coordinated => {
+                match left {
+                    Refusal::Left(why) => self.route.leave(why),
+                    // An older primary gives no reason, and neither does an earlier try's fence.
+                    _ => self.route.way = Way::Batch,
+                }
                 self.has_left = true;
                 // The primary has fenced off all earlier tries (R46).
                 self.is_lost = false;

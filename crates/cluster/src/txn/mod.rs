@@ -65,7 +65,7 @@ pub use event::{Names, Need, Plan, StepId, Supply, TxnAction, TxnEvent, TxnView}
 pub use gathering::Gathered;
 pub use ledger::FIRST_VOTE;
 pub use machine::Transaction;
-pub use run::{HeadLock, Ran, RunHost, Runner};
+pub use run::{CopyCheck, HeadLock, Ran, RunHost, Runner};
 pub use settlement::Settlement;
 pub use steps::{
     Answer, CHANGES_LEN_MAX, Commit, Edit, Found, Grant, KEY_COUNT_MAX, Lock, Name, READ_LEN_MAX,

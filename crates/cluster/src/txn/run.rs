@@ -27,7 +27,7 @@ use crate::feed::Announcement;
 use crate::rules::pages::stands_for_itself;
 use crate::storage_types::Entry;
 use crate::types::{Bytes, SlotId};
-use crate::update::{Compute, Current, Extent, Look, NewState, Purpose, Records};
+use crate::update::{Current, Extent, Look, NewState, Purpose, Records};
 
 /// A wait takes as long as this many reads, and so do these bytes of a value as one.
 const WAIT_READ_COUNT: usize = 16;
@@ -53,6 +53,17 @@ pub enum HeadLock {
     Taken,
 }
 
+/// What a server's own copy must satisfy to be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CopyCheck {
+    /// Nothing. The copy may be old or incomplete, which is enough for a guess.
+    None,
+    /// The slot has a permit, so the records are those of one moment.
+    Permit,
+    /// That of [`Server::read_busy_copy`](crate::Server::read_busy_copy).
+    Busy(HeadLock),
+}
+
 /// What a run needs from its server.
 #[doc(hidden)]
 pub trait RunHost {
@@ -61,16 +72,8 @@ pub trait RunHost {
         true
     }
 
-    /// Reads this server's own copy, however old or incomplete that is.
-    fn read_unchecked(&mut self, slot: SlotId, read: &Read) -> Option<Answer>;
-
-    /// Reads this server's own copy at one moment, if it has a permit.
-    fn read_by_permit(&mut self, slot: SlotId, read: &Read) -> Option<Answer>;
-
-    /// Reads this server's own copy by [`Server::read_busy_copy`](crate::Server::read_busy_copy).
-    fn read_busy_copy(&mut self, _slot: SlotId, _read: &Read, _head: HeadLock) -> Option<Answer> {
-        None
-    }
+    /// Reads this server's own copy, unless that fails the check.
+    fn read_copy(&mut self, slot: SlotId, read: &Read, check: CopyCheck) -> Option<Answer>;
 
     /// Reports [`Event::Needs`](super::TxnEvent::Needs), and steps the transaction until its
     /// [`Action::Resume`](super::TxnAction::Resume).
@@ -138,30 +141,14 @@ struct TxnRun<'a> {
     ahead_id: Option<PagesId>,
     ahead: Vec<u64>,
     /// The reads of pages, in the order in which they are tried. The last that worked is first.
-    page_checks: [Check; 2],
+    page_checks: [CopyCheck; 2],
     used_count: usize,
     /// Its work since the coordinator last heard that it is long.
     read_count: usize,
     reserved_len: usize,
 }
 
-/// Which of a [`RunHost`]'s reads is used.
-#[derive(Clone, Copy)]
-enum Check {
-    None,
-    Permit,
-    Busy,
-}
-
 impl Runner {
-    /// Runs the update.
-    pub fn run(self, compute: &dyn Compute, ring: &Ring, host: &mut dyn RunHost) -> Ran {
-        let first = self.first_key.clone();
-        self.run_with(ring, host, &mut |records| {
-            compute.run(records.slot_of(&first), &first, records)
-        })
-    }
-
     /// Runs `work`, which returns the transaction's reply.
     pub fn run_with(
         mut self,
@@ -170,6 +157,7 @@ impl Runner {
         work: &mut dyn FnMut(&mut dyn Records) -> Vec<u8>,
     ) -> Ran {
         self.keys.begin_run();
+        let head = if self.keys.has_locks { HeadLock::Taken } else { HeadLock::None };
         let mut run = TxnRun {
             runner: self,
             ring,
@@ -178,7 +166,7 @@ impl Runner {
             pages: PageCache::default(),
             ahead_id: None,
             ahead: Vec::new(),
-            page_checks: [Check::Permit, Check::Busy],
+            page_checks: [CopyCheck::Permit, CopyCheck::Busy(head)],
             used_count: 0,
             read_count: 0,
             reserved_len: 0,
@@ -279,7 +267,7 @@ impl TxnRun<'_> {
         slot: SlotId,
         keys: Vec<Bytes>,
         used: KeyNeed,
-        check: Check,
+        check: CopyCheck,
     ) -> Result<Vec<Found>, Refusal> {
         let mut read = Read { keys, len_max: None, now_ms: self.runner.now_ms };
         loop {
@@ -290,16 +278,7 @@ impl TxnRun<'_> {
             } else if used == KeyNeed::Outline {
                 read.len_max = Read::OUTLINES;
             }
-            let answer = match check {
-                Check::None => self.host.read_unchecked(slot, &read),
-                Check::Permit => self.host.read_by_permit(slot, &read),
-                Check::Busy => {
-                    let has_locks = self.runner.keys.has_locks;
-                    let head = if has_locks { HeadLock::Taken } else { HeadLock::None };
-                    self.host.read_busy_copy(slot, &read, head)
-                }
-            };
-            match answer {
+            match self.host.read_copy(slot, &read, check) {
                 Some(Answer::Found(found, _)) => return Ok(found),
                 Some(Answer::Large(len)) => self.claim(len.try_into().unwrap_or(usize::MAX))?,
                 _ => return Ok(Vec::new()),
@@ -339,14 +318,14 @@ impl TxnRun<'_> {
         let key = self.runner.keys.at(index).clone();
         let lacks_value = key.found.lacks_value_for(used);
         if key.origin == Origin::Unread && self.should_guess(slot) {
-            let own = self.read_own(slot, vec![key.name], used, Check::None)?.pop();
+            let own = self.read_own(slot, vec![key.name], used, CopyCheck::None)?.pop();
             self.runner.keys.set(index, own.unwrap_or_default());
             self.runner.keys.at(index).origin = Origin::Guessed;
         } else if key.origin == Origin::Unread {
             self.fetch(index, Vec::new())?;
         } else if lacks_value {
             // A version has the same value in every copy.
-            match self.read_own(slot, vec![key.name], used, Check::None)?.pop() {
+            match self.read_own(slot, vec![key.name], used, CopyCheck::None)?.pop() {
                 Some(own) if own.is_same(&key.found) => self.runner.keys.set(index, own),
                 _ => self.fetch(index, Vec::new())?,
             }

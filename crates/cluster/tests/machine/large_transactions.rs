@@ -7,7 +7,7 @@ use bitcask::reserved::PREFIX;
 use cluster::execution::Budget;
 use cluster::router::Outcome;
 use cluster::txn::{
-    Action, Answer, Edit, Event, Found, HeadLock, Names, Need, Plan, Read, RunHost, Step, Supply,
+    Action, Answer, CopyCheck, Edit, Event, Found, Names, Need, Plan, Read, RunHost, Step, Supply,
     Transaction, View, VotePart,
 };
 use cluster::{
@@ -311,15 +311,8 @@ fn a_blocked_client_waits_only_briefly_for_the_locks_of_a_silent_server_r57() {
 struct BusyCopy<'a>(&'a mut Host);
 
 impl RunHost for BusyCopy<'_> {
-    fn read_unchecked(&mut self, _: SlotId, _: &Read) -> Option<Answer> {
-        None
-    }
-
-    fn read_by_permit(&mut self, _: SlotId, _: &Read) -> Option<Answer> {
-        None
-    }
-
-    fn read_busy_copy(&mut self, slot: SlotId, read: &Read, head: HeadLock) -> Option<Answer> {
+    fn read_copy(&mut self, slot: SlotId, read: &Read, check: CopyCheck) -> Option<Answer> {
+        let CopyCheck::Busy(head) = check else { return None };
         self.0.machine.read_busy_copy(self.0.now, slot, read, head, &mut self.0.storage)
     }
 

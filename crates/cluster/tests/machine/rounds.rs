@@ -6,8 +6,8 @@ use std::sync::Arc;
 use cluster::execution::Budget;
 use cluster::router::Outcome;
 use cluster::txn::{
-    Action, Answer, Event, Found, Name, Names, Need, Plan, Read, RunHost, Settlement, Step, StepId,
-    Supply, Transaction, View,
+    Action, Answer, CopyCheck, Event, Found, Name, Names, Need, Plan, Read, RunHost, Settlement,
+    Step, StepId, Supply, Transaction, View,
 };
 use cluster::{Ask, Bytes, Compute, Level, NewState, OpId, Records, Refusal, Reply, SlotId};
 use sim::client::slot_of;
@@ -243,13 +243,9 @@ impl RunHost for Waiting<'_> {
         self.rounds.has_copies
     }
 
-    fn read_unchecked(&mut self, _: SlotId, read: &Read) -> Option<Answer> {
+    fn read_copy(&mut self, _: SlotId, read: &Read, check: CopyCheck) -> Option<Answer> {
         let found = self.rounds.own_copy.get(&read.keys[0])?;
-        Some(Answer::Found(vec![found.clone()], 0))
-    }
-
-    fn read_by_permit(&mut self, _: SlotId, _: &Read) -> Option<Answer> {
-        None
+        (check == CopyCheck::None).then(|| Answer::Found(vec![found.clone()], 0))
     }
 
     fn wait(&mut self, need: Need) -> Option<Supply> {

@@ -7,15 +7,14 @@ use std::ops::Range;
 
 use cluster::execution::Way;
 use cluster::execution::read::Unanswered;
-use cluster::router::Access;
 use cluster::{Refusal, Reply};
 use net::{Replies, SMALL_REPLY_LEN};
 use node::front_end::{LocalRequest as _, Quota};
-use node::{Attempt, Client, KeyRead, Node, failed_requests};
+use node::{Attempt, Client, Node, failed_requests};
 use redis::{Call, Exchange, Meter, Tally};
 use resp::{Protocol, Writer};
 
-use crate::request::job::{Job, without_tally};
+use crate::request::job::{Job, RecordRead};
 use crate::servers::handle::ServerHandle;
 use crate::wire::errors::{UNKNOWN, error, final_reply, refusal_text};
 
@@ -180,29 +179,21 @@ impl<'w> Output<'w> {
         let begun_at = self.node.begin_reads(keys);
         // Each reply is sent before the next read, unless it is short. So each has the whole quota.
         let quota = Quota { round_len: self.replies.quota_len(), ..Quota::default() };
-        let len_max = quota.large_len() - 1;
+        let attempt = Attempt { quota, ..Attempt::default() };
+        let limits = RecordRead { begun_at, len_max: quota.large_len() - 1 };
         for (index, job) in jobs.iter_mut().take(count).enumerate() {
             self.send_texts_up_to(job.text_end);
 
             // Write the reply straight into the buffer of the connection.
             let out = self.replies.buffer();
             let start = out.len();
-            let (is_answered, tally) = Tally::of(|| {
-                if job.route.access == Access::Read {
-                    let read = KeyRead { slot: job.route.slot, key: job.key(), begun_at };
-                    job.read_by_permit(self.node, read, len_max, buf, out)
-                } else {
-                    let ran =
-                        self.node.run_as_read(job, Attempt { quota, ..Attempt::default() }, buf);
-                    if let Err(Unanswered::Left(_)) = ran {
-                        job.route.way = Way::Batch;
-                    }
-                    ran.map(|reply| out.extend_from_slice(without_tally(&reply))).is_ok()
-                }
-            });
+            let (read, tally) = Tally::of(|| job.read_into(self.node, attempt, limits, buf, out));
 
             // The first read that cannot be answered here, and all after it, go to the router.
-            if !is_answered {
+            if let Err(unanswered) = read {
+                if let Unanswered::Left(why) = unanswered {
+                    job.route.leave(why);
+                }
                 return index;
             }
             tally.count();

@@ -273,6 +273,7 @@ fn encode_refusal(kind: Kind, key: &[u8], refusal: &Refusal, dialect: Dialect, o
         Refusal::NoMemory => NO_MEMORY_REASON,
         Refusal::TooLarge => "the values have too many bytes together",
         Refusal::NeedsLocks
+        | Refusal::Left(_)
         | Refusal::CrossSlot
         | Refusal::TooManyKeys
         | Refusal::TooManyBytes

@@ -8,16 +8,18 @@ use std::time::Instant;
 
 use bitcask::Found;
 use cluster::execution::batch::{BatchMember, BatchTime};
-use cluster::execution::{Budget, Choice, Exit, Nature, Profile, Way};
+use cluster::execution::read::Unanswered;
+use cluster::execution::{Budget, Choice, Exit, Nature, Profile, Way, choose};
 use cluster::feed::Classes;
 use cluster::router::{self, Access, Grouping, Route};
 use cluster::txn::{KEY_COUNT_MAX, Plan};
-use cluster::{Compute, Extent, Records, SlotId, Update};
+use cluster::{Compute, Extent, Records, SlotId, Time, Update};
 use eviction::Databases;
 use names::{cached_token_of, token_of};
 use net::LARGE_REPLY_LEN;
 use node::front_end::{BatchRequest, LocalRequest, RoutedRequest, ScriptSettings};
-use node::{Attempt, KeyRead, Node, OperationOutcome, Program, Task, wall_clock};
+use node::server::{ServerView, WriteRules, spans_slots};
+use node::{Attempt, KeyRead, Node, OperationOutcome, Program, Task, simulation, wall_clock};
 use redis::host::Servers;
 use redis::memory_limits::request_len_max;
 use redis::run::RunSettings;
@@ -43,7 +45,7 @@ pub(crate) type SharedServers = Arc<dyn Servers + Send + Sync>;
 
 /// Tells any thread whether a client has gone.
 #[derive(Clone)]
-pub(crate) struct EndWatch(pub(crate) Arc<dyn Fn() -> bool + Send + Sync>);
+pub struct EndWatch(pub Arc<dyn Fn() -> bool + Send + Sync>);
 
 impl fmt::Debug for EndWatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -53,13 +55,15 @@ impl fmt::Debug for EndWatch {
 
 /// A request on its way.
 #[derive(Debug)]
-pub(crate) struct Job<'a> {
-    pub(crate) request: Request<'a>,
+pub struct Job<'a> {
+    pub request: Request<'a>,
     pub(crate) route: Route,
     is_retry: bool,
     /// Whether a try has gone to another server, which may not have known a script's hash (R107).
     was_forwarded: AtomicBool,
-    pub(crate) choice: Choice,
+    pub choice: Choice,
+    /// The thresholds of its runs.
+    budget: &'static Budget,
     /// Whether it needs a transaction, and could also be executed key by key.
     pub(crate) may_split: bool,
     /// Whether a plain `SET` need not read the value that it replaces.
@@ -80,20 +84,39 @@ pub(crate) struct Job<'a> {
     /// Whether the client wants no reply.
     pub(crate) is_silent: bool,
     /// The blocked client on whose behalf this job runs.
-    pub(crate) blocked_client: Option<EndWatch>,
+    pub blocked_client: Option<EndWatch>,
 }
 
-/// Returns the reply of a run without its tally, which becomes part of the caller's.
+/// What limits a read of one record.
+#[derive(Clone, Copy)]
+pub(crate) struct RecordRead {
+    /// A time after the request arrived.
+    pub(crate) begun_at: Time,
+    /// The longest value that is read.
+    pub(crate) len_max: usize,
+}
+
+/// Appends the reply of a run without its tally, which becomes part of the caller's.
 #[inline]
-pub(crate) fn without_tally(reply: &[u8]) -> &[u8] {
-    let (tally, reply) = Tally::split_off(reply);
+fn append_reply(mut reply: Vec<u8>, out: &mut Vec<u8>) {
+    let (tally, rest) = Tally::split_off(&reply);
     tally.note();
-    reply
+    if out.capacity() > 0 {
+        return out.extend_from_slice(rest);
+    }
+    // This spares a large reply its copy.
+    reply.drain(..reply.len() - rest.len());
+    *out = reply;
 }
 
 /// Returns what decides the way of a request.
 #[inline(always)]
-fn profile_of(request: &Request<'_>, slot: SlotId, shape: u64, node: &Node) -> Profile {
+fn profile_of(
+    request: &Request<'_>,
+    slot: SlotId,
+    shape: u64,
+    server: &impl ServerView,
+) -> Profile {
     let nature = if request.is_for_primary() {
         Nature::Internal
     } else if request.is_write() || request.has_watched_keys() {
@@ -110,7 +133,7 @@ fn profile_of(request: &Request<'_>, slot: SlotId, shape: u64, node: &Node) -> P
             expected_exit: None,
         };
     }
-    profile_of_complex(request, nature, slot, shape, node)
+    profile_of_complex(request, nature, slot, shape, server)
 }
 
 /// Returns the profile of a script, a transaction, or a command for a collection or several keys.
@@ -119,29 +142,27 @@ fn profile_of_complex(
     nature: Nature,
     slot: SlotId,
     shape: u64,
-    node: &Node,
+    server: &impl ServerView,
 ) -> Profile {
     // Predict whether a short write would have to leave.
     let has_script = request.has_script();
     let expected_exit = if request.has_listing() {
         Some(Exit::Listing)
     } else if has_script {
-        node.last_exit_of(shape)
+        server.requests().history().exit_of(shape)
     } else {
         None
     };
-    // `needs_batch` makes the first check too. Here it saves a standalone server finding the keys.
-    let needs_batch = !node.is_standalone()
-        && match request.implied_database() {
-            Some(_) => !request.may_be_forwarded(),
-            None => node.needs_batch(request.keys(), request.may_be_forwarded()),
-        };
+    // A request that may not leave this server can be executed here only as a batch.
+    let needs_batch = !server.requests().routing.is_standalone
+        && (!request.may_be_forwarded()
+            || request.implied_database().is_none() && spans_slots(server, request.keys()));
     Profile { nature, slot, needs_batch, has_script, expected_exit }
 }
 
 /// Chooses the way of a request, and returns its route with that choice.
 #[inline(always)]
-fn route_of(request: &Request<'_>, node: &Node) -> (Route, Choice) {
+fn route_of(request: &Request<'_>, server: &impl ServerView, budget: &Budget) -> (Route, Choice) {
     // Find the slot.
     let key = request.key();
     // A request that clears a slot names the slot instead of a key.
@@ -157,9 +178,10 @@ fn route_of(request: &Request<'_>, node: &Node) -> (Route, Choice) {
     // Choose the way. Scripts, transactions, and commands for collections or several keys
     // may run long.
     let may_run_long = !request.is_simple();
-    let slot = node.slot_of(token);
+    let slot = server.slot_of(token);
     let shape = request.shape();
-    let choice = node.choose_way(profile_of(request, slot, shape, node), budget());
+    let profile = profile_of(request, slot, shape, server);
+    let choice = choose(profile, || server.borrow_map(), server.requests().routing, budget);
     let access = if request.is_write() {
         Access::Write
     } else if may_run_long || choice.way != Way::Read {
@@ -174,6 +196,7 @@ fn route_of(request: &Request<'_>, node: &Node) -> (Route, Choice) {
         access,
         may_run_long,
         way: choice.fallback,
+        exit: None,
     };
     (route, choice)
 }
@@ -181,11 +204,27 @@ fn route_of(request: &Request<'_>, node: &Node) -> (Route, Choice) {
 impl<'a> Job<'a> {
     /// Chooses the way of a request. Only the requests of this server's own clients get `servers`.
     pub(crate) fn new(node: &Node, servers: Option<&SharedServers>, request: Request<'a>) -> Self {
-        let (route, choice) = route_of(&request, node);
-        // Note what its runs need of the node.
         node.note_request(request.key());
-        let refused = node.refused_databases();
-        let needs_run = refused.has(request.database()) || request.noloop_client().is_some();
+        Self::with_budget(node, budget(), servers, request)
+    }
+
+    /// Does the same at any kind of server, and with other thresholds.
+    #[inline(always)]
+    pub fn with_budget(
+        server: &impl ServerView,
+        budget: &'static Budget,
+        servers: Option<&SharedServers>,
+        request: Request<'a>,
+    ) -> Self {
+        let (route, choice) = route_of(&request, server, budget);
+        let WriteRules { event_classes, refused, has_full_disk } = server.write_rules();
+        // A put must read the value that it replaces on a full disk (R65), while clients are blocked
+        // on keys of its slot (R90), and where only a run knows what to refuse or to announce.
+        let may_put_blindly = route.access == Access::Write
+            && !has_full_disk
+            && server.permits().allows_blind_puts(route.slot)
+            && !refused.has(request.database())
+            && request.noloop_client().is_none();
         Self {
             may_split: choice.fallback == Way::Batch && request.split().is_some(),
             request,
@@ -194,9 +233,10 @@ impl<'a> Job<'a> {
             is_retry: false,
             was_forwarded: false.into(),
             choice,
-            may_put_blindly: !needs_run && node.allows_blind_puts(route.slot),
+            budget,
+            may_put_blindly,
             servers: if route.may_run_long { servers.cloned() } else { None },
-            event_classes: node.event_classes(),
+            event_classes,
             reply_len_max: usize::MAX.into(),
             fixed_time: None,
             locked_at: None,
@@ -215,6 +255,7 @@ impl<'a> Job<'a> {
             is_retry: false,
             was_forwarded: false.into(),
             choice,
+            budget: self.budget,
             may_split,
             may_put_blindly,
             servers: self.servers.clone(),
@@ -238,25 +279,50 @@ impl<'a> Job<'a> {
         run_time::take(now_us, count)
     }
 
-    /// Appends the reply to a read, if this server has a permit and the value has at most `len_max`
-    /// bytes. Returns whether it has. Of a string in pages it reads what needs no claim of memory.
-    pub(crate) fn read_by_permit(
+    /// Appends the reply to the request as a read, by this server's permits. Every read enters here.
+    /// `buf` is memory for values.
+    #[inline]
+    pub(crate) fn read_into(
         &self,
         node: &Node,
-        read: KeyRead<'_>,
-        len_max: usize,
+        attempt: Attempt,
+        limits: RecordRead,
         buf: &mut Vec<u8>,
         out: &mut Vec<u8>,
-    ) -> bool {
+    ) -> Result<(), Unanswered> {
+        // A command for one string needs no run, unless the string is in pages.
+        if self.route.access == Access::Read && !attempt.is_update {
+            let Some(paged_len) = self.read_record(node, limits, buf, out)? else { return Ok(()) };
+            let needs_claim = paged_len >= LARGE_REPLY_LEN || paged_len > limits.len_max;
+            if needs_claim && !attempt.may_be_large {
+                return Err(Unanswered::NotNow);
+            }
+        }
+        if self.choice.way != Way::Read {
+            return Err(Unanswered::NotNow);
+        }
+        let ran = self.request.run_at_once(|| node.run_as_read(self, attempt, buf));
+        append_reply(ran.ok_or(Unanswered::NotNow)??, out);
+        Ok(())
+    }
+
+    /// Appends the reply that the key's record gives. If that is the head of a string in pages, it
+    /// returns instead how many bytes the command reads from them.
+    #[inline]
+    fn read_record(
+        &self,
+        node: &Node,
+        RecordRead { begun_at, len_max }: RecordRead,
+        buf: &mut Vec<u8>,
+        out: &mut Vec<u8>,
+    ) -> Result<Option<usize>, Unanswered> {
+        let read = KeyRead { slot: self.route.slot, key: self.key(), begun_at };
         // The index alone knows whether a key exists.
         if self.request.is_blind() {
-            let Some(has_value) = node.contains_by_permit(read) else { return false };
-            let current = if has_value { Some(PresentValue::UNSEEN) } else { None };
-            self.request.read(current, out);
-            return true;
+            let has_value = node.contains_by_permit(read).ok_or(Unanswered::NotNow)?;
+            self.request.read(has_value.then_some(PresentValue::UNSEEN), out);
+            return Ok(None);
         }
-
-        // Read the record, and reply from it unless it is the head of a paged value.
         let extent =
             if self.request.needs_only_outline() { Extent::Outline } else { Extent::Whole };
         let mut paged_len = None;
@@ -269,12 +335,7 @@ impl<'a> Job<'a> {
         };
         let is_permitted =
             self.reading(|| node.read_extent_by_permit(read, extent, buf, len_max, answer));
-
-        // A short reply from a paged value is put together here too.
-        match paged_len {
-            None => is_permitted,
-            Some(len) => len < LARGE_REPLY_LEN && len <= len_max && self.read_pages(node, buf, out),
-        }
+        if is_permitted { Ok(paged_len) } else { Err(Unanswered::NotNow) }
     }
 
     /// Returns a reply with the hits and misses of its run. An older server would not take them off.
@@ -294,12 +355,38 @@ impl<'a> Job<'a> {
         bitcask::counting_uses(self.request.is_use(), read)
     }
 
-    /// Appends the reply to a read of a string in pages, if this server may answer it now.
-    #[cold]
-    fn read_pages(&self, node: &Node, buf: &mut Vec<u8>, out: &mut Vec<u8>) -> bool {
-        let Ok(reply) = node.run_as_read(self, Attempt::default(), buf) else { return false };
-        out.extend_from_slice(without_tally(&reply));
-        true
+    /// Runs the request on records, and returns its reply.
+    #[inline(always)]
+    fn run_on(&self, records: &mut dyn Records) -> Vec<u8> {
+        let is_short = self.route.access == Access::Write && !self.may_run_long();
+        let mut reply =
+            Vec::with_capacity(if is_short { SHORT_REPLY_LEN } else { ELEMENT_REPLY_LEN });
+        // Fix the time of the run.
+        let present = || self.take_time(wall_clock::now_us(), || records.shown_us());
+        let time = self.fixed_time.unwrap_or_else(present);
+        if self.may_run_long()
+            && let count @ 1.. = self.request.shown_time_count()
+        {
+            records.note_shown_time(time.shown_us + count as u64 - 1);
+        }
+        // In a batch, the votes find the values that have expired during the run.
+        let must_check_expiry = self.fixed_time.is_none() && !self.request.is_simple();
+        let noloop_client = self.request.noloop_client().map_or(String::new(), |id| id.to_string());
+        let settings = RunSettings {
+            time,
+            expiry_clock: if must_check_expiry { Some(wall_clock::now_ms) } else { None },
+            deletable_until_ms: wall_clock::merge_ms,
+            event_classes: self.event_classes,
+            refused: self.refused,
+            noloop_client: noloop_client.as_bytes(),
+            servers: self.servers.as_deref(),
+            locked_at: self.locked_at,
+            reply_len_max: self.reply_len_max.load(Relaxed),
+        };
+        let (notices, tally) =
+            Tally::of(|| self.reading(|| self.request.run_on(records, &settings, &mut reply)));
+        // Its messages and hints travel with the reply, because the client's server sends them.
+        self.with_tally(notices.around(reply), tally)
     }
 }
 
@@ -374,18 +461,13 @@ impl LocalRequest for Job<'_> {
         }
     }
 
-    fn read(&self, node: &Node) -> Option<Vec<u8>> {
+    fn read(&self, node: &Node, attempt: Attempt) -> Result<Vec<u8>, Unanswered> {
         // The node has prefetched the key, and checked the length of its value.
-        let begun_at = node.begin_reads(std::iter::empty());
-        let read = KeyRead { slot: self.route.slot, key: self.key(), begun_at };
+        let limits = RecordRead { begun_at: node.now(), len_max: usize::MAX };
         let mut reply = Vec::new();
-        let (is_answered, tally) =
-            Tally::of(|| self.read_by_permit(node, read, usize::MAX, &mut Vec::new(), &mut reply));
-        if is_answered { Some(self.with_tally(reply, tally)) } else { None }
-    }
-
-    fn with_read<T>(&self, run: impl FnOnce(&dyn Compute) -> T) -> Option<T> {
-        if self.choice.way == Way::Read { self.request.run_at_once(|| run(self)) } else { None }
+        let (read, tally) =
+            Tally::of(|| self.read_into(node, attempt, limits, &mut Vec::new(), &mut reply));
+        read.map(|()| self.with_tally(reply, tally))
     }
 }
 
@@ -408,12 +490,12 @@ impl RoutedRequest for Job<'_> {
         self.request.set_time(now_ms);
     }
 
-    fn follow_forms(&mut self, node: &Node) -> bool {
-        if !self.request.rename(node.forms().pinned) {
+    fn follow_forms(&mut self, server: &impl ServerView) -> bool {
+        if !self.request.rename(server.permits().forms().pinned) {
             return false;
         }
-        (self.route, self.choice) = route_of(&self.request, node);
-        self.may_put_blindly &= node.allows_blind_puts(self.route.slot);
+        (self.route, self.choice) = route_of(&self.request, server, self.budget);
+        self.may_put_blindly &= server.permits().allows_blind_puts(self.route.slot);
         true
     }
 }
@@ -421,7 +503,7 @@ impl RoutedRequest for Job<'_> {
 impl BatchRequest for Job<'_> {
     /// A long `MGET` goes key by key instead, which needs little memory.
     fn batch_budget(&self) -> Budget {
-        Budget { has_read_limit: self.may_split, memory_len: request_len_max(), ..*budget() }
+        Budget { has_read_limit: self.may_split, memory_len: request_len_max(), ..*self.budget }
     }
 
     fn fix_time(&mut self, time: BatchTime) {
@@ -463,7 +545,7 @@ impl BatchRequest for Job<'_> {
     }
 
     fn group_budget(&self) -> Budget {
-        *budget()
+        *self.budget
     }
 
     fn visit_planned_keys<'s>(&'s self, mut visit: impl FnMut(&'s [u8])) {
@@ -491,40 +573,13 @@ impl Compute for Job<'_> {
     }
 
     fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
-        let is_short = self.route.access == Access::Write && !self.may_run_long();
-        let mut reply =
-            Vec::with_capacity(if is_short { SHORT_REPLY_LEN } else { ELEMENT_REPLY_LEN });
-        // Fix the time of the run.
-        let present = || self.take_time(wall_clock::now_us(), || records.shown_us());
-        let time = self.fixed_time.unwrap_or_else(present);
-        if self.may_run_long()
-            && let count @ 1.. = self.request.shown_time_count()
-        {
-            records.note_shown_time(time.shown_us + count as u64 - 1);
-        }
-        // In a batch, the votes find the values that have expired during the run.
-        let must_check_expiry = self.fixed_time.is_none() && !self.request.is_simple();
-        let noloop_client = self.request.noloop_client().map_or(String::new(), |id| id.to_string());
-        let settings = RunSettings {
-            time,
-            expiry_clock: if must_check_expiry { Some(wall_clock::now_ms) } else { None },
-            deletable_until_ms: wall_clock::merge_ms,
-            event_classes: self.event_classes,
-            refused: self.refused,
-            noloop_client: noloop_client.as_bytes(),
-            servers: self.servers.as_deref(),
-            locked_at: self.locked_at,
-            reply_len_max: self.reply_len_max.load(Relaxed),
-        };
-        let (notices, tally) =
-            Tally::of(|| self.reading(|| self.request.run_on(records, &settings, &mut reply)));
-        // Its messages and hints travel with the reply, because the client's server sends them.
-        self.with_tally(notices.around(reply), tally)
+        let number = self.request.client_id().cast_unsigned();
+        simulation::watch_run(number, records, |records| self.run_on(records))
     }
 
     fn budget(&self) -> &Budget {
         let is_string_read = self.route.access != Access::Write && !self.may_run_long();
-        if is_string_read { &STRING_READ } else { budget() }
+        if is_string_read { &STRING_READ } else { self.budget }
     }
 
     fn may_run_long(&self) -> bool {

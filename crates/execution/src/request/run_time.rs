@@ -3,7 +3,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use node::wall_clock;
+use node::{simulation, wall_clock};
 use redis::RunTime;
 
 /// `TIME` waits for a clock that is set back by up to a minute. It follows a larger correction, or
@@ -13,13 +13,22 @@ const SETBACK_US_MAX: u64 = 60_000_000;
 /// The first microsecond that no run has had.
 static UNUSED_US: AtomicU64 = AtomicU64::new(0);
 
+/// Gives [`UNUSED_US`] to `change`. Simulated servers share a process, so they bring their own.
+fn with_unused_us(mut change: impl FnMut(&AtomicU64)) {
+    if simulation::with(|it| change(it.unused_us())).is_none() {
+        change(&UNUSED_US);
+    }
+}
+
 /// Returns the time of a run that begins at `now_us`, and reserves `count` microseconds for it.
 pub(crate) fn take(now_us: u64, count: usize) -> RunTime {
     let mut shown_us = now_us;
     if count > 0 {
-        _ = UNUSED_US.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |unused_us| {
-            shown_us = first_us(unused_us, now_us, wall_clock::now_us);
-            Some(shown_us.saturating_add(count as u64))
+        with_unused_us(|unused| {
+            _ = unused.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |unused_us| {
+                shown_us = first_us(unused_us, now_us, wall_clock::now_us);
+                Some(shown_us.saturating_add(count as u64))
+            });
         });
     }
     RunTime { now_ms: now_us / 1000, shown_us }
@@ -28,7 +37,9 @@ pub(crate) fn take(now_us: u64, count: usize) -> RunTime {
 /// Makes later runs show a later time than one that another server has shown (R89).
 pub(crate) fn pass(shown_us: u64) {
     if shown_us > 0 {
-        UNUSED_US.fetch_max(shown_us.saturating_add(1), Ordering::Relaxed);
+        with_unused_us(|unused| {
+            _ = unused.fetch_max(shown_us.saturating_add(1), Ordering::Relaxed)
+        });
     }
 }
 

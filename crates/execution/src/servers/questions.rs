@@ -3,6 +3,7 @@
 
 use cluster::execution::Way;
 use cluster::execution::batch::BatchTime;
+use cluster::execution::read::Unanswered;
 use cluster::router::{self, Access, Route};
 use cluster::txn::{Plan, Wire};
 use cluster::{Records, SlotId};
@@ -42,7 +43,15 @@ impl LocalRequest for Question<'_> {
     fn route(&self) -> Route {
         let Self { slot, .. } = *self;
         let way = Way::ShortWrite;
-        Route { slot, key: None, shape: 0, access: Access::Read, may_run_long: false, way }
+        Route {
+            slot,
+            key: None,
+            shape: 0,
+            access: Access::Read,
+            may_run_long: false,
+            way,
+            exit: None,
+        }
     }
 
     fn key(&self) -> &[u8] {
@@ -59,13 +68,13 @@ impl LocalRequest for Question<'_> {
         unreachable!("reads without writes are no updates")
     }
 
-    fn read(&self, node: &Node) -> Option<Vec<u8>> {
+    fn read(&self, node: &Node, _: Attempt) -> Result<Vec<u8>, Unanswered> {
         if !node.is_primary(node::engine_slot(self.slot)) {
-            return None;
+            return Err(Unanswered::NotNow);
         }
-        match answer_question(self.context, node, self.words)? {
-            PeerAnswer::Given(answer) => Some(answer),
-            PeerAnswer::NotReady => None,
+        match answer_question(self.context, node, self.words) {
+            Some(PeerAnswer::Given(answer)) => Ok(answer),
+            Some(PeerAnswer::NotReady) | None => Err(Unanswered::NotNow),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! What a primary tells the server that has forwarded a request, whatever its form on the link.
 
+use cluster::execution::Exit;
 use cluster::router::{self, Access};
 use cluster::{Refusal, Reply};
 
@@ -8,24 +9,23 @@ pub(crate) const MARK: &[u8] = b"-!";
 
 /// What a primary tells the server that has forwarded a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LinkReply<'r> {
+pub enum LinkReply<'r> {
     /// A reply in the client's protocol.
     ForClient(&'r [u8]),
     /// Nothing was done. Another try follows only if the key is occupied.
     Refused(Refusal),
     ResultGone,
     Again,
-    NeedsLocks,
+    /// The request must run as a batch, for this reason if a run has given one.
+    NeedsLocks(Option<Exit>),
     Large(usize),
     Lost,
 }
 
 impl<'r> LinkReply<'r> {
     /// Returns the reply to a request with this outcome.
-    pub(crate) fn of(
-        repeated_reply: Option<&'static [u8]>,
-        outcome: &'r router::TryOutcome,
-    ) -> Self {
+    #[must_use]
+    pub fn of(repeated_reply: Option<&'static [u8]>, outcome: &'r router::TryOutcome) -> Self {
         let reply = match outcome {
             router::TryOutcome::Large(len) => return Self::Large(*len),
             router::TryOutcome::Replied(reply) => reply,
@@ -36,7 +36,8 @@ impl<'r> LinkReply<'r> {
                 repeated_reply.map_or(Self::ResultGone, Self::ForClient)
             }
             Reply::Unknown => Self::Lost,
-            Reply::Refused(Refusal::NeedsLocks) => Self::NeedsLocks,
+            Reply::Refused(Refusal::NeedsLocks) => Self::NeedsLocks(None),
+            Reply::Refused(Refusal::Left(why)) => Self::NeedsLocks(Some(*why)),
             Reply::Refused(Refusal::OldRequest) => Self::ResultGone,
             Reply::Refused(Refusal::Occupied) => Self::Refused(Refusal::Occupied),
             Reply::Refused(refusal) if refusal.is_transient() => Self::Again,

@@ -16,12 +16,12 @@ const TAG_LEN_MAX: usize = 80;
 
 /// What a server says about a request that it forwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Tag {
+pub struct Tag {
     /// The client's protocol.
     pub(crate) protocol: Protocol,
     /// Its `is_update` is not set: that follows from the command.
-    pub(crate) attempt: Attempt,
-    pub(crate) capabilities: ForwardingCapabilities,
+    pub attempt: Attempt,
+    pub capabilities: ForwardingCapabilities,
 }
 
 /// Appends a request for another server.
@@ -73,7 +73,8 @@ impl Tag {
     }
 
     /// Parses the first argument of a request.
-    pub(crate) fn read(bytes: &[u8]) -> Option<Self> {
+    #[must_use]
+    pub fn read(bytes: &[u8]) -> Option<Self> {
         let text = str::from_utf8(bytes).ok()?.strip_prefix('@')?;
         let mut fields = text.split(':');
         let mut required = || fields.next()?.parse::<u64>().ok();
@@ -105,7 +106,7 @@ mod tests {
             Attempt { request: Some((7, 9)), is_first: true, quota, ..Attempt::default() };
         let tag =
             Tag { protocol: Protocol::Resp3, attempt, capabilities: ForwardingCapabilities::OWN };
-        assert_eq!(tag.to_bytes(), b"@3:7:9:1:0:0:1:4096:0");
+        assert_eq!(tag.to_bytes(), b"@3:7:9:1:0:0:3:4096:0");
         assert_eq!(Tag::read(&tag.to_bytes()), Some(tag));
     }
 

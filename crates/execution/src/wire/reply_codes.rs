@@ -6,7 +6,7 @@
 //! | refused for good | `-!REFUSED <code>` |
 //! | executed earlier, result unknown | `-!GONE` |
 //! | try again | `-!AGAIN` |
-//! | run it as a transaction | `-!LOCKS` |
+//! | run it as a batch | `-!LOCKS`, or `-!LEFT <code of the exit>` |
 //! | claim memory first | `-!LARGE <bytes>` |
 //! | outcome unknown | `-!LOST` |
 //!
@@ -17,7 +17,7 @@
 use std::str::FromStr;
 
 use cluster::router::{self, Access};
-use cluster::txn::Wire as _;
+use cluster::txn::Wire;
 use cluster::{ForwardingCapabilities, Refusal, Reply};
 use node::OperationOutcome;
 use redis::RESULT_GONE;
@@ -33,12 +33,13 @@ const LOCKS: &[u8] = b"-!LOCKS\r\n";
 const LOST: &[u8] = b"-!LOST\r\n";
 const ERROR: &[u8] = b"-!ERROR ";
 const LARGE: &[u8] = b"-!LARGE ";
+const LEFT: &[u8] = b"-!LEFT ";
 const REFUSED: &[u8] = b"-!REFUSED ";
 
 impl<'r> LinkReply<'r> {
     /// Appends the reply's beginning for a server with these capabilities, and returns the rest. That may be
     /// a large value, which the caller can send without a copy.
-    pub(crate) fn write_head(self, reader: ForwardingCapabilities, out: &mut Vec<u8>) -> &'r [u8] {
+    pub fn write_head(self, reader: ForwardingCapabilities, out: &mut Vec<u8>) -> &'r [u8] {
         if !reader.has_refusal_codes
             && let Some(rest) = uncoded_replies::write_head(self, out)
         {
@@ -50,10 +51,13 @@ impl<'r> LinkReply<'r> {
                 out.extend_from_slice(ERROR);
                 return text;
             }
-            Self::Refused(refusal) => write_with_number(REFUSED, code_of(refusal).into(), out),
+            Self::Refused(refusal) => write_with_number(REFUSED, code_of(&refusal), out),
             Self::ResultGone => out.extend_from_slice(GONE),
             Self::Again => out.extend_from_slice(AGAIN),
-            Self::NeedsLocks => out.extend_from_slice(LOCKS),
+            Self::NeedsLocks(Some(why)) if reader.has_exits => {
+                write_with_number(LEFT, code_of(&why), out)
+            }
+            Self::NeedsLocks(_) => out.extend_from_slice(LOCKS),
             Self::Large(len) => write_with_number(LARGE, len as u64, out),
             Self::Lost => out.extend_from_slice(LOST),
         }
@@ -71,10 +75,14 @@ fn number_after<T: FromStr>(word: &[u8], reply: &[u8]) -> Option<T> {
     str::from_utf8(reply.strip_prefix(word)?).ok()?.trim_end().parse().ok()
 }
 
-/// Returns a refusal's code: its byte in the replies to a transaction's steps.
-fn code_of(refusal: Refusal) -> u8 {
-    let [code] = refusal.to_bytes()[..] else { unreachable!("a refusal has no fields") };
-    code
+/// Returns the code of a refusal or an exit: its byte in the replies to a transaction's steps.
+fn code_of(case: &impl Wire) -> u64 {
+    let [code] = case.to_bytes()[..] else { unreachable!("the case has no fields") };
+    code.into()
+}
+
+fn case_after<T: Wire>(word: &[u8], reply: &[u8]) -> Option<T> {
+    T::from_bytes(&[number_after(word, reply)?])
 }
 
 /// Returns what an outcome means for the router.
@@ -102,7 +110,7 @@ fn read_error(mut reply: Vec<u8>, access: Access) -> Reply {
     if uncoded_replies::is_uncoded(&reply) {
         return uncoded_replies::read_error(reply, access);
     }
-    let coded = number_after(REFUSED, &reply).and_then(|code| Refusal::from_bytes(&[code]));
+    let coded = case_after(REFUSED, &reply).or_else(|| case_after(LEFT, &reply).map(Refusal::Left));
     if let Some(refusal) = coded {
         return Reply::Refused(refusal);
     }
@@ -187,13 +195,24 @@ mod tests {
     fn the_words_of_released_versions_are_the_same_for_all() {
         for (reply, text, outcome) in [
             (LinkReply::Again, "!AGAIN", refused(Refusal::Stopped)),
-            (LinkReply::NeedsLocks, "!LOCKS", refused(Refusal::NeedsLocks)),
+            (LinkReply::NeedsLocks(None), "!LOCKS", refused(Refusal::NeedsLocks)),
             (LinkReply::Large(300_000), "!LARGE 300000", router::TryOutcome::Large(300_000)),
             (LinkReply::Lost, "!LOST", router::TryOutcome::Replied(Reply::Unknown)),
         ] {
             assert_eq!(write(reply, NEW), error(text));
             assert_eq!(write(reply, OLD), error(text));
             assert_eq!(read(error(text)), outcome);
+        }
+    }
+
+    #[test]
+    fn an_exit_keeps_its_reason_for_a_server_that_reads_one() {
+        let why = cluster::execution::Exit::Time;
+        let left = LinkReply::NeedsLocks(Some(why));
+        assert_eq!(write(left, NEW), error("!LEFT 6"));
+        assert_eq!(read(error("!LEFT 6")), refused(Refusal::Left(why)));
+        for bits in [0, 1] {
+            assert_eq!(write(left, ForwardingCapabilities::from_bits(bits)), error("!LOCKS"));
         }
     }
 

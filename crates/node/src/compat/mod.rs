@@ -14,6 +14,7 @@ use crate::clock;
 use crate::node::Node;
 use crate::request::outcomes::Outcomes;
 pub use crate::request::outcomes::{OperationOutcome as Outcome, Outcomes as Batch};
+use crate::request::server::spans_slots;
 
 /// Pause between two checks whether votes are resolved: a fraction of a sync.
 const VOTE_CHECK_EVERY: Duration = Duration::from_micros(200);
@@ -31,7 +32,7 @@ impl Node {
     /// Returns whether no single primary can execute a request that names these keys.
     #[deprecated(note = "the servers choose a request's way with `execution::choose`")]
     pub fn is_spanning<'k>(&self, keys: impl Iterator<Item = &'k [u8]>, may_leave: bool) -> bool {
-        self.needs_batch(keys, may_leave)
+        !self.is_standalone() && (!may_leave || spans_slots(self, keys))
     }
 
     /// Waits for a batch until the cluster has made no progress for `limit`.

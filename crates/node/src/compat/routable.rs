@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cluster::execution::batch::BatchTime;
+use cluster::execution::read::Unanswered;
 use cluster::txn::Plan;
 use cluster::{Records, router};
 
@@ -77,8 +78,11 @@ impl<R: Routable> LocalRequest for R {
         Routable::task(self, attempt)
     }
 
-    fn read(&self, node: &Node) -> Option<Vec<u8>> {
-        Routable::read(self, node)
+    fn read(&self, node: &Node, attempt: Attempt) -> Result<Vec<u8>, Unanswered> {
+        if attempt.is_update || self.command().access != router::Access::Read {
+            return Err(Unanswered::NotNow);
+        }
+        Routable::read(self, node).ok_or(Unanswered::NotNow)
     }
 }
 

@@ -48,7 +48,7 @@ use crate::host::turns::Turns;
 use crate::node::Node;
 
 /// A map that is borrowed without counting a reference, which all processors would contend for.
-pub(crate) type BorrowedMap = arc_swap::Guard<Arc<Map>>;
+pub type BorrowedMap = arc_swap::Guard<Arc<Map>>;
 
 /// The state machine behind its lock, and what threads may know of it without the lock.
 #[derive(Debug)]

@@ -54,10 +54,25 @@ impl Queued {
     }
 
     fn push(&mut self, Operation { index, slot, task }: Operation<'_>) {
-        let (key, len, ask) = match task {
-            Task::Get(key) => (key, 0, Ask::Get),
-            Task::Step(step) => (&[][..], step.byte_len(), Ask::Step(Box::new(step.clone()))),
-            Task::Write(write) | Task::Put(write) => {
+        let (key, len, ask) = task.to_ask();
+        self.len += key.len() + len;
+        self.indexes.push(index);
+        // Steps have no key, and the default needs no allocation.
+        let key = if key.is_empty() { Bytes::default() } else { key.into() };
+        self.operations.push((slot, key, ask));
+    }
+}
+
+impl<'a> Task<'a> {
+    /// Returns its key, the bytes of its values, and a copy for the state machine.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn to_ask(self) -> (&'a [u8], usize, Ask) {
+        match self {
+            Self::Get(key) => (key, 0, Ask::Get),
+            Self::Step(step) => (&[][..], step.byte_len(), Ask::Step(Box::new(step.clone()))),
+            Self::Write(write) | Self::Put(write) => {
                 let Write { key, value, expires_at_ms, condition, request } = write;
                 let put = |value: &[u8]| Ask::Put {
                     value: value.into(),
@@ -67,7 +82,7 @@ impl Queued {
                 };
                 (key, value.map_or(0, <[u8]>::len), value.map_or(Ask::Delete { request }, put))
             }
-            Task::Timed { write: Write { key, value, condition, request, .. }, ttl_ms, .. } => {
+            Self::Timed { write: Write { key, value, condition, request, .. }, ttl_ms, .. } => {
                 let value = value.unwrap_or_default();
                 (
                     key,
@@ -75,17 +90,12 @@ impl Queued {
                     Ask::TimedPut { value: value.into(), ttl_ms, condition, request },
                 )
             }
-            Task::Run { key, program, request, is_retry } => (
+            Self::Run { key, program, request, is_retry } => (
                 key,
                 program.byte_len(),
                 Ask::Update { update: program.to_update(is_retry), request },
             ),
-        };
-        self.len += key.len() + len;
-        self.indexes.push(index);
-        // Steps have no key, and the default needs no allocation.
-        let key = if key.is_empty() { Bytes::default() } else { key.into() };
-        self.operations.push((slot, key, ask));
+        }
     }
 }
 
@@ -184,10 +194,9 @@ impl Answers {
     }
 
     pub(super) fn push(&mut self, batch: &Arc<Outcomes>, index: usize, outcome: OperationOutcome) {
-        if matches!(
-            outcome,
-            OperationOutcome::Replied(Reply::Refused(Refusal::NeedsLocks | Refusal::Occupied))
-        ) {
+        if let OperationOutcome::Replied(Reply::Refused(refusal)) = outcome
+            && (refusal.needs_batch() || refusal == Refusal::Occupied)
+        {
             batch.cut();
         }
         match self.batches.last_mut() {

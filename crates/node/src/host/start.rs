@@ -136,6 +136,7 @@ impl Start {
         let storage =
             NodeStorage::new(store, map.slot_count(), is_standalone, unsynced_replies.clone());
         let config = if is_standalone { standalone::config(self.config) } else { self.config };
+        let config = cluster::Config { tells_exits: true, ..config };
         let heartbeat_every = config.beacon_every;
         let mut machine = Server::new(config, identity, map, &storage);
         machine.set_notifications(setting);
@@ -157,6 +158,8 @@ impl Start {
         let (inbox, inbox_calls) = Inbox::new();
         let routing =
             router::Settings { own: id, is_standalone, is_strict: self.has_strict_pipelines };
+        let mut requests = RequestState::new(routing, self.run_id, self.long_run_max);
+        requests.waits_for_nobody = is_standalone && !syncs_before_reply;
         let node = Arc::new(Node {
             id,
             run_id: self.run_id,
@@ -167,7 +170,7 @@ impl Start {
             store: self.store,
             permits: core.machine.permits(),
             host: Host::new(core, inbox, pages, ends),
-            requests: RequestState::new(routing, self.run_id, self.long_run_max),
+            requests,
             peers: Peers::new(heartbeats),
             ecs: self.ecs_address.map(EcsConnector::new),
             disk: Disk::new(self.dir.clone(), metadata, unsynced_replies),

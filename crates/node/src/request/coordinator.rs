@@ -5,34 +5,34 @@
 //! from within the run.
 
 use std::marker::PhantomData;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use cluster::execution::CallHistory;
 use cluster::execution::batch::{Batch, ConnectionMembers, GroupId, Shared};
-use cluster::execution::{self, Budget, CallHistory, Choice, Exit, Profile};
 use cluster::txn::{
-    Answer, HeadLock, KEY_COUNT_MAX, Need, Plan, Read, RunHost, Supply, TxnAction, TxnEvent,
-    TxnView,
+    Answer, CopyCheck, Need, Plan, Read, RunHost, Supply, TxnAction, TxnEvent, TxnView,
 };
 use cluster::{SlotId, Time, TransactionCounts, router};
-use names::token_of;
 use net::LARGE_REPLY_LEN;
 
 use crate::node::Node;
 use crate::request::front_end::BatchRequest;
 use crate::request::lock_keeper::KeptLocks;
 use crate::request::mailbox::Address;
-use crate::request::optimistic_reads::{answer_by_permit, answer_unchecked};
-use crate::request::steps::{AwaitedStep, SentRound};
+use crate::request::server::{RequestHost, RequestState};
+use crate::request::steps::{
+    OutgoingStep, SentRound, send_in_background, send_round, want_permits,
+};
 use crate::{clock, simulation, wall_clock};
 
 /// A run that waits so long for other servers' answers is long, like a script of that time (R88).
 const LONG_WAIT: Duration = Duration::from_millis(100);
 
 /// A batch under way, for requests of type `R`.
-pub(super) struct Coordinator<'a, R> {
-    node: &'a Arc<Node>,
+pub(super) struct Coordinator<'a, H, R> {
+    host: &'a Arc<H>,
     pub(super) batch: Batch<'a, Address>,
     kept_locks: KeptLocks,
     raise_claim: &'a mut dyn FnMut(usize) -> bool,
@@ -53,15 +53,15 @@ enum Turn {
     End(router::TryOutcome),
 }
 
-impl<'a, R: BatchRequest> Coordinator<'a, R> {
+impl<'a, H: RequestHost, R: BatchRequest> Coordinator<'a, H, R> {
     pub(super) fn new(
-        node: &'a Arc<Node>,
+        host: &'a Arc<H>,
         batch: Batch<'a, Address>,
         kept_locks: KeptLocks,
         raise_claim: &'a mut dyn FnMut(usize) -> bool,
     ) -> Self {
         Self {
-            node,
+            host,
             batch,
             kept_locks,
             raise_claim,
@@ -85,10 +85,10 @@ impl<'a, R: BatchRequest> Coordinator<'a, R> {
                 Turn::Resume(_) => unreachable!("no run waits"),
             };
             if has_run {
-                self.node.requests.repeated_run_count.fetch_add(1, Ordering::Relaxed);
+                self.host.requests().repeated_run_count.fetch_add(1, Ordering::Relaxed);
             }
             has_run = true;
-            let ended = run.execute(self.node.map().ring(), self, &clock::now);
+            let ended = run.execute(self.host.borrow_map().ring(), self, &clock::now);
             event = self.batch.end_run(ended);
             if let Some(group) = self.batch.group() {
                 simulation::with(|it| it.note_group_run(&mut group.replies()));
@@ -110,22 +110,24 @@ impl<'a, R: BatchRequest> Coordinator<'a, R> {
             }
             if self.events.is_empty() || self.round.is_open() {
                 self.kept_locks.set_busy(None);
-                self.unsynced = self.unsynced.max(self.round.wait(self.wake_at, &mut self.events));
+                let unsynced = self.round.wait(&**self.host, self.wake_at, &mut self.events);
+                self.unsynced = self.unsynced.max(unsynced);
             }
         }
     }
 
     /// Gives the transaction its events, and executes its actions.
     fn step(&mut self) -> Option<Turn> {
-        let node = self.node;
-        let map = node.map();
+        let host = self.host;
+        let mut shared = host.requests();
+        let map = host.borrow_map();
         let now = clock::now();
         let now_us = wall_clock::now_us();
-        let names = &node.requests.names;
-        let view = TxnView { map: &map, well_at: node.well_at(), now_ms: now_us / 1000, names };
+        let names = &shared.names;
+        let view = TxnView { map: &map, well_at: host.well_at(), now_ms: now_us / 1000, names };
         self.kept_locks.set_busy(Some(now));
         for event in self.events.drain(..) {
-            self.batch.step(now, event, view, &mut &**node, &mut self.actions);
+            self.batch.step(now, event, view, &mut shared, &mut self.actions);
         }
         self.kept_locks.follow(self.batch.transaction(), &self.actions, now);
         let mut awaited = Vec::new();
@@ -133,14 +135,16 @@ impl<'a, R: BatchRequest> Coordinator<'a, R> {
         let mut turn = None;
         for action in self.actions.drain(..) {
             match action {
-                TxnAction::Send(id, to, step) => awaited.push(AwaitedStep { id, to, step }),
+                TxnAction::Send(id, to, step) => {
+                    awaited.push(OutgoingStep { to: Some(to), slot: id.slot, step, id: Some(id) })
+                }
                 TxnAction::Tell(slot, step) => unawaited.push((slot, step)),
-                TxnAction::Settle(settlement) => node.settle(settlement),
+                TxnAction::Settle(settlement) => host.settle(settlement),
                 TxnAction::WakeAt(at) => self.wake_at = at,
                 TxnAction::Claim(len) => {
                     // On a standalone server a claim first queues the leader's held replies, which may wait
                     // for its client. Nobody else must wait for that.
-                    let may_claim = !node.requests.routing.is_standalone || !self.batch.is_shared();
+                    let may_claim = !shared.routing.is_standalone || !self.batch.is_shared();
                     let is_claimed = may_claim && (self.raise_claim)(len);
                     self.events.push(if is_claimed {
                         TxnEvent::Claimed
@@ -155,12 +159,12 @@ impl<'a, R: BatchRequest> Coordinator<'a, R> {
             }
         }
         if !unawaited.is_empty() {
-            node.send_in_background(unawaited, &map);
+            send_in_background(host, unawaited, &map);
         }
         if !awaited.is_empty() {
             // This thread may sync for its steps. If that hangs, the locks must end.
             self.kept_locks.set_busy(None);
-            self.round = node.send_round(awaited, &map, &mut self.events);
+            self.round = send_round(host, awaited, &map, &mut self.events);
         }
         turn
     }
@@ -172,29 +176,23 @@ fn outside_the_run<R: BatchRequest, T>(work: impl FnOnce() -> T) -> T {
     R::suspend_run(|| records::held_time::in_the_present(work))
 }
 
-impl<R: BatchRequest> RunHost for Coordinator<'_, R> {
+impl<H: RequestHost, R: BatchRequest> RunHost for Coordinator<'_, H, R> {
     fn has_copy(&mut self, slot: SlotId) -> bool {
-        self.node.borrow_map().slot(slot).is_member(self.node.id)
+        self.host.borrow_map().slot(slot).is_member(self.host.requests().routing.own)
     }
 
-    fn read_unchecked(&mut self, slot: SlotId, read: &Read) -> Option<Answer> {
-        answer_unchecked(&self.node.store, slot, read)
-    }
-
-    fn read_by_permit(&mut self, slot: SlotId, read: &Read) -> Option<Answer> {
-        let node = self.node;
-        // No sync is awaited: a page counts only with its head's version, which a step reads too.
-        let try_permit =
-            || answer_by_permit(&node.store, &node.permits, slot, read, clock::now, || true);
-        if let Some(answer) = try_permit() {
-            return Some(answer);
-        }
-        let map = node.map();
-        if !map.slot(slot).is_member(node.id) {
+    /// No sync is awaited: a page counts only with its head's version, which a step reads too.
+    fn read_copy(&mut self, slot: SlotId, read: &Read, check: CopyCheck) -> Option<Answer> {
+        if check != CopyCheck::None && !self.has_copy(slot) {
             return None;
         }
-        outside_the_run::<R, _>(|| node.want_permits(std::iter::once(slot), &map));
-        try_permit()
+        let host = self.host;
+        let answer = host.read_copy(slot, read, check);
+        if answer.is_some() || check != CopyCheck::Permit {
+            return answer;
+        }
+        outside_the_run::<R, _>(|| want_permits(host, std::iter::once(slot)));
+        host.read_copy(slot, read, check)
     }
 
     fn ask_servers(&mut self, ask: &mut dyn FnMut()) {
@@ -206,16 +204,7 @@ impl<R: BatchRequest> RunHost for Coordinator<'_, R> {
     }
 
     fn free_len(&self) -> u64 {
-        self.node.store.room().unwrap_or(0)
-    }
-
-    fn read_busy_copy(&mut self, slot: SlotId, read: &Read, head: HeadLock) -> Option<Answer> {
-        if !self.has_copy(slot) {
-            return None;
-        }
-        self.node.read_stored(|server, storage| {
-            server.read_busy_copy(clock::now(), slot, read, head, storage)
-        })
+        self.host.free_len()
     }
 
     fn wait(&mut self, need: Need) -> Option<Supply> {
@@ -226,9 +215,9 @@ impl<R: BatchRequest> RunHost for Coordinator<'_, R> {
     }
 }
 
-impl Shared<Address> for &Node {
+impl Shared<Address> for &RequestState {
     fn close(&mut self, now: Time, id: GroupId) -> Vec<ConnectionMembers<Address>> {
-        self.requests.groups.registry().close(now, id)
+        self.groups.registry().close(now, id)
     }
 
     fn with_history<T>(&mut self, work: impl FnOnce(&mut CallHistory) -> T) -> T {
@@ -236,53 +225,19 @@ impl Shared<Address> for &Node {
     }
 }
 
-impl Node {
-    /// Returns a batch's plan with what this server adds.
-    pub(super) fn complete_plan(&self, plan: Plan, quota_len: usize) -> Plan {
-        Plan {
-            small_len_max: Some(LARGE_REPLY_LEN.min(quota_len)),
-            own: Some(self.id),
-            is_standalone: self.requests.routing.is_standalone,
-            ..plan
-        }
-    }
-
-    pub(super) fn history(&self) -> MutexGuard<'_, CallHistory> {
-        self.requests.history.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns what this server has counted of transactions.
-    pub fn transaction_counts(&self) -> TransactionCounts {
-        self.inspect(|core| core.machine().transaction_counts(clock::now()))
+/// Returns a batch's plan with what this server adds.
+pub(super) fn complete_plan(shared: &RequestState, plan: Plan, quota_len: usize) -> Plan {
+    Plan {
+        small_len_max: Some(LARGE_REPLY_LEN.min(quota_len)),
+        own: Some(shared.routing.own),
+        is_standalone: shared.routing.is_standalone,
+        ..plan
     }
 }
 
-#[doc(hidden)]
 impl Node {
-    /// Chooses the way of a request at this server.
-    #[inline(always)]
-    pub fn choose_way(&self, profile: Profile, budget: &Budget) -> Choice {
-        execution::choose(profile, || self.borrow_map(), self.requests.routing, budget)
-    }
-
-    /// Returns why the last call of a script would not have fitted into a short write.
-    pub fn last_exit_of(&self, shape: u64) -> Option<Exit> {
-        self.history().exit_of(shape)
-    }
-
-    /// Returns whether no single primary can execute a request that names these keys. One that may
-    /// not leave this server can be executed here only as a transaction.
-    pub fn needs_batch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>, may_leave: bool) -> bool {
-        if self.requests.routing.is_standalone {
-            return false;
-        }
-        if !may_leave {
-            return true;
-        }
-        let mut slots = keys.map(|key| self.slot_of(token_of(key)));
-        let Some(first) = slots.next() else { return true };
-        let has_other_slot = slots.by_ref().take(KEY_COUNT_MAX - 1).any(|slot| slot != first);
-        // A request with more keys goes to the coordinator too, which works in pieces.
-        has_other_slot || slots.next().is_some()
+    /// Returns what this server has counted of transactions.
+    pub fn transaction_counts(&self) -> TransactionCounts {
+        self.inspect(|core| core.machine().transaction_counts(clock::now()))
     }
 }

@@ -10,7 +10,7 @@ use cluster::{Map, ServerId};
 
 use crate::node::Node;
 use crate::peer::forwarding::{Lane, Route};
-use crate::request::front_end::{Attempt, RoutedRequest};
+use crate::request::front_end::{Attempt, RoutedRequest, Tries};
 use crate::request::outcomes::ReplyTo;
 
 /// Writes to one server count as large from this many bytes on, as they do for credit.
@@ -21,22 +21,22 @@ const HUGE_WRITES_LEN: usize = 16 << 20;
 
 impl Node {
     /// Sends one connection's tries to their primary, in one write. It does not wait.
-    pub(super) fn forward_tries<'r, R: RoutedRequest + 'r>(
+    pub(super) fn forward_tries(
         self: &Arc<Self>,
         to: ServerId,
         map: &Map,
-        tries: impl Iterator<Item = (&'r R, Attempt)>,
-        reply_to: ReplyTo,
+        tries: &Tries<'_, impl RoutedRequest>,
     ) {
-        let mut tries = tries.peekable();
-        let Some(&(_, first)) = tries.peek() else { return };
+        let Some((first_index, _, first)) = tries.iter().next() else { return };
         let mut bytes = Vec::new();
-        for (request, attempt) in tries {
+        for (_, request, attempt) in tries.iter() {
             request.write_forwarded(attempt, &mut bytes);
         }
-        self.requests.forwarded_count.fetch_add(reply_to.indexes.len() as u64, Ordering::Relaxed);
+        let count = tries.tries.len();
+        self.requests.forwarded_count.fetch_add(count as u64, Ordering::Relaxed);
         let lane = lane_for(first, bytes.len());
-        let connection_number = reply_to.batch.connection_number();
+        let connection_number = tries.outcomes.connection_number();
+        let reply_to = ReplyTo::new(tries.outcomes, first_index..first_index + count);
         self.forward(Route { to, map, lane, connection_number }, &bytes, reply_to);
     }
 }

@@ -1,19 +1,22 @@
 //! What a front end implements to have its requests executed anywhere in the cluster.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::execution::Budget;
 use cluster::execution::batch::{BatchMember, BatchTime};
+use cluster::execution::read::Unanswered;
 use cluster::router::{Grouping, Route};
 use cluster::txn::Plan;
-use cluster::{Compute, Records, Reply, Write, router};
+use cluster::{Records, Reply, Write, router};
 use net::SMALL_REPLY_LEN;
 
 use crate::node::Node;
 use crate::request::operations::Task;
-use crate::request::outcomes::OperationOutcome;
+use crate::request::outcomes::{OperationOutcome, Outcomes};
 pub use crate::request::quota::Quota;
+use crate::request::server::ServerView;
 
 /// How a request is tried.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -86,13 +89,11 @@ pub trait LocalRequest {
     /// Returns the request as an operation of the state machine.
     fn task(&self, attempt: Attempt) -> Task<'_>;
 
-    /// Returns the reply to a read of one record, unless this server may not answer now.
-    fn read(&self, node: &Node) -> Option<Vec<u8>>;
-
-    /// Gives the request to `run`, if it may run as a read of several records now.
-    fn with_read<T>(&self, _run: impl FnOnce(&dyn Compute) -> T) -> Option<T> {
-        None
-    }
+    /// Returns the reply to the request as a read, by this server's permits.
+    ///
+    /// # Errors
+    /// The request must go another way.
+    fn read(&self, node: &Node, attempt: Attempt) -> Result<Vec<u8>, Unanswered>;
 }
 
 /// A request as its connection's router needs it.
@@ -108,7 +109,7 @@ pub trait RoutedRequest {
 
     /// Names the request's keys anew if a database has changed its form (R106). Returns whether it
     /// has, so that its route may be another.
-    fn follow_forms(&mut self, _node: &Node) -> bool {
+    fn follow_forms(&mut self, _server: &impl ServerView) -> bool {
         false
     }
 }
@@ -162,16 +163,39 @@ pub trait AnyWay: LocalRequest + RoutedRequest + BatchRequest {}
 
 impl<R: LocalRequest + RoutedRequest + BatchRequest> AnyWay for R {}
 
-impl Attempt {
-    /// Returns how the router's try is made, at this position among those for the same server.
-    pub(super) fn of(tried: &router::Try, position: usize, mut quota: Quota) -> Self {
-        let router::Try { is_update, request, is_retry, claimed_len, .. } = *tried;
-        // Nothing is claimed for a small reply that has only been put off to this round.
-        let may_be_large = claimed_len >= SMALL_REPLY_LEN;
-        quota.share_len = quota.share_len.saturating_add(claimed_len);
-        Self { is_update, request, is_retry, may_be_large, is_first: position == 0, quota }
-    }
+/// The tries of a round that go to one server, in the client's order.
+pub struct Tries<'t, R> {
+    /// The router's tries.
+    pub tries: &'t [router::Try],
+    /// The outcomes of the round.
+    pub outcomes: &'t Arc<Outcomes>,
+    pub(super) first_index: usize,
+    pub(super) requests: &'t [R],
+    pub(super) quota: Quota,
+}
 
+impl<'t, R> Tries<'t, R> {
+    /// Returns for each try the position of its outcome, its request, and how it is made.
+    pub fn iter(&self) -> impl Iterator<Item = (usize, &'t R, Attempt)> + Clone + use<'t, R> {
+        let Self { tries, first_index, requests, quota, .. } = *self;
+        tries.iter().enumerate().map(move |(position, tried)| {
+            let router::Try { id, is_update, request, is_retry, claimed_len, .. } = *tried;
+            let attempt = Attempt {
+                is_update,
+                request,
+                is_retry,
+                // Nothing is claimed for a small reply that has only been put off to this round.
+                may_be_large: claimed_len >= SMALL_REPLY_LEN,
+                is_first: position == 0,
+                quota: Quota { share_len: quota.share_len.saturating_add(claimed_len), ..quota },
+            };
+            let Some(request) = requests.get(id.index) else { unreachable!("it was submitted") };
+            (first_index + position, request, attempt)
+        })
+    }
+}
+
+impl Attempt {
     /// Returns the task of a put that does not depend on the present value.
     #[must_use]
     pub fn put<'a>(self, key: &'a [u8], value: &'a [u8], expires_at_ms: Option<u64>) -> Task<'a> {

@@ -13,11 +13,13 @@ use cluster::router::{Candidates, Grouped, Rest};
 use cluster::txn::Plan;
 use smallvec::SmallVec;
 
-use crate::clock;
 use crate::node::Node;
-use crate::request::coordinator::Coordinator;
+use crate::request::coordinator::{Coordinator, complete_plan};
 use crate::request::front_end::{AnyWay, Client};
 use crate::request::mailbox::{Address, GroupResult, Mailbox};
+use crate::request::server::{RequestHost, RequestState, ServerView};
+use crate::simulation::GroupEnd;
+use crate::{clock, simulation};
 
 /// So many keys of requests need no allocation. The scripts of job queues have about a dozen.
 const USUAL_KEY_COUNT: usize = 16;
@@ -54,108 +56,115 @@ impl Drop for KeysInUse {
     }
 }
 
-impl Node {
-    /// Returns whether requests may form groups now. On a full disk each must be judged by itself
-    /// (R65), and on a standalone server without syncs nobody waits: only edits gain there.
-    pub(super) fn forms_groups(&self, requests: &[impl AnyWay]) -> bool {
-        !self.knows_of_full_disk()
-            && (!self.requests.routing.is_standalone
-                || self.disk.holds_replies()
-                || requests.iter().filter(|it| it.is_edit()).count() > 1)
+/// Returns whether requests may form groups now. On a full disk each must be judged by itself
+/// (R65), and on a standalone server without syncs nobody waits: only edits gain there.
+pub(super) fn forms_groups(server: &impl ServerView, requests: &[impl AnyWay]) -> bool {
+    (!server.requests().waits_for_nobody || requests.iter().filter(|it| it.is_edit()).count() > 1)
+        && !server.write_rules().has_full_disk
+}
+
+/// Executes candidates in a group, unless they are quicker without one. In that case it
+/// also returns their keys, which the caller keeps until it has executed them.
+pub(super) fn execute_in_group<R: AnyWay>(
+    host: &Arc<impl RequestHost>,
+    connection_number: u64,
+    candidates: &Candidates,
+    requests: &[R],
+    client: &mut impl Client<R>,
+) -> (GroupResult, Option<KeysInUse>) {
+    let shared = host.requests();
+    let groups = &shared.groups;
+
+    // If nobody else uses these keys, the requests need no group.
+    if let Some(id) = try_ungrouped(shared, candidates, requests) {
+        let grouped = Grouped { replies: Vec::new(), rest: Rest::Ungrouped };
+        let keys = KeysInUse { groups: Arc::clone(groups), id };
+        return (GroupResult { grouped, unsynced: None }, Some(keys));
     }
 
-    /// Executes candidates in a group, unless they are quicker without one. In that case it
-    /// also returns their keys, which the caller keeps until it has executed them.
-    pub(super) fn execute_in_group<R: AnyWay>(
-        self: &Arc<Self>,
-        candidates: &Candidates,
-        requests: &[R],
-        client: &mut impl Client<R>,
-    ) -> (GroupResult, Option<KeysInUse>) {
-        let groups = &self.requests.groups;
-
-        // If nobody else uses these keys, the requests need no group.
-        if let Some(id) = self.try_ungrouped(candidates, requests) {
-            let grouped = Grouped { replies: Vec::new(), rest: Rest::Ungrouped };
-            let keys = KeysInUse { groups: Arc::clone(groups), id };
-            return (GroupResult { grouped, unsynced: None }, Some(keys));
-        }
-
-        // Join the group that waits for the keys. Its first connection leads it.
-        let mailbox = Arc::<Mailbox>::default();
-        let mut joined = ConnectionMembers::new(Address(Arc::clone(&mailbox)));
-        joined.limit_replies(client.quota_len());
-        for request in requests {
-            joined.push(request.to_member(), self.footprint_of(request));
-        }
-        let lead = groups.registry().join(joined);
-        if let Some(lead) = lead {
-            let keys = KeysInUse { groups: Arc::clone(groups), id: lead.id };
-            if lead.must_wait {
-                mailbox.await_turn(Lead::WAIT_MAX);
-            }
-            let budget = requests.first().map_or(Budget::USUAL, R::group_budget);
-            let plan = Plan { request: candidates.request, ..Plan::default() };
-            let plan = self.complete_plan(plan, client.quota_len());
-            self.lead_group(Batch::of_group(clock::now(), lead, plan, budget), keys, client);
-        }
-
-        // The leader sends each connection its replies. Without them, the outcome is unknown.
-        let result = mailbox.await_result().unwrap_or_else(|| {
-            let replies = vec![Reply::Unknown; requests.len()];
-            GroupResult { grouped: Grouped { replies, rest: Rest::NextGroup }, unsynced: None }
-        });
-        (result, None)
-    }
-
-    /// Marks the keys of the requests' footprints as in use, if they go without a group. It copies none.
-    fn try_ungrouped(&self, candidates: &Candidates, requests: &[impl AnyWay]) -> Option<GroupId> {
-        if candidates.is_group {
-            return None;
-        }
-        let mut predicted = Vec::new();
-        let mut keys = SmallVec::<[&[u8]; USUAL_KEY_COUNT]>::new();
-        for request in requests {
-            let start = keys.len();
-            request.visit_planned_keys(|key| keys.push(key));
-            let kind = CallKind::of(request.route().shape, keys.split_at(start).1);
-            predicted.append(&mut self.history().get(kind));
-        }
-        for key in &predicted {
-            keys.push(key);
-        }
-        self.requests.groups.registry().try_ungrouped(clock::now(), candidates, &keys)
-    }
-
-    fn footprint_of(&self, request: &impl AnyWay) -> Footprint {
+    // Join the group that waits for the keys. Its first connection leads it.
+    let mailbox = Mailbox::new(connection_number);
+    let mut joined = ConnectionMembers::new(Address(Arc::clone(&mailbox)));
+    joined.limit_replies(client.quota_len());
+    for request in requests {
         let plan = request.plan();
         let kind = CallKind::of(request.route().shape, &plan.keys);
-        Footprint::new(kind, plan, &self.history())
+        let footprint = Footprint::new(kind, plan, &shared.history());
+        joined.push(request.to_member(), footprint);
+    }
+    let lead = groups.registry().join(joined);
+    if let Some(lead) = lead {
+        let keys = KeysInUse { groups: Arc::clone(groups), id: lead.id };
+        if lead.must_wait {
+            mailbox.await_turn(&**host, clock::now() + Lead::WAIT_MAX);
+        }
+        let budget = requests.first().map_or(Budget::USUAL, R::group_budget);
+        let plan = Plan { request: candidates.request, ..Plan::default() };
+        let plan = complete_plan(shared, plan, client.quota_len());
+        lead_group(host, Batch::of_group(clock::now(), lead, plan, budget), keys, client);
     }
 
-    /// Coordinates a group's transactions, and tells all its connections the outcome.
-    fn lead_group<R: AnyWay>(
-        self: &Arc<Self>,
-        batch: Batch<'_, Address>,
-        keys: KeysInUse,
-        client: &mut impl Client<R>,
-    ) {
-        let groups = &self.requests.groups;
-        let kept_locks = self.requests.lock_keeper.add(clock::now());
-        let mut raise_claim = |len| client.raise_claim(len);
-        let mut coordinator = Coordinator::<R>::new(self, batch, kept_locks, &mut raise_claim);
-        coordinator.execute();
-        let Coordinator { batch, unsynced, .. } = coordinator;
-        if let Some(member_count @ 1..) = batch.group().map(Group::member_count) {
-            groups.group_count.fetch_add(1, Ordering::Relaxed);
-            groups.member_count.fetch_add(member_count as u64, Ordering::Relaxed);
-        }
-        for (address, grouped) in batch.finish() {
-            address.send(GroupResult { grouped, unsynced });
-        }
-        self.when_synced(unsynced, move |_| drop(keys));
-    }
+    // The leader sends each connection its replies. Without them, the outcome is unknown.
+    let result = mailbox.await_result(&**host).unwrap_or_else(|| {
+        let replies = vec![Reply::Unknown; requests.len()];
+        GroupResult { grouped: Grouped { replies, rest: Rest::NextGroup }, unsynced: None }
+    });
+    (result, None)
+}
 
+/// Marks the keys of the requests' footprints as in use, if they go without a group. It copies none.
+fn try_ungrouped(
+    shared: &RequestState,
+    candidates: &Candidates,
+    requests: &[impl AnyWay],
+) -> Option<GroupId> {
+    if candidates.is_group {
+        return None;
+    }
+    let mut predicted = Vec::new();
+    let mut keys = SmallVec::<[&[u8]; USUAL_KEY_COUNT]>::new();
+    for request in requests {
+        let start = keys.len();
+        request.visit_planned_keys(|key| keys.push(key));
+        let kind = CallKind::of(request.route().shape, keys.split_at(start).1);
+        predicted.append(&mut shared.history().get(kind));
+    }
+    for key in &predicted {
+        keys.push(key);
+    }
+    shared.groups.registry().try_ungrouped(clock::now(), candidates, &keys)
+}
+
+/// Coordinates a group's transactions, and tells all its connections the outcome.
+fn lead_group<H: RequestHost, R: AnyWay>(
+    host: &Arc<H>,
+    batch: Batch<'_, Address>,
+    keys: KeysInUse,
+    client: &mut impl Client<R>,
+) {
+    let groups = &host.requests().groups;
+    let begun_at = clock::now();
+    let kept_locks = host.requests().lock_keeper.add(begun_at);
+    let mut raise_claim = |len| client.raise_claim(len);
+    let mut coordinator = Coordinator::<H, R>::new(host, batch, kept_locks, &mut raise_claim);
+    coordinator.execute();
+    let Coordinator { batch, unsynced, .. } = coordinator;
+    if let Some(member_count @ 1..) = batch.group().map(Group::member_count) {
+        groups.group_count.fetch_add(1, Ordering::Relaxed);
+        groups.member_count.fetch_add(member_count as u64, Ordering::Relaxed);
+    }
+    let mut end = simulation::with(|_| GroupEnd::new(begun_at, &batch));
+    for (address, grouped) in batch.finish() {
+        if let Some(end) = &mut end {
+            end.rests.push((address.0.connection_number, grouped.rest));
+        }
+        address.send(GroupResult { grouped, unsynced });
+    }
+    simulation::with(|it| end.map(|end| it.note_group_end(end)));
+    host.after_sync(unsynced, move || drop(keys));
+}
+
+impl Node {
     /// Returns the counts of groups, forwarded requests and runs, with their names in `info`.
     pub(crate) fn group_counts(&self) -> [(&'static str, u64); 5] {
         let groups = &self.requests.groups;

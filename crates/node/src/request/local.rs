@@ -62,7 +62,7 @@ impl Node {
                 && attempt.is_update
                 && request.route().access != Access::Write
                 && !replies.would_pass(attempt.quota, 0)
-                && let Some(outcome) = self.try_as_read(request, attempt, &mut buf)
+                && let Some(outcome) = self.try_as_read(request, attempt)
             {
                 *is_cut = matches!(outcome, OperationOutcome::Replied(Reply::Refused(_)));
                 is_leading = !*is_cut;

@@ -11,6 +11,7 @@ use cluster::{SlotId, Time};
 
 use crate::clock;
 use crate::node::Node;
+use crate::request::steps::send_in_background;
 
 /// How long a thread may be busy besides the time of its scripts. After that it probably hangs at
 /// a disk, and its keys must become free.
@@ -111,7 +112,7 @@ impl Node {
             true
         });
         if !steps.is_empty() {
-            self.send_in_background(steps, &self.map());
+            send_in_background(self, steps, &self.map());
         }
     }
 }

@@ -1,11 +1,13 @@
 //! Where a connection's thread waits for its group: for its turn to lead, or for its replies.
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, Thread};
 
+use cluster::Time;
 use cluster::router::Grouped;
 
-use crate::simulation::{self, Signal};
+use crate::request::outcomes::unpark;
+use crate::request::server::{RequestHost, wait_until};
 
 /// What a group tells a connection.
 #[derive(Debug)]
@@ -23,10 +25,11 @@ struct MailboxState {
 }
 
 /// The waiting side.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Mailbox {
+    pub(super) connection_number: u64,
+    waiter: Thread,
     state: Mutex<MailboxState>,
-    changed: Condvar,
 }
 
 /// The sending side. The wait ends when it is dropped, so also if a leader panics.
@@ -34,33 +37,31 @@ pub(super) struct Mailbox {
 pub(super) struct Address(pub(super) Arc<Mailbox>);
 
 impl Mailbox {
+    /// Returns a mailbox for this thread.
+    pub(super) fn new(connection_number: u64) -> Arc<Self> {
+        Arc::new(Self { connection_number, waiter: thread::current(), state: Mutex::default() })
+    }
+
     fn lock(&self) -> MutexGuard<'_, MailboxState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn change(&self, change: impl FnOnce(&mut MailboxState)) {
-        change(&mut self.lock());
-        self.changed.notify_one();
-        simulation::signal(Signal::GroupChanged);
-    }
-
-    /// Waits for the end of the group before, for `limit` at most.
-    pub(super) fn await_turn(&self, limit: Duration) {
-        let limit = simulation::wait(Signal::GroupChanged, limit, || self.lock().has_turn);
-        drop(self.changed.wait_timeout_while(self.lock(), limit, |state| !state.has_turn));
+    /// Waits for the end of the group before, at most until the deadline.
+    pub(super) fn await_turn(&self, host: &impl RequestHost, deadline: Time) {
+        wait_until(host, deadline, || self.lock().has_turn);
     }
 
     /// Waits for the result. There is none if the leader has panicked.
-    pub(super) fn await_result(&self) -> Option<GroupResult> {
-        simulation::wait(Signal::GroupChanged, Duration::MAX, || self.lock().is_closed);
-        let waited = self.changed.wait_while(self.lock(), |state| !state.is_closed);
-        waited.unwrap_or_else(PoisonError::into_inner).result.take()
+    pub(super) fn await_result(&self, host: &impl RequestHost) -> Option<GroupResult> {
+        wait_until(host, Time(u64::MAX), || self.lock().is_closed);
+        self.lock().result.take()
     }
 }
 
 impl Address {
     pub(super) fn give_turn(&self) {
-        self.0.change(|state| state.has_turn = true);
+        self.0.lock().has_turn = true;
+        unpark(&self.0.waiter);
     }
 
     pub(super) fn send(self, result: GroupResult) {
@@ -70,6 +71,7 @@ impl Address {
 
 impl Drop for Address {
     fn drop(&mut self) {
-        self.0.change(|state| state.is_closed = true);
+        self.0.lock().is_closed = true;
+        unpark(&self.0.waiter);
     }
 }

@@ -8,7 +8,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `front_end` | what a front end implements |
+//! | `front_end`, `server` | what the path needs from a front end, and from its server |
 //! | `pipeline`, `client_ids`, `pool` | run a connection's router, and lend it an id and memory |
 //! | `forward` | sends tries to another server |
 //! | `local`, `ordered_reads` | execute tries here |
@@ -40,7 +40,6 @@ mod lock_keeper;
 mod mailbox;
 pub(crate) mod multi_key;
 pub(crate) mod operations;
-#[doc(hidden)]
 pub mod optimistic_reads;
 mod ordered_reads;
 pub(crate) mod outcomes;
@@ -48,14 +47,14 @@ pub(crate) mod permitted_reads;
 pub(crate) mod pipeline;
 pub(crate) mod pool;
 pub(crate) mod quota;
-#[doc(hidden)]
 pub mod read_runs;
+pub mod server;
 mod single;
 pub(crate) mod steps;
 pub(crate) mod waits;
 
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cluster::execution::{CallHistory, WaitReporter};
@@ -68,8 +67,11 @@ use crate::request::lock_keeper::LockKeeper;
 
 /// What the requests of all connections share.
 #[derive(Debug)]
-pub(crate) struct RequestState {
-    routing: router::Settings,
+pub struct RequestState {
+    /// The settings of this server's routers.
+    pub routing: router::Settings,
+    /// Whether this is a standalone server whose replies wait for no sync.
+    pub(crate) waits_for_nobody: bool,
     free_ids: FreeIds,
     /// The names of transactions' attempts.
     names: Names,
@@ -86,9 +88,12 @@ pub(crate) struct RequestState {
 }
 
 impl RequestState {
-    pub(crate) fn new(routing: router::Settings, run_id: u64, long_run_max: Duration) -> Self {
+    /// Returns the state of a server that has just started.
+    #[must_use]
+    pub fn new(routing: router::Settings, run_id: u64, long_run_max: Duration) -> Self {
         Self {
             routing,
+            waits_for_nobody: false,
             free_ids: FreeIds::default(),
             names: Names::new(run_id),
             history: Mutex::default(),
@@ -99,5 +104,10 @@ impl RequestState {
             repeated_run_count: AtomicU64::new(0),
             long_run_max,
         }
+    }
+
+    /// Returns what the last calls of scripts have needed.
+    pub fn history(&self) -> MutexGuard<'_, CallHistory> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

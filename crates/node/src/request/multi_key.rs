@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use cluster::execution::batch::BatchTime;
+use cluster::execution::read::Unanswered;
 use cluster::execution::{Budget, Way};
 use cluster::feed::{Announcer, Classes, Event};
 use cluster::router::{self, Access, Route};
@@ -24,7 +25,8 @@ use crate::request::front_end::{
 use crate::request::operations::Task;
 use crate::request::outcomes::OperationOutcome;
 use crate::request::pipeline::Pipeline;
-use crate::wall_clock;
+use crate::request::server::ServerView;
+use crate::{simulation, wall_clock};
 
 /// How long the reply to a transaction with an id is kept for a repetition (R47).
 const REPLY_KEPT_MS: u64 = 120_000;
@@ -52,7 +54,7 @@ pub enum MultiKey<'a> {
 
 /// A request on its way.
 #[derive(Debug)]
-struct MultiKeyJob<'a> {
+pub struct MultiKeyJob<'a> {
     request: MultiKey<'a>,
     /// The databases that were pinned when its keys were named.
     pinned: Pinned,
@@ -181,7 +183,9 @@ fn reason(refusal: Refusal) -> Option<&'static str> {
         Refusal::NotResponsible | Refusal::WriteLock | Refusal::Stopped | Refusal::Failed => {
             return None;
         }
-        Refusal::Locked | Refusal::NeedsLocks | Refusal::Occupied => return None,
+        Refusal::Locked | Refusal::NeedsLocks | Refusal::Left(_) | Refusal::Occupied => {
+            return None;
+        }
         Refusal::Busy => "too many writes wait; try again",
         Refusal::FewCopies => "fewer servers have a complete copy than --min-copies asks for",
         Refusal::Full => "disk full or memory full at a server that has one of the keys",
@@ -351,22 +355,23 @@ fn read_item(
 }
 
 impl<'a> MultiKeyJob<'a> {
-    fn new(request: MultiKey<'a>, node: &Node) -> Self {
+    /// Returns a request that has just arrived at a server.
+    pub fn new(request: MultiKey<'a>, server: &impl ServerView) -> Self {
         let mut job = Self {
             request,
-            pinned: node.forms().pinned,
+            pinned: server.permits().forms().pinned,
             slot: SlotId::FIRST,
             now_ms: wall_clock::now_ms(),
-            event_classes: node.event_classes(),
+            event_classes: server.write_rules().event_classes,
         };
-        job.name_keys(node);
+        job.name_keys(server);
         job
     }
 
     /// Gives the request the names of its keys, and finds the slot of the first.
-    fn name_keys(&mut self, node: &Node) {
+    fn name_keys(&mut self, server: &impl ServerView) {
         self.request.rename(self.pinned);
-        self.slot = node.slot_of(token_of(self.key()));
+        self.slot = server.slot_of(token_of(self.key()));
     }
 
     /// Executes it, and waits for its outcome. Returns `None` if the client is gone.
@@ -381,6 +386,20 @@ impl<'a> MultiKeyJob<'a> {
         receiver.reply
     }
 
+    /// Runs the request, and returns its reply.
+    fn run(&self, records: &mut dyn Records) -> Vec<u8> {
+        let mut reply = Vec::new();
+        let ran = match &self.request {
+            MultiKey::Transaction(it) => {
+                transact(it, self.now_ms, self.event_classes, records, &mut reply)
+            }
+            MultiKey::Get(key) => get(key, records).map(|found| reply = found),
+            MultiKey::Snapshot(it) => read(it, records, &mut reply),
+        };
+        // After an error the request is refused, whatever it replies.
+        if ran.is_ok() { reply } else { Vec::new() }
+    }
+
     /// Returns the transaction, if it may change keys.
     fn as_write(&self) -> Option<&Transaction<'_>> {
         let MultiKey::Transaction(transaction) = &self.request else { return None };
@@ -391,7 +410,15 @@ impl<'a> MultiKeyJob<'a> {
 impl LocalRequest for MultiKeyJob<'_> {
     fn route(&self) -> Route {
         let access = if self.as_write().is_some() { Access::Write } else { Access::Inspect };
-        Route { slot: self.slot, key: None, shape: 0, access, may_run_long: false, way: Way::Batch }
+        Route {
+            slot: self.slot,
+            key: None,
+            shape: 0,
+            access,
+            may_run_long: false,
+            way: Way::Batch,
+            exit: None,
+        }
     }
 
     fn key(&self) -> &[u8] {
@@ -422,7 +449,7 @@ impl LocalRequest for MultiKeyJob<'_> {
         unreachable!("a transaction does not wait in the state machine")
     }
 
-    fn read(&self, _: &Node) -> Option<Vec<u8>> {
+    fn read(&self, _: &Node, _: Attempt) -> Result<Vec<u8>, Unanswered> {
         unreachable!("it is no read of one key")
     }
 }
@@ -443,11 +470,11 @@ impl RoutedRequest for MultiKeyJob<'_> {
         self.now_ms = now_ms;
     }
 
-    fn follow_forms(&mut self, node: &Node) -> bool {
-        let pinned = node.forms().pinned;
+    fn follow_forms(&mut self, server: &impl ServerView) -> bool {
+        let pinned = server.permits().forms().pinned;
         let has_changed = std::mem::replace(&mut self.pinned, pinned) != pinned;
         if has_changed {
-            self.name_keys(node);
+            self.name_keys(server);
         }
         has_changed
     }
@@ -464,16 +491,10 @@ impl BatchRequest for MultiKeyJob<'_> {
     }
 
     fn run_in_batch(&self, _: &ScriptSettings, records: &mut dyn Records) -> Vec<u8> {
-        let mut reply = Vec::new();
-        let ran = match &self.request {
-            MultiKey::Transaction(it) => {
-                transact(it, self.now_ms, self.event_classes, records, &mut reply)
-            }
-            MultiKey::Get(key) => get(key, records).map(|found| reply = found),
-            MultiKey::Snapshot(it) => read(it, records, &mut reply),
-        };
-        // After an error the request is refused, whatever it replies.
-        if ran.is_ok() { reply } else { Vec::new() }
+        let id = self.as_write().and_then(|transaction| transaction.id);
+        simulation::watch_run(id.map_or(0, |(_, number)| number), records, |records| {
+            self.run(records)
+        })
     }
 }
 

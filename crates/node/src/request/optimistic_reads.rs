@@ -3,7 +3,7 @@
 
 use bitcask::Store;
 use cluster::txn::{Answer, Found, Read};
-use cluster::{Current, Entry, Extent, Lsn, Permits, SlotId, Storage, Time, has_just_expired};
+use cluster::{Current, Entry, Extent, Lsn, Permits, SlotId, Time, has_just_expired};
 
 use crate::simulation::{self, Delay};
 use crate::storage::adapter::{current, engine_slot};
@@ -39,7 +39,6 @@ pub trait Published {
     ) -> Result<Option<Current<'b>>, Unreadable>;
 
     /// Does the same, but may return the [outline](names::outlined_len) of a long string.
-    #[doc(hidden)]
     fn live_outline<'b>(
         &self,
         slot: SlotId,
@@ -58,16 +57,13 @@ pub trait Published {
 }
 
 /// Answers an optimistic read by a permit. Returns `None` if the primary must answer it.
-///
-/// `now` is the clock of leases. `await_sync` waits until the slot's visible writes are durable,
-/// and returns whether they are.
+/// `now` is the clock of leases. On a standalone server the answer may not be durable yet.
 pub fn answer_by_permit(
     records: &impl Published,
     permits: &Permits,
     slot: SlotId,
     read: &Read,
     now: impl Fn() -> Time,
-    await_sync: impl FnOnce() -> bool,
 ) -> Option<Answer> {
     let answer = || {
         let answer = answer_unchecked(records, slot, read)?;
@@ -75,7 +71,7 @@ pub fn answer_by_permit(
         let mut misses = read.keys.iter().zip(found).filter(|(_, found)| !found.is_live);
         if misses.all(|(key, _)| may_report_miss(records, slot, key)) { Some(answer) } else { None }
     };
-    let answer = with_permit(permits, slot, now(), answer, await_sync, now)?;
+    let answer = with_permit(permits, slot, now(), answer, || true, now)?;
     let forms = permits.forms();
     read.keys.iter().all(|key| forms.admits(key)).then_some(answer)
 }
@@ -212,55 +208,5 @@ impl Published for Store {
 
     fn horizon(&self, slot: SlotId) -> Lsn {
         Store::horizon(self, engine_slot(slot))
-    }
-}
-
-/// The published records of any storage of the state machine, such as the simulator's model.
-#[derive(Debug)]
-pub struct OfStorage<'s, S: ?Sized>(pub &'s S);
-
-impl<S: Storage + ?Sized> Published for OfStorage<'_, S> {
-    fn newest_lsn(&self, slot: SlotId, key: &[u8]) -> Option<Lsn> {
-        Some(self.0.newest(slot, key)?.lsn)
-    }
-
-    fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {
-        self.0.record_len(slot, key)
-    }
-
-    fn has_stored_value(&self, slot: SlotId, key: &[u8]) -> bool {
-        self.0.newest(slot, key).is_some_and(|entry| entry.is_live)
-            || self.0.expires_at_ms(slot, key).is_some()
-    }
-
-    fn now_ms(&self) -> u64 {
-        self.0.now_ms()
-    }
-
-    fn is_live(&self, slot: SlotId, key: &[u8]) -> Result<bool, Unreadable> {
-        Ok(self.0.newest(slot, key).is_some_and(|entry| entry.is_live))
-    }
-
-    fn live_value<'b>(
-        &self,
-        slot: SlotId,
-        key: &[u8],
-        len_max: usize,
-        buf: &'b mut Vec<u8>,
-    ) -> Result<Option<Current<'b>>, Unreadable> {
-        if !self.is_live(slot, key)? {
-            return Ok(None);
-        }
-        let record = self.0.read(slot, key).ok_or(Unreadable)?;
-        *buf = record.value.filter(|value| value.len() <= len_max).ok_or(Unreadable)?.to_vec();
-        Ok(Some(Current { version: record.lsn, value: buf, expires_at_ms: record.expires_at_ms }))
-    }
-
-    fn expires_at_ms(&self, slot: SlotId, key: &[u8]) -> Option<u64> {
-        self.0.expires_at_ms(slot, key)
-    }
-
-    fn horizon(&self, slot: SlotId) -> Lsn {
-        self.0.horizon(slot)
     }
 }

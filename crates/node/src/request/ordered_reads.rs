@@ -55,21 +55,10 @@ impl<R: LocalRequest> WaitingRead<'_, R> {
                 put_off
             });
         }
-        self.answer(node).inspect(|outcome| round.replies.add_outcome(outcome))
-    }
-
-    fn answer(&self, node: &Arc<Node>) -> Option<OperationOutcome> {
-        if self.needs_run() {
-            return node.try_as_read(self.request, self.attempt, &mut Vec::new());
-        }
-        if let Some(reply) = self.request.read(node) {
-            let reply = reply.into();
-            return Some(OperationOutcome::Replied(Reply::Updated { reply, has_written: false }));
-        }
-        if self.attempt.may_be_large && node.has_paged_string(self.slot(), self.request.key()) {
-            return node.try_as_read(self.request, self.attempt, &mut Vec::new());
-        }
-        self.postponed(node)
+        let outcome = node
+            .try_as_read(self.request, self.attempt)
+            .or_else(|| if self.needs_run() { None } else { self.postponed(node) });
+        outcome.inspect(|outcome| round.replies.add_outcome(outcome))
     }
 
     /// Returns the outcome of a read that needs a claim of memory for a string in pages (R91). The
@@ -172,7 +161,7 @@ impl Node {
             let slot = read.slot();
             let has_permit = self.permits.snapshot(slot, now).is_some();
             let needs_get = if has_permit {
-                read.request.read(self).is_none()
+                read.request.read(self, Attempt::default()).is_err()
             } else {
                 // A get reads a long string whole, and counts as a use (R94). A command that must do
                 // neither runs as an update if it has to wait.

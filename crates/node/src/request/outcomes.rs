@@ -48,6 +48,18 @@ impl OperationOutcome {
     }
 }
 
+/// Parks this thread until it is [unparked](unpark), at most for `limit`.
+pub(super) fn park(limit: Duration) {
+    if simulation::with(|it| it.wait(Some(Signal::Unparked), limit)).is_none() {
+        thread::park_timeout(limit);
+    }
+}
+
+pub(super) fn unpark(thread: &Thread) {
+    thread.unpark();
+    simulation::signal(Signal::Unparked);
+}
+
 /// Takes all outcomes, and the position that must be synced before a client learns of them.
 type Then = Box<dyn FnOnce(Vec<OperationOutcome>, Option<u64>) + Send>;
 
@@ -101,6 +113,7 @@ impl Outcomes {
         state.outcomes.resize_with(count, || None);
         state.left_count = count;
         state.unsynced = None;
+        state.waiter = None;
     }
 
     /// Returns the number of the connection whose order its operations keep.
@@ -127,7 +140,7 @@ impl Outcomes {
     }
 
     /// Adds outcomes, each for another position. No client may learn of them before `unsynced` is synced.
-    pub(crate) fn add(
+    pub fn add(
         &self,
         outcomes: impl IntoIterator<Item = (usize, OperationOutcome)>,
         unsynced: Option<u64>,
@@ -152,8 +165,7 @@ impl Outcomes {
         state.held.clear();
         if let Some(waiter) = state.waiter.take() {
             drop(state);
-            waiter.unpark();
-            simulation::signal(Signal::BatchComplete);
+            unpark(&waiter);
         } else if let Some(then) = state.then.take() {
             let outcomes = state.outcomes.drain(..).flatten().collect();
             let unsynced = state.unsynced;
@@ -168,11 +180,18 @@ impl Outcomes {
         if state.left_count > 0 && !limit.is_zero() {
             state.waiter = Some(thread::current());
             drop(state);
-            if simulation::with(|it| it.wait(Some(Signal::BatchComplete), limit)).is_none() {
-                thread::park_timeout(limit);
-            }
+            park(limit);
             state = self.lock();
             state.waiter = None;
+        }
+        state.left_count == 0
+    }
+
+    /// Returns whether all outcomes are there. Otherwise the last one unparks this thread.
+    pub(super) fn poll(&self) -> bool {
+        let mut state = self.lock();
+        if state.left_count > 0 {
+            state.waiter = Some(thread::current());
         }
         state.left_count == 0
     }
@@ -204,9 +223,11 @@ impl Outcomes {
 
 /// Where the outcomes of some requests go.
 #[derive(Debug)]
-pub(crate) struct ReplyTo {
-    pub(crate) batch: Arc<Outcomes>,
-    pub(crate) indexes: Range<usize>,
+pub struct ReplyTo {
+    /// The outcomes of their round.
+    pub batch: Arc<Outcomes>,
+    /// Their positions there.
+    pub indexes: Range<usize>,
 }
 
 impl ReplyTo {

@@ -13,13 +13,14 @@ use cluster::{Map, ServerId, Time};
 use net::SMALL_REPLY_LEN;
 use spare::LargeValue;
 
-use crate::host::BorrowedMap;
 use crate::node::Node;
-use crate::request::front_end::{AnyWay, Attempt, Client};
-use crate::request::groups::KeysInUse;
-use crate::request::outcomes::{Outcomes, ReplyTo};
+use crate::request::front_end::{AnyWay, Client, Tries};
+use crate::request::groups::{KeysInUse, execute_in_group, forms_groups};
+use crate::request::outcomes::Outcomes;
 use crate::request::pool::Pool;
 use crate::request::quota::Quota;
+use crate::request::server::{BorrowedMap, RequestHost, wait_until};
+use crate::request::single::execute_single;
 use crate::{clock, wall_clock};
 
 /// The memory of pipelines that are not running.
@@ -27,8 +28,8 @@ static SPARE: Pool<Box<PipelineMemory>> = Pool::empty();
 
 /// The requests of one connection on their way.
 #[derive(Debug)]
-pub struct Pipeline {
-    node: Arc<Node>,
+pub struct Pipeline<H: RequestHost = Node> {
+    host: Arc<H>,
     /// The connection's number, which selects the links to other servers.
     number: u64,
     router: Router,
@@ -74,13 +75,13 @@ fn has_memory_for_reply(route: Route, len: usize) -> bool {
         || spare::SPARE.fits_now(LargeValue::Read(len))
 }
 
-impl Pipeline {
+impl<H: RequestHost> Pipeline<H> {
     /// Returns the pipeline of a connection with this number.
     #[must_use]
-    pub fn new(node: &Arc<Node>, number: u64) -> Self {
-        let router = Router::new(node.requests.routing, node.requests.free_ids.take());
+    pub fn new(host: &Arc<H>, number: u64) -> Self {
+        let router = Router::new(host.requests().routing, host.requests().free_ids.take());
         Self {
-            node: Arc::clone(node),
+            host: Arc::clone(host),
             number,
             router,
             actions: Vec::new(),
@@ -104,13 +105,13 @@ impl Pipeline {
     #[doc(hidden)]
     #[must_use]
     pub fn is_grouped(&self) -> bool {
-        self.is_grouped && !self.node.requests.routing.is_standalone
+        self.is_grouped && !self.host.requests().routing.is_standalone
     }
 
     /// Says that the client has had all replies and sent nothing more.
     pub fn end(&mut self) {
         self.has_effect = false;
-        let view = RouterView { map: &self.node.borrow_map(), well_at: Time(0) };
+        let view = RouterView { map: &self.host.borrow_map(), well_at: Time(0) };
         self.router.step(Time(0), RouterEvent::PipelineEnded, view, &mut self.actions);
     }
 
@@ -144,12 +145,12 @@ impl Pipeline {
             && let Some(position) = self.batch.unsynced()
         {
             self.syncing = Some(keys.id);
-            self.node.when_synced(Some(position), move |_| drop(keys));
+            self.host.after_sync(Some(position), move || drop(keys));
         }
         self.tries.clear();
         if !self.router.is_idle() {
             // The client is gone. Its requests are dropped, but their numbers stay used.
-            self.router = Router::new(self.node.requests.routing, self.router.ids());
+            self.router = Router::new(self.host.requests().routing, self.router.ids());
         }
         self.swap_memory(&mut spare);
         SPARE.put(spare);
@@ -157,7 +158,7 @@ impl Pipeline {
 
     /// Steps the router until all requests are answered, or the client is gone.
     fn run_rounds<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
-        let forms_groups = self.node.forms_groups(requests);
+        let forms_groups = forms_groups(&*self.host, requests);
         let submits = requests.iter().map(|request| {
             let grouping = if forms_groups { request.grouping() } else { Grouping::Never };
             RouterEvent::Enqueue(request.route(), grouping)
@@ -212,7 +213,7 @@ impl Pipeline {
     fn follow_forms<R: AnyWay>(&mut self, requests: &mut [R], answered_count: usize) {
         let mut has_changed = false;
         for request in requests.iter_mut().skip(answered_count) {
-            has_changed |= request.follow_forms(&self.node);
+            has_changed |= request.follow_forms(&*self.host);
         }
         if has_changed {
             let open = requests.iter().enumerate().skip(answered_count);
@@ -231,22 +232,28 @@ impl Pipeline {
         // A connection does not wait for itself.
         self.keys = None;
         if let Some(id) = self.syncing.take() {
-            self.node.requests.groups.end(id);
+            self.host.requests().groups.end(id);
         }
         // The router no longer waits for these. A pause may follow without any try, and must not
         // find the position of whoever had the batch before.
         self.tries.clear();
         Outcomes::renew(&mut self.batch, 0, self.number);
         let requests = requests.get(candidates.indexes.clone()).unwrap_or_default();
-        let (result, keys) = self.node.execute_in_group(candidates, requests, client);
+        let (result, keys) =
+            execute_in_group(&self.host, self.number, candidates, requests, client);
         self.keys = keys;
         self.is_grouped |= candidates.is_group;
-        if let Some(position) = result.unsynced
-            && !self.node.is_synced(position)
+        self.hold_replies(result.unsynced, client);
+        self.step(clock::now(), [RouterEvent::Grouped(result.grouped)])
+    }
+
+    /// Has the client hold its next replies, unless the position that they depend on is synced.
+    fn hold_replies<R>(&self, unsynced: Option<u64>, client: &mut impl Client<R>) {
+        if let Some(position) = unsynced
+            && !self.host.is_synced(position)
         {
             client.hold(position);
         }
-        self.step(clock::now(), [RouterEvent::Grouped(result.grouped)])
     }
 
     /// Gives the router's replies to the client, and appends its new tries to `self.tries`.
@@ -284,8 +291,8 @@ impl Pipeline {
 
     /// Steps the router, and returns the map that it saw.
     fn step(&mut self, now: Time, events: impl IntoIterator<Item = RouterEvent>) -> BorrowedMap {
-        let map = self.node.borrow_map();
-        let view = RouterView { map: &map, well_at: self.node.well_at() };
+        let map = self.host.borrow_map();
+        let view = RouterView { map: &map, well_at: self.host.well_at() };
         for event in events {
             self.router.step(now, event, view, &mut self.actions);
         }
@@ -299,34 +306,24 @@ impl Pipeline {
         requests: &[R],
         client: &mut impl Client<R>,
     ) -> BorrowedMap {
-        let mut now = clock::now();
-        if self.tries.is_empty() {
-            // The router pauses before it tries again.
-            clock::sleep(wake_at.since(now));
-        }
-        let mut is_complete = self.tries.is_empty();
-        while !is_complete && now < wake_at {
-            is_complete = self.batch.wait(wake_at.since(now));
-            now = clock::now();
-        }
-        let map = self.node.borrow_map();
-        let view = RouterView { map: &map, well_at: self.node.well_at() };
+        // Without tries, the router pauses before it tries again.
+        let is_complete =
+            wait_until(&*self.host, wake_at, || !self.tries.is_empty() && self.batch.poll());
+        let now = clock::now();
+        let map = self.host.borrow_map();
+        let view = RouterView { map: &map, well_at: self.host.well_at() };
         self.batch.take(|position, outcome| {
             let Some(Try { id, .. }) = self.tries.get(position) else { return };
             let Some(request) = requests.get(id.index) else { return };
             let event = RouterEvent::Tried(*id, request.understand(outcome));
             self.router.step(now, event, view, &mut self.actions);
         });
-        if let Some(position) = self.batch.unsynced()
-            && !self.node.is_synced(position)
-        {
-            client.hold(position);
-        }
+        self.hold_replies(self.batch.unsynced(), client);
         if is_complete {
             self.tries.clear();
         }
         if self.actions.is_empty() {
-            self.router.step(clock::now(), RouterEvent::Tick, view, &mut self.actions);
+            self.router.step(now, RouterEvent::Tick, view, &mut self.actions);
         }
         map
     }
@@ -348,7 +345,7 @@ impl Pipeline {
                     unreachable!("the request was submitted")
                 };
                 let raise_claim = &mut |len| client.raise_claim(len);
-                self.node.execute_single(request, first, quota_len, &self.batch, raise_claim);
+                execute_single(&self.host, request, first, quota_len, &self.batch, raise_claim);
             }
             Way::Read | Way::ShortWrite => self.send_tries(requests, map, quota_len),
         }
@@ -356,8 +353,8 @@ impl Pipeline {
 
     /// Forwards the tries for other servers, and then executes those for this one.
     fn send_tries<R: AnyWay>(&mut self, requests: &[R], map: &Map, quota_len: usize) {
-        let node = &self.node;
-        let target = |tried: &Try| other_server(tried, node.id);
+        let own = self.host.requests().routing.own;
+        let target = |tried: &Try| other_server(tried, own);
         // This server comes last, because this thread may sync for it. The sort is stable, so each
         // server gets its tries in the client's order.
         self.tries.sort_by_key(|tried| std::cmp::Reverse(target(tried)));
@@ -367,23 +364,11 @@ impl Pipeline {
         let quota =
             Quota::divide(quota_len, server_count, self.tries.iter().filter(needs_share).count());
         let mut first_index = 0;
-        for group in self.tries.chunk_by(|a, b| target(a) == target(b)) {
-            let indexes = first_index..first_index + group.len();
-            first_index = indexes.end;
-            let tries = group.iter().enumerate().map(|(position, tried)| {
-                let Some(request) = requests.get(tried.id.index) else {
-                    unreachable!("it was submitted")
-                };
-                (request, Attempt::of(tried, position, quota))
-            });
-            if let Some(to) = group.first().and_then(target) {
-                node.forward_tries(to, map, tries, ReplyTo::new(&self.batch, indexes));
-            } else {
-                let tries =
-                    indexes.zip(tries).map(|(index, (request, attempt))| (index, request, attempt));
-                let mut is_cut = false;
-                node.try_here(tries, &self.batch, &mut is_cut);
-            }
+        for tries in self.tries.chunk_by(|a, b| target(a) == target(b)) {
+            let to = tries.first().and_then(target).unwrap_or(own);
+            let outcomes = &self.batch;
+            self.host.send_tries(to, map, Tries { tries, outcomes, first_index, requests, quota });
+            first_index += tries.len();
         }
     }
 }
@@ -396,8 +381,8 @@ fn other_server(tried: &Try, own: ServerId) -> Option<ServerId> {
     }
 }
 
-impl Drop for Pipeline {
+impl<H: RequestHost> Drop for Pipeline<H> {
     fn drop(&mut self) {
-        self.node.requests.free_ids.put(self.router.ids());
+        self.host.requests().free_ids.put(self.router.ids());
     }
 }

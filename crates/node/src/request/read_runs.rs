@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cluster::execution::read::{Copies, Reader, Unanswered};
+use cluster::router::Access;
 use cluster::txn::READ_LEN_MAX;
 use cluster::{Compute, Current, Entry, Feature, Refusal, Reply, SlotId, Time};
 use names::token_of;
@@ -13,6 +14,7 @@ use crate::node::Node;
 use crate::request::front_end::{Attempt, LocalRequest};
 use crate::request::optimistic_reads::{Published, may_report_miss};
 use crate::request::outcomes::OperationOutcome;
+use crate::request::steps::want_permits;
 use crate::simulation::{self, Delay};
 
 /// Published records, as a read sees them.
@@ -79,30 +81,27 @@ impl Node {
     /// The request must go another way.
     pub fn run_as_read(
         &self,
-        request: &impl LocalRequest,
+        request: &(impl LocalRequest + Compute),
         attempt: Attempt,
         buf: &mut Vec<u8>,
     ) -> Result<Vec<u8>, Unanswered> {
-        let run = |compute: &dyn Compute| {
-            let map = self.borrow_map();
-            // Older servers do not say where a round begins, and know no batch for a read that leaves.
-            if !map.allows(Feature::Collections) || !self.may_begin_read(request, attempt) {
-                return Err(Unanswered::NotNow);
-            }
-            let mut allowance = compute.budget().read;
-            if attempt.may_be_large {
-                allowance.memory_len = READ_LEN_MAX;
-            } else if compute.may_run_long() {
-                allowance.memory_len = allowance.memory_len.min(attempt.quota.round_len);
-            }
-            // The state machine holds a reply until its sync, so a pipeline waits for only one.
-            let is_durable = &|slot| self.is_slot_synced(slot);
-            let copies =
-                &mut PublishedCopies { records: &self.store, now: &clock::now, is_durable, buf };
-            let reader = Reader { copies, permits: &self.permits, ring: map.ring(), allowance };
-            reader.run(request.route().slot, request.key(), compute)
-        };
-        request.with_read(run).unwrap_or(Err(Unanswered::NotNow))
+        let map = self.borrow_map();
+        // Older servers do not say where a round begins, and know no batch for a read that leaves.
+        if !map.allows(Feature::Collections) || !self.may_begin_read(request, attempt) {
+            return Err(Unanswered::NotNow);
+        }
+        let mut allowance = request.budget().read;
+        if attempt.may_be_large {
+            allowance.memory_len = READ_LEN_MAX;
+        } else if request.may_run_long() {
+            allowance.memory_len = allowance.memory_len.min(attempt.quota.round_len);
+        }
+        // The state machine holds a reply until its sync, so a pipeline waits for only one.
+        let is_durable = &|slot| self.is_slot_synced(slot);
+        let copies =
+            &mut PublishedCopies { records: &self.store, now: &clock::now, is_durable, buf };
+        let reader = Reader { copies, permits: &self.permits, ring: map.ring(), allowance };
+        reader.run(request.route().slot, request.key(), request)
     }
 
     /// Returns whether the declared keys can be read now, and without a further claim of memory.
@@ -119,27 +118,26 @@ impl Node {
         is_ready && (attempt.may_be_large || self.stored_len(request) < LARGE_REPLY_LEN)
     }
 
-    /// Returns the outcome of a try as a read, unless this server may not answer it now. It asks for
-    /// the permits that are missing.
+    /// Returns the outcome of a try as a read, unless this server may not answer it now. A run first
+    /// asks for the permits that are missing.
     pub(super) fn try_as_read(
         self: &Arc<Self>,
         request: &impl LocalRequest,
         attempt: Attempt,
-        buf: &mut Vec<u8>,
     ) -> Option<OperationOutcome> {
-        let command = request.route();
-        if command.key.is_some() {
-            self.want_permits(std::iter::once(command.slot), &self.map());
-        } else {
-            let keys = request.plan().keys;
-            self.want_permits(keys.iter().map(|key| self.slot_of(token_of(key))), &self.map());
+        let route = request.route();
+        let is_run = attempt.is_update || route.access != Access::Read;
+        if is_run && route.key.is_some() {
+            want_permits(self, std::iter::once(route.slot));
+        } else if is_run {
+            want_permits(self, request.plan().keys.iter().map(|key| self.slot_of(token_of(key))));
         }
-        match self.run_as_read(request, attempt, buf) {
+        match request.read(self, attempt) {
             Ok(reply) => Some(OperationOutcome::Replied(Reply::Updated {
                 reply: reply.into(),
                 has_written: false,
             })),
-            Err(Unanswered::Left(_)) => Some(OperationOutcome::refused(Refusal::NeedsLocks)),
+            Err(Unanswered::Left(why)) => Some(OperationOutcome::refused(Refusal::Left(why))),
             Err(Unanswered::NotNow) => None,
         }
     }

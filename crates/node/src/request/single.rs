@@ -9,10 +9,10 @@ use cluster::execution::batch::{self, BatchMember, BatchTime};
 use cluster::{Records, router};
 
 use crate::clock;
-use crate::node::Node;
-use crate::request::coordinator::Coordinator;
+use crate::request::coordinator::{Coordinator, complete_plan};
 use crate::request::front_end::{AnyWay, ScriptSettings};
 use crate::request::outcomes::{OperationOutcome, Outcomes};
+use crate::request::server::RequestHost;
 
 /// The only request of a batch.
 struct Single<'r, R> {
@@ -49,40 +49,37 @@ impl<R: AnyWay> BatchMember for Single<'_, R> {
     }
 }
 
-impl Node {
-    /// Executes a request and waits for it. Its outcome is the only one of `outcomes`.
-    pub(super) fn execute_single<R: AnyWay>(
-        self: &Arc<Self>,
-        request: &mut R,
-        tried: &router::Try,
-        quota_len: usize,
-        outcomes: &Outcomes,
-        raise_claim: &mut dyn FnMut(usize) -> bool,
-    ) {
-        // Plan the batch, and keep its locks for as long as it runs.
-        let plan = self.complete_plan(request.plan(), quota_len);
-        let kind = CallKind::of(request.route().shape, &plan.keys);
-        let budget = request.batch_budget();
-        let kept_locks = self.requests.lock_keeper.add(clock::now());
-        let prolonged = kept_locks.clone();
-        let scripts = ScriptSettings {
-            seed: fastrand::u64(..),
-            long_limit: self.requests.long_run_max,
-            is_long: false,
-            on_long: Rc::new(move || prolonged.set_long_from(clock::now())),
-        };
+/// Executes a request and waits for it. Its outcome is the only one of `outcomes`.
+pub(super) fn execute_single<H: RequestHost, R: AnyWay>(
+    host: &Arc<H>,
+    request: &mut R,
+    tried: &router::Try,
+    quota_len: usize,
+    outcomes: &Outcomes,
+    raise_claim: &mut dyn FnMut(usize) -> bool,
+) {
+    // Plan the batch, and keep its locks for as long as it runs.
+    let mut shared = host.requests();
+    let plan = complete_plan(shared, request.plan(), quota_len);
+    let kind = CallKind::of(request.route().shape, &plan.keys);
+    let budget = request.batch_budget();
+    let kept_locks = shared.lock_keeper.add(clock::now());
+    let prolonged = kept_locks.clone();
+    let scripts = ScriptSettings {
+        seed: fastrand::u64(..),
+        long_limit: shared.long_run_max,
+        is_long: false,
+        on_long: Rc::new(move || prolonged.set_long_from(clock::now())),
+    };
 
-        // Coordinate it on this thread.
-        let single = Box::new(Single { request, scripts });
-        let batch = batch::Batch::of_one(single, kind, plan, tried, budget, &mut &**self);
-        let mut coordinator = Coordinator::<R>::new(self, batch, kept_locks, raise_claim);
-        match coordinator.execute() {
-            router::TryOutcome::Replied(reply) => {
-                outcomes.add([(0, OperationOutcome::Replied(reply))], coordinator.unsynced)
-            }
-            router::TryOutcome::Large(len) => {
-                outcomes.add([(0, OperationOutcome::Large(len))], None)
-            }
+    // Coordinate it on this thread.
+    let single = Box::new(Single { request, scripts });
+    let batch = batch::Batch::of_one(single, kind, plan, tried, budget, &mut shared);
+    let mut coordinator = Coordinator::<H, R>::new(host, batch, kept_locks, raise_claim);
+    match coordinator.execute() {
+        router::TryOutcome::Replied(reply) => {
+            outcomes.add([(0, OperationOutcome::Replied(reply))], coordinator.unsynced)
         }
+        router::TryOutcome::Large(len) => outcomes.add([(0, OperationOutcome::Large(len))], None),
     }
 }

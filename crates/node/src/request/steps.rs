@@ -13,24 +13,36 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bitcask::Intent;
-use cluster::txn::{Answer, Lock, Read, Settlement, Step, StepId, TxnEvent};
+use cluster::txn::{CopyCheck, Lock, Settlement, Step, StepId, TxnEvent};
 use cluster::{Map, Reply, ServerId, SlotId, Time};
 
 use crate::clock;
 use crate::node::Node;
 use crate::request::operations::{Operation, Task};
-use crate::request::optimistic_reads::answer_by_permit;
 use crate::request::outcomes::{OperationOutcome, Outcomes, ReplyTo};
+use crate::request::server::{RequestHost, wait_until};
 use crate::storage::adapter::get;
 
 /// Steps with their slots.
-pub(crate) type Steps = Vec<(SlotId, Step)>;
+pub type Steps = Vec<(SlotId, Step)>;
 
-/// A step whose reply a coordinator needs.
-pub(super) struct AwaitedStep {
-    pub(super) id: StepId,
-    pub(super) to: ServerId,
+/// Whether the thread that sends steps waits for them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delivery {
+    /// The thread waits, so it may execute them itself.
+    Awaited,
+    /// The thread has other work.
+    Background,
+}
+
+/// A step on its way.
+pub(super) struct OutgoingStep {
+    /// `None` if its slot has no primary.
+    pub(super) to: Option<ServerId>,
+    pub(super) slot: SlotId,
     pub(super) step: Step,
+    /// Its name, if a coordinator needs its reply.
+    pub(super) id: Option<StepId>,
 }
 
 /// The steps of a round that go to one server.
@@ -56,19 +68,14 @@ impl SentRound {
 
     /// Waits for the replies, at most until `wake_at`, and adds what has happened to `events`. Returns
     /// the position that must be synced before the client learns of it.
-    pub(super) fn wait(&mut self, wake_at: Time, events: &mut Vec<TxnEvent>) -> Option<u64> {
-        if !self.is_open() {
-            // The coordinator pauses before it tries again.
-            clock::sleep(wake_at.since(clock::now()));
-        }
-        let mut is_complete = false;
-        while !is_complete {
-            let left = wake_at.since(clock::now());
-            if left.is_zero() {
-                break;
-            }
-            is_complete = self.batch.wait(left);
-        }
+    pub(super) fn wait(
+        &mut self,
+        host: &impl RequestHost,
+        wake_at: Time,
+        events: &mut Vec<TxnEvent>,
+    ) -> Option<u64> {
+        // Without steps, the coordinator pauses before it tries again.
+        let is_complete = wait_until(host, wake_at, || self.is_open() && self.batch.poll());
         self.batch.take(|index, outcome| {
             if let Some(id) = self.ids.get(index) {
                 events.push(TxnEvent::Replied(*id, outcome.into_reply()));
@@ -83,65 +90,98 @@ impl SentRound {
     }
 }
 
-impl Node {
-    /// Sends a round. The replies that permits give at once are added to `events` instead.
-    pub(super) fn send_round(
-        self: &Arc<Self>,
-        awaited: Vec<AwaitedStep>,
-        map: &Map,
-        events: &mut Vec<TxnEvent>,
-    ) -> SentRound {
-        let reads = awaited.iter().filter(|it| matches!(it.step, Step::Look(_)));
-        self.want_permits(reads.map(|it| it.id.slot), map);
-        let mut shares = BTreeMap::<ServerId, ServerSteps>::new();
-        for AwaitedStep { id, to, step } in awaited {
-            if let Step::Look(read) = &step
-                && let Some(answer) = self.read_optimistically(id.slot, read)
-            {
-                let reply = Reply::Answered { answer: Box::new(answer), has_written: false };
-                events.push(TxnEvent::Replied(id, reply));
-                continue;
-            }
-            let share = shares.entry(to).or_default();
-            share.ids.push(id);
-            share.steps.push((id.slot, step));
-        }
-        let batch = Outcomes::unordered(shares.values().map(|share| share.ids.len()).sum());
-        let own = shares.remove(&self.id);
-        let mut ids = Vec::new();
-        for (to, share) in shares {
-            let indexes = ids.len()..ids.len() + share.ids.len();
-            self.forward_steps(to, map, share.steps, ReplyTo::new(&batch, indexes));
-            ids.extend(share.ids);
-        }
+/// Sends a round. The replies that permits give at once are added to `events` instead.
+pub(super) fn send_round(
+    host: &Arc<impl RequestHost>,
+    mut steps: Vec<OutgoingStep>,
+    map: &Map,
+    events: &mut Vec<TxnEvent>,
+) -> SentRound {
+    want_permits(
+        host,
+        steps.iter().filter(|it| matches!(it.step, Step::Look(_))).map(|it| it.slot),
+    );
+    steps.retain(|OutgoingStep { slot, step, id, .. }| {
+        let (Step::Look(read), Some(id)) = (step, id) else { return true };
+        let answer = host.read_copy(*slot, read, CopyCheck::Permit);
+        let Some(answer) = answer.filter(|_| host.await_slot_sync(*slot)) else { return true };
+        let has_written = false;
+        events.push(TxnEvent::Replied(*id, Reply::answered(answer, has_written)));
+        false
+    });
+    send_by_server(host, steps.into_iter(), map, Delivery::Awaited)
+}
+
+/// Sends steps to their primaries, and returns their outcomes, which come in any order.
+pub(super) fn send_in_background(
+    host: &Arc<impl RequestHost>,
+    steps: Steps,
+    map: &Map,
+) -> Arc<Outcomes> {
+    let to_primary =
+        |(slot, step)| OutgoingStep { to: map.slot(slot).primary_id(), slot, step, id: None };
+    send_by_server(host, steps.into_iter().map(to_primary), map, Delivery::Background).batch
+}
+
+/// Sends each server its steps together.
+fn send_by_server(
+    host: &Arc<impl RequestHost>,
+    steps: impl ExactSizeIterator<Item = OutgoingStep>,
+    map: &Map,
+    delivery: Delivery,
+) -> SentRound {
+    let mut round = SentRound { ids: Vec::new(), batch: Outcomes::unordered(steps.len()) };
+    let mut shares = BTreeMap::<_, ServerSteps>::new();
+    for OutgoingStep { to, slot, step, id } in steps {
         // This server comes last, because this thread may sync for it.
-        if let Some(share) = own {
-            if share.steps.iter().any(|(_, step)| is_bulk_write(step)) {
-                self.let_syncs_catch_up();
-            }
-            self.fetch_for(&share.steps);
-            self.submit(operations(&share.steps, ids.len()), &batch);
-            ids.extend(share.ids);
-        }
-        SentRound { ids, batch }
+        let is_own = to == Some(host.requests().routing.own);
+        let share = shares.entry((is_own, to)).or_default();
+        share.ids.extend(id);
+        share.steps.push((slot, step));
     }
-
-    /// Asks for the permits that this server lacks for its copies of these slots.
-    pub(super) fn want_permits(self: &Arc<Self>, slots: impl Iterator<Item = SlotId>, map: &Map) {
-        let now = clock::now();
-        let lacking = slots.filter(|slot| self.permits.snapshot(*slot, now).is_none());
-        let own = lacking.filter(|slot| map.slot(*slot).is_member(self.id));
-        let wanted: Vec<_> = own.map(cluster::Event::PermitWanted).collect();
-        if !wanted.is_empty() {
-            self.run(|core| core.step_all(wanted));
+    let mut first_index = 0;
+    for ((_, to), ServerSteps { ids, steps }) in shares {
+        let reply_to = ReplyTo::new(&round.batch, first_index..first_index + steps.len());
+        first_index += steps.len();
+        round.ids.extend(ids);
+        match to {
+            Some(to) => host.send_steps(to, map, steps, reply_to, delivery),
+            None => reply_to.refuse(),
         }
     }
+    round
+}
 
-    /// Answers an optimistic read by a permit, if this server has one.
-    fn read_optimistically(&self, slot: SlotId, read: &Read) -> Option<Answer> {
-        answer_by_permit(&self.store, &self.permits, slot, read, clock::now, || {
-            self.await_slot_sync(slot)
-        })
+/// Asks for the permits that this server lacks for its copies of these slots.
+pub(super) fn want_permits(host: &Arc<impl RequestHost>, slots: impl Iterator<Item = SlotId>) {
+    let now = clock::now();
+    let lacking = slots.filter(|slot| host.permits().snapshot(*slot, now).is_none());
+    let own = host.requests().routing.own;
+    let wanted: Vec<_> =
+        lacking.filter(|slot| host.borrow_map().slot(*slot).is_member(own)).collect();
+    if !wanted.is_empty() {
+        host.ask_permits(wanted);
+    }
+}
+
+impl Node {
+    /// Gives steps to this server's state machine.
+    pub(super) fn execute_steps(
+        self: &Arc<Self>,
+        steps: &Steps,
+        reply_to: &ReplyTo,
+        delivery: Delivery,
+    ) {
+        let ReplyTo { batch, indexes } = reply_to;
+        if delivery == Delivery::Background {
+            self.queue_steps(steps, batch, indexes.start);
+            return self.serve_inbox_in_background();
+        }
+        if steps.iter().any(|(_, step)| is_bulk_write(step)) {
+            self.let_syncs_catch_up();
+        }
+        self.fetch_for(steps);
+        self.submit(operations(steps, indexes.start), batch);
     }
 
     /// Reads the values that steps need, so that the lock is not held while a file is read.
@@ -168,7 +208,7 @@ impl Node {
 
     /// Has a settlement's rounds executed. It does not wait, so any thread may call it.
     pub(crate) fn settle(self: &Arc<Self>, settlement: Settlement) {
-        let batch = self.send_in_background(settlement.steps(), &self.map());
+        let batch = send_in_background(self, settlement.steps(), &self.map());
         // The node holds the batch, so a strong reference would keep both alive for ever.
         let node = Arc::downgrade(self);
         batch.then(Box::new(move |outcomes, _| {
@@ -179,30 +219,6 @@ impl Node {
                 node.settle(next);
             }
         }));
-    }
-
-    /// Sends steps to their primaries, and returns the batch of their outcomes, in any order.
-    pub(super) fn send_in_background(self: &Arc<Self>, steps: Steps, map: &Map) -> Arc<Outcomes> {
-        let batch = Outcomes::unordered(steps.len());
-        let mut by_primary = BTreeMap::<_, Steps>::new();
-        for (slot, step) in steps {
-            by_primary.entry(map.slot(slot).primary_id()).or_default().push((slot, step));
-        }
-        let mut first_index = 0;
-        for (primary, steps) in by_primary {
-            let indexes = first_index..first_index + steps.len();
-            first_index = indexes.end;
-            let target = if self.is_ending() { None } else { primary };
-            match target {
-                Some(to) if to == self.id => {
-                    self.queue_steps(&steps, &batch, indexes.start);
-                    self.serve_inbox_in_background();
-                }
-                Some(to) => self.forward_steps(to, map, steps, ReplyTo::new(&batch, indexes)),
-                None => ReplyTo::new(&batch, indexes).refuse(),
-            }
-        }
-        batch
     }
 
     /// Leaves steps in the inbox. Their outcomes go to `batch`, from `first_index` on.

@@ -2,12 +2,12 @@
 
 use std::sync::{Arc, MutexGuard, PoisonError};
 
+use cluster::Feature;
 use cluster::execution::{ClientWait, WaitReporter};
-use cluster::{Feature, SlotId};
 
 use crate::clock;
 use crate::node::Node;
-use crate::request::steps::Steps;
+use crate::request::steps::{Steps, send_in_background};
 
 /// The waits of one blocked client. They end when this is dropped.
 struct ReportedWaits {
@@ -29,14 +29,6 @@ impl Node {
         ReportedWaits { node: Arc::clone(self), waits }
     }
 
-    /// Returns whether a put in this slot need not read the value that it replaces. It must on a
-    /// full disk (R65), and while clients are blocked on keys of the slot.
-    #[doc(hidden)]
-    #[inline]
-    pub fn allows_blind_puts(&self, slot: SlotId) -> bool {
-        !self.knows_of_full_disk() && self.permits.allows_blind_puts(slot)
-    }
-
     /// Sends the renewals and the ends of waits that are due.
     pub(crate) fn renew_waits(self: &Arc<Self>) {
         self.send_reports(|reporter| reporter.tick(clock::now()));
@@ -51,7 +43,7 @@ impl Node {
         let mut reporter = self.wait_reporter();
         let steps = reports_of(&mut reporter);
         if !steps.is_empty() && self.map().allows(Feature::KnownWaits) {
-            self.send_in_background(steps, &self.map());
+            send_in_background(self, steps, &self.map());
         }
     }
 }

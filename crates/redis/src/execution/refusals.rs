@@ -13,7 +13,7 @@ pub fn refusal_text(refusal: Refusal) -> &'static str {
         Refusal::NotResponsible | Refusal::WriteLock | Refusal::Stopped | Refusal::Failed => {
             "TRYAGAIN the key's server is changing"
         }
-        Refusal::Locked | Refusal::NeedsLocks | Refusal::Occupied => {
+        Refusal::Locked | Refusal::NeedsLocks | Refusal::Left(_) | Refusal::Occupied => {
             "TRYAGAIN a transaction keeps a key locked"
         }
 

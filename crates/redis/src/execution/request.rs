@@ -529,6 +529,13 @@ impl<'a> Request<'a> {
         self.call.cx.database
     }
 
+    /// Returns the number of its client.
+    #[must_use]
+    #[inline]
+    pub fn client_id(&self) -> i64 {
+        self.call.cx.client_id
+    }
+
     /// Returns whether its reads count as uses of their keys (R94).
     #[must_use]
     #[inline]

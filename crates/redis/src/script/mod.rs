@@ -55,6 +55,8 @@ pub use deadline::TIME_MAX as SHORT_RUN_MAX;
 pub(crate) use deadline::{passed_short_limit, used_time, with_extension, with_time};
 pub(crate) use kill::kill_long_runs;
 pub(crate) use limits::check_time;
+#[cfg(feature = "mutants")]
+pub use pool::skip_turns;
 pub use pool::suspend_scripts;
 pub(crate) use pool::{take_turn_for, try_turn};
 pub(crate) use random::{index_below as random_index, seed as seed_random};

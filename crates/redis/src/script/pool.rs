@@ -41,9 +41,24 @@ struct Turn {
 
 thread_local! {
     static OWN_TURN: Cell<Option<Turn>> = const { Cell::new(None) };
+    static SKIPS_TURNS: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Lets this thread's scripts run without turns. Simulated servers share a process, and the course
+/// of one seed must not depend on the others.
+#[cfg(feature = "mutants")]
+pub fn skip_turns() {
+    SKIPS_TURNS.set(true);
+}
+
+fn skips_turns() -> bool {
+    cfg!(feature = "mutants") && SKIPS_TURNS.get()
 }
 
 fn take_turn(mutex: &'static Mutex<()>) {
+    if skips_turns() {
+        return;
+    }
     OWN_TURN.set(Some(Turn { mutex, _guard: lock(mutex) }));
 }
 
@@ -73,7 +88,7 @@ pub(super) fn try_long_turn() -> bool {
 
 /// Runs scripts without the state machine's lock, unless they would have to wait for their turn.
 pub(crate) fn try_turn<T>(work: impl FnOnce() -> T) -> Option<T> {
-    if !try_take_turn(&TURN) {
+    if !skips_turns() && !try_take_turn(&TURN) {
         return None;
     }
     let _end = End;

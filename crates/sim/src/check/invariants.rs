@@ -576,7 +576,9 @@ impl World {
                 let since = truth.lsns(key).flat_map(|lsns| lsns.range(floor..));
                 !since.into_iter().any(|lsn| truth.record(*lsn, key).is_over(self.now / MS))
             }),
-            (Reply::Stored(lsn) | Reply::Replaced(lsn), Ask::Put { .. }) => !is_known(lsn),
+            (Reply::Stored(lsn) | Reply::Replaced(lsn), Ask::Put { .. } | Ask::TimedPut { .. }) => {
+                !is_known(lsn)
+            }
             (Reply::Deleted | Reply::Missing, Ask::Delete { .. }) => false,
             (Reply::Deleted, Ask::Update { .. }) => !is_of_transactions(key) && **key != *CLEARING,
             (Reply::ConditionFailed(_), Ask::Put { condition: Some(_), .. }) => false,
@@ -701,7 +703,7 @@ impl World {
         if self.is_restarting() {
             return Some("a restart is under way".to_owned());
         }
-        if !self.pipelines.are_idle() || !self.transactions.are_idle() {
+        if !self.pipelines.are_idle() || !self.threads.are_idle() {
             return Some("a pipeline is not answered".to_owned());
         }
         let map = &self.ecs.map;

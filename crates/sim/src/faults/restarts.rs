@@ -175,7 +175,7 @@ impl World {
             return;
         }
         self.queue.push(self.now + CHECK_EVERY, What::Stopping { node, boot });
-        let is_busy = self.pipelines.are_busy_at(node) || self.transactions.are_busy_at(node);
+        let is_busy = self.pipelines.are_busy_at(node) || self.threads.are_busy_at(node);
         let host = &mut self.servers[node];
         let stop = host.stop.as_mut().expect("it was told to stop");
         if let Clients::Draining { since } = stop.clients {

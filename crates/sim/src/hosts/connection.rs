@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use cluster::router::{Action, Candidates, Event, Grouping, Route, Router, Settings, Try, View};
+use cluster::router::{Action, Event, Grouping, Route, Router, Settings, Try, View};
 use cluster::{Reply, Time};
 
 use crate::hosts::node::Host;
@@ -25,13 +25,8 @@ pub struct Connection {
 pub enum Routed {
     /// A try of the command with this number.
     Try(usize, Try),
-    Group(Candidates),
     /// A command's reply, and whether the client is told that it may send the pipeline again (R31).
-    Reply {
-        id: usize,
-        reply: Reply,
-        may_repeat: bool,
-    },
+    Reply { id: usize, reply: Reply, may_repeat: bool },
     /// A tick when the server's clock has gone on by so much.
     WakeIn(Nanos),
 }
@@ -84,7 +79,7 @@ impl Connection {
                 let is_transient = matches!(reply, Reply::Refused(it) if it.is_transient());
                 Routed::Reply { id: self.next - 1, reply, may_repeat: may_repeat && is_transient }
             }
-            Action::Group(offer) => Routed::Group(offer),
+            Action::Group(_) => unreachable!("no command may join a group"),
             Action::WakeAt(at) => Routed::WakeIn(at.since(now).as_nanos() as Nanos),
             Action::Claim(_) => unreachable!("a claim is a step's last action"),
         };

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `node`, `gather`, `reads` | a server's process and its threads |
 //! | `disk`, `engine`, `watch` | its storage: a model, or the shipped engine; a check of what permits cover |
+//! | `published` | that storage, for reads without the lock |
 //! | `reserve` | what the model still takes when it is full |
 //! | `memory` | its memory, where that has a limit |
 //! | `network`, `links`, `heartbeats`, `gossip` | its connections with other servers |
@@ -30,6 +31,7 @@ pub mod links;
 pub mod memory;
 pub mod network;
 pub mod node;
+pub mod published;
 pub mod reads;
 mod reserve;
 pub mod watch;

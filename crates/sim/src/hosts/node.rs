@@ -233,7 +233,9 @@ impl World {
     /// Starts a server's process.
     pub fn start(&mut self, node: usize) {
         let is_durable_when_written = self.plan.policy != Policy::Always;
-        let config = Config { is_durable_when_written, ..self.plan.config_of(node) };
+        // The first server gives no reasons for exits, like one of an older version.
+        let config =
+            Config { is_durable_when_written, tells_exits: node > 0, ..self.plan.config_of(node) };
         if self.servers[node].state != State::Down || self.servers[node].machine.is_some() {
             return;
         }

@@ -1,10 +1,11 @@
 //! Reads of a host's threads: those that the machine begins, and those by its permits, of which it hears nothing.
 
 use cluster::{Bytes, Event, Lsn, OpId, PermitSnapshot, ReadTicket, Reply, SlotId};
-use node::optimistic_reads::{OfStorage, may_report_miss};
+use node::optimistic_reads::may_report_miss;
 
 use crate::hosts::disk::Disk;
 use crate::hosts::node::put;
+use crate::hosts::published::OfStorage;
 use crate::queue::{MS, Nanos, What};
 use crate::tell;
 use crate::world::World;

@@ -4,18 +4,17 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
-use cluster::Reply;
-use cluster::execution::Way;
-use node::front_end::LocalRequest as _;
+use cluster::{Reply, Write};
 use node::simulation::Environment;
-use node::{Client, Node, Pipeline};
+use node::{Client, KeyRead, Node, Operation, OperationOutcome, Outcomes, Pipeline, Task};
 
 use super::World;
 use super::process::Process;
 use crate::queue::{MS, Nanos, SECOND};
 use crate::words;
-use crate::workloads::transactions::Job;
+use crate::workloads::transactions::{Drawn, Kind, decode};
 
 const CONNECTION_COUNT: usize = 4;
 
@@ -24,6 +23,10 @@ pub(crate) const BURST_EVERY: Nanos = 20 * MS;
 
 /// Longer than all time limits of a pipeline together.
 const ANSWER_MAX: Nanos = 120 * SECOND;
+
+/// A client of the line protocol repeats a refused put so often, after this pause.
+const PUT_TRY_COUNT: usize = 400;
+const PUT_PAUSE: Nanos = 10 * MS;
 
 /// The connections of one process.
 #[derive(Default)]
@@ -53,16 +56,18 @@ impl Clients {
         {
             let until_burst = BURST_EVERY - scheduler.now() % BURST_EVERY;
             scheduler.pause(until_burst + world.rng().u64(..3 * MS));
-            let mut jobs =
-                world.state().transactions.draw_jobs(index, scheduler.now(), &world.plan);
-            for job in &jobs {
-                check_permit(world, node, job);
-                world.tell(|| {
-                    format!("c{index} sends request {}: {:?}", job.number(), job.request())
-                });
+            let drawn =
+                world.state().transactions.draw_pipeline(index, scheduler.now(), &world.plan);
+            for one in &drawn {
+                check_permit(world, node, one);
+                world.tell(|| format!("c{index} sends request {}: {:?}", one.number, one.request));
             }
-            let mut output = Output { world, position: None, held: Vec::new() };
-            pipeline.run(&mut jobs, &mut output);
+            let mut output =
+                Output { world, drawn: &drawn, position: None, replies: Vec::new(), sent_count: 0 };
+            match &drawn[..] {
+                [put] if put.request.kind == Kind::Put => put_by_line(node, put, &mut output),
+                _ => world.workload.execute(&**node, &mut pipeline, &drawn, &mut output),
+            }
             output.release(node);
             pipeline.end();
         }
@@ -83,63 +88,106 @@ impl Clients {
     }
 }
 
+/// Executes a put of the line protocol, which needs no router and says whether it replaces a value.
+fn put_by_line(node: &Arc<Node>, put: &Drawn, output: &mut Output<'_>) {
+    let workload = &output.world.workload;
+    let (slot, key) = &workload.keys[put.request.keys[0]];
+    let value = workload.log_put(put.number, put.request.keys[0]);
+    let expires_at_ms = put.request.expires_at_ms;
+    let write =
+        Write { key, value: Some(value.as_bytes()), expires_at_ms, condition: None, request: None };
+    let mut outcomes = Arc::default();
+    let mut reply = Reply::Unknown;
+    for _ in 0..PUT_TRY_COUNT {
+        Outcomes::renew(&mut outcomes, 1, put.id as u64);
+        node.submit(
+            [Operation { index: 0, slot: *slot, task: Task::Write(write) }].into_iter(),
+            &outcomes,
+        );
+        while !outcomes.wait(Duration::from_secs(1)) {}
+        outcomes.take(|_, outcome| {
+            reply =
+                if let OperationOutcome::Replied(reply) = outcome { reply } else { Reply::Unknown };
+        });
+        if !matches!(reply, Reply::Refused(refusal) if refusal.is_transient()) {
+            break;
+        }
+        output.world.scheduler.pause(PUT_PAUSE);
+    }
+    output.position = outcomes.unsynced();
+    output.reply(put, reply, false);
+}
+
 /// Checks that nobody can read past an open vote. Replies would show that only in the short time
 /// between two of its resolutions.
-fn check_permit(world: &World, node: &Node, job: &Job) {
+fn check_permit(world: &World, node: &Node, drawn: &Drawn) {
+    let (slot, key) = &world.workload.keys[drawn.request.keys[0]];
     let state = world.state();
     // After a fault the ledger may have a vote whose append has failed.
-    let has_vote = !state.faults.has_begun && state.ledger.has_open_vote(job.route().slot);
+    let has_vote = !state.faults.has_begun && state.ledger.has_open_vote(*slot);
     drop(state);
-    assert!(!has_vote || job.read(node).is_none(), "R42: a slot with an open vote has a permit");
+    let read = KeyRead { slot: *slot, key, begun_at: node.now() };
+    assert!(
+        !has_vote || node.contains_by_permit(read).is_none(),
+        "R42: a slot with an open vote has a permit"
+    );
 }
 
 /// The replies to one pipeline.
 struct Output<'a> {
     world: &'a World,
+    drawn: &'a [Drawn],
     /// What must be synced before the held replies are sent.
     position: Option<u64>,
-    held: Vec<(Job, Reply)>,
+    /// The held replies, and how many came before them.
+    replies: Vec<Reply>,
+    sent_count: usize,
 }
 
 impl Output<'_> {
     fn release(mut self, node: &Node) {
         let is_synced = self.position.is_none_or(|position| node.await_sync(position));
-        for (job, reply) in std::mem::take(&mut self.held) {
-            self.send(&job, if is_synced { reply } else { reply.given_up() });
+        for reply in std::mem::take(&mut self.replies) {
+            self.send(if is_synced { reply } else { reply.given_up() });
         }
     }
 
-    fn send(&self, job: &Job, reply: Reply) {
+    fn send(&mut self, reply: Reply) {
         let world = self.world;
+        let Drawn { id, number, request, .. } = &self.drawn[self.sent_count];
+        self.sent_count += 1;
         if world.has_died() {
             return;
         }
-        world.tell(|| format!("request {} is answered: {}", job.number(), words::reply(&reply)));
+        let reply = decode(reply);
+        world.tell(|| format!("request {number} is answered: {}", words::reply(&reply)));
         let mut state = world.state();
         if matches!(reply, Reply::Refused(_) | Reply::Unknown) {
             // A request with an id of its own may come after a later one of its client.
             let may_fail =
-                state.faults.has_begun || job.request().own_id.is_some() || job.is_abandoned();
-            assert!(may_fail, "without a fault, request {} got {reply:?}", job.number());
+                state.faults.has_begun || request.own_id.is_some() || request.is_abandoned;
+            assert!(may_fail, "without a fault, request {number} got {reply:?}");
         } else {
             state.report.routed += 1;
-            state.report.transactions += u64::from(job.route().way == Way::Batch);
             state.report.permitted += u64::from(matches!(reply, Reply::Value(_)));
         }
-        let newest = state.ledger.newest(job.route().slot, job.key());
-        state.transactions.end_job(job, world.scheduler.now(), reply, newest);
+        let (slot, key) = &world.workload.keys[request.keys[0]];
+        let newest = state.ledger.newest(*slot, key);
+        let was_batch = state.transactions.end_request(*id, world.scheduler.now(), reply, newest);
+        state.report.transactions += u64::from(was_batch);
     }
 }
 
-impl Client<Job> for Output<'_> {
-    fn reply(&mut self, job: &Job, reply: Reply, may_repeat: bool) {
+impl<R> Client<R> for Output<'_> {
+    fn reply(&mut self, _: &R, reply: Reply, may_repeat: bool) {
         if may_repeat && !self.world.has_died() {
-            self.world.state().transactions.allow_repeat(job);
+            let first = self.drawn[0].id;
+            self.world.state().transactions.allow_repeat(first..first + self.drawn.len());
         }
         if self.position.is_some() {
-            self.held.push((job.clone(), reply));
+            self.replies.push(reply);
         } else {
-            self.send(job, reply);
+            self.send(reply);
         }
     }
 

@@ -28,6 +28,7 @@ mod scheduler;
 #[cfg(test)]
 mod tests;
 
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bitcask::{CrashMode, SimWorld};
@@ -36,7 +37,7 @@ use fastrand::Rng;
 use crate::plan::{Plan, Policy, Under};
 use crate::report::{Report, Violation};
 use crate::trace::Trace;
-use crate::workloads::transactions::{Evidence, Transactions};
+use crate::workloads::transactions::{Evidence, Transactions, Workload};
 pub(crate) use clients::BURST_EVERY;
 use faults::Faults;
 use ledger::Ledger;
@@ -51,6 +52,9 @@ struct World {
     plan: Plan,
     disk: SimWorld,
     scheduler: Arc<Scheduler>,
+    workload: Arc<Workload>,
+    /// The first microsecond that `TIME` has not shown.
+    unused_us: AtomicU64,
     state: Mutex<State>,
 }
 
@@ -96,13 +100,16 @@ pub(crate) fn run(plan: &Plan) -> Report {
 impl World {
     fn new(plan: &Plan) -> Arc<Self> {
         let mut rng = plan.rng(60);
+        let transactions = Transactions::new(plan);
         Arc::new(Self {
             plan: plan.clone(),
             disk: SimWorld::new(rng.u64(..)),
             scheduler: Arc::default(),
+            workload: Arc::clone(&transactions.workload),
+            unused_us: AtomicU64::new(0),
             state: Mutex::new(State {
                 rng,
-                transactions: Transactions::new(plan),
+                transactions,
                 ledger: Ledger::new(plan.slots),
                 faults: Faults::default(),
                 trace: Trace::new(plan.is_traced),

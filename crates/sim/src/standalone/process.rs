@@ -1,15 +1,17 @@
 //! One process of the server: starts it as `kvserver` does, and is its [`Environment`].
 
+use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bitcask::{Clock, Recovery, Store, SyncPolicy};
 use cluster::{
-    COLLECTION_MUTANTS, GROUP_COMMIT_MUTANTS, MUTANTS, Planted, STANDALONE_MUTANTS,
+    COLLECTION_MUTANTS, GROUP_COMMIT_MUTANTS, MUTANTS, Planted, Records, STANDALONE_MUTANTS,
     TRANSACTION_MUTANTS, Time,
 };
 use fastrand::Rng;
-use node::simulation::{self, Delay, Environment, Signal};
+use node::simulation::{self, Delay, Environment, RunOn, Signal};
 use node::{Node, ScrubSettings, Start, Threads, wall_clock};
 
 use super::{World, clients};
@@ -153,6 +155,18 @@ impl Environment for Process {
         Time(self.world.scheduler.now())
     }
 
+    fn time_of_day(&self) -> Duration {
+        Duration::from_nanos(self.world.scheduler.now())
+    }
+
+    fn unused_us(&self) -> &AtomicU64 {
+        &self.world.unused_us
+    }
+
+    fn watch_run(&self, number: u64, records: &mut dyn Records, run: RunOn<'_>) -> Vec<u8> {
+        self.world.workload.watch(number as usize, records, run).1
+    }
+
     fn spawn(&self, work: Box<dyn FnOnce() + Send>) {
         let process = self.clone();
         let seed = self.world.rng().u64(..);
@@ -160,7 +174,8 @@ impl Environment for Process {
             // The ids of stores, clients and pages come from the thread's generator.
             fastrand::seed(seed);
             let _planted = process.defect.map(Planted::new);
-            simulation::enter(Box::new(process));
+            let _entered = simulation::enter(Rc::new(process));
+            redis::simulation::skip_turns();
             work();
         });
     }
@@ -202,9 +217,8 @@ impl Environment for Process {
     }
 
     fn note_group_run(&self, replies: &mut dyn Iterator<Item = &[u8]>) {
-        let mut state = self.world.state();
-        if let count @ 2.. = state.transactions.note_group_run(replies) {
-            state.report.members += count as u64;
+        if let count @ 2.. = self.world.workload.log_group(replies) {
+            self.world.state().report.members += count as u64;
         }
     }
 

@@ -153,6 +153,7 @@ impl Pipelines {
                 access: if kind == Kind::Read { Access::Read } else { Access::Write },
                 may_run_long: false,
                 way: Way::ShortWrite,
+                exit: None,
             });
             self.sent.push(Sent { client, kind, key, after, reply: None, may_repeat: false });
         }
@@ -281,7 +282,6 @@ impl World {
                 Routed::Reply { id, reply, may_repeat } => {
                     self.note_answer((index, id), reply, may_repeat)
                 }
-                Routed::Group(_) => unreachable!("no command may join a group"),
                 Routed::WakeIn(time) => self.wake_pipeline(index, self.now + time + MS / 10),
             }
         }

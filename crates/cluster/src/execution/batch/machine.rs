@@ -42,6 +42,7 @@ enum BatchRequests<'r, C> {
         request: Box<dyn BatchMember + 'r>,
         kind: CallKind,
         budget: Budget,
+        /// Why the request has left a cheaper way, or its runs here would have.
         exit: Option<Exit>,
     },
     Group {
@@ -89,7 +90,7 @@ impl<'r, C> Batch<'r, C> {
         if tried.is_brief {
             transaction.shorten_time_limit();
         }
-        let requests = Some(BatchRequests::One { request, kind, budget, exit: None });
+        let requests = Some(BatchRequests::One { request, kind, budget, exit: tried.exit });
         Self { transaction, requests, connection_count: 1 }
     }
 
@@ -246,7 +247,7 @@ impl<'r, C> BatchRun<'r, C> {
         let ran = runner.run_with(ring, host, &mut |records| match &mut requests {
             BatchRequests::One { request, budget, exit, .. } => {
                 let run = GroupOverlay::new(records, budget).run_only(&**request);
-                *exit = run.exit;
+                *exit = run.exit.max(*exit);
                 run.reply
             }
             BatchRequests::Group { group, .. } => {

@@ -44,6 +44,6 @@ impl Command {
 impl From<Command> for Route {
     fn from(Command { slot, key, shape, access, is_script, is_spanning }: Command) -> Self {
         let way = if is_spanning { Way::Batch } else { Way::ShortWrite };
-        Self { slot, key, shape, access, may_run_long: is_script, way }
+        Self { slot, key, shape, access, may_run_long: is_script, way, exit: None }
     }
 }

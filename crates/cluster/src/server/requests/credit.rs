@@ -47,7 +47,8 @@ pub(super) enum QueueAt {
 
 /// Returns whether an operation has just been told to run as a transaction, or after a merge.
 fn was_sent_back(op: OpId, cx: &Context<'_>) -> bool {
-    matches!(cx.actions.last(), Some(Action::Reply(to, Reply::Refused(Refusal::NeedsLocks | Refusal::Occupied))) if *to == op)
+    let Some(Action::Reply(to, Reply::Refused(refusal))) = cx.actions.last() else { return false };
+    *to == op && (refusal.needs_batch() || *refusal == Refusal::Occupied)
 }
 
 impl Requests {

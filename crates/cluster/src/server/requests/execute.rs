@@ -46,8 +46,10 @@ impl Server {
         self.requests.exit_counts.get(&why).copied().unwrap_or(0)
     }
 
-    pub(crate) fn count_exit(&mut self, why: Exit) {
+    /// Counts a short write that has left, and returns the refusal that tells its router.
+    pub(crate) fn count_exit(&mut self, why: Exit) -> Refusal {
         *self.requests.exit_counts.entry(why).or_default() += 1;
+        if self.config.tells_exits { Refusal::Left(why) } else { Refusal::NeedsLocks }
     }
 
     pub(crate) fn is_standalone(&self) -> bool {
@@ -79,7 +81,9 @@ impl Server {
             // A command for one string writes an atomic batch too, if the string has pages (R91).
             Ok(ran) if request.is_some() && ran.changes.len() > 1 => return None,
             // Only the replicated path refuses the writes behind it by their request ids (R46).
-            Err(Refusal::NeedsLocks | Refusal::Stopped) if request.is_some() => return None,
+            Err(Refusal::NeedsLocks | Refusal::Left(_) | Refusal::Stopped) if request.is_some() => {
+                return None;
+            }
             Ok(ran) => ran,
             Err(refusal) => return Some(Reply::Refused(refusal)),
         };
@@ -128,7 +132,14 @@ impl Server {
             if old_messages::must_fence(compute.is_retry()) { asked.request() } else { None };
         let ran = match self.run_update(slot, &asked.key, compute, cx.storage) {
             Ok(ran) => ran,
-            Err(Refusal::NeedsLocks) => return self.send_back(slot, &asked, fenced, writable, cx),
+            Err(left) if left.needs_batch() => {
+                // The batch has another number, so an earlier try is fenced off first (R46).
+                self.divert(&asked);
+                let fenced = fenced.filter(|_| !mutant!("a retry sent away without a fence"));
+                let Some(request) = fenced else { return Err(left) };
+                writable?;
+                return self.reply_after_fence(slot, request, asked.op, Reply::Refused(left), cx);
+            }
             Err(refusal) => return Err(refusal),
         };
         if let Some(awaited) = ran.locked {
@@ -155,27 +166,6 @@ impl Server {
             return self.report_state_or_wait(slot, asked, None, reply, cx.now);
         }
         self.reply_after_fence(slot, request, asked.op, reply, cx)
-    }
-
-    /// Refuses an update that must run as a transaction (R46). That has another number, so an
-    /// earlier try is `fenced` off first.
-    fn send_back(
-        &mut self,
-        slot: SlotId,
-        asked: &ClientOperation,
-        fenced: Option<RequestId>,
-        writable: Result<(), Refusal>,
-        cx: &mut Context<'_>,
-    ) -> Result<Begun, Refusal> {
-        self.divert(asked);
-        if let Some(request) = fenced
-            && !mutant!("a retry sent away without a fence")
-        {
-            writable?;
-            let reply = Reply::Refused(Refusal::NeedsLocks);
-            return self.reply_after_fence(slot, request, asked.op, reply, cx);
-        }
-        Err(Refusal::NeedsLocks)
     }
 
     /// Appends a record that bars all tries of a request, and replies when it is committed.

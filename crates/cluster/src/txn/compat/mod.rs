@@ -4,10 +4,12 @@
 //!
 //! **May call** the coordinator and its run.
 
+use hashring::Ring;
+
 use super::event::{Need, Supply};
 pub use super::event::{TxnAction as Action, TxnEvent as Event, TxnView as View};
 use super::machine::Transaction;
-use super::run::{Ran, RunHost};
+use super::run::{CopyCheck, Ran, RunHost, Runner};
 use super::steps::{Answer, Read};
 use crate::map::Map;
 use crate::types::SlotId;
@@ -17,11 +19,7 @@ use crate::update::Compute;
 struct NoHost;
 
 impl RunHost for NoHost {
-    fn read_unchecked(&mut self, _: SlotId, _: &Read) -> Option<Answer> {
-        None
-    }
-
-    fn read_by_permit(&mut self, _: SlotId, _: &Read) -> Option<Answer> {
+    fn read_copy(&mut self, _: SlotId, _: &Read, _: CopyCheck) -> Option<Answer> {
         None
     }
 
@@ -32,6 +30,16 @@ impl RunHost for NoHost {
                 Some(Supply { found: Vec::new(), claimed_len: usize::MAX })
             }
         }
+    }
+}
+
+impl Runner {
+    /// Runs an update, whose operation names the transaction's first key.
+    pub fn run(self, compute: &dyn Compute, ring: &Ring, host: &mut dyn RunHost) -> Ran {
+        let first = self.first_key.clone();
+        self.run_with(ring, host, &mut |records| {
+            compute.run(records.slot_of(&first), &first, records)
+        })
     }
 }
 

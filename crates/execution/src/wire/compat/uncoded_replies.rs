@@ -27,7 +27,7 @@ pub(crate) fn write_head<'r>(reply: LinkReply<'r>, out: &mut Vec<u8>) -> Option<
         }
         LinkReply::Refused(refusal) => write_refusal(refusal, out),
         LinkReply::ResultGone => out.extend_from_slice(legacy_refusals::RESULT_GONE),
-        LinkReply::Again | LinkReply::NeedsLocks | LinkReply::Large(_) | LinkReply::Lost => {
+        LinkReply::Again | LinkReply::NeedsLocks(_) | LinkReply::Large(_) | LinkReply::Lost => {
             return None;
         }
     }

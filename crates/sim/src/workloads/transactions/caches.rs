@@ -8,7 +8,6 @@
 //! * A subscriber that stays connected hears of each change, and ends without a stale value.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bitcask::Sampled;
 use cluster::feed::{Classes, Eviction};
@@ -77,7 +76,7 @@ impl Compute for Logged {
     fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {
         let reply = self.eviction.run(slot, key, records);
         if reply.iter().any(|byte| *byte > 0) {
-            let at_ms = self.workload.now_ms.load(Ordering::Relaxed);
+            let at_ms = node::wall_clock::now_ms();
             let evicted = Evicted { key: self.key, chosen_run: self.chosen_run, at_ms };
             self.workload.evictions.lock().unwrap().push(evicted);
         }

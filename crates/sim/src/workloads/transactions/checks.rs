@@ -155,7 +155,8 @@ impl Facts<'_> {
 
     /// Returns the tombstone that follows what a run has read and deleted.
     fn tombstone_of(&self, run: &Run) -> Option<serial::Version> {
-        let (key, number) = (run.delete?, self.number_of(&run.reads[0], 0)? + 1);
+        let key = run.delete?;
+        let number = self.number_of(run.reads.iter().find(|seen| seen.key == key)?, 0)? + 1;
         self.versions[key].get(number)?.run.is_none().then_some((key, number))
     }
 
@@ -186,7 +187,12 @@ impl Facts<'_> {
         let key = self.evidence.transactions.requests[sent.request].keys[0];
         match &sent.reply {
             Some((at, Reply::Value(Some((value, lsn))))) => {
-                let seen = Seen { key, lsn: *lsn, is_live: true, value: Some(run_in(value)) };
+                // Only the state machine's reply has the lsn.
+                let value = Some(run_in(value));
+                let written = self.versions[key].iter().find(|version| version.run == value);
+                let lsn =
+                    if *lsn == Lsn(0) { written.ok_or("R13: no such value")?.lsn } else { *lsn };
+                let seen = Seen { key, lsn, is_live: true, value };
                 to.reads.push((key, self.number_of(&seen, *at).ok_or("R13: no such record")?));
             }
             Some((at, Reply::Value(None))) => {
@@ -198,12 +204,13 @@ impl Facts<'_> {
         Ok(())
     }
 
-    /// Returns whether a command for lists has had a run that leaves only a tombstone.
+    /// Returns whether a command for lists, or a `SET` whose deadline has passed, has had a run that leaves only a tombstone.
     fn may_have_deleted(&self, request: usize) -> bool {
         let is_it = |run: &Run| {
             run.request == request && run.puts.is_empty() && self.tombstone_of(run).is_some()
         };
-        self.evidence.has_lists && self.runs.iter().any(is_it)
+        let kind = self.evidence.transactions.requests[request].kind;
+        matches!(kind, Kind::List | Kind::Change) && self.runs.iter().any(is_it)
     }
 
     /// Returns what a request has done. It is empty if it has done nothing.
@@ -367,11 +374,11 @@ impl World {
         let is_lost = match reply {
             Reply::Unknown => self.now < sent.call + TRIED_FOR_MIN && request.own_id.is_none(),
             Reply::Stored(_) | Reply::Replaced(_) | Reply::Deleted => {
-                request.keeps_reply && !has_been("is full") && !has_been("cannot read")
+                request.keeps_reply() && !has_been("is full") && !has_been("cannot read")
             }
             _ => false,
         };
-        if is_lost && request.is_script() && !sent.may_lose_reply {
+        if is_lost && !request.is_simple() && !sent.may_lose_reply {
             self.fail(format!("R47: the reply is lost: request {} got {reply:?}", sent.request));
         }
     }

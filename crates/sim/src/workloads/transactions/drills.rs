@@ -9,10 +9,8 @@
 
 use std::collections::VecDeque;
 
-use cluster::execution::Budget;
-
 use super::Transactions;
-use super::workload::{Kind, Request};
+use super::workload::Request;
 use crate::hosts::disk::Crash;
 use crate::plan::Plan;
 use crate::queue::{MS, Nanos};
@@ -95,30 +93,8 @@ impl Transactions {
     pub(super) fn next_of_drill(&mut self) -> Option<Request> {
         let (name, keys, rest) = self.drill.as_mut()?.commands.pop_front()?;
         let rest = rest.split_whitespace().map(str::to_owned).collect();
-        Some(Request {
-            kind: Kind::List,
-            list: Some(self.workload.list_command(name, &keys, rest)),
-            is_apart: matches!(name, "RPUSH" | "RENAME"),
-            keys,
-            keeps_reply: false,
-            is_slow: false,
-            own_id: None,
-            expires_at_ms: None,
-        })
-    }
-
-    /// Returns the thresholds for a request.
-    pub(super) fn budget_of(&self, request: usize) -> Budget {
-        if self.drill.is_none() {
-            return super::runs::budget_of(request);
-        }
-        Budget {
-            piece_count: 2,
-            piece_len: PIECE_LEN,
-            wave_count: 2,
-            commit_count: 1,
-            ..Budget::USUAL
-        }
+        let request = self.workload.list_request(name, keys, rest);
+        Some(Request { is_apart: matches!(name, "RPUSH" | "RENAME"), ..request })
     }
 }
 
@@ -135,7 +111,7 @@ impl World {
         match victim {
             Victim::Primary => self.servers[primary].dying = Some((Crash::Power, Some(DOWN_FOR))),
             Victim::Coordinator => {
-                let node = self.transactions.connections[0].as_ref().unwrap().node;
+                let node = self.threads.node_of(0);
                 self.crash(node, Crash::Power, Some(DOWN_FOR));
             }
             Victim::All => {

@@ -7,12 +7,16 @@
 //! | no member is abandoned, or refused after it wrote | it lies between the last call and the first reply |
 
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cluster::router::Rest;
+use node::simulation::GroupEnd;
 
 use super::checks::Facts;
-use super::members::is_abandoned;
 use super::workload::{Run, Seen};
 use crate::check::serial::{self, Transaction};
 use crate::queue::Nanos;
+use crate::world::World;
 
 /// The last change of each key: the run that has put a value, or `None` for a delete.
 type Changes = BTreeMap<usize, Option<usize>>;
@@ -70,13 +74,13 @@ impl Facts<'_> {
 
     /// Checks what the members have seen of each other, and returns their changes.
     fn check_members(&self, group: &[usize]) -> Result<Changes, String> {
-        if !group.is_sorted_by(|a, b| self.runs[*a].shown_time < self.runs[*b].shown_time) {
+        if !group.iter().filter_map(|run| self.runs[*run].shown_us).is_sorted_by(|a, b| a < b) {
             return Err("R67: time does not rise from member to member".into());
         }
         let mut changes = Changes::new();
         for &number in group {
             let run = &self.runs[number];
-            if is_abandoned(run.request) {
+            if self.evidence.transactions.requests[run.request].is_abandoned {
                 return Err(format!("R57: run {number} counts although its client has gone"));
             }
             let has_written = !run.puts.is_empty() || run.delete.is_some();
@@ -126,5 +130,28 @@ impl Facts<'_> {
             && changes.get(&key) == Some(&None)
             && (counts || changes.values().all(Option::is_none))
             && self.version_before(&run.group, key).is_none_or(|before| before + 1 == number)
+    }
+}
+
+impl World {
+    /// Checks that no connection is sent away for a slot that only others need (R67). It looks at
+    /// commands for lists, which name all their keys. A group that is late gives up as a whole.
+    pub(super) fn check_blame(&mut self, node: usize, end: &GroupEnd) {
+        let age = self.servers[node].local(self.now).since(end.begun_at);
+        if !self.plan.has_lists || end.was_refused_before || age >= Duration::from_secs(1) {
+            return;
+        }
+        let all = &self.transactions;
+        let refused = end.rests.iter().filter(|(_, rest)| matches!(rest, Rest::Refused(_)));
+        let needs_slot = |(index, _): &(u64, Rest)| {
+            let pipeline = &all.sent[self.threads.pipeline_of(*index as usize)];
+            let next = pipeline.iter().find(|sent| sent.reply.is_none())?;
+            let keys = &all.requests[next.request].keys;
+            Some(keys.iter().any(|key| end.failed_slots.contains(&all.workload.keys[*key].0)))
+        };
+        let needs: Vec<_> = refused.filter_map(needs_slot).collect();
+        if needs.contains(&true) && needs.contains(&false) {
+            self.fail("R67: a member is refused for the slot of another".to_owned());
+        }
     }
 }

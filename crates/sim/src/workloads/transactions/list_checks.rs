@@ -19,14 +19,14 @@ use redis::{Current, Outcome, Version, Written};
 use resp::{Protocol, Writer};
 
 use super::checks::Evidence;
-use super::lists::MARK_LEN;
-use super::workload::{Request, Run, run_in};
+use super::lists;
+use super::workload::{MARK_LEN, Request, Run, run_in};
 use crate::hosts::disk::Ends as _;
 use crate::queue::MS;
 use crate::workloads::client::slot_of;
 
 /// The most pages that a run may read in a server's state machine.
-const PAGE_COUNT_MAX: usize = 256;
+pub(super) const PAGE_COUNT_MAX: usize = 256;
 
 /// A key's value in the model. It has none if there are no elements.
 #[derive(Clone, Debug, Default)]
@@ -142,7 +142,7 @@ fn check_run<'a>(
             .ok_or("R40: a head of no run that counts"),
     };
     let mut lists = keys.iter().map(found).collect::<Result<Vec<_>, _>>()?;
-    let words: Vec<_> = request.list.iter().flat_map(|it| &*it.words).map(String::as_str).collect();
+    let words: Vec<_> = request.commands[0].words.iter().map(String::as_str).collect();
     let mut reply = Vec::new();
     let has_changed = execute(&words, &mut lists, &mut Writer::new(&mut reply, Protocol::Resp2));
     if reply != run.reply {
@@ -277,8 +277,10 @@ impl Evidence<'_> {
             return Ok(Vec::new());
         };
         let (mut records, mut found, mut expected) = (Committed(self, Vec::new()), vec![], vec![]);
-        let command = workload.list_command("LRANGE", &[key], vec!["0".into(), "-1".into()]);
-        command.parse(0).run(&mut records, &mut found);
+        let command = workload.command("LRANGE", &[key], vec!["0".into(), "-1".into()]);
+        let mut cx = lists::context();
+        cx.pinned = names::Pinned::NONE.matching(name);
+        workload.parse(&[command], cx).run(&mut records, &mut found);
         let elements = &written[&(run_in(head), key)].elements;
         write_all(elements, &mut Writer::new(&mut expected, Protocol::Resp2));
         if found != expected {

@@ -11,7 +11,8 @@ use cluster::{
 };
 use names::{Cut, PagesId};
 
-use super::{BURST_EVERY, Happening, Waiter};
+use super::steps::Waiter;
+use super::{BURST_EVERY, Happening};
 use crate::hosts::asks::Owner;
 use crate::queue::{MS, Nanos, What};
 use crate::world::World;
@@ -130,8 +131,7 @@ impl World {
         if !is_last {
             let number = self.transactions.next_number();
             self.transactions.sweeps.insert(number, sweeping);
-            let waiter = (Waiter::Sweep(number), Reply::Unknown);
-            self.transactions.waiters.insert(self.attempts.len(), waiter);
+            self.await_next_attempt(Waiter::Sweep(number));
         }
         self.ask(
             Owner::Transactions(node),

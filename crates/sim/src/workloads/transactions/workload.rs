@@ -1,26 +1,23 @@
 //! What connections ask for: commands, scripts and transactions over a few keys of a few slots.
 //!
 //! Each run of a request is logged with what it has read and written. Its number in that log is both
-//! its reply and the value that it writes. So the committed records say which runs took effect.
+//! its reply and the mark of each value that it writes. So the committed records say which runs took
+//! effect.
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use cluster::execution::Way;
-use cluster::feed::{Announcer, Classes, Event};
-use cluster::router::{Access, Route};
-use cluster::txn::Plan;
-use cluster::{Bytes, Compute, Lsn, NewState, Records, Refusal, SlotId};
+use cluster::{Bytes, Lsn, SlotId};
 use fastrand::Rng;
-use names::{Pinned, token_of};
+use names::Pinned;
 
 use super::caches::Evicted;
+use super::commands::Command;
 use super::lists;
 use crate::workloads::client::slot_of;
 use crate::workloads::forms::SHARED_DATABASE;
 
-/// Replies are kept until the year 2100, because the engine goes by the real clock.
-const REPLY_UNTIL_MS: u64 = 4_102_444_800_000;
+/// The digits of a run's number behind a value or a head.
+pub const MARK_LEN: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -42,13 +39,13 @@ pub enum Kind {
     Store,
     /// Reads its first key and writes the others.
     Copy,
-    /// Reads its keys, and half the time writes the last.
+    /// Reads its keys, and two times in three writes the last.
     Maybe,
     /// Deletes its first key and writes the others.
     Move,
     /// Reads its key and writes the one that the value names, now and then its own too.
     Follow,
-    /// A shipped command for lists.
+    /// A command for lists.
     List,
 }
 
@@ -66,16 +63,18 @@ pub struct Request {
     pub kind: Kind,
     /// The keys that it names, by their numbers.
     pub keys: Vec<usize>,
+    /// Its Redis command, or those of its `MULTI`.
+    pub commands: Arc<[Command]>,
     /// Whether it asks for more time.
     pub is_slow: bool,
-    pub keeps_reply: bool,
+    /// Its id, if it is a `txn` of the line protocol.
     pub own_id: Option<(u64, u64)>,
-    /// When the values that it writes expire.
+    /// When the values that it writes expire. Most count that time from their run, so a bit later.
     pub expires_at_ms: Option<u64>,
-    /// Its command, if it is one for lists.
-    pub list: Option<lists::Command>,
-    /// Whether it goes to a coordinator although its keys have one slot.
+    /// Whether it is a batch although its keys may have one slot.
     pub is_apart: bool,
+    /// Whether it is the try of a blocked client that has gone, so that no group may execute it.
+    pub is_abandoned: bool,
 }
 
 /// What a run has found under a key.
@@ -101,15 +100,15 @@ pub struct Run {
     pub request: usize,
     pub reads: Vec<Seen>,
     pub puts: Vec<usize>,
-    /// The key that it deletes, which is the first that it has read.
+    /// The key that it deletes, which it has read.
     pub delete: Option<usize>,
-    /// For lists: the real reply, the pages that it has read, and whether a coordinator has run it.
+    /// Its real reply, the pages that it has read, and whether a batch has run it.
     pub reply: Vec<u8>,
     pub page_count: usize,
     pub is_apart: bool,
     /// The runs of all members in their order, if it has stayed in a group, and the time it shows.
     pub group: Vec<usize>,
-    pub shown_time: usize,
+    pub shown_us: Option<u64>,
 }
 
 /// The keys with their slots, and all runs so far.
@@ -119,16 +118,14 @@ pub struct Workload {
     pub runs: Mutex<Vec<Run>>,
     /// The numbers of the requests that make a list long.
     pub long_pushes: Vec<usize>,
-    /// What the next member of a group shows as its time.
-    pub shown_time: AtomicUsize,
-    /// The time of day in a cluster. A run at a primary takes it when it begins (R40).
-    pub now_ms: AtomicU64,
+    /// The requests by their numbers, for the threads that run them.
+    pub requests: Mutex<Vec<Request>>,
+    /// The scripts that the servers know.
+    pub shared: redis::Shared,
     /// Whether runs announce their changes, and the request that does not, as if its server had
     /// missed the setting.
     pub has_events: bool,
     pub unannounced: Option<usize>,
-    /// Whether runs name their keys for clients' caches.
-    pub has_caches: bool,
     pub evictions: Mutex<Vec<Evicted>>,
 }
 
@@ -139,19 +136,6 @@ impl std::fmt::Debug for Workload {
     }
 }
 
-/// A try of a request, as it is executed.
-#[derive(Clone, Debug)]
-pub struct Program {
-    pub workload: Arc<Workload>,
-    pub request: (usize, Request),
-    pub now_ms: u64,
-    /// Whether that is the time of an attempt. Otherwise each run takes its own.
-    pub has_fixed_time: bool,
-    pub is_retry: bool,
-    /// Whether a coordinator runs it.
-    pub is_apart: bool,
-}
-
 /// Returns whether a key is one of this workload.
 pub fn is_of_transactions(key: &[u8]) -> bool {
     names::key_in(key).is_some_and(|(_, key)| key.starts_with(b"txn"))
@@ -159,7 +143,7 @@ pub fn is_of_transactions(key: &[u8]) -> bool {
 
 /// Returns the run that a value or a reply names.
 pub fn run_in(bytes: &[u8]) -> usize {
-    let digits = &bytes[bytes.len().saturating_sub(lists::MARK_LEN)..];
+    let digits = &bytes[bytes.len().saturating_sub(MARK_LEN)..];
     std::str::from_utf8(digits).unwrap().parse().unwrap()
 }
 
@@ -178,7 +162,6 @@ impl Workload {
 
     /// Moves the second key of each slot into database 1, which is a cache.
     pub fn add_cache_database(&mut self) {
-        self.has_caches = true;
         for (_, key) in self.keys.iter_mut().skip(1).step_by(2) {
             *key = Bytes::from(&*names::of_key(1, key));
         }
@@ -210,14 +193,21 @@ impl Workload {
         Self { keys: lists::draw_keys(slot_count, rng), long_pushes, ..Self::default() }
     }
 
-    /// Logs a run, and returns its number as a value.
-    pub fn log(&self, run: Run) -> Vec<u8> {
+    /// Logs a run, and returns its number.
+    pub fn log(&self, run: Run) -> usize {
         let mut runs = self.runs.lock().unwrap();
         runs.push(run);
-        (runs.len() - 1).to_string().into_bytes()
+        runs.len() - 1
     }
 
-    /// Draws a request, often of the kind or for the first key of the one before it.
+    /// Logs a put that no function executes, and returns its value.
+    pub fn log_put(&self, request: usize, key: usize) -> String {
+        let run = self.log(Run { request, puts: vec![key], ..Run::default() });
+        format!("{request}{run:0MARK_LEN$}")
+    }
+
+    /// Draws a request, often of the kind or for the first key of the one before it. It has no
+    /// commands yet.
     pub fn draw(&self, before: Option<&Request>, rng: &mut Rng) -> Request {
         let kind =
             before.filter(|_| rng.bool()).map_or(KINDS[rng.usize(..KINDS.len())], |it| it.kind);
@@ -226,192 +216,74 @@ impl Workload {
         if let Some(before) = before.filter(|_| rng.bool()) {
             keys.sort_by_key(|key| *key != before.keys[0]);
         }
-        let has_one = is_simple(kind) || matches!(kind, Kind::Peek | Kind::Follow);
+        let has_one = kind.is_simple() || matches!(kind, Kind::Peek | Kind::Follow);
         keys.truncate(if has_one { 1 } else { [2, 2, 2, 3, 4][rng.usize(..5)] });
-        let is_slow = !is_simple(kind) && rng.u8(..24) == 0;
-        let keeps_reply = kind != Kind::Put && rng.bool();
-        Request {
-            kind,
-            keys,
-            is_slow,
-            keeps_reply,
-            own_id: None,
-            expires_at_ms: None,
-            list: None,
-            is_apart: false,
-        }
+        Request { is_slow: !kind.is_simple() && rng.u8(..24) == 0, ..Request::new(kind, keys) }
     }
 
-    /// Returns what the router must know of a request.
-    pub fn command(&self, request: &Request) -> Route {
-        let (slot, key) = &self.keys[request.keys[0]];
-        let has_one_slot = request.keys.iter().all(|key| self.keys[*key].0 == *slot);
-        Route {
-            slot: *slot,
-            key: request
-                .keys
-                .iter()
-                .all(|it| *it == request.keys[0])
-                .then(|| Route::hash_of(token_of(key))),
-            shape: request.shipped().map_or(request.kind as u64, |it| it.shape()),
-            access: request.access(),
-            may_run_long: request.is_script(),
-            way: if !has_one_slot || request.own_id.is_some() || request.is_apart {
-                Way::Batch
-            } else {
-                Way::ShortWrite
-            },
-        }
+    /// Draws a `txn` of the line protocol, which has only database 0.
+    pub fn draw_txn(&self, id: (u64, u64), rng: &mut Rng) -> Request {
+        let mut keys: Vec<_> =
+            (0..self.keys.len()).filter(|key| self.key_of(*key).0 == 0).collect();
+        rng.shuffle(&mut keys);
+        keys.truncate(rng.usize(2..=4));
+        let kind = rng.choice([Kind::Store, Kind::Copy, Kind::Move]).unwrap();
+        Request { own_id: Some(id), is_apart: true, ..Request::new(kind, keys) }
     }
 
-    /// Returns what a coordinator must know of a request to which its router has given this id.
-    pub fn plan(&self, request: &Request, id: Option<(u64, u64)>) -> Plan {
-        Plan {
-            keys: request.keys.iter().map(|key| self.keys[*key].1.clone()).collect(),
-            is_blind: matches!(request.kind, Kind::Exists | Kind::Store),
-            is_write: request.access() == Access::Write,
-            request: request.own_id.or(id),
-            reply_until_ms: request.own_id.map(|_| REPLY_UNTIL_MS),
-            ..Plan::default()
-        }
+    /// Returns the database of a key, and the key as its clients write it.
+    pub fn key_of(&self, key: usize) -> (u8, String) {
+        let (database, key) = names::key_in(&self.keys[key].1).unwrap();
+        (database, String::from_utf8_lossy(key).into_owned())
+    }
+
+    /// Returns whether a request must be a batch from its start.
+    pub fn is_batch(&self, request: &Request) -> bool {
+        let slot_of = |key: &usize| self.keys[*key].0;
+        request.is_apart || request.keys.iter().any(|key| slot_of(key) != slot_of(&request.keys[0]))
     }
 }
 
-fn is_simple(kind: Kind) -> bool {
-    matches!(kind, Kind::Get | Kind::Put | Kind::Change | Kind::Delete)
+impl Kind {
+    fn is_simple(self) -> bool {
+        matches!(self, Self::Get | Self::Put | Self::Change | Self::Delete)
+    }
 }
 
 impl Request {
-    /// Returns its command for lists.
-    fn shipped(&self) -> Option<redis::Request<'_>> {
-        self.list.as_ref().map(|command| command.parse(0))
+    pub fn new(kind: Kind, keys: Vec<usize>) -> Self {
+        Self {
+            kind,
+            keys,
+            commands: Arc::default(),
+            is_slow: false,
+            own_id: None,
+            expires_at_ms: None,
+            is_apart: false,
+            is_abandoned: false,
+        }
     }
 
-    pub fn access(&self) -> Access {
+    /// Returns the name of its first command.
+    pub fn name(&self) -> &str {
+        &self.commands[0].words[0]
+    }
+
+    /// Returns whether it is one command that needs only its key's own record.
+    pub fn is_simple(&self) -> bool {
         match self.kind {
-            Kind::List if self.shipped().is_some_and(|it| !it.is_write()) => Access::Inspect,
-            Kind::Get => Access::Read,
-            Kind::Snapshot | Kind::Exists | Kind::Peek => Access::Inspect,
-            _ => Access::Write,
+            Kind::List => matches!(self.name(), "DEL" | "PEXPIRE" | "PERSIST"),
+            kind => kind.is_simple(),
         }
     }
 
-    pub fn is_script(&self) -> bool {
-        self.shipped().map_or(!is_simple(self.kind), |it| !it.is_simple())
-    }
-}
-
-impl Program {
-    /// Reads a key and notes what is there. Returns a number that depends on it.
-    fn read(&self, key: usize, records: &mut dyn Records, run: &mut Run) -> Result<usize, Refusal> {
-        let ((slot, name), mut seen) = (&self.workload.keys[key], None);
-        let is_blind = self.request.1.kind == Kind::Exists;
-        if !is_blind {
-            records.read(*slot, name, &mut |found| {
-                let found = found.filter(|it| it.expires_at_ms.is_none_or(|ms| ms > self.now_ms));
-                let value = found.map(|it| run_in(it.value));
-                seen = found.map(|it| Seen { key, lsn: it.version, is_live: true, value });
-            })?;
-        }
-        if seen.is_none() {
-            let newest = records.newest(*slot, name, self.now_ms)?;
-            seen = newest.map(|it| Seen { key, lsn: it.lsn, is_live: it.is_live, value: None });
-        }
-        run.reads.extend(seen);
-        Ok(seen.and_then(|seen| seen.value).unwrap_or(0))
-    }
-
-    fn decide(&self, records: &mut dyn Records) -> Result<Run, Refusal> {
-        let (request, Request { kind, keys, .. }) = &self.request;
-        let mut run = Run { request: *request, ..Run::default() };
-        let read_count = match kind {
-            Kind::Put | Kind::Store => 0,
-            Kind::Copy | Kind::Move => 1,
-            _ => keys.len(),
-        };
-        let mut sum = 0;
-        for key in &keys[..read_count] {
-            sum += self.read(*key, records, &mut run)?;
-        }
-        let named = sum % self.workload.keys.len();
-        if *kind == Kind::Peek || *kind == Kind::Follow && sum % 3 > 0 {
-            self.read(named, records, &mut run)?;
-        }
-        run.puts = match kind {
-            Kind::Put | Kind::Change | Kind::Transfer | Kind::Store => keys.clone(),
-            Kind::Copy | Kind::Move => keys[1..].to_vec(),
-            Kind::Maybe if sum % 2 == 0 => keys[keys.len() - 1..].to_vec(),
-            Kind::Follow if sum % 5 < 2 && named != keys[0] => vec![keys[0], named],
-            Kind::Follow => vec![named],
-            _ => Vec::new(),
-        };
-        let deleted = run.reads.first().filter(|_| matches!(kind, Kind::Delete | Kind::Move));
-        run.delete = deleted.filter(|seen| seen.is_live).map(|seen| seen.key);
-        Ok(run)
-    }
-
-    /// Runs the request as of `now_ms`, and returns its reply.
-    fn run_at_own_time(&self, records: &mut dyn Records) -> Vec<u8> {
-        let Request { is_slow, expires_at_ms, ref list, .. } = self.request.1;
-        if let Some(command) = list {
-            return self.run_on_lists(command, records);
-        }
-        let Ok(run) = self.decide(records) else { return Vec::new() };
-        if is_slow && records.leave() {
-            return Vec::new();
-        }
-        let value = self.workload.log(run.clone());
-        let put = |key| (key, NewState::Value { value: value.clone(), expires_at_ms });
-        let delete = run.delete.map(|key| (key, NewState::Absent));
-        let is_announced =
-            self.workload.has_events && self.workload.unannounced != Some(run.request);
-        let classes = if is_announced { Classes::ALL } else { Classes::default() };
-        let mut announcer = Announcer::new(classes, self.now_ms);
-        for (key, state) in run.puts.into_iter().map(put).chain(delete) {
-            let (slot, name) = &self.workload.keys[key];
-            records.write(*slot, name, state);
-            announcer.push(*slot, Event { class: Classes::GENERIC, what: &value, name });
-            if self.workload.has_caches {
-                announcer.push(*slot, Event::changed(name, b""));
+    /// Returns whether a repetition needs its reply, which does not follow from its change (R47).
+    pub fn keeps_reply(&self) -> bool {
+        match self.kind {
+            Kind::List => {
+                matches!(self.name(), "LPUSH" | "RPUSH" | "LPOP" | "RPOP" | "LMOVE" | "LREM")
             }
+            kind => kind != Kind::Put && self.name() != "MSET",
         }
-        announcer.finish(records);
-        value
-    }
-}
-
-impl Compute for Program {
-    fn byte_len(&self) -> usize {
-        size_of::<Self>()
-    }
-
-    fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
-        let now_ms = self.workload.now_ms.load(Ordering::Relaxed);
-        if !self.has_fixed_time && self.now_ms < now_ms {
-            return Self { now_ms, ..self.clone() }.run_at_own_time(records);
-        }
-        self.run_at_own_time(records)
-    }
-
-    fn may_run_long(&self) -> bool {
-        self.request.1.is_script()
-    }
-
-    fn is_retry(&self) -> bool {
-        self.is_retry
-    }
-
-    fn reply_until_ms(&self) -> Option<u64> {
-        let (request, is_kept) =
-            (&self.request.1, |it: redis::Request<'_>| it.repeated_reply().is_none());
-        request.shipped().map_or(request.keeps_reply, is_kept).then_some(REPLY_UNTIL_MS)
-    }
-
-    fn code_of(&self, reply: &[u8]) -> Option<i64> {
-        Some(run_in(reply) as i64).filter(|run| run % 2 == 0)
-    }
-
-    fn reply_of(&self, code: i64) -> Vec<u8> {
-        code.to_string().into_bytes()
     }
 }

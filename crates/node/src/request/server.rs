@@ -1,0 +1,232 @@
+//! What the path of a request needs from its server. [`Node`] is the shipped server. The simulator
+//! has a model of one, and so runs the same path.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::feed::Classes;
+use cluster::txn::{Answer, CopyCheck, KEY_COUNT_MAX, Read, Settlement};
+use cluster::{Map, Permits, ServerId, SlotId, Time};
+use eviction::Databases;
+use hashring::Token;
+
+use crate::clock;
+pub use crate::host::BorrowedMap;
+use crate::node::Node;
+pub use crate::request::RequestState;
+use crate::request::front_end::{AnyWay, Tries};
+use crate::request::optimistic_reads::{answer_by_permit, answer_unchecked};
+pub use crate::request::outcomes::ReplyTo;
+use crate::request::outcomes::park;
+pub use crate::request::steps::{Delivery, Steps};
+
+/// What a server asks of the writes that arrive now.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct WriteRules {
+    /// The events that they must announce.
+    pub event_classes: Classes,
+    /// The databases that take no more data (R93).
+    pub refused: Databases,
+    /// Whether this server is full, or one that shares slots with it (R65).
+    pub has_full_disk: bool,
+}
+
+/// What a request must know to choose its way. No method takes the state machine's lock.
+pub trait ServerView {
+    /// Returns what the requests of all connections share.
+    fn requests(&self) -> &RequestState;
+
+    /// Returns the map that is in force.
+    fn borrow_map(&self) -> BorrowedMap;
+
+    /// Returns the slot of a key.
+    fn slot_of(&self, token: Token) -> SlotId;
+
+    /// Returns what may be read without the lock.
+    fn permits(&self) -> &Permits;
+
+    /// Returns the rules for writes.
+    fn write_rules(&self) -> WriteRules;
+
+    /// Returns when this server and all its peers last made progress.
+    fn well_at(&self) -> Time;
+}
+
+/// What a connection's thread has its server do. Nothing here waits for another server. The
+/// defaults are those of a cluster, where a write is durable before anybody can see it.
+pub trait RequestHost: ServerView {
+    /// Parks this thread, at most for `limit`. It may wake early.
+    fn park(&self, limit: Duration);
+
+    /// Sends tries to a server, which may be this one.
+    fn send_tries<R: AnyWay>(self: &Arc<Self>, to: ServerId, map: &Map, tries: Tries<'_, R>);
+
+    /// Sends the steps of a transaction to a server, which may be this one.
+    fn send_steps(
+        self: &Arc<Self>,
+        to: ServerId,
+        map: &Map,
+        steps: Steps,
+        reply_to: ReplyTo,
+        delivery: Delivery,
+    );
+
+    /// Has a settlement's rounds executed in the background.
+    fn settle(self: &Arc<Self>, settlement: Settlement);
+
+    /// Asks the state machine for the permits of these slots.
+    fn ask_permits(self: &Arc<Self>, slots: Vec<SlotId>);
+
+    /// Reads this server's own copy, unless that fails the check.
+    fn read_copy(self: &Arc<Self>, slot: SlotId, read: &Read, check: CopyCheck) -> Option<Answer>;
+
+    /// Returns how many bytes the disk takes before it is full.
+    fn free_len(&self) -> u64 {
+        0
+    }
+
+    /// Returns whether replies that wait for this position may be sent.
+    fn is_synced(&self, _position: u64) -> bool {
+        true
+    }
+
+    /// Calls `then` when the sync of a position has ended.
+    fn after_sync(&self, _position: Option<u64>, then: impl FnOnce() + Send + 'static) {
+        then();
+    }
+
+    /// Waits until the visible writes of a slot are durable, and returns whether they are.
+    fn await_slot_sync(&self, _slot: SlotId) -> bool {
+        true
+    }
+}
+
+/// Returns whether no single primary of a cluster can execute a request that names these keys.
+pub fn spans_slots<'k>(server: &impl ServerView, keys: impl Iterator<Item = &'k [u8]>) -> bool {
+    let mut slots = keys.map(|key| server.slot_of(names::token_of(key)));
+    let Some(first) = slots.next() else { return true };
+    let has_other_slot = slots.by_ref().take(KEY_COUNT_MAX - 1).any(|slot| slot != first);
+    // A request with more keys is a batch too, which works in pieces.
+    has_other_slot || slots.next().is_some()
+}
+
+/// Parks this thread until `is_done`, or until the deadline. Returns whether it is done.
+pub(super) fn wait_until(
+    host: &impl RequestHost,
+    deadline: Time,
+    is_done: impl Fn() -> bool,
+) -> bool {
+    while !is_done() {
+        let left = deadline.since(clock::now());
+        if left.is_zero() {
+            return false;
+        }
+        host.park(left);
+    }
+    true
+}
+
+impl ServerView for Node {
+    #[inline]
+    fn requests(&self) -> &RequestState {
+        &self.requests
+    }
+
+    #[inline]
+    fn borrow_map(&self) -> BorrowedMap {
+        Node::borrow_map(self)
+    }
+
+    #[inline]
+    fn slot_of(&self, token: Token) -> SlotId {
+        self.shape.slot_of(token)
+    }
+
+    #[inline]
+    fn permits(&self) -> &Permits {
+        &self.permits
+    }
+
+    #[inline]
+    fn write_rules(&self) -> WriteRules {
+        WriteRules {
+            event_classes: self.event_classes(),
+            refused: self.refused_databases(),
+            has_full_disk: self.knows_of_full_disk(),
+        }
+    }
+
+    #[inline]
+    fn well_at(&self) -> Time {
+        Node::well_at(self)
+    }
+}
+
+impl RequestHost for Node {
+    fn park(&self, limit: Duration) {
+        park(limit);
+    }
+
+    fn send_tries<R: AnyWay>(self: &Arc<Self>, to: ServerId, map: &Map, tries: Tries<'_, R>) {
+        if to == self.id {
+            let mut is_cut = false;
+            self.try_here(tries.iter(), tries.outcomes, &mut is_cut);
+        } else {
+            self.forward_tries(to, map, &tries);
+        }
+    }
+
+    fn send_steps(
+        self: &Arc<Self>,
+        to: ServerId,
+        map: &Map,
+        steps: Steps,
+        reply_to: ReplyTo,
+        delivery: Delivery,
+    ) {
+        if delivery == Delivery::Background && self.is_ending() {
+            reply_to.refuse();
+        } else if to == self.id {
+            self.execute_steps(&steps, &reply_to, delivery);
+        } else {
+            self.forward_steps(to, map, steps, reply_to);
+        }
+    }
+
+    fn settle(self: &Arc<Self>, settlement: Settlement) {
+        Node::settle(self, settlement);
+    }
+
+    fn ask_permits(self: &Arc<Self>, slots: Vec<SlotId>) {
+        self.run(|core| core.step_all(slots.into_iter().map(cluster::Event::PermitWanted)));
+    }
+
+    fn read_copy(self: &Arc<Self>, slot: SlotId, read: &Read, check: CopyCheck) -> Option<Answer> {
+        match check {
+            CopyCheck::None => answer_unchecked(&self.store, slot, read),
+            CopyCheck::Permit => {
+                answer_by_permit(&self.store, &self.permits, slot, read, clock::now)
+            }
+            CopyCheck::Busy(head) => self.read_stored(|server, storage| {
+                server.read_busy_copy(clock::now(), slot, read, head, storage)
+            }),
+        }
+    }
+
+    fn free_len(&self) -> u64 {
+        self.store.room().unwrap_or(0)
+    }
+
+    #[inline]
+    fn is_synced(&self, position: u64) -> bool {
+        Node::is_synced(self, position)
+    }
+
+    fn after_sync(&self, position: Option<u64>, then: impl FnOnce() + Send + 'static) {
+        self.when_synced(position, move |_| then());
+    }
+
+    fn await_slot_sync(&self, slot: SlotId) -> bool {
+        Node::await_slot_sync(self, slot)
+    }
+}

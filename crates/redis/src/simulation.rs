@@ -1,0 +1,41 @@
+//! Lets the simulator send real commands without a connection.
+
+use resp::Arg;
+
+use crate::call::{Call, CallContext, Outcome};
+use crate::commands::transactions::EXEC;
+use crate::execution::request::{Multi, MultiStep, Request, Scope};
+pub use crate::script::skip_turns;
+use crate::shared::Shared;
+
+/// Returns `cx` for the client with this number.
+#[must_use]
+pub fn with_client(cx: CallContext, client_id: i64) -> CallContext {
+    CallContext { client_id, ..cx }
+}
+
+/// Returns the request of one command, or of a `MULTI` of several. Each has its own database.
+///
+/// # Errors
+/// A command is unknown, or has the wrong number of arguments.
+pub fn request_of<'a>(
+    commands: impl Iterator<Item = (u8, Vec<Arg<'a>>)>,
+    cx: CallContext,
+    shared: &Shared,
+) -> Outcome<Request<'a>> {
+    let mut calls = Vec::new();
+    for (database, args) in commands {
+        let mut call = Call::parse(args, CallContext { database, ..cx })?;
+        call.command = call.command.form(call.args.len());
+        shared.scripts.attach(&mut call)?;
+        calls.push(call);
+    }
+    Ok(match <[Call<'_>; 1]>::try_from(calls) {
+        Ok([call]) => Request::new(call, None, Scope::Any(None)),
+        Err(calls) => {
+            let steps = calls.into_iter().map(MultiStep::Call).collect();
+            let multi = Box::new(Multi { watched: Vec::new(), steps });
+            Request::new(Call::of(&EXEC, [], cx), Some(multi), Scope::Any(None))
+        }
+    })
+}

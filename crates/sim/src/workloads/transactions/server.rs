@@ -1,0 +1,274 @@
+//! A simulated server as the shipped path of requests sees it, from a connection's thread.
+
+use std::cell::{Cell, RefCell};
+use std::panic::resume_unwind;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::execution::Way;
+use cluster::feed::Classes;
+use cluster::router::{Access, Place, Settings};
+use cluster::txn::{Answer, CopyCheck, Read, Settlement};
+use cluster::{Ask, Map, Permits, Reply, ServerId, SlotId, Time};
+use corosensei::Yielder;
+use execution::{Job, Tag};
+use fastrand::Rng;
+use hashring::Token;
+use node::front_end::{AnyWay, LocalRequest as _, Tries};
+use node::server::{
+    BorrowedMap, Delivery, ReplyTo, RequestHost, RequestState, ServerView, Steps, WriteRules,
+};
+use node::{Attempt, Client, Program as _};
+
+use super::commands::{Drawn, context_of};
+use super::environment::ThreadNotes;
+use super::steps::{SentTry, TryWork};
+use super::threads::{Turn, Yielded};
+use super::watcher::decode;
+use super::workload::Workload;
+use crate::hosts::node::Host;
+use crate::queue::{MS, Nanos};
+use crate::world::World;
+
+/// What one incarnation of a server keeps for the threads of its connections.
+#[derive(Debug)]
+pub struct ServerState {
+    pub boot: u32,
+    requests: RequestState,
+    permits: Arc<Permits>,
+    map: RefCell<Arc<Map>>,
+    well_at: Cell<Time>,
+    is_full: Cell<bool>,
+    rng: RefCell<Rng>,
+}
+
+/// The server of one thread.
+pub struct ModelServer<'t> {
+    /// The number of the connection, and its pipeline.
+    index: usize,
+    drawn: &'t [Drawn],
+    state: &'t ServerState,
+    notes: &'t ThreadNotes,
+    workload: &'t Workload,
+    yielder: &'t Yielder<Turn, Yielded>,
+}
+
+/// Takes the replies to a pipeline.
+pub struct Output<'t> {
+    pub server: &'t ModelServer<'t>,
+    pub answered_count: usize,
+    pub quota_len: usize,
+}
+
+impl ServerState {
+    pub fn new(host: &Host, rng: &mut Rng) -> Self {
+        let machine = host.machine.as_ref().unwrap();
+        let routing = Settings { own: host.id, is_standalone: false, is_strict: rng.u8(..4) == 0 };
+        Self {
+            boot: host.boot,
+            requests: RequestState::new(routing, host.life, Duration::from_secs(5)),
+            permits: machine.permits(),
+            map: RefCell::new(machine.shared_map()),
+            well_at: Cell::new(Time(0)),
+            is_full: Cell::new(false),
+            rng: RefCell::new(rng.fork()),
+        }
+    }
+
+    /// Takes over what the server's other threads have found out.
+    pub fn follow(&self, host: &Host, now: Nanos) {
+        let machine = host.machine.as_ref().unwrap();
+        self.map.replace(machine.shared_map());
+        self.is_full.set(host.disk.is_full());
+        if machine.is_all_well(host.local(now)) {
+            self.well_at.set(host.local(now));
+        }
+    }
+}
+
+impl<'t> ModelServer<'t> {
+    #[expect(
+        clippy::arc_with_non_send_sync,
+        reason = "a pipeline shares its host as it does a node"
+    )]
+    pub fn new(
+        index: usize,
+        drawn: &'t [Drawn],
+        state: &'t ServerState,
+        notes: &'t ThreadNotes,
+        workload: &'t Workload,
+        yielder: &'t Yielder<Turn, Yielded>,
+    ) -> Arc<Self> {
+        Arc::new(Self { index, drawn, state, notes, workload, yielder })
+    }
+
+    /// Lets the world go on. It runs other requests on the same real thread, so nothing of a run
+    /// may stay with that.
+    fn suspend(&self, yielded: Yielded) {
+        let suspend = || records::held_time::in_the_present(|| self.yielder.suspend(yielded));
+        if redis::suspend_scripts(suspend) == Turn::Unwind {
+            resume_unwind(Box::new(()));
+        }
+    }
+
+    /// Pauses for the time that the thread has spent, and for `time` more.
+    fn pause(&self, time: Nanos) {
+        if let time @ 1.. = self.notes.spent.take() + time {
+            self.suspend(Yielded::Pause(time));
+        }
+    }
+
+    /// Has the world call a function, and returns its result.
+    fn call<T: 'static>(&self, call: impl FnOnce(&mut World, usize) -> T + 'static) -> T {
+        self.pause(0);
+        let index = self.index;
+        let result = Rc::new(Cell::new(None));
+        let place = Rc::clone(&result);
+        self.suspend(Yielded::Call(Box::new(move |world| place.set(Some(call(world, index))))));
+        result.take().unwrap()
+    }
+
+    /// Returns the job that a server makes of a forwarded try.
+    fn receive<'b>(&self, bytes: &'b [u8], drawn: &Drawn) -> (Job<'b>, Attempt) {
+        let limits = resp::Limits { arg_count_max: bytes.len(), arg_len_max: bytes.len() };
+        let mut args = Vec::new();
+        assert_eq!(
+            resp::RequestReader::new(limits).read(bytes, &mut args).unwrap(),
+            Some(bytes.len())
+        );
+        let tag = Tag::read(&args.remove(0)).unwrap();
+        let cx = context_of(drawn.number, self.permits().forms().pinned);
+        let (request, is_update) =
+            redis::Request::read_forwarded(args, cx, &self.workload.shared).unwrap();
+        (Job::with_budget(self, drawn.budget, None, request), Attempt { is_update, ..tag.attempt })
+    }
+}
+
+impl ServerView for ModelServer<'_> {
+    fn requests(&self) -> &RequestState {
+        &self.state.requests
+    }
+
+    fn borrow_map(&self) -> BorrowedMap {
+        BorrowedMap::from_inner(self.state.map.borrow().clone())
+    }
+
+    fn slot_of(&self, token: Token) -> SlotId {
+        self.state.map.borrow().ring().slot_of(token)
+    }
+
+    fn permits(&self) -> &Permits {
+        &self.state.permits
+    }
+
+    fn write_rules(&self) -> WriteRules {
+        let event_classes =
+            if self.workload.has_events { Classes::ALL } else { Classes::default() };
+        WriteRules {
+            event_classes,
+            has_full_disk: self.state.is_full.get(),
+            ..WriteRules::default()
+        }
+    }
+
+    fn well_at(&self) -> Time {
+        self.state.well_at.get()
+    }
+}
+
+impl RequestHost for ModelServer<'_> {
+    fn park(&self, limit: Duration) {
+        // What the thread waits for may come during a pause, so it returns early after one.
+        if self.notes.spent.get() > 0 {
+            return self.pause(0);
+        }
+        self.suspend(Yielded::Park(limit.as_nanos().try_into().unwrap_or(Nanos::MAX)));
+    }
+
+    /// Each try travels in the form of a forwarded one, also within its server.
+    fn send_tries<R: AnyWay>(self: &Arc<Self>, to: ServerId, _: &Map, tries: Tries<'_, R>) {
+        // A get takes its time, so it could not keep its order with the reads that run at once.
+        let has_run = tries.iter().any(|(_, request, _)| request.route().access == Access::Inspect);
+        let mut sent = Vec::new();
+        for (tried, (position, request, attempt)) in tries.tries.iter().zip(tries.iter()) {
+            let drawn = &self.drawn[tried.id.index];
+            let mut bytes = Vec::new();
+            request.write_forwarded(attempt, &mut bytes);
+            let (job, attempt) = self.receive(&bytes, drawn);
+            let work = match tried.place {
+                Place::Replica if has_run => {
+                    TryWork::Read((job.choice.way == Way::Read).then(|| job.to_update(false)))
+                }
+                _ if attempt.is_update => TryWork::Ask(job.task(attempt).to_ask().2),
+                _ => TryWork::Ask(Ask::Get),
+            };
+            let repeated_reply = job.request.repeated_reply();
+            sent.push(SentTry {
+                id: drawn.id,
+                position,
+                key: (job.route().slot, job.key().into()),
+                work,
+                repeated_reply,
+            });
+        }
+        let outcomes = Arc::clone(tries.outcomes);
+        self.call(move |world, index| world.send_tries(index, to, sent, &outcomes));
+    }
+
+    fn send_steps(
+        self: &Arc<Self>,
+        to: ServerId,
+        _: &Map,
+        steps: Steps,
+        reply_to: ReplyTo,
+        _: Delivery,
+    ) {
+        self.call(move |world, index| world.send_steps(index, to, steps, &reply_to));
+    }
+
+    fn settle(self: &Arc<Self>, settlement: Settlement) {
+        self.call(|world, index| world.settle_unless_vanished(index, settlement));
+    }
+
+    fn ask_permits(self: &Arc<Self>, slots: Vec<SlotId>) {
+        self.call(|world, index| {
+            for slot in slots {
+                world.step(world.threads.node_of(index), cluster::Event::PermitWanted(slot));
+            }
+        });
+    }
+
+    fn read_copy(self: &Arc<Self>, slot: SlotId, read: &Read, check: CopyCheck) -> Option<Answer> {
+        let mut rng = self.state.rng.borrow_mut().fork();
+        self.pause(rng.u64(..8 * MS) >> rng.u8(..12));
+        let read = read.clone();
+        self.call(move |world, index| world.read_copy(index, slot, &read, check))
+    }
+}
+
+impl<R> Client<R> for Output<'_> {
+    fn reply(&mut self, _: &R, reply: Reply, may_repeat: bool) {
+        let id = self.server.drawn[self.answered_count].id;
+        self.answered_count += 1;
+        self.server.notes.batch.take();
+        self.server
+            .call(move |world, index| world.note_reply(index, id, decode(reply), may_repeat));
+    }
+
+    fn hold(&mut self, _: u64) {
+        unreachable!("a cluster holds no replies")
+    }
+
+    fn quota_len(&mut self) -> usize {
+        self.quota_len
+    }
+
+    fn claim(&mut self, _: usize) -> bool {
+        true
+    }
+
+    fn raise_claim(&mut self, _: usize) -> bool {
+        self.server.state.rng.borrow_mut().u8(..4) > 0
+    }
+}

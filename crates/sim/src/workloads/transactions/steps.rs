@@ -1,0 +1,453 @@
+//! Carries the tries and steps of the connections' threads over the simulated network, and reads
+//! their servers' own copies for them.
+
+use std::sync::Arc;
+
+use cluster::execution::read::{Reader, Unanswered};
+use cluster::router::TryOutcome;
+use cluster::txn::{Answer, CopyCheck, Lock, Read, Settlement, Step};
+use cluster::{Ask, Bytes, ForwardingCapabilities, Refusal, Reply, ServerId, SlotId, Update};
+use execution::LinkReply;
+use node::optimistic_reads::{answer_by_permit, answer_unchecked};
+use node::read_runs::PublishedCopies;
+use node::server::{ReplyTo, Steps};
+use node::{OperationOutcome, Outcomes};
+
+use super::{Happening, commands};
+use crate::hosts::asks::Owner;
+use crate::hosts::disk::Crash;
+use crate::hosts::published::OfStorage;
+use crate::plan::Kind;
+use crate::queue::{MS, Nanos, SECOND, What};
+use crate::tell;
+use crate::world::World;
+
+/// The most time by which a mishap delays a step or a try.
+const LATE_MAX: Nanos = SECOND;
+
+/// Longer than a coordinator repeats its commit.
+const DEAF_FOR: Nanos = 4_200 * MS;
+
+/// A try of the request that was sent as `id`.
+pub struct SentTry {
+    pub id: usize,
+    /// The position of its outcome.
+    pub position: usize,
+    pub key: (SlotId, Bytes),
+    pub work: TryWork,
+    pub repeated_reply: Option<&'static [u8]>,
+}
+
+pub enum TryWork {
+    /// An operation for a state machine.
+    Ask(Ask),
+    /// A run on the server's own copy, if the request may be a read.
+    Read(Option<Update>),
+}
+
+/// Who waits for an attempt.
+#[derive(Debug)]
+pub enum Waiter {
+    Try { id: usize, to: Recipient, is_forwarded: bool, repeated_reply: Option<&'static [u8]> },
+    Step { to: Recipient, validation: Validation },
+    Settlement(usize),
+    Sweep(usize),
+}
+
+/// The place of an outcome, and the server of the thread that waits for it.
+#[derive(Debug)]
+pub struct Recipient {
+    node: usize,
+    outcomes: Arc<Outcomes>,
+    position: usize,
+}
+
+/// The keys of a read, as far as these runs have guessed them.
+#[derive(Debug, Default)]
+pub struct Validation {
+    guessed: Vec<Option<Bytes>>,
+    runs: Vec<usize>,
+}
+
+/// A round of a settlement under way.
+#[derive(Debug)]
+pub struct Settling {
+    settlement: Settlement,
+    node: usize,
+    boot: u32,
+    step_count: usize,
+    replies: Vec<Reply>,
+}
+
+/// Returns a step without its purpose and its time.
+fn bare(step: &Step) -> &Step {
+    match step {
+        Step::Drain(inner) | Step::Timed(_, _, inner) => bare(inner),
+        _ => step,
+    }
+}
+
+/// Returns the outcome of a try after its way back over a link.
+fn over_link(reply: Reply, repeated_reply: Option<&'static [u8]>) -> OperationOutcome {
+    let outcome = TryOutcome::Replied(reply);
+    let mut bytes = Vec::new();
+    let rest =
+        LinkReply::of(repeated_reply, &outcome).write_head(ForwardingCapabilities::OWN, &mut bytes);
+    OperationOutcome::Forwarded([&bytes, rest].concat())
+}
+
+impl World {
+    fn node_of(&self, id: ServerId) -> usize {
+        self.servers.iter().position(|host| host.id == id).unwrap()
+    }
+
+    /// Gives the reply of the attempt that is sent next to `waiter`.
+    pub(super) fn await_next_attempt(&mut self, waiter: Waiter) {
+        self.transactions.waiters.insert(self.attempts.len(), (waiter, Reply::Unknown));
+    }
+
+    /// An attempt from a server has ended.
+    pub fn note_end(&mut self, node: usize, attempt: usize, reply: Reply) {
+        if let Some((_, arrived)) = self.transactions.waiters.get_mut(&attempt) {
+            *arrived = reply;
+            self.queue.push(self.now, What::Transactions(node, Happening::Ended(attempt)));
+        }
+    }
+
+    /// Its server takes the reply.
+    pub(super) fn end_attempt(&mut self, attempt: usize) {
+        match self.transactions.waiters.remove(&attempt).unwrap() {
+            (Waiter::Try { id, to, is_forwarded, repeated_reply }, reply) => {
+                if let Reply::Refused(refusal) = reply {
+                    self.transactions.sent[id].may_lose_reply |=
+                        !refusal.is_transient() && !refusal.needs_batch();
+                }
+                // The value of a get keeps its lsn, which a link would not carry.
+                let has_link = is_forwarded && !matches!(reply, Reply::Value(_));
+                let outcome = if has_link {
+                    over_link(reply, repeated_reply)
+                } else {
+                    OperationOutcome::Replied(reply)
+                };
+                self.hand_over(&to, outcome);
+            }
+            (Waiter::Step { to, validation }, reply) => {
+                self.note_validation(&validation, reply.answer());
+                self.hand_over(&to, OperationOutcome::Replied(reply));
+            }
+            (Waiter::Settlement(number), reply) => self.go_on_settling(number, reply),
+            (Waiter::Sweep(number), reply) => self.go_on_sweeping(number, &reply),
+        }
+    }
+
+    fn hand_over(&mut self, to: &Recipient, outcome: OperationOutcome) {
+        to.outcomes.add([(to.position, outcome)], None);
+        self.wake_parked(to.node);
+    }
+
+    /// Now and then delays an attempt that was just sent, breaks its connection, or does both.
+    fn risk_mishap(&mut self, attempt: usize, factor: u32) {
+        if !self.has_mishap(factor) {
+            return;
+        }
+        let rng = &mut self.transactions.rng;
+        let (kind, late) = (rng.u8(..3), rng.u64(..LATE_MAX) >> rng.u8(..8));
+        if kind > 0 {
+            self.attempts[attempt].held_until = self.now + late;
+        }
+        if kind < 2 {
+            self.lose_attempt(attempt, MS / 2);
+        }
+    }
+
+    /// Sends the tries of a connection to one server. They travel behind each other.
+    pub(super) fn send_tries(
+        &mut self,
+        index: usize,
+        to: ServerId,
+        tries: Vec<SentTry>,
+        outcomes: &Arc<Outcomes>,
+    ) {
+        let from = self.threads.node_of(index);
+        let node = self.node_of(to);
+        let mut attempts = Vec::new();
+        for SentTry { id, position, key, work, repeated_reply } in tries {
+            let to = Recipient { node: from, outcomes: Arc::clone(outcomes), position };
+            let mut ask = match work {
+                TryWork::Ask(ask) => ask,
+                TryWork::Read(update) => {
+                    let ran =
+                        update.map_or(Err(Unanswered::NotNow), |it| self.run_read(from, &key, &it));
+                    let reply = match ran {
+                        Ok(reply) => Reply::Updated { reply: reply.into(), has_written: false },
+                        Err(Unanswered::Left(why)) => Reply::Refused(Refusal::Left(why)),
+                        Err(Unanswered::NotNow) => Reply::Refused(Refusal::Stopped),
+                    };
+                    self.hand_over(&to, OperationOutcome::Replied(reply));
+                    continue;
+                }
+            };
+            // Each try of a put has a value of its own, so that a second execution shows.
+            if let Ask::Put { value, .. } | Ask::TimedPut { value, .. } = &mut ask {
+                let all = &self.transactions;
+                let number = all.sent[id].request;
+                *value =
+                    all.workload.log_put(number, all.requests[number].keys[0]).into_bytes().into();
+            }
+            self.await_next_attempt(Waiter::Try {
+                id,
+                to,
+                is_forwarded: node != from,
+                repeated_reply,
+            });
+            let before = attempts.last().copied();
+            attempts.push(self.attempts.len());
+            self.ask_behind(before, (Owner::Transactions(from), id as u64), node, key, ask);
+        }
+        if let Some(first) = attempts.first() {
+            self.risk_mishap(*first, 3);
+        }
+    }
+
+    /// Runs a request at a replica, by the shipped way of a read (R87).
+    fn run_read(
+        &mut self,
+        node: usize,
+        (slot, key): &(SlotId, Bytes),
+        Update(read): &Update,
+    ) -> Result<Vec<u8>, Unanswered> {
+        self.step(node, cluster::Event::PermitWanted(*slot));
+        let host = &mut self.servers[node];
+        let machine = host.machine.as_ref().ok_or(Unanswered::NotNow)?;
+        host.disk.set_clock(self.now / MS);
+        let now = host.local(self.now);
+        let copies = &mut PublishedCopies {
+            records: &OfStorage(&*host.disk),
+            now: &|| now,
+            is_durable: &|_| true,
+            buf: &mut Vec::new(),
+        };
+        let permits = &machine.permits();
+        let allowance = read.budget().read;
+        Reader { copies, permits, ring: machine.map().ring(), allowance }.run(*slot, key, &**read)
+    }
+
+    /// Reads the copy at a connection's server.
+    pub(super) fn read_copy(
+        &mut self,
+        index: usize,
+        slot: SlotId,
+        read: &Read,
+        check: CopyCheck,
+    ) -> Option<Answer> {
+        let node = self.threads.node_of(index);
+        let host = &mut self.servers[node];
+        host.disk.set_clock(self.now / MS);
+        let now = host.local(self.now);
+        let machine = host.machine.as_ref()?;
+        match check {
+            CopyCheck::None => {
+                let mut batch = self.threads.connections[index].notes.batch.borrow_mut();
+                batch.guessed.extend(read.keys.iter().cloned());
+                answer_unchecked(&OfStorage(&*host.disk), slot, read)
+            }
+            CopyCheck::Permit => {
+                let answer = answer_by_permit(
+                    &OfStorage(&*host.disk),
+                    &machine.permits(),
+                    slot,
+                    read,
+                    || now,
+                );
+                tell!(self, "s{} looks by its permit: {answer:?}", node + 1);
+                self.note_validation(&self.validation_of(index, read), answer.as_ref());
+                answer
+            }
+            CopyCheck::Busy(head) => machine.read_busy_copy(now, slot, read, head, &mut *host.disk),
+        }
+    }
+
+    fn validation_of(&self, index: usize, read: &Read) -> Validation {
+        let batch = self.threads.connections[index].notes.batch.borrow();
+        let guessed = read.keys.iter().map(|key| batch.guessed.get(key).cloned()).collect();
+        Validation { guessed, runs: batch.runs.clone() }
+    }
+
+    /// A key that was guessed to be absent may be absent in a later version when it is validated.
+    /// That is then the version which the run has read, and which the checks must place (R60).
+    fn note_validation(&self, Validation { guessed, runs }: &Validation, answer: Option<&Answer>) {
+        let Some(Answer::Found(found, _) | Answer::Granted(found, ..)) = answer else { return };
+        let workload = &self.transactions.workload;
+        let mut logged = workload.runs.lock().unwrap();
+        for (name, found) in guessed.iter().zip(found) {
+            for run in runs {
+                for seen in logged[*run].reads.iter_mut().filter(|it| it.is_stored() && !it.is_live)
+                {
+                    if Some(&workload.keys[seen.key].1) == name.as_ref() {
+                        seen.lsn = found.version;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns whether a connection's thread ends here, in the middle of its batch.
+    fn vanishes(&mut self, index: usize) -> bool {
+        let vanishes = self.has_mishap(1) && self.transactions.rng.u8(..3) == 0;
+        self.threads.connections[index].vanishes |= vanishes;
+        self.threads.connections[index].vanishes
+    }
+
+    /// Sends the steps of a connection's batch to one server.
+    pub(super) fn send_steps(
+        &mut self,
+        index: usize,
+        to: ServerId,
+        steps: Steps,
+        reply_to: &ReplyTo,
+    ) {
+        let from = self.threads.node_of(index);
+        for (position, (slot, step)) in reply_to.indexes.clone().zip(steps) {
+            if self.vanishes(index) {
+                return;
+            }
+            self.check_vote(index, &step);
+            let recipient =
+                Recipient { node: from, outcomes: Arc::clone(&reply_to.batch), position };
+
+            // Few outages last until a group gives its commit up. This one may begin just behind it.
+            let is_group = self.threads.connections[index].notes.batch.borrow().is_group;
+            let is_deaf = self.now < self.threads.connections[index].deaf_until;
+            let goes_deaf = !is_deaf
+                && is_group
+                && matches!(bare(&step), Step::Commit(_))
+                && self.has_mishap(2);
+            if goes_deaf {
+                tell!(self, "c{index} hears nothing from now on");
+                self.threads.connections[index].deaf_until = self.now + DEAF_FOR;
+                if self.transactions.rng.u8(..4) > 0 {
+                    let ask = Ask::Step(Box::new(step.clone()));
+                    self.ask(
+                        Owner::Transactions(from),
+                        0,
+                        self.node_of(to),
+                        slot,
+                        Bytes::from([]),
+                        ask,
+                    );
+                }
+            }
+            if is_deaf || goes_deaf {
+                self.hand_over(&recipient, OperationOutcome::Replied(Reply::Unknown));
+                continue;
+            }
+
+            let validation = match &step {
+                Step::Look(read) | Step::Lock(Lock { read, .. }) => self.validation_of(index, read),
+                _ => Validation::default(),
+            };
+            self.send_step(from, to, (slot, step), Waiter::Step { to: recipient, validation });
+        }
+    }
+
+    /// Checks that a short request within a pinned database has no vote (R105).
+    fn check_vote(&mut self, index: usize, step: &Step) {
+        if !matches!(bare(step), Step::Vote(..) | Step::VotePart(..)) {
+            return;
+        }
+        let all = &self.transactions;
+        let batch = self.threads.connections[index].notes.batch.borrow();
+        let number = all.workload.runs.lock().unwrap()[batch.runs[batch.runs.len() - 1]].request;
+        let needs_none = !batch.is_group
+            && !commands::has_parts(number, &self.plan)
+            && all.workload.is_within_pinned(&all.requests[number]);
+        drop(batch);
+        if needs_none {
+            self.fail("R105: a short request within a pinned database votes".to_owned());
+        }
+    }
+
+    /// Sends a step on a way of its own, so that any two may pass each other.
+    fn send_step(
+        &mut self,
+        from: usize,
+        to: ServerId,
+        (slot, step): (SlotId, Step),
+        waiter: Waiter,
+    ) {
+        let attempt = self.attempts.len();
+        self.await_next_attempt(waiter);
+        let ask = Ask::Step(Box::new(step));
+        self.ask(Owner::Transactions(from), 0, self.node_of(to), slot, Bytes::from([]), ask);
+        self.risk_mishap(attempt, 1);
+    }
+
+    /// Now and then cuts a primary off or ends it just when a step or a command for lists arrives that
+    /// writes. Drawn faults seldom meet the millisecond in which its record is pending.
+    pub fn strike_at_step(&mut self, attempt: usize) {
+        if matches!(&self.attempts[attempt].ask, Ask::Step(step) if matches!(**step, Step::Lock(_)))
+        {
+            // A fault may hold a request up until after the healing. Its lock's time begins now.
+            self.transactions.whole_at = None;
+        }
+        let writes = match &self.attempts[attempt].ask {
+            Ask::Step(step) => step.is_write() || matches!(**step, Step::Resolve(_, true)),
+            Ask::Update { request: Some(_), .. } => {
+                self.plan.has_transactions && self.plan.has_lists
+            }
+            _ => false,
+        };
+        if writes {
+            self.count_step_of_drill(self.attempts[attempt].node);
+        }
+        if !writes || !self.is_time_for_faults() || !self.has_mishap(1) {
+            return;
+        }
+        let kind = self.transactions.rng.choice([Kind::Isolate, Kind::Kill, Kind::Power]);
+        let node = self.attempts[attempt].node;
+        match kind.filter(|kind| self.plan.kinds.iter().any(|(planned, _)| planned == kind)) {
+            Some(Kind::Kill) => self.down(node, Crash::Kill),
+            Some(Kind::Power) => self.down(node, Crash::Power),
+            Some(_) => self.cut_off(node),
+            None => {}
+        }
+    }
+
+    /// Begins the settlement of a connection's batch.
+    pub(super) fn settle_unless_vanished(&mut self, index: usize, settlement: Settlement) {
+        if !self.vanishes(index) {
+            self.settle(self.threads.node_of(index), settlement);
+        }
+    }
+
+    /// A server sends a round of a settlement.
+    pub fn settle(&mut self, node: usize, settlement: Settlement) {
+        let (steps, number) = (settlement.steps(), self.transactions.next_number());
+        let (boot, step_count, replies) = (self.servers[node].boot, steps.len(), Vec::new());
+        let settling = Settling { settlement, node, boot, step_count, replies };
+        self.transactions.settlements.insert(number, settling);
+        for (slot, step) in steps {
+            match self.servers[node]
+                .machine
+                .as_ref()
+                .and_then(|it| it.map().slot(slot).primary_id())
+            {
+                Some(to) => self.send_step(node, to, (slot, step), Waiter::Settlement(number)),
+                None => self.go_on_settling(number, Reply::Refused(Refusal::Stopped)),
+            }
+        }
+    }
+
+    fn go_on_settling(&mut self, number: usize, reply: Reply) {
+        let settling = self.transactions.settlements.get_mut(&number).unwrap();
+        settling.replies.push(reply);
+        if settling.replies.len() < settling.step_count {
+            return;
+        }
+        let Settling { settlement, node, boot, replies, .. } =
+            self.transactions.settlements.remove(&number).unwrap();
+        if let Some(next) = settlement.next(&replies).filter(|_| self.is_alive(node, boot)) {
+            self.settle(node, next);
+        }
+    }
+}

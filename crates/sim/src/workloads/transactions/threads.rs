@@ -1,0 +1,302 @@
+//! Gives each pipeline a thread, which runs it through the shipped [`Pipeline`].
+//!
+//! A thread is a coroutine. It runs until it needs the world: then it hands over a function, which
+//! the world calls, or it pauses. So other requests and faults come between any two of its reads.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use cluster::Reply;
+use corosensei::{Coroutine, CoroutineResult};
+use node::Pipeline;
+use node::simulation::{self, Entered};
+
+use super::environment::{ClusterEnvironment, ThreadNotes};
+use super::server::{ModelServer, Output, ServerState};
+use super::{BURST_EVERY, Drawn, Happening, Transactions, deadlines};
+use crate::plan::Plan;
+use crate::queue::{MS, Nanos, SECOND, What};
+use crate::tell;
+use crate::workloads::forms::SHARED_DATABASE;
+use crate::world::World;
+
+const CONNECTION_COUNT: usize = 4;
+
+/// A crowd has so many connections, to two servers.
+const CROWD_COUNT: usize = 7;
+
+/// Why a thread stops running.
+pub enum Yielded {
+    Call(Box<dyn FnOnce(&mut World)>),
+    Pause(Nanos),
+    /// A pause that ends early when a thread of its server is unparked.
+    Park(Nanos),
+}
+
+/// What a thread does when it gets its turn.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Turn {
+    Run,
+    Unwind,
+}
+
+/// A thread that is unwound when it is dropped.
+struct Thread(Coroutine<Turn, Yielded, ()>);
+
+/// A client's connection.
+#[derive(Debug, Default)]
+pub struct Connection {
+    pub node: usize,
+    /// Its server's incarnation. `None` if it is closed.
+    server: Option<Rc<ServerState>>,
+    /// Its present pipeline among all that were sent. Empty while it is idle.
+    pub pipeline: Range<usize>,
+    pub notes: Rc<ThreadNotes>,
+    /// Whether its thread ends at once, as by a panic.
+    pub vanishes: bool,
+    /// Until then its steps get no answers.
+    pub deaf_until: Nanos,
+    /// `None` while it runs, too.
+    thread: Option<Thread>,
+    is_parked: bool,
+    wake_at: Nanos,
+}
+
+/// The connections, and what their servers keep for them.
+#[derive(Debug)]
+pub struct Threads {
+    pub(super) connections: [Connection; CROWD_COUNT],
+    /// By the number of each incarnation.
+    servers: BTreeMap<u64, Rc<ServerState>>,
+    environment: Rc<ClusterEnvironment>,
+}
+
+impl fmt::Debug for Thread {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Thread")
+    }
+}
+
+impl Drop for Thread {
+    fn drop(&mut self) {
+        while self.0.started() && !self.0.done() {
+            drop(catch_unwind(AssertUnwindSafe(|| self.0.resume(Turn::Unwind))));
+        }
+    }
+}
+
+impl Threads {
+    pub fn new(plan: &Plan, transactions: &Transactions) -> Self {
+        let environment = Rc::new(ClusterEnvironment::new(plan, &transactions.workload));
+        Self { connections: Default::default(), servers: BTreeMap::new(), environment }
+    }
+
+    /// Gives the shipped code the world's clock, until the result is dropped.
+    pub fn enter(&self, now: Nanos) -> Entered {
+        self.environment.now.set(now);
+        simulation::enter(self.environment.clone())
+    }
+
+    /// Returns whether all commands are answered, or have died with their server.
+    pub fn are_idle(&self) -> bool {
+        self.connections.iter().all(|connection| connection.pipeline.is_empty())
+    }
+
+    /// Returns whether a server owes replies to them.
+    pub fn are_busy_at(&self, node: usize) -> bool {
+        self.connections.iter().any(|it| it.node == node && !it.pipeline.is_empty())
+    }
+
+    pub(super) fn node_of(&self, index: usize) -> usize {
+        self.connections[index].node
+    }
+
+    pub(super) fn pipeline_of(&self, index: usize) -> Range<usize> {
+        self.connections[index].pipeline.clone()
+    }
+}
+
+impl World {
+    pub(super) fn begin_connections(&mut self) {
+        let count = if self.plan.has_crowds { CROWD_COUNT } else { CONNECTION_COUNT };
+        (0..count).for_each(|index| self.wake_connection(index, SECOND));
+    }
+
+    fn wake_connection(&mut self, index: usize, at: Nanos) {
+        let connection = &mut self.threads.connections[index];
+        connection.wake_at = at;
+        self.queue.push(at, What::Transactions(connection.node, Happening::Wake(index)));
+    }
+
+    /// Wakes the parked threads of a server, if any of them has been unparked.
+    pub(super) fn wake_parked(&mut self, node: usize) {
+        if !self.threads.environment.has_unparked.take() {
+            return;
+        }
+        for index in 0..CROWD_COUNT {
+            let connection = &mut self.threads.connections[index];
+            if connection.node == node && std::mem::take(&mut connection.is_parked) {
+                self.wake_connection(index, self.now);
+            }
+        }
+    }
+
+    fn await_burst(&mut self, index: usize) {
+        let rng = &mut self.transactions.rng;
+        if self.plan.has_close_deadlines {
+            let at = deadlines::next_burst(self.now, rng);
+            return self.wake_connection(index, at);
+        }
+        let offset = rng.u64(..[MS, 4 * MS, 20 * MS][rng.clone().usize(..3)]);
+        // A command for lists costs twice as much to simulate.
+        let every = if self.plan.has_lists { 2 * BURST_EVERY } else { BURST_EVERY };
+        self.wake_connection(index, (self.now / every + 1) * every + offset);
+    }
+
+    /// A connection's time has come: it sends a pipeline, or goes on with one.
+    pub(super) fn tick_connection(&mut self, index: usize) {
+        let connection = &mut self.threads.connections[index];
+        if self.now < connection.wake_at {
+            return;
+        }
+        connection.wake_at = Nanos::MAX;
+        connection.is_parked = false;
+        if let Some(thread) = connection.thread.take() {
+            self.run_thread(index, thread);
+        } else if self.healed_at == 0 && self.transactions.has_requests_for(index) {
+            match self.connect_to_any(index) {
+                Some(server) => self.begin_pipeline(index, server),
+                None => self.await_burst(index),
+            }
+        }
+    }
+
+    /// Returns a connection's server. If it has none, it tries one that must know transactions.
+    fn connect_to_any(&mut self, index: usize) -> Option<Rc<ServerState>> {
+        let Threads { connections, servers, .. } = &mut self.threads;
+        let connection = &mut connections[index];
+        let host = &self.servers[connection.node];
+        connection.server.take_if(|server| server.boot != host.boot || !host.takes_requests());
+        if connection.server.is_none() {
+            let count = if self.plan.has_crowds { 2 } else { usize::MAX };
+            let rng = &mut self.transactions.rng;
+            let node = rng.usize(..self.servers.len().min(count));
+            let host = &self.servers[node];
+            let map = host.machine.as_ref().filter(|_| host.takes_requests())?.map();
+            let is_pinned = |pinned: names::Pinned| pinned.has(SHARED_DATABASE);
+            if !map.has_transactions()
+                || is_pinned(map.forms().pinned) != is_pinned(self.plan.settings.pinned)
+            {
+                return None;
+            }
+            let server =
+                servers.entry(host.life).or_insert_with(|| Rc::new(ServerState::new(host, rng)));
+            connection.node = node;
+            connection.server = Some(Rc::clone(server));
+        }
+        connection.server.clone()
+    }
+
+    fn begin_pipeline(&mut self, index: usize, state: Rc<ServerState>) {
+        let drawn = self.transactions.draw_pipeline(index, self.now, &self.plan);
+        for Drawn { number, request, .. } in &drawn {
+            tell!(self, "c{index} sends request {number}: {request:?}");
+        }
+        let connection = &mut self.threads.connections[index];
+        connection.pipeline = drawn[0].id..drawn[0].id + drawn.len();
+        connection.notes = Rc::default();
+        let notes = Rc::clone(&connection.notes);
+        let workload = Arc::clone(&self.transactions.workload);
+        // The pages of a few dozen elements need a claim of memory.
+        let quota_len = if self.plan.has_lists { 1024 } else { usize::MAX };
+        let work = Box::new(move |yielder: &_| {
+            let server = ModelServer::new(index, &drawn, &state, &notes, &workload, yielder);
+            let output = &mut Output { server: &server, answered_count: 0, quota_len };
+            workload.execute(&*server, &mut Pipeline::new(&server, index as u64), &drawn, output);
+        });
+        self.run_thread(index, Thread(Coroutine::new(move |yielder, _| work(yielder))));
+    }
+
+    /// Lets a thread run until it pauses or ends.
+    fn run_thread(&mut self, index: usize, mut thread: Thread) {
+        let Connection { node, server: Some(ref server), ref notes, .. } =
+            self.threads.connections[index]
+        else {
+            unreachable!("a thread has a server")
+        };
+        let server = Rc::clone(server);
+        let notes = Rc::clone(notes);
+        let environment = Rc::clone(&self.threads.environment);
+        while self.is_alive(node, server.boot) && !self.threads.connections[index].vanishes {
+            // Show the thread its server as it is now.
+            server.follow(&self.servers[node], self.now);
+            notes.lease_now.set(self.servers[node].local(self.now));
+            environment.thread.replace(Some(Rc::clone(&notes)));
+            let yielded = thread.0.resume(Turn::Run);
+            environment.thread.take();
+            self.tally.members += environment.member_count.take();
+            if let Some(end) = notes.group_end.take() {
+                self.check_blame(node, &end);
+            }
+            self.wake_parked(node);
+
+            // A parked thread wakes now and then, so that it ends soon after its server.
+            let time = match yielded {
+                CoroutineResult::Yield(Yielded::Call(call)) => {
+                    call(self);
+                    continue;
+                }
+                CoroutineResult::Yield(Yielded::Pause(time)) => time,
+                CoroutineResult::Yield(Yielded::Park(limit)) => {
+                    self.threads.connections[index].is_parked = true;
+                    limit.min(BURST_EVERY) * 102 / 100
+                }
+                CoroutineResult::Return(()) => break,
+            };
+            self.threads.connections[index].thread = Some(thread);
+            return self.wake_connection(index, self.now + time + 1);
+        }
+        drop(thread);
+        self.wake_parked(node);
+        self.end_pipeline(index);
+    }
+
+    fn end_pipeline(&mut self, index: usize) {
+        let connection = &mut self.threads.connections[index];
+        connection.pipeline = 0..0;
+        if std::mem::take(&mut connection.vanishes) {
+            connection.server = None;
+            let node = connection.node;
+            tell!(self, "the thread of c{index} vanishes");
+            // It may have led a group, whose members then have no outcome.
+            let others = self.threads.connections.iter().filter(|it| it.node == node);
+            for id in others.filter(|_| self.plan.has_crowds).flat_map(|it| it.pipeline.clone()) {
+                self.transactions.sent[id].may_lose_reply = true;
+            }
+        }
+        self.await_burst(index);
+    }
+
+    /// Notes the reply to the request that a connection has sent as `id`.
+    pub(super) fn note_reply(&mut self, index: usize, id: usize, reply: Reply, may_repeat: bool) {
+        let pipeline = self.threads.pipeline_of(index);
+        let all = &mut self.transactions;
+        // A later write of the slot makes a primary forget an earlier one that has left no reply.
+        all.sent[id].may_lose_reply |= pipeline.len() > 1 && reply == Reply::Unknown;
+        if may_repeat && matches!(reply, Reply::Refused(refusal) if refusal.is_transient()) {
+            all.allow_repeat(pipeline);
+        }
+        let number = all.sent[id].request;
+        let (slot, key) = &all.workload.keys[all.requests[number].keys[0]];
+        let newest = self.truth[usize::from(slot.index())].newest(key).unwrap_or_default();
+        tell!(self, "request {number} is answered: {}", crate::words::reply(&reply));
+        self.check_kept_reply(id, &reply);
+        self.note_reply_of_drill();
+        let was_batch = self.transactions.end_request(id, self.now, reply, newest);
+        self.tally.transactions += u64::from(was_batch);
+    }
+}

@@ -1,0 +1,292 @@
+//! Watches each run of a shipped request, and logs what it reads and writes.
+//!
+//! The run's number is appended to each value or head that it writes, and taken off again for the
+//! next command. Pages are stored as they are. The number also takes the place of the run's reply
+//! and of its events. The real reply is in the log.
+
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::time::Duration;
+
+use cluster::execution::{Allowance, Exit};
+use cluster::feed::{Announcement, Classes, Event, Events};
+use cluster::{Lsn, NewState, Records, Refusal, Reply, SlotId};
+use names::is_page;
+use node::simulation::{self, Delay, RunOn};
+use node::wall_clock;
+use records::{Current, Entry, Look};
+use redis::{Notices, RESULT_GONE, Tally};
+
+use super::list_checks::PAGE_COUNT_MAX;
+use super::workload::{Kind, MARK_LEN, Request, Run, Seen, Workload, run_in};
+
+/// This is added to a run's number in its reply. The replies that follow from a change are smaller.
+const REPLY_FIRST: usize = 100;
+
+/// The records of a run, and what it does with them.
+struct Watched<'a> {
+    records: &'a mut dyn Records,
+    workload: &'a Workload,
+    run: Run,
+    changes: Vec<(SlotId, Vec<u8>, NewState)>,
+    announcements: Vec<(SlotId, Announcement)>,
+    /// Whether the run counts for nothing.
+    has_failed: bool,
+    /// A panic below the run. It waits for the run's end, because Lua would take it for an error.
+    panic: Option<Box<dyn Any + Send>>,
+}
+
+/// Returns the run that a reply names.
+fn run_of_reply(reply: &[u8]) -> Option<usize> {
+    let [b':' | b'+', digits @ .., b'\r', b'\n'] = reply else { return None };
+    str::from_utf8(digits).ok()?.parse::<usize>().ok()?.checked_sub(REPLY_FIRST)
+}
+
+/// Returns a client's reply as the checks take it: the number of a run, the value that a permit has
+/// read, or only that the request was executed. A Redis client learns no lsn.
+pub fn decode(reply: Reply) -> Reply {
+    let Reply::Updated { reply: bytes, has_written } = &reply else { return reply };
+    let (_, bytes) = Tally::split_off(bytes);
+    if let Some(run) = run_of_reply(bytes) {
+        return Reply::Updated {
+            reply: run.to_string().as_bytes().into(),
+            has_written: *has_written,
+        };
+    }
+    match resp::read_reply(bytes) {
+        _ if bytes == b"$-1\r\n" => Reply::Value(None),
+        Ok(Some((resp::Reply::Bulk(value), _))) => Reply::Value(Some((value[..].into(), Lsn(0)))),
+        _ if matches!(bytes, b"+OK\r\n" | b":1\r\n")
+            || bytes[1..].starts_with(RESULT_GONE.as_bytes()) =>
+        {
+            Reply::Replaced(Lsn(0))
+        }
+        _ => panic!("no run has given the reply {}", bytes.escape_ascii()),
+    }
+}
+
+impl Workload {
+    /// Calls `run` for the request of this number. Returns the run's number and its reply.
+    pub fn watch(
+        &self,
+        number: usize,
+        records: &mut dyn Records,
+        run: RunOn<'_>,
+    ) -> (usize, Vec<u8>) {
+        let request = self.requests.lock().unwrap()[number].clone();
+        // Only a batch may read so many pages, and a `GET` of a large string.
+        let is_apart = request.kind != Kind::Get && records.allowance().page_count > PAGE_COUNT_MAX;
+        simulation::delay(if is_apart { Delay::Preemption } else { Delay::RunUnderLock });
+        let mut watched = Watched {
+            records,
+            workload: self,
+            run: Run { request: number, is_apart, ..Run::default() },
+            changes: Vec::new(),
+            announcements: Vec::new(),
+            has_failed: false,
+            panic: None,
+        };
+        let reply = run(&mut watched);
+        if request.is_slow && !watched.has_failed && !watched.exit(Exit::Time) {
+            simulation::delay(Delay::LongRun);
+        }
+        if let Some(cause) = watched.panic.take() {
+            resume_unwind(cause);
+        }
+
+        // Only a command for lists can have an error as its reply.
+        let reply = Notices::without_hints(Tally::split_off(&reply).1);
+        let is_error = reply.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"-"));
+        assert!(
+            !is_error || watched.has_failed || request.kind == Kind::List,
+            "{}",
+            reply.escape_ascii()
+        );
+        watched.run.reply = reply.to_vec();
+        watched.end(&request)
+    }
+
+    /// Notes that the runs with these replies belong together, and returns how many they are. If the
+    /// group's run has failed half way, the last replies are missing or those of an earlier one.
+    pub fn log_group(&self, replies: &mut dyn Iterator<Item = &[u8]>) -> usize {
+        let mut runs = self.runs.lock().unwrap();
+        let logged = replies.filter_map(run_of_reply);
+        let numbers: Vec<_> = logged.filter(|number| runs[*number].group.is_empty()).collect();
+        for number in &numbers {
+            runs[*number].group.clone_from(&numbers);
+        }
+        numbers.len()
+    }
+}
+
+impl Watched<'_> {
+    fn key_of(&self, name: &[u8]) -> usize {
+        self.workload.keys.iter().position(|(_, key)| **key == *name).unwrap()
+    }
+
+    /// Notes what a key has. A run may first ask whether it has a value, and then read that.
+    fn note(&mut self, seen: Seen) {
+        match self.run.reads.iter_mut().find(|known| known.key == seen.key) {
+            Some(known) => known.value = known.value.or(seen.value),
+            None => self.run.reads.push(seen),
+        }
+    }
+
+    /// Uses the records for something that may wait or fail.
+    fn guarded<T>(
+        &mut self,
+        work: impl FnOnce(&mut dyn Records) -> Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        let mut result = Err(Refusal::Stopped);
+        if self.panic.is_none() {
+            self.panic = catch_unwind(AssertUnwindSafe(|| result = work(self.records))).err();
+        }
+        self.has_failed |= result.is_err();
+        result
+    }
+
+    /// Logs the run, and gives its changes to the records. Returns its number and its reply.
+    fn end(mut self, request: &Request) -> (usize, Vec<u8>) {
+        if self.has_failed {
+            return (self.workload.log(self.run), Vec::new());
+        }
+        if request.name() == "LSET" && cluster::is_planted("a page changed without its head") {
+            let has_page = self.changes.iter().any(|(_, name, _)| is_page(name));
+            self.changes.retain(|(_, name, _)| is_page(name) == has_page);
+        }
+        for (_, name, state) in self.changes.iter().filter(|(_, name, _)| !is_page(name)) {
+            let key = self.key_of(name);
+            match state {
+                NewState::Absent => assert!(self.run.delete.replace(key).is_none()),
+                _ => self.run.puts.push(key),
+            }
+        }
+        let is_announced = self.workload.unannounced != Some(self.run.request);
+        let number = self.workload.log(self.run);
+
+        // Mark the values and the events.
+        for (slot, name, mut state) in self.changes {
+            if let NewState::Value { value, .. } = &mut state
+                && !is_page(&name)
+            {
+                value.extend(format!("{number:0MARK_LEN$}").bytes());
+            }
+            self.records.write(slot, &name, state);
+        }
+        for (slot, announced) in self.announcements.into_iter().filter(|_| is_announced) {
+            let events = mark_events(&announced.events, number, request.kind);
+            self.records.announce(slot, Announcement { events, ..announced });
+        }
+
+        // A reply that is a number is kept in another way (R47).
+        let sign = if number.is_multiple_of(2) { ':' } else { '+' };
+        (number, format!("{sign}{}\r\n", REPLY_FIRST + number).into_bytes())
+    }
+}
+
+/// Returns one event with a run's number for each key that it has set or deleted. Those for caches
+/// stay, and so does that of a `SET`, whose client may not learn the number.
+fn mark_events(announced: &Events, run: usize, kind: Kind) -> Events {
+    let mut events = Events::default();
+    let mut marked = Vec::new();
+    let what = run.to_string();
+    for event in announced.iter() {
+        if event.class == Classes::CHANGED || kind == Kind::Put && event.what == b"set" {
+            events.push(event, Classes::ALL);
+        }
+        if matches!(event.what, b"set" | b"del") && !marked.contains(&event.name) {
+            marked.push(event.name);
+            events.push(
+                Event { class: Classes::GENERIC, what: what.as_bytes(), ..event },
+                Classes::ALL,
+            );
+        }
+    }
+    events
+}
+
+impl Records for Watched<'_> {
+    fn read(&mut self, slot: SlotId, name: &[u8], look: Look<'_>) -> Result<(), Refusal> {
+        // The clock stands at the time of the run.
+        let now_ms = wall_clock::now_ms();
+        let mut head = None;
+        let has_lsns = cluster::is_planted("a page newer than its head refused");
+        let lsn_max = self.run.reads.iter().map(|seen| seen.lsn).max().filter(|_| has_lsns);
+        let mut convert = |found: Option<Current<'_>>| {
+            let found =
+                found.filter(|it| !is_page(name) || lsn_max.is_none_or(|max| it.version <= max));
+            look(found.map(|Current { mut value, expires_at_ms, version }| {
+                if !is_page(name) {
+                    let is_live = expires_at_ms.is_none_or(|at_ms| at_ms > now_ms);
+                    head = is_live.then(|| (version, run_in(value)));
+                    value = &value[..value.len() - MARK_LEN];
+                }
+                Current { value, expires_at_ms, version }
+            }));
+        };
+        self.guarded(|records| records.read(slot, name, &mut convert))?;
+        match head {
+            _ if is_page(name) => self.run.page_count += 1,
+            Some((lsn, run)) => {
+                self.note(Seen { key: self.key_of(name), lsn, is_live: true, value: Some(run) });
+            }
+            None => _ = self.newest(slot, name, now_ms)?,
+        }
+        Ok(())
+    }
+
+    fn newest(&mut self, slot: SlotId, name: &[u8], now_ms: u64) -> Result<Option<Entry>, Refusal> {
+        let newest = self.guarded(|records| records.newest(slot, name, now_ms))?;
+        if let Some(Entry { lsn, is_live }) = newest {
+            self.note(Seen { key: self.key_of(name), lsn, is_live, value: None });
+        }
+        Ok(newest)
+    }
+
+    fn write(&mut self, slot: SlotId, name: &[u8], state: NewState) {
+        self.changes.push((slot, name.to_vec(), state));
+    }
+
+    fn announce(&mut self, slot: SlotId, announcement: Announcement) {
+        self.announcements.push((slot, announcement));
+    }
+
+    fn reserve(&mut self, len: usize) -> Result<(), Refusal> {
+        self.guarded(|records| records.reserve(len))
+    }
+
+    fn exit(&mut self, why: Exit) -> bool {
+        let has_left = self.guarded(|records| Ok(records.exit(why))).unwrap_or(true);
+        self.has_failed |= has_left;
+        has_left
+    }
+
+    fn note_shown_time(&mut self, shown_us: u64) {
+        self.run.shown_us = Some(shown_us);
+        self.records.note_shown_time(shown_us);
+    }
+
+    fn slot_of(&self, key: &[u8]) -> SlotId {
+        self.records.slot_of(key)
+    }
+
+    fn read_ahead(&mut self, id: names::PagesId, numbers: &[u64]) {
+        self.records.read_ahead(id, numbers);
+    }
+
+    fn mark_as_drain(&mut self) {
+        self.records.mark_as_drain();
+    }
+
+    fn allowance(&self) -> &Allowance {
+        self.records.allowance()
+    }
+
+    fn shown_us(&self) -> u64 {
+        self.records.shown_us()
+    }
+
+    fn note_script_time(&mut self, time: Duration) {
+        self.records.note_script_time(time);
+    }
+}
