@@ -24,6 +24,15 @@ thread_local! {
 /// Runs a request on records, and returns its reply.
 pub type RunOn<'r> = &'r dyn Fn(&mut dyn Records) -> Vec<u8>;
 
+/// The request of a run.
+#[derive(Clone, Copy, Debug)]
+pub struct RunOf {
+    /// The number that the simulator has given it.
+    pub number: u64,
+    /// Whether a batch runs it.
+    pub is_in_batch: bool,
+}
+
 /// What threads wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signal {
@@ -89,10 +98,10 @@ pub trait Environment {
     fn signal(&self, signal: Signal);
     /// Lets as much time pass as the seed says.
     fn delay(&self, delay: Delay);
-    /// Calls `run` for the request of this number, and returns the reply that its client gets.
-    fn watch_run(&self, number: u64, records: &mut dyn Records, run: RunOn<'_>) -> Vec<u8>;
-    /// Notes the replies of the members that a group's run has kept.
-    fn note_group_run(&self, replies: &mut dyn Iterator<Item = &[u8]>);
+    /// Calls `run` for a request, and returns the reply that its client gets.
+    fn watch_run(&self, request: RunOf, records: &mut dyn Records, run: RunOn<'_>) -> Vec<u8>;
+    /// Notes the end of a batch's run. A group has the replies of the members that it has kept.
+    fn note_batch_run(&self, group: Option<Vec<&[u8]>>);
     /// Notes how a group has ended.
     fn note_group_end(&self, _end: GroupEnd) {}
     /// Starts a thread in this environment. It is unwound when the simulated process ends.
@@ -143,14 +152,14 @@ pub fn with<T>(call: impl FnOnce(&dyn Environment) -> T) -> Option<T> {
     Some(call(&*environment))
 }
 
-/// Calls `run`. The simulator watches what it reads and writes, as the request of this number.
+/// Calls `run`. The simulator watches what it reads and writes.
 #[inline(always)]
 pub fn watch_run(
-    number: u64,
+    request: RunOf,
     records: &mut dyn Records,
     run: impl Fn(&mut dyn Records) -> Vec<u8>,
 ) -> Vec<u8> {
-    match with(|environment| environment.watch_run(number, records, &run)) {
+    match with(|environment| environment.watch_run(request, records, &run)) {
         Some(reply) => reply,
         None => run(records),
     }

@@ -3,7 +3,8 @@
 import random
 import re
 import time
-from contextlib import suppress
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import partial
 from statistics import mean, median
@@ -37,6 +38,8 @@ SYNC_SAMPLE_COUNTS = {20: 11, 2: 41}
 BITMAP_LEN = 1_200_000
 PLACEMENT_COUNT = 6
 FEW_KEY_COUNT = 5
+# Under callgrind a server is some fifty times slower. It must not be replaced for that.
+SLOW_TIMERS = ("--beacon-ms", "1000", "--lease-ms", "15000", "--read-lease-ms", "15000", "--grace-ms", "20000", "--silence-ms", "20000", "--stall-ms", "60000")
 
 FILLS = (
     workloads.FILL_STRINGS,
@@ -61,7 +64,7 @@ def dump(turn: Turn, name: str) -> callgrind.Profile:
 
 def fill_and_count_idle(turn: Turn) -> Idle:
     """Fills the store while callgrind is off, and then counts while no client is there."""
-    for fill in FILLS:
+    for fill in FILLS if turn.store.spec.server_count == 1 else ():
         with Load(turn.store, Workload((), fill=fill, key_count=turn.settings.scaled(ELEMENT_COUNT)), prefix=FIXED_PREFIX):
             pass
     if turn.store.spec.kind == "ringcask":
@@ -88,19 +91,51 @@ def warm_up(store: Store, workload: Workload) -> None:
             return
 
 
-def instructions(workload: Workload, turn: Turn) -> Figures:
+def count_instructions(turn: Turn, count: int, work: Callable[[], object]) -> Figures:
+    """Returns the servers' instructions for each of the `count` operations of `work`."""
     idle = turn.store.once("idle", partial(fill_and_count_idle, turn))
+    begun_at = time.monotonic()
+    callgrind.tell(turn.store, "zero")
+    work()
+    profile = dump(turn, turn.row_name)
+    seconds = time.monotonic() - begun_at + BURST_PERIOD_SECONDS
+    idle_count = callgrind.idle_part(profile, idle.profile, seconds / idle.seconds)
+    return {"value": (profile.total() - idle_count) / count, "idle_subtracted": idle_count / count}
+
+
+def instructions(workload: Workload, turn: Turn) -> Figures:
+    turn.store.once("idle", partial(fill_and_count_idle, turn))
     count = turn.settings.scaled(OPERATION_COUNT)
     workload = replace(workload, fill=None, key_count=turn.settings.scaled(ELEMENT_COUNT))
     warm_up(turn.store, workload)
     with Load(turn.store, workload, prefix=FIXED_PREFIX) as load:
-        begun_at = time.monotonic()
-        callgrind.tell(turn.store, "zero")
-        load.run(count=count)
-        profile = dump(turn, turn.row_name)
-        seconds = time.monotonic() - begun_at + BURST_PERIOD_SECONDS
-    idle_count = callgrind.idle_part(profile, idle.profile, seconds / idle.seconds)
-    return {"value": (profile.total() - idle_count) / count, "idle_subtracted": idle_count / count}
+        return count_instructions(turn, count, partial(load.run, count=count))
+
+
+def cluster_instructions(workload: Workload, count: int, prefix_count: int, turn: Turn) -> Figures:
+    """Runs `count` operations with each of several sets of names, which have different primaries."""
+    turn.store.once("idle", partial(fill_and_count_idle, turn))
+    with ExitStack() as stack:
+        loads = [stack.enter_context(Load(turn.store, workload)) for _ in range(prefix_count)]
+        for load in loads:
+            load.run(count=1)
+
+        def work() -> None:
+            for load in loads:
+                load.run(count=count)
+            time.sleep(10 * SETTLE_SECONDS)
+
+        return count_instructions(turn, count * prefix_count, work)
+
+
+def call_instructions(setup: Command, command: Callable[[int], Command], turn: Turn) -> Figures:
+    """Counts the calls of a command with rising numbers, in a database that no other row uses."""
+    turn.store.once("idle", partial(fill_and_count_idle, turn))
+    count = turn.settings.scaled(200)
+    with turn.store.client() as client:
+        for words in [("SELECT", 2), setup, command(count)]:
+            client.call(*words)
+        return count_instructions(turn, count, lambda: [client.call(*command(number)) for number in range(count)])
 
 
 def median_latency(turn: Turn, workload: Workload, count: int, pause_seconds: float) -> float:
@@ -215,6 +250,28 @@ def instruction_rows() -> list[Row]:
     return [Row(f"count-instr-{name}", title, "instructions", measure, ours, peers, has_one_round=True) for name, title, measure in measures]
 
 
+def timed_instruction_rows(settings: Settings) -> list[Row]:
+    """Counts what `processor_rows` times. Times differ too much to compare two versions within a few percent."""
+    cluster = replace(CLUSTER, sync="never", flags=SLOW_TIMERS, under_callgrind=True)
+    standalone = replace(RINGCASK, under_callgrind=True)
+    few_keys = ("MSET", *(word for index in range(FEW_KEY_COUNT) for word in (f"few:{index}", 1)))
+    bitmap = ("SET", "bits", "U" * BITMAP_LEN)
+    info = partial(call_instructions, few_keys, lambda _: ("INFO",))
+    measures = [
+        ("set-get", "`SET`, then `GET`", partial(cluster_instructions, workloads.SET_AND_GET, settings.scaled(1000), 1), cluster),
+        ("mset50", "`MSET` of 50 keys", partial(cluster_instructions, workloads.mset(50), settings.scaled(60), 1), cluster),
+        ("del1000", "`DEL` of 1,000 keys", partial(cluster_instructions, workloads.delete(1000, 4), 3, 1), cluster),
+        ("publishing", "a script that sets 4 keys and publishes", partial(cluster_instructions, workloads.PUBLISHING_SCRIPT, settings.scaled(300), 1), cluster),
+        ("pipeline", "a pipeline of `SET` and 3 `SADD`s", partial(cluster_instructions, workloads.TAGGED_SET, settings.scaled(4), 100), cluster),
+        ("info", "`INFO`", info, cluster),
+        ("dbsize", "`DBSIZE` of 5 keys", partial(call_instructions, few_keys, lambda _: ("DBSIZE",)), cluster),
+        ("scan", "`SCAN` of 5 keys", partial(call_instructions, few_keys, lambda _: ("SCAN", 0)), cluster),
+        ("info-standalone", "`INFO`, standalone", info, standalone),
+        ("setbit-standalone", "`SETBIT` in 1.2 MB, standalone", partial(call_instructions, bitmap, lambda number: ("SETBIT", "bits", 40_000 * number, 1)), standalone),
+    ]
+    return [Row(f"count-instr-{name}", title, "instructions", measure, spec, {}, has_one_round=True) for name, title, measure, spec in measures]
+
+
 def sync_rows() -> list[Row]:
     operations = [
         ("mset2-pause", "`MSET` of 2 keys, after a pause", workloads.mset(2), True),
@@ -273,4 +330,4 @@ def pinned(row: Row) -> Row:
 def rows(settings: Settings) -> list[Row]:
     syncs, times = sync_rows(), processor_rows(settings)
     many_keys = [row for row in times if row.name in {"count-cpu-mset50", "count-cpu-del1000"}]
-    return instruction_rows() + syncs + times + [pinned(row) for row in syncs + many_keys]
+    return instruction_rows() + timed_instruction_rows(settings) + syncs + times + [pinned(row) for row in syncs + many_keys]

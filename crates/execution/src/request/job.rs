@@ -9,17 +9,17 @@ use std::time::Instant;
 use bitcask::Found;
 use cluster::execution::batch::{BatchMember, BatchTime};
 use cluster::execution::read::Unanswered;
-use cluster::execution::{Budget, Choice, Exit, Nature, Profile, Way, choose};
+use cluster::execution::{Budget, Choice, Way};
 use cluster::feed::Classes;
 use cluster::router::{self, Access, Grouping, Route};
 use cluster::txn::{KEY_COUNT_MAX, Plan};
 use cluster::{Compute, Extent, Records, SlotId, Time, Update};
 use eviction::Databases;
-use names::{cached_token_of, token_of};
 use net::LARGE_REPLY_LEN;
 use node::front_end::{BatchRequest, LocalRequest, RoutedRequest, ScriptSettings};
-use node::server::{ServerView, WriteRules, spans_slots};
-use node::{Attempt, KeyRead, Node, OperationOutcome, Program, Task, simulation, wall_clock};
+use node::server::{ServerView, WriteRules};
+use node::simulation::{self, RunOf};
+use node::{Attempt, KeyRead, Node, OperationOutcome, Program, Task, wall_clock};
 use redis::host::Servers;
 use redis::memory_limits::request_len_max;
 use redis::run::RunSettings;
@@ -27,6 +27,7 @@ use redis::{Notices, PresentValue, Request, RunTime, Tally};
 
 use super::budget::{STRING_READ, budget};
 use super::run_time;
+use super::way::route_of;
 use crate::wire::link_requests::write_request;
 use crate::wire::reply_codes::read_outcome;
 
@@ -107,98 +108,6 @@ fn append_reply(mut reply: Vec<u8>, out: &mut Vec<u8>) {
     // This spares a large reply its copy.
     reply.drain(..reply.len() - rest.len());
     *out = reply;
-}
-
-/// Returns what decides the way of a request.
-#[inline(always)]
-fn profile_of(
-    request: &Request<'_>,
-    slot: SlotId,
-    shape: u64,
-    server: &impl ServerView,
-) -> Profile {
-    let nature = if request.is_for_primary() {
-        Nature::Internal
-    } else if request.is_write() || request.has_watched_keys() {
-        Nature::Write
-    } else {
-        Nature::Read
-    };
-    if request.is_simple() {
-        return Profile {
-            nature,
-            slot,
-            needs_batch: false,
-            has_script: false,
-            expected_exit: None,
-        };
-    }
-    profile_of_complex(request, nature, slot, shape, server)
-}
-
-/// Returns the profile of a script, a transaction, or a command for a collection or several keys.
-fn profile_of_complex(
-    request: &Request<'_>,
-    nature: Nature,
-    slot: SlotId,
-    shape: u64,
-    server: &impl ServerView,
-) -> Profile {
-    // Predict whether a short write would have to leave.
-    let has_script = request.has_script();
-    let expected_exit = if request.has_listing() {
-        Some(Exit::Listing)
-    } else if has_script {
-        server.requests().history().exit_of(shape)
-    } else {
-        None
-    };
-    // A request that may not leave this server can be executed here only as a batch.
-    let needs_batch = !server.requests().routing.is_standalone
-        && (!request.may_be_forwarded()
-            || request.implied_database().is_none() && spans_slots(server, request.keys()));
-    Profile { nature, slot, needs_batch, has_script, expected_exit }
-}
-
-/// Chooses the way of a request, and returns its route with that choice.
-#[inline(always)]
-fn route_of(request: &Request<'_>, server: &impl ServerView, budget: &Budget) -> (Route, Choice) {
-    // Find the slot.
-    let key = request.key();
-    // A request that clears a slot names the slot instead of a key.
-    let token = match request.cleared_position().and_then(SlotId::new) {
-        Some(slot) => slot.first_token(),
-        // The keys of strings are too many to repeat soon.
-        None if request.is_simple() => token_of(key),
-        None => match request.implied_database() {
-            Some(database) => names::pinned_slot(database).first_token(),
-            None => cached_token_of(key),
-        },
-    };
-    // Choose the way. Scripts, transactions, and commands for collections or several keys
-    // may run long.
-    let may_run_long = !request.is_simple();
-    let slot = server.slot_of(token);
-    let shape = request.shape();
-    let profile = profile_of(request, slot, shape, server);
-    let choice = choose(profile, || server.borrow_map(), server.requests().routing, budget);
-    let access = if request.is_write() {
-        Access::Write
-    } else if may_run_long || choice.way != Way::Read {
-        Access::Inspect
-    } else {
-        Access::Read
-    };
-    let route = Route {
-        slot,
-        key: if request.has_one_key() { Some(Route::hash_of(token)) } else { None },
-        shape,
-        access,
-        may_run_long,
-        way: choice.fallback,
-        exit: None,
-    };
-    (route, choice)
 }
 
 impl<'a> Job<'a> {
@@ -574,7 +483,8 @@ impl Compute for Job<'_> {
 
     fn run(&self, _: SlotId, _: &[u8], records: &mut dyn Records) -> Vec<u8> {
         let number = self.request.client_id().cast_unsigned();
-        simulation::watch_run(number, records, |records| self.run_on(records))
+        let request = RunOf { number, is_in_batch: self.fixed_time.is_some() };
+        simulation::watch_run(request, records, |records| self.run_on(records))
     }
 
     fn budget(&self) -> &Budget {

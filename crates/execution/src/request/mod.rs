@@ -2,7 +2,8 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `job` | chooses a request's way, and runs the request in each way |
+//! | `way` | chooses a request's way |
+//! | `job` | runs the request in each way |
 //! | `run_time` | the time of a run |
 //! | `budget` | the thresholds of the ways |
 //! | `level` | what the format level allows |
@@ -17,3 +18,4 @@ pub(crate) mod job;
 pub(crate) mod level;
 pub(crate) mod reads;
 pub(crate) mod run_time;
+mod way;

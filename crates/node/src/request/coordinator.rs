@@ -90,9 +90,9 @@ impl<'a, H: RequestHost, R: BatchRequest> Coordinator<'a, H, R> {
             has_run = true;
             let ended = run.execute(self.host.borrow_map().ring(), self, &clock::now);
             event = self.batch.end_run(ended);
-            if let Some(group) = self.batch.group() {
-                simulation::with(|it| it.note_group_run(&mut group.replies()));
-            }
+            simulation::with(|it| {
+                it.note_batch_run(self.batch.group().map(|it| it.replies().collect()))
+            });
         }
     }
 

@@ -26,7 +26,8 @@ use crate::request::operations::Task;
 use crate::request::outcomes::OperationOutcome;
 use crate::request::pipeline::Pipeline;
 use crate::request::server::ServerView;
-use crate::{simulation, wall_clock};
+use crate::simulation::{self, RunOf};
+use crate::wall_clock;
 
 /// How long the reply to a transaction with an id is kept for a repetition (R47).
 const REPLY_KEPT_MS: u64 = 120_000;
@@ -492,9 +493,8 @@ impl BatchRequest for MultiKeyJob<'_> {
 
     fn run_in_batch(&self, _: &ScriptSettings, records: &mut dyn Records) -> Vec<u8> {
         let id = self.as_write().and_then(|transaction| transaction.id);
-        simulation::watch_run(id.map_or(0, |(_, number)| number), records, |records| {
-            self.run(records)
-        })
+        let request = RunOf { number: id.map_or(0, |(_, number)| number), is_in_batch: true };
+        simulation::watch_run(request, records, |records| self.run(records))
     }
 }
 

@@ -12,8 +12,9 @@ use resp::{Arg, parse_integer};
 use crate::blocking::waiters::{Leaving, Wanted};
 use crate::call::{Call, NOT_EXECUTED, WRONG_TYPE};
 use crate::commands::keys::EXISTS;
+use crate::commands::transactions::EXEC;
 use crate::connection::session::Session;
-use crate::execution::request::Request;
+use crate::execution::request::{Multi, MultiStep, Request};
 use crate::flag::Group;
 use crate::host::{Connection, Retries};
 use crate::table;
@@ -75,6 +76,15 @@ pub(super) enum Tried {
     Gone,
 }
 
+impl Tried {
+    fn of(reply: Vec<u8>, leaving: Leaving) -> Self {
+        match &reply[..] {
+            b"*-1\r\n" | b"$-1\r\n" | b"_\r\n" => Self::Nothing,
+            _ => Self::Reply(reply, leaving),
+        }
+    }
+}
+
 /// A key that a client waits for, with its position among these.
 #[derive(Clone, Copy)]
 struct Awaited<'k> {
@@ -134,8 +144,7 @@ impl Session {
         })
     }
 
-    /// Pops from one key, and counts its other elements with the next request of the same pipeline.
-    /// The two need not be atomic: a push between them is counted, or has a hint of its own.
+    /// Pops from one key and counts its other elements, in one `MULTI`.
     fn pop_and_count(
         &self,
         pop: Call<'_>,
@@ -144,18 +153,29 @@ impl Session {
     ) -> Tried {
         let name = if pop.command.origin.group == Group::List { "llen" } else { "zcard" };
         let Some(command) = table::find(name.as_bytes()) else { unreachable!("{name} has a row") };
-        let count = Request::of(Call::of(command, [from.key], pop.cx));
-        try_pop(vec![self.request_of(pop, None), count], connection, |counted| {
-            match counted.as_deref().and_then(parse_count) {
-                Some(rest_count) => Leaving::Popped { index: from.index, rest_count },
-                None => Leaving::Unserved,
-            }
-        })
+        let cx = pop.cx;
+        let steps = vec![MultiStep::Call(pop), MultiStep::Call(Call::of(command, [from.key], cx))];
+        let both = Box::new(Multi { watched: Vec::new(), steps });
+        let tried = try_once(self.request_of(Call::of(&EXEC, [], cx), Some(both)), connection);
+        let Tried::Reply(mut reply, _) = tried else { return tried };
+        let leaving = match take_count(&mut reply) {
+            Some(rest_count) => Leaving::Popped { index: from.index, rest_count },
+            None => Leaving::Unserved,
+        };
+        Tried::of(reply, leaving)
     }
 }
 
-fn parse_count(reply: &[u8]) -> Option<usize> {
-    parse_integer(reply.strip_prefix(b":")?.strip_suffix(b"\r\n")?)?.try_into().ok()
+/// Reduces the replies to a pop and a count to the first. An error for both stays as it is.
+fn take_count(replies: &mut Vec<u8>) -> Option<usize> {
+    const HEAD: &[u8] = b"*2\r\n";
+    let both = replies.strip_prefix(HEAD)?.strip_suffix(b"\r\n")?;
+    // The second is a number or an error, and so one line.
+    let (first, second) = both.split_at(memchr::memrchr(b'\n', both)? + 1);
+    let count = second.strip_prefix(b":").and_then(parse_integer);
+    replies.truncate(HEAD.len() + first.len());
+    replies.drain(..HEAD.len());
+    count?.try_into().ok()
 }
 
 /// Pops from the first of these keys that has something. One that gets a value later has a hint.
@@ -256,28 +276,17 @@ fn probe_after_hint<'k>(
 }
 
 fn try_once(request: Request<'_>, connection: &mut dyn Connection) -> Tried {
-    try_pop(vec![request], connection, |_| Leaving::Served)
-}
-
-/// Executes a pop, and the request behind it if there is one. `leaving` gets the reply to that.
-fn try_pop(
-    requests: Vec<Request<'_>>,
-    connection: &mut dyn Connection,
-    leaving: impl FnOnce(Option<Vec<u8>>) -> Leaving,
-) -> Tried {
     if connection.has_client_ended() && !mutant!("a pop for a client that has gone") {
         return Tried::Gone;
     }
-    let mut replies = connection.execute(requests, Retries::Brief).into_iter();
-    let reply = replies.next().unwrap_or_default();
+    let reply = connection.execute(vec![request], Retries::Brief).pop().unwrap_or_default();
     if reply.strip_prefix(b"-").is_some_and(is_transient) {
         // Nothing was done, and the client is willing to wait. Its other keys may be served.
         connection.wait(&mut || {});
         // A group refuses the try of a client that has gone (R67), which must pass its turn on.
         return if connection.has_client_ended() { Tried::Gone } else { Tried::Refused };
     }
-    let is_null = matches!(&reply[..], b"*-1\r\n" | b"$-1\r\n" | b"_\r\n");
-    if is_null { Tried::Nothing } else { Tried::Reply(reply, leaving(replies.next())) }
+    Tried::of(reply, Leaving::Served)
 }
 
 /// Returns whether an error says that nothing was done, and that a later try may succeed.

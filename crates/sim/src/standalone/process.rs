@@ -11,7 +11,7 @@ use cluster::{
     TRANSACTION_MUTANTS, Time,
 };
 use fastrand::Rng;
-use node::simulation::{self, Delay, Environment, RunOn, Signal};
+use node::simulation::{self, Delay, Environment, RunOf, RunOn, Signal};
 use node::{Node, ScrubSettings, Start, Threads, wall_clock};
 
 use super::{World, clients};
@@ -163,8 +163,8 @@ impl Environment for Process {
         &self.world.unused_us
     }
 
-    fn watch_run(&self, number: u64, records: &mut dyn Records, run: RunOn<'_>) -> Vec<u8> {
-        self.world.workload.watch(number as usize, records, run).1
+    fn watch_run(&self, request: RunOf, records: &mut dyn Records, run: RunOn<'_>) -> Vec<u8> {
+        self.world.workload.watch(request, records, run).1
     }
 
     fn spawn(&self, work: Box<dyn FnOnce() + Send>) {
@@ -216,8 +216,8 @@ impl Environment for Process {
         self.world.state().ledger.stage(batch);
     }
 
-    fn note_group_run(&self, replies: &mut dyn Iterator<Item = &[u8]>) {
-        if let count @ 2.. = self.world.workload.log_group(replies) {
+    fn note_batch_run(&self, group: Option<Vec<&[u8]>>) {
+        if let Some(count @ 2..) = group.map(|replies| self.world.workload.log_group(replies)) {
             self.world.state().report.members += count as u64;
         }
     }

@@ -16,9 +16,10 @@ use super::workload::{Kind, Request, Workload};
 use crate::plan::Plan;
 
 /// The beginning of the scripts that use undeclared keys. Their arguments are the count of all keys,
-/// the database and name of each, and what follows the key in a `SET`.
+/// the database and name of each, and what follows the key in a `SET`. They often name the first key,
+/// so that a server predicts it, and is often wrong.
 const FIND_NAMED: &str = "local number = tonumber(redis.call('GET', KEYS[1]) or 0)
-    local database, key = unpack(ARGV, 2 + number % ARGV[1] * 2)
+    local database, key = unpack(ARGV, 2 + (number % 7 < 3 and 0 or number % ARGV[1]) * 2)
     local function set(key) return redis.call('SET', key, unpack(ARGV, 2 + ARGV[1] * 2)) end ";
 
 const PEEK: &str = "redis.call('SELECT', database) return redis.call('GET', key)";

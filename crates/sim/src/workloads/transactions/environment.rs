@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use cluster::{Bytes, Records, Time};
 use fastrand::Rng;
-use node::simulation::{Delay, Environment, GroupEnd, RunOn, Signal};
+use node::simulation::{Delay, Environment, GroupEnd, RunOf, RunOn, Signal};
 
 use super::workload::Workload;
 use crate::plan::{Plan, Under};
@@ -30,17 +30,20 @@ pub struct ThreadNotes {
     /// Its server's clock when its turn began, and the time that it has spent since.
     pub lease_now: Cell<Time>,
     pub spent: Cell<Nanos>,
-    pub batch: RefCell<BatchNotes>,
+    /// The present run of its batch, and the last one until another begins.
+    pub running: RefCell<BatchRun>,
+    pub last_run: RefCell<Option<Rc<BatchRun>>>,
     /// The end of the group that it has led, until the world has checked that.
     pub group_end: RefCell<Option<GroupEnd>>,
 }
 
-/// The runs of a batch so far.
+/// A run of a batch.
 #[derive(Debug, Default)]
-pub struct BatchNotes {
-    pub runs: Vec<usize>,
-    /// The keys that they have guessed (R60).
-    pub guessed: BTreeSet<Bytes>,
+pub struct BatchRun {
+    /// The runs of its requests in the log.
+    pub numbers: Vec<usize>,
+    /// The keys that it has guessed, until they are validated (R60).
+    pub guessed: RefCell<BTreeSet<Bytes>>,
     pub is_group: bool,
 }
 
@@ -110,22 +113,26 @@ impl Environment for ClusterEnvironment {
         });
     }
 
-    fn watch_run(&self, number: u64, records: &mut dyn Records, run: RunOn<'_>) -> Vec<u8> {
-        let (run, reply) = self.workload.watch(number as usize, records, run);
-        self.with_thread(|thread| thread.batch.borrow_mut().runs.push(run));
+    fn watch_run(&self, request: RunOf, records: &mut dyn Records, run: RunOn<'_>) -> Vec<u8> {
+        self.with_thread(|thread| thread.last_run.take());
+        let (number, reply) = self.workload.watch(request, records, run);
+        self.with_thread(|thread| thread.running.borrow_mut().numbers.push(number));
         reply
     }
 
-    fn note_group_run(&self, replies: &mut dyn Iterator<Item = &[u8]>) {
-        if let count @ 2.. = self.workload.log_group(replies) {
+    fn note_batch_run(&self, group: Option<Vec<&[u8]>>) {
+        let is_group = group.is_some();
+        if let Some(count @ 2..) = group.map(|replies| self.workload.log_group(replies)) {
             self.member_count.set(self.member_count.get() + count as u64);
         }
-        self.with_thread(|thread| thread.batch.borrow_mut().is_group = true);
+        self.with_thread(|thread| {
+            thread.last_run.replace(Some(Rc::new(BatchRun { is_group, ..thread.running.take() })))
+        });
     }
 
     fn note_group_end(&self, end: GroupEnd) {
         self.with_thread(|thread| {
-            thread.batch.take();
+            thread.last_run.take();
             thread.group_end.replace(Some(end));
         });
     }

@@ -26,7 +26,7 @@ use crate::queue::MS;
 use crate::workloads::client::slot_of;
 
 /// The most pages that a run may read in a server's state machine.
-pub(super) const PAGE_COUNT_MAX: usize = 256;
+const PAGE_COUNT_MAX: usize = 256;
 
 /// A key's value in the model. It has none if there are no elements.
 #[derive(Clone, Debug, Default)]

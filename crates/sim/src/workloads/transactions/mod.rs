@@ -56,7 +56,7 @@ use crate::world::World;
 pub(crate) use checks::Evidence;
 pub(crate) use commands::Drawn;
 pub use lists::context;
-use steps::{Settling, Waiter};
+use steps::Settling;
 use sweeps::Sweeping;
 pub use threads::Threads;
 pub(crate) use watcher::decode;
@@ -110,8 +110,6 @@ pub struct Transactions {
     repeats: Vec<usize>,
     settlements: BTreeMap<usize, Settling>,
     sweeps: BTreeMap<usize, Sweeping>,
-    /// The attempts under way, with their replies once these have arrived.
-    waiters: BTreeMap<usize, (Waiter, Reply)>,
     /// The last number given to a settlement or a sweep.
     counter: usize,
     /// Mishaps in a thousand occasions.
@@ -179,7 +177,6 @@ impl Transactions {
             repeats: Vec::new(),
             settlements: BTreeMap::new(),
             sweeps: BTreeMap::new(),
-            waiters: BTreeMap::new(),
             counter: 0,
             mishap_rate: if plan.drill.is_some() { 0 } else { [0, 10, 40][rng.usize(..3)] },
             whole_at: None,

@@ -106,10 +106,13 @@ impl<'t> ModelServer<'t> {
     /// Lets the world go on. It runs other requests on the same real thread, so nothing of a run
     /// may stay with that.
     fn suspend(&self, yielded: Yielded) {
-        let suspend = || records::held_time::in_the_present(|| self.yielder.suspend(yielded));
-        if redis::suspend_scripts(suspend) == Turn::Unwind {
-            resume_unwind(Box::new(()));
-        }
+        redis::suspend_scripts(|| {
+            // A script that is unwound must not get its time limit back, or the next would have it.
+            if records::held_time::in_the_present(|| self.yielder.suspend(yielded)) == Turn::Unwind
+            {
+                resume_unwind(Box::new(()));
+            }
+        });
     }
 
     /// Pauses for the time that the thread has spent, and for `time` more.
@@ -251,7 +254,7 @@ impl<R> Client<R> for Output<'_> {
     fn reply(&mut self, _: &R, reply: Reply, may_repeat: bool) {
         let id = self.server.drawn[self.answered_count].id;
         self.answered_count += 1;
-        self.server.notes.batch.take();
+        self.server.notes.last_run.take();
         self.server
             .call(move |world, index| world.note_reply(index, id, decode(reply), may_repeat));
     }

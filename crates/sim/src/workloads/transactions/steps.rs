@@ -1,6 +1,7 @@
 //! Carries the tries and steps of the connections' threads over the simulated network, and reads
 //! their servers' own copies for them.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use cluster::execution::read::{Reader, Unanswered};
@@ -13,6 +14,7 @@ use node::read_runs::PublishedCopies;
 use node::server::{ReplyTo, Steps};
 use node::{OperationOutcome, Outcomes};
 
+use super::environment::BatchRun;
 use super::{Happening, commands};
 use crate::hosts::asks::Owner;
 use crate::hosts::disk::Crash;
@@ -48,8 +50,18 @@ pub enum TryWork {
 /// Who waits for an attempt.
 #[derive(Debug)]
 pub enum Waiter {
-    Try { id: usize, to: Recipient, is_forwarded: bool, repeated_reply: Option<&'static [u8]> },
-    Step { to: Recipient, validation: Validation },
+    Try {
+        id: usize,
+        to: Recipient,
+        is_forwarded: bool,
+        repeated_reply: Option<&'static [u8]>,
+    },
+    /// A step that reads these keys after this run of its batch.
+    Step {
+        to: Recipient,
+        keys: Vec<Bytes>,
+        run: Option<Rc<BatchRun>>,
+    },
     Settlement(usize),
     Sweep(usize),
 }
@@ -60,13 +72,6 @@ pub struct Recipient {
     node: usize,
     outcomes: Arc<Outcomes>,
     position: usize,
-}
-
-/// The keys of a read, as far as these runs have guessed them.
-#[derive(Debug, Default)]
-pub struct Validation {
-    guessed: Vec<Option<Bytes>>,
-    runs: Vec<usize>,
 }
 
 /// A round of a settlement under way.
@@ -103,12 +108,12 @@ impl World {
 
     /// Gives the reply of the attempt that is sent next to `waiter`.
     pub(super) fn await_next_attempt(&mut self, waiter: Waiter) {
-        self.transactions.waiters.insert(self.attempts.len(), (waiter, Reply::Unknown));
+        self.threads.waiters.insert(self.attempts.len(), (waiter, Reply::Unknown));
     }
 
     /// An attempt from a server has ended.
     pub fn note_end(&mut self, node: usize, attempt: usize, reply: Reply) {
-        if let Some((_, arrived)) = self.transactions.waiters.get_mut(&attempt) {
+        if let Some((_, arrived)) = self.threads.waiters.get_mut(&attempt) {
             *arrived = reply;
             self.queue.push(self.now, What::Transactions(node, Happening::Ended(attempt)));
         }
@@ -116,7 +121,7 @@ impl World {
 
     /// Its server takes the reply.
     pub(super) fn end_attempt(&mut self, attempt: usize) {
-        match self.transactions.waiters.remove(&attempt).unwrap() {
+        match self.threads.waiters.remove(&attempt).unwrap() {
             (Waiter::Try { id, to, is_forwarded, repeated_reply }, reply) => {
                 if let Reply::Refused(refusal) = reply {
                     self.transactions.sent[id].may_lose_reply |=
@@ -131,8 +136,8 @@ impl World {
                 };
                 self.hand_over(&to, outcome);
             }
-            (Waiter::Step { to, validation }, reply) => {
-                self.note_validation(&validation, reply.answer());
+            (Waiter::Step { to, keys, run }, reply) => {
+                self.note_validation(run, &keys, reply.answer());
                 self.hand_over(&to, OperationOutcome::Replied(reply));
             }
             (Waiter::Settlement(number), reply) => self.go_on_settling(number, reply),
@@ -247,8 +252,8 @@ impl World {
         let machine = host.machine.as_ref()?;
         match check {
             CopyCheck::None => {
-                let mut batch = self.threads.connections[index].notes.batch.borrow_mut();
-                batch.guessed.extend(read.keys.iter().cloned());
+                let run = self.threads.connections[index].notes.running.borrow();
+                run.guessed.borrow_mut().extend(read.keys.iter().cloned());
                 answer_unchecked(&OfStorage(&*host.disk), slot, read)
             }
             CopyCheck::Permit => {
@@ -260,30 +265,30 @@ impl World {
                     || now,
                 );
                 tell!(self, "s{} looks by its permit: {answer:?}", node + 1);
-                self.note_validation(&self.validation_of(index, read), answer.as_ref());
+                self.note_validation(self.last_run_of(index), &read.keys, answer.as_ref());
                 answer
             }
             CopyCheck::Busy(head) => machine.read_busy_copy(now, slot, read, head, &mut *host.disk),
         }
     }
 
-    fn validation_of(&self, index: usize, read: &Read) -> Validation {
-        let batch = self.threads.connections[index].notes.batch.borrow();
-        let guessed = read.keys.iter().map(|key| batch.guessed.get(key).cloned()).collect();
-        Validation { guessed, runs: batch.runs.clone() }
+    fn last_run_of(&self, index: usize) -> Option<Rc<BatchRun>> {
+        self.threads.connections[index].notes.last_run.borrow().clone()
     }
 
     /// A key that was guessed to be absent may be absent in a later version when it is validated.
     /// That is then the version which the run has read, and which the checks must place (R60).
-    fn note_validation(&self, Validation { guessed, runs }: &Validation, answer: Option<&Answer>) {
+    fn note_validation(&self, run: Option<Rc<BatchRun>>, keys: &[Bytes], answer: Option<&Answer>) {
         let Some(Answer::Found(found, _) | Answer::Granted(found, ..)) = answer else { return };
+        let Some(run) = run else { return };
         let workload = &self.transactions.workload;
         let mut logged = workload.runs.lock().unwrap();
-        for (name, found) in guessed.iter().zip(found) {
-            for run in runs {
-                for seen in logged[*run].reads.iter_mut().filter(|it| it.is_stored() && !it.is_live)
-                {
-                    if Some(&workload.keys[seen.key].1) == name.as_ref() {
+        for (key, found) in
+            keys.iter().zip(found).filter(|(key, _)| run.guessed.borrow_mut().remove(*key))
+        {
+            for number in &run.numbers {
+                for seen in logged[*number].reads.iter_mut().filter(|seen| seen.is_stored()) {
+                    if workload.keys[seen.key].1 == *key && !seen.is_live {
                         seen.lsn = found.version;
                     }
                 }
@@ -316,7 +321,8 @@ impl World {
                 Recipient { node: from, outcomes: Arc::clone(&reply_to.batch), position };
 
             // Few outages last until a group gives its commit up. This one may begin just behind it.
-            let is_group = self.threads.connections[index].notes.batch.borrow().is_group;
+            let run = self.last_run_of(index);
+            let is_group = run.as_ref().is_some_and(|run| run.is_group);
             let is_deaf = self.now < self.threads.connections[index].deaf_until;
             let goes_deaf = !is_deaf
                 && is_group
@@ -342,11 +348,11 @@ impl World {
                 continue;
             }
 
-            let validation = match &step {
-                Step::Look(read) | Step::Lock(Lock { read, .. }) => self.validation_of(index, read),
-                _ => Validation::default(),
+            let keys = match &step {
+                Step::Look(read) | Step::Lock(Lock { read, .. }) => read.keys.clone(),
+                _ => Vec::new(),
             };
-            self.send_step(from, to, (slot, step), Waiter::Step { to: recipient, validation });
+            self.send_step(from, to, (slot, step), Waiter::Step { to: recipient, keys, run });
         }
     }
 
@@ -356,13 +362,10 @@ impl World {
             return;
         }
         let all = &self.transactions;
-        let batch = self.threads.connections[index].notes.batch.borrow();
-        let number = all.workload.runs.lock().unwrap()[batch.runs[batch.runs.len() - 1]].request;
-        let needs_none = !batch.is_group
-            && !commands::has_parts(number, &self.plan)
-            && all.workload.is_within_pinned(&all.requests[number]);
-        drop(batch);
-        if needs_none {
+        let run = self.last_run_of(index).expect("a vote follows a run");
+        let number = all.workload.runs.lock().unwrap()[run.numbers[0]].request;
+        let is_short = !run.is_group && !commands::has_parts(number, &self.plan);
+        if is_short && all.workload.is_within_pinned(&all.requests[number]) {
             self.fail("R105: a short request within a pinned database votes".to_owned());
         }
     }

@@ -17,6 +17,7 @@ use node::simulation::{self, Entered};
 
 use super::environment::{ClusterEnvironment, ThreadNotes};
 use super::server::{ModelServer, Output, ServerState};
+use super::steps::Waiter;
 use super::{BURST_EVERY, Drawn, Happening, Transactions, deadlines};
 use crate::plan::Plan;
 use crate::queue::{MS, Nanos, SECOND, What};
@@ -70,6 +71,8 @@ pub struct Connection {
 #[derive(Debug)]
 pub struct Threads {
     pub(super) connections: [Connection; CROWD_COUNT],
+    /// The attempts under way, with their replies once these have arrived.
+    pub(super) waiters: BTreeMap<usize, (Waiter, Reply)>,
     /// By the number of each incarnation.
     servers: BTreeMap<u64, Rc<ServerState>>,
     environment: Rc<ClusterEnvironment>,
@@ -92,7 +95,12 @@ impl Drop for Thread {
 impl Threads {
     pub fn new(plan: &Plan, transactions: &Transactions) -> Self {
         let environment = Rc::new(ClusterEnvironment::new(plan, &transactions.workload));
-        Self { connections: Default::default(), servers: BTreeMap::new(), environment }
+        Self {
+            connections: Default::default(),
+            waiters: BTreeMap::new(),
+            servers: BTreeMap::new(),
+            environment,
+        }
     }
 
     /// Gives the shipped code the world's clock, until the result is dropped.
@@ -212,7 +220,8 @@ impl World {
         let notes = Rc::clone(&connection.notes);
         let workload = Arc::clone(&self.transactions.workload);
         // The pages of a few dozen elements need a claim of memory.
-        let quota_len = if self.plan.has_lists { 1024 } else { usize::MAX };
+        let quota_len =
+            if self.plan.has_lists || drawn[0].id.is_multiple_of(4) { 1024 } else { usize::MAX };
         let work = Box::new(move |yielder: &_| {
             let server = ModelServer::new(index, &drawn, &state, &notes, &workload, yielder);
             let output = &mut Output { server: &server, answered_count: 0, quota_len };

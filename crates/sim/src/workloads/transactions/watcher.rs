@@ -12,12 +12,11 @@ use cluster::execution::{Allowance, Exit};
 use cluster::feed::{Announcement, Classes, Event, Events};
 use cluster::{Lsn, NewState, Records, Refusal, Reply, SlotId};
 use names::is_page;
-use node::simulation::{self, Delay, RunOn};
+use node::simulation::{self, Delay, RunOf, RunOn};
 use node::wall_clock;
 use records::{Current, Entry, Look};
 use redis::{Notices, RESULT_GONE, Tally};
 
-use super::list_checks::PAGE_COUNT_MAX;
 use super::workload::{Kind, MARK_LEN, Request, Run, Seen, Workload, run_in};
 
 /// This is added to a run's number in its reply. The replies that follow from a change are smaller.
@@ -66,16 +65,11 @@ pub fn decode(reply: Reply) -> Reply {
 }
 
 impl Workload {
-    /// Calls `run` for the request of this number. Returns the run's number and its reply.
-    pub fn watch(
-        &self,
-        number: usize,
-        records: &mut dyn Records,
-        run: RunOn<'_>,
-    ) -> (usize, Vec<u8>) {
+    /// Calls `run` for a request. Returns the run's number and its reply.
+    pub fn watch(&self, of: RunOf, records: &mut dyn Records, run: RunOn<'_>) -> (usize, Vec<u8>) {
+        let number = of.number as usize;
+        let is_apart = of.is_in_batch;
         let request = self.requests.lock().unwrap()[number].clone();
-        // Only a batch may read so many pages, and a `GET` of a large string.
-        let is_apart = request.kind != Kind::Get && records.allowance().page_count > PAGE_COUNT_MAX;
         simulation::delay(if is_apart { Delay::Preemption } else { Delay::RunUnderLock });
         let mut watched = Watched {
             records,
@@ -108,9 +102,9 @@ impl Workload {
 
     /// Notes that the runs with these replies belong together, and returns how many they are. If the
     /// group's run has failed half way, the last replies are missing or those of an earlier one.
-    pub fn log_group(&self, replies: &mut dyn Iterator<Item = &[u8]>) -> usize {
+    pub fn log_group(&self, replies: Vec<&[u8]>) -> usize {
         let mut runs = self.runs.lock().unwrap();
-        let logged = replies.filter_map(run_of_reply);
+        let logged = replies.into_iter().filter_map(run_of_reply);
         let numbers: Vec<_> = logged.filter(|number| runs[*number].group.is_empty()).collect();
         for number in &numbers {
             runs[*number].group.clone_from(&numbers);

@@ -216,7 +216,12 @@ impl Workload {
         if let Some(before) = before.filter(|_| rng.bool()) {
             keys.sort_by_key(|key| *key != before.keys[0]);
         }
-        let has_one = kind.is_simple() || matches!(kind, Kind::Peek | Kind::Follow);
+        let has_undeclared = matches!(kind, Kind::Peek | Kind::Follow);
+        if has_undeclared && rng.bool() {
+            // A server predicts undeclared keys by the calls that have declared the same.
+            keys[0] = self.keys.len() - 1;
+        }
+        let has_one = kind.is_simple() || has_undeclared;
         keys.truncate(if has_one { 1 } else { [2, 2, 2, 3, 4][rng.usize(..5)] });
         Request { is_slow: !kind.is_simple() && rng.u8(..24) == 0, ..Request::new(kind, keys) }
     }

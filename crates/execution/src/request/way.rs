@@ -1,0 +1,104 @@
+//! Finds the slot of a Redis request, and has its way chosen (R87).
+
+use cluster::SlotId;
+use cluster::execution::{Budget, Choice, Exit, Nature, Profile, Way, choose};
+use cluster::router::{Access, Route};
+use names::{cached_token_of, token_of};
+use node::server::{ServerView, spans_slots};
+use redis::Request;
+
+/// Returns what decides the way of a request.
+#[inline(always)]
+fn profile_of(
+    request: &Request<'_>,
+    slot: SlotId,
+    shape: u64,
+    server: &impl ServerView,
+) -> Profile {
+    let nature = if request.is_for_primary() {
+        Nature::Internal
+    } else if request.is_write() || request.has_watched_keys() {
+        Nature::Write
+    } else {
+        Nature::Read
+    };
+    if request.is_simple() {
+        return Profile {
+            nature,
+            slot,
+            needs_batch: false,
+            has_script: false,
+            expected_exit: None,
+        };
+    }
+    profile_of_complex(request, nature, slot, shape, server)
+}
+
+/// Returns the profile of a script, a transaction, or a command for a collection or several keys.
+fn profile_of_complex(
+    request: &Request<'_>,
+    nature: Nature,
+    slot: SlotId,
+    shape: u64,
+    server: &impl ServerView,
+) -> Profile {
+    // Predict whether a short write would have to leave.
+    let has_script = request.has_script();
+    let expected_exit = if request.has_listing() {
+        Some(Exit::Listing)
+    } else if has_script {
+        server.requests().history().exit_of(shape)
+    } else {
+        None
+    };
+    // A request that may not leave this server can be executed here only as a batch.
+    let needs_batch = !server.requests().routing.is_standalone
+        && (!request.may_be_forwarded()
+            || request.implied_database().is_none() && spans_slots(server, request.keys()));
+    Profile { nature, slot, needs_batch, has_script, expected_exit }
+}
+
+/// Chooses the way of a request, and returns its route with that choice.
+#[inline(always)]
+pub(super) fn route_of(
+    request: &Request<'_>,
+    server: &impl ServerView,
+    budget: &Budget,
+) -> (Route, Choice) {
+    // Find the slot.
+    let key = request.key();
+    // A request that clears a slot names the slot instead of a key.
+    let token = match request.cleared_position().and_then(SlotId::new) {
+        Some(slot) => slot.first_token(),
+        // The keys of strings are too many to repeat soon.
+        None if request.is_simple() => token_of(key),
+        None => match request.implied_database() {
+            Some(database) => names::pinned_slot(database).first_token(),
+            None => cached_token_of(key),
+        },
+    };
+    // Choose the way. Scripts, transactions, and commands for collections or several keys
+    // may run long.
+    let may_run_long = !request.is_simple();
+    let slot = server.slot_of(token);
+    let shape = request.shape();
+    let profile = profile_of(request, slot, shape, server);
+    let choice = choose(profile, || server.borrow_map(), server.requests().routing, budget);
+    let access = if request.is_write() {
+        Access::Write
+    } else if may_run_long || choice.way != Way::Read {
+        Access::Inspect
+    } else {
+        Access::Read
+    };
+    let route = Route {
+        slot,
+        key: if request.has_one_key() { Some(Route::hash_of(token)) } else { None },
+        shape,
+        access,
+        may_run_long,
+        way: choice.fallback,
+        exit: None,
+    };
+    (route, choice)
+}
