@@ -6,7 +6,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use crate::background::rate_limit::LastRun;
-use crate::keydir::{Keydir, ScanHash, Slot, Walk};
+use crate::keydir::{Keydir, ScanHash, Walk};
 use crate::slot_id::{SLOT_COUNT, SlotId};
 
 /// Time between two looks at all slots, in milliseconds. Each may read the heads of all cached records.
@@ -64,11 +64,6 @@ impl Trimmer {
 fn trim(keydir: &Keydir, slot: SlotId, now_ms: u64) {
     let mut walk = Walk::new(slot);
     while let Some((mut locked, at)) = walk.step(keydir) {
-        if locked.unmarked_table().trim(at, now_ms) {
-            locked.mark();
-        }
-        if walk.next.is_none() {
-            locked.change_memory(Slot::trim);
-        }
+        locked.trim(at, walk.next.is_none(), now_ms);
     }
 }

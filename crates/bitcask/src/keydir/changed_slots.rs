@@ -7,7 +7,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::{Slot, Table};
+use super::{ScanHash, Slot, Table};
 use crate::slot_id::{SLOT_COUNT, SlotId};
 
 /// The slots in one word of a set, and the words of a set.
@@ -98,6 +98,14 @@ impl SlotGuard<'_> {
             self.mark();
         }
         result
+    }
+
+    /// Gives back the memory that a part no longer needs, and with the last part the slot's own.
+    pub(crate) fn trim(&mut self, at: ScanHash, is_last: bool, now_ms: u64) {
+        let has_part_shrunk = self.slot.table.trim(at, now_ms);
+        if (is_last && self.slot.trim()) || has_part_shrunk {
+            self.mark();
+        }
     }
 
     /// Notes that a total has changed.

@@ -27,7 +27,8 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use foldhash::fast::RandomState;
+use foldhash::SharedSeed;
+use foldhash::fast::SeedableRandomState;
 use std::hash::BuildHasher;
 
 use crate::error::{Error, Result};
@@ -138,10 +139,16 @@ impl Slot {
         self.table.highest().max(self.pending.highest().unwrap_or_default())
     }
 
-    /// Gives back the memory of pending records and requests that are gone.
-    pub(crate) fn trim(&mut self) {
+    /// Gives back the memory of pending records and requests that are gone. Returns whether there was any.
+    fn trim(&mut self) -> bool {
+        let len = |slot: &Self| slot.pending.memory_len() + slot.requests.memory_len();
+        let old_len = len(self);
+        if old_len == 0 {
+            return false;
+        }
         self.pending.trim();
         self.requests.trim();
+        len(self) != old_len
     }
 
     /// Returns the bytes that the slot's keys, pending records and requests need, without the spare
@@ -163,7 +170,7 @@ impl Slot {
 #[derive(Debug)]
 pub(crate) struct Keydir {
     slots: Box<[Mutex<Slot>]>,
-    hasher: RandomState,
+    hasher: SeedableRandomState,
     /// The most entries of a table's part.
     pub(crate) part_count_max: usize,
     cache_budget: Arc<CacheBudget>,
@@ -176,13 +183,23 @@ pub(crate) struct Keydir {
     use_time_s: AtomicU32,
 }
 
+/// Hashes decide which records stay in the cache, and so which are read from a file. Where the disk
+/// may be simulated they follow from the thread's generator, so that a seed repeats.
+fn new_hasher() -> SeedableRandomState {
+    if cfg!(feature = "sim") {
+        SeedableRandomState::with_seed(fastrand::get_seed(), SharedSeed::global_fixed())
+    } else {
+        SeedableRandomState::random()
+    }
+}
+
 impl Keydir {
     /// Returns a keydir without slots, whose caches may hold `cache_len` bytes together.
     pub(crate) fn new(cache_len: usize) -> Self {
         let slots = SlotId::all().map(|_| Mutex::default()).collect();
         Self {
             slots,
-            hasher: RandomState::default(),
+            hasher: new_hasher(),
             part_count_max: NEXT_PART_COUNT_MAX.get(),
             cache_budget: CacheBudget::new(cache_len),
             changed: Changes::default(),
@@ -277,7 +294,7 @@ impl Keydir {
         self.hasher.hash_one(key)
     }
 
-    pub(crate) fn hasher(&self) -> &RandomState {
+    pub(crate) fn hasher(&self) -> &SeedableRandomState {
         &self.hasher
     }
 

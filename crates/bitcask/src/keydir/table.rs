@@ -33,7 +33,7 @@ mod uses;
 use std::hint::black_box;
 use std::sync::Arc;
 
-use foldhash::fast::RandomState;
+use foldhash::fast::SeedableRandomState;
 use smallvec::SmallVec;
 
 use crate::clock::Clock;
@@ -210,14 +210,14 @@ impl Table {
     }
 
     /// Makes room in a table of one part for `count` keys whose entries have `len` bytes in all.
-    pub(crate) fn reserve(&mut self, count: usize, len: usize, hasher: &RandomState) {
+    pub(crate) fn reserve(&mut self, count: usize, len: usize, hasher: &SeedableRandomState) {
         if let Parts::Whole(part) = &mut self.parts {
             part.reserve(count, len, hasher);
         }
     }
 
     /// Gives back the room that is not needed, where it is more than growing leaves spare.
-    pub(crate) fn shrink(&mut self, hasher: &RandomState) {
+    pub(crate) fn shrink(&mut self, hasher: &SeedableRandomState) {
         for part in self.parts.all_mut() {
             part.shrink(hasher);
         }
@@ -235,7 +235,7 @@ impl Table {
         key: &[u8],
         (new, expires_at_ms): (&Entry, Option<u64>),
         bytes: Option<&[u8]>,
-        hasher: &RandomState,
+        hasher: &SeedableRandomState,
     ) -> Published {
         self.highest = self.highest.max(new.lsn);
         if clearings::is_ignored(self.is_cleared(new)) {
@@ -309,7 +309,12 @@ impl Table {
 
     /// Splits the part of a new key, if that has over `count_max` entries.
     #[inline]
-    pub(crate) fn split_if_large(&mut self, key: &[u8], count_max: usize, hasher: &RandomState) {
+    pub(crate) fn split_if_large(
+        &mut self,
+        key: &[u8],
+        count_max: usize,
+        hasher: &SeedableRandomState,
+    ) {
         if self.parts.of(key).index.len() > count_max {
             self.parts.split(ScanHash::of(key), &self.clearings, hasher);
             self.is_full |= self.parts.of(key).arena.len() >= ARENA_FULL_LEN;
@@ -323,7 +328,7 @@ impl Table {
         hash: u64,
         key: &[u8],
         new: (&Entry, Option<u64>),
-        hasher: &RandomState,
+        hasher: &SeedableRandomState,
     ) -> Option<Entry> {
         let mut editor = self.editor(key);
         let (at, twin) = editor.find(hash, key).filter(|(_, twin)| twin.entry.lsn == new.0.lsn)?;

@@ -264,7 +264,7 @@ mod tests {
         let reserving = SlotId::new(7).unwrap();
         keydir.totals();
         for slot in SlotId::all() {
-            keydir.lock(slot).change_memory(Slot::trim);
+            keydir.lock(slot).trim(ScanHash::FIRST, true, 0);
         }
         keydir.lock(reserving).change_memory(|slot| slot.table.reserve(9, 99, keydir.hasher()));
         assert!(SlotId::all().filter(|slot| keydir.lock(*slot).is_marked).eq([reserving]));

@@ -40,6 +40,7 @@ impl Walk {
     }
 
     /// Locks the slot for its next part. The caller drops the lock before the next step.
+    #[inline]
     pub(crate) fn step<'k>(&mut self, keydir: &'k Keydir) -> Option<(SlotGuard<'k>, ScanHash)> {
         let at = self.next.take()?;
         if self.step_count > 0 {
@@ -55,6 +56,7 @@ impl Walk {
         Some((locked, at))
     }
 
+    #[cold]
     fn pause_if_due(&mut self) {
         if self.paused_at.get_or_insert_with(Instant::now).elapsed() >= PAUSE_EVERY {
             std::thread::sleep(PAUSE);

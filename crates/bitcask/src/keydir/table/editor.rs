@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use foldhash::fast::RandomState;
+use foldhash::fast::SeedableRandomState;
 
 use super::layout::{
     ENTRY_LEN, EXPIRY_LEN, FLAGS_AT, OLDER_COUNT_AT, Placed, VACANT, WIDE, encode, key_at,
@@ -61,7 +61,7 @@ impl Editor<'_> {
         key: &[u8],
         (new, expires_at_ms): (&Entry, Option<u64>),
         older_count: u16,
-        hasher: &RandomState,
+        hasher: &SeedableRandomState,
     ) -> usize {
         let is_wide = expires_at_ms.is_some();
         let len = ENTRY_LEN + key.len() + usize::from(is_wide) * EXPIRY_LEN;

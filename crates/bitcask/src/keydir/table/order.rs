@@ -226,14 +226,15 @@ impl Table {
 mod tests {
     use std::collections::BTreeMap;
 
-    use foldhash::fast::RandomState;
+    use foldhash::fast::SeedableRandomState;
 
     use super::super::tests::{all_entries, entry, publish, publish_in_parts, sweep};
     use super::*;
 
     #[test]
     fn a_slot_that_is_written_while_it_is_copied_is_walked_once_for_many_pages_r55() {
-        let (mut table, hasher, count) = (Table::default(), RandomState::default(), 20_000_u64);
+        let (mut table, hasher, count) =
+            (Table::default(), SeedableRandomState::default(), 20_000_u64);
         for lsn in 1..=count {
             publish(&mut table, &hasher, &lsn.to_le_bytes(), &entry(lsn, false));
         }
@@ -251,7 +252,7 @@ mod tests {
 
     #[test]
     fn an_order_at_its_limit_ends_with_a_whole_lsn() {
-        let (mut table, hasher) = (Table::default(), RandomState::default());
+        let (mut table, hasher) = (Table::default(), SeedableRandomState::default());
         for index in (0..90_u64).rev() {
             publish(&mut table, &hasher, &index.to_le_bytes(), &entry(1 + index / 3, false));
         }
@@ -263,7 +264,7 @@ mod tests {
 
     #[test]
     fn readers_at_different_places_prepare_few_parts_at_a_time_and_do_not_undo_each_other_r108() {
-        let (mut table, hasher) = (Table::default(), RandomState::default());
+        let (mut table, hasher) = (Table::default(), SeedableRandomState::default());
         for lsn in 1..=600_000_u64 {
             publish_in_parts(&mut table, &hasher, &lsn.to_le_bytes(), &entry(lsn, false), 16_384);
         }
@@ -292,7 +293,8 @@ mod tests {
     #[test]
     fn pages_miss_no_entry_through_late_records_sweeps_compactions_and_splits_r55() {
         for part_count_max in [usize::MAX, 8] {
-            let (hasher, mut random) = (RandomState::default(), fastrand::Rng::with_seed(3));
+            let (hasher, mut random) =
+                (SeedableRandomState::default(), fastrand::Rng::with_seed(3));
             let (mut table, mut above) = (Table::default(), Lsn(0));
             for step in 1..3_000_u64 {
                 for _ in 0..random.u8(..4) {

@@ -10,7 +10,7 @@
 
 use std::hash::BuildHasher as _;
 
-use foldhash::fast::RandomState;
+use foldhash::fast::SeedableRandomState;
 use hashbrown::HashTable;
 
 use super::counts::DatabaseCounts;
@@ -120,7 +120,7 @@ impl Part {
 
     /// Adds the entry at a place to the index.
     #[inline]
-    pub(super) fn index_at(&mut self, hash: u64, at: usize, hasher: &RandomState) {
+    pub(super) fn index_at(&mut self, hash: u64, at: usize, hasher: &SeedableRandomState) {
         let arena = &self.arena;
         self.index.insert_unique(hash, to_u32(at), |place| hasher.hash_one(key_at(arena, *place)));
     }
@@ -131,7 +131,7 @@ impl Part {
         from: &Self,
         at: usize,
         clearings: &[Lsn],
-        hasher: &RandomState,
+        hasher: &SeedableRandomState,
     ) {
         let Some(placed) = read_entry(&from.arena, at) else { return };
         let bytes = from.arena.get(at..at + placed.len()).unwrap_or_default();
@@ -146,14 +146,14 @@ impl Part {
     }
 
     /// Makes room for `count` keys whose entries have `len` bytes in all.
-    pub(super) fn reserve(&mut self, count: usize, len: usize, hasher: &RandomState) {
+    pub(super) fn reserve(&mut self, count: usize, len: usize, hasher: &SeedableRandomState) {
         self.arena.reserve_exact(len);
         let arena = &self.arena;
         self.index.reserve(count, |place| hasher.hash_one(key_at(arena, *place)));
     }
 
     /// Gives back the room that is not needed, where it is more than growing leaves spare.
-    pub(super) fn shrink(&mut self, hasher: &RandomState) {
+    pub(super) fn shrink(&mut self, hasher: &SeedableRandomState) {
         let arena_len = self.arena.len();
         if self.arena.capacity() > arena_len + arena_len / 4 {
             self.arena.shrink_to(arena_len + arena_len / 8);
@@ -165,7 +165,7 @@ impl Part {
     }
 
     /// Compacts the arena if over one in `share` of its bytes is vacant. Returns whether it did.
-    pub(super) fn compact_beyond(&mut self, share: usize, hasher: &RandomState) -> bool {
+    pub(super) fn compact_beyond(&mut self, share: usize, hasher: &SeedableRandomState) -> bool {
         if self.vacant_len <= self.arena.len() / share {
             return false;
         }

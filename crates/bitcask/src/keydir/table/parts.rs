@@ -4,7 +4,7 @@
 //! of them, and is halved when it has too many entries. So a scan hash is also a cursor: it stays
 //! valid while parts split and join, and at a copy that has split at other times.
 
-use foldhash::fast::RandomState;
+use foldhash::fast::SeedableRandomState;
 
 use super::part::Part;
 use crate::lsn::Lsn;
@@ -116,7 +116,12 @@ impl Parts {
     }
 
     /// Halves the range of the part at a scan hash, unless that has only one. Its cache is dropped.
-    pub(super) fn split(&mut self, hash: ScanHash, clearings: &[Lsn], hasher: &RandomState) {
+    pub(super) fn split(
+        &mut self,
+        hash: ScanHash,
+        clearings: &[Lsn],
+        hasher: &SeedableRandomState,
+    ) {
         let index = self.index_at(hash);
         let start = self.starts().get(index).map_or(0, |start| start.0);
         let last = self.after(hash).map_or(u32::MAX, |next| next.0 - 1);
@@ -145,7 +150,12 @@ impl Parts {
     }
 
     /// Makes one part of all, if they have at most `count_max` entries and the same progress.
-    pub(super) fn join(&mut self, count_max: usize, clearings: &[Lsn], hasher: &RandomState) {
+    pub(super) fn join(
+        &mut self,
+        count_max: usize,
+        clearings: &[Lsn],
+        hasher: &SeedableRandomState,
+    ) {
         let Self::Split { parts, .. } = self else { return };
         let progress = parts.first().map(|part| part.progress).unwrap_or_default();
         let count: usize = parts.iter().map(|part| part.index.len()).sum();

@@ -7,7 +7,7 @@
 
 use std::hash::BuildHasher as _;
 
-use foldhash::fast::RandomState;
+use foldhash::fast::SeedableRandomState;
 
 use super::layout::read_entry;
 use super::{ARENA_FULL_LEN, ScanHash, Table, VACANT_SHARE};
@@ -56,7 +56,11 @@ impl Table {
     }
 
     /// Removes a part's cleared entries, and returns them.
-    pub(crate) fn remove_cleared(&mut self, at: ScanHash, hasher: &RandomState) -> Vec<Entry> {
+    pub(crate) fn remove_cleared(
+        &mut self,
+        at: ScanHash,
+        hasher: &SeedableRandomState,
+    ) -> Vec<Entry> {
         let mut editor = self.editor_at(at);
         if !editor.part.progress.has_cleared {
             return Vec::new();
@@ -82,7 +86,12 @@ impl Table {
 
     /// Removes a part's tombstones that nobody needs (R5), and returns them. Their records may stay
     /// in their files, where they are dead.
-    pub(crate) fn sweep(&mut self, at: ScanHash, floor: Lsn, hasher: &RandomState) -> Vec<Entry> {
+    pub(crate) fn sweep(
+        &mut self,
+        at: ScanHash,
+        floor: Lsn,
+        hasher: &SeedableRandomState,
+    ) -> Vec<Entry> {
         let mut editor = self.editor_at(at);
         let mut swept = Vec::new();
         let mut place = 0;
@@ -105,12 +114,12 @@ impl Table {
 
     /// Frees a part's vacant places sooner than usual, because memory is full. Returns whether it
     /// had enough of them.
-    pub(crate) fn compact_early(&mut self, at: ScanHash, hasher: &RandomState) -> bool {
+    pub(crate) fn compact_early(&mut self, at: ScanHash, hasher: &SeedableRandomState) -> bool {
         self.parts.at_mut(at).compact_beyond(EARLY_VACANT_SHARE, hasher)
     }
 
     /// Makes one part of a table that has become small. A part may have `count_max` entries.
-    pub(crate) fn join_if_small(&mut self, count_max: usize, hasher: &RandomState) {
+    pub(crate) fn join_if_small(&mut self, count_max: usize, hasher: &SeedableRandomState) {
         self.parts.join(count_max / JOINED_SHARE, &self.clearings, hasher);
         self.is_full &= self.parts.all().iter().any(|part| part.arena.len() >= ARENA_FULL_LEN);
     }

@@ -19,7 +19,7 @@ pub(super) fn entry(lsn: u64, is_tombstone: bool) -> Entry {
 
 pub(super) fn publish(
     table: &mut Table,
-    hasher: &RandomState,
+    hasher: &SeedableRandomState,
     key: &[u8],
     new: &Entry,
 ) -> Published {
@@ -28,7 +28,7 @@ pub(super) fn publish(
 
 pub(super) fn publish_in_parts(
     table: &mut Table,
-    hasher: &RandomState,
+    hasher: &SeedableRandomState,
     key: &[u8],
     new: &Entry,
     part_count_max: usize,
@@ -48,7 +48,7 @@ pub(super) fn all_entries(table: &Table) -> BTreeMap<Vec<u8>, Entry> {
 
 #[test]
 fn room_made_in_advance_is_used_and_given_back_where_it_was_too_much() {
-    let hasher = RandomState::default();
+    let hasher = SeedableRandomState::default();
     let mut table = Table::default();
     table.reserve(1_000, 1_000 * (ENTRY_LEN + 4), &hasher);
     let reserved_len = table.memory_len();
@@ -69,7 +69,7 @@ fn room_made_in_advance_is_used_and_given_back_where_it_was_too_much() {
 
 #[test]
 fn the_highest_lsn_wins_in_any_order_r1() {
-    let hasher = RandomState::default();
+    let hasher = SeedableRandomState::default();
     for lsns in [[1, 2, 3], [3, 2, 1], [2, 3, 1], [1, 3, 3]] {
         let mut table = Table::default();
         for lsn in lsns {
@@ -81,13 +81,13 @@ fn the_highest_lsn_wins_in_any_order_r1() {
 }
 
 /// Sweeps the whole table; returns how many tombstones went.
-pub(super) fn sweep(table: &mut Table, hasher: &RandomState, floor: u64) -> usize {
+pub(super) fn sweep(table: &mut Table, hasher: &SeedableRandomState, floor: u64) -> usize {
     part_starts(table).into_iter().map(|at| table.sweep(at, Lsn(floor), hasher).len()).sum()
 }
 
 #[test]
 fn a_tombstone_goes_only_below_the_floor_and_with_no_older_value_left_r5() {
-    let hasher = RandomState::default();
+    let hasher = SeedableRandomState::default();
     let hash = hasher.hash_one(&b"k"[..]);
     let mut table = Table::default();
     publish(&mut table, &hasher, b"k", &entry(1, false));
@@ -101,7 +101,7 @@ fn a_tombstone_goes_only_below_the_floor_and_with_no_older_value_left_r5() {
 
 #[test]
 fn older_tombstones_are_not_counted_because_they_may_have_been_swept() {
-    let hasher = RandomState::default();
+    let hasher = SeedableRandomState::default();
     let hash = hasher.hash_one(&b"k"[..]);
     let mut table = Table::default();
     for (lsn, is_tombstone) in [(3, true), (1, true), (4, false), (2, false), (5, true)] {
@@ -116,7 +116,7 @@ fn older_tombstones_are_not_counted_because_they_may_have_been_swept() {
 
 #[test]
 fn a_table_from_which_all_went_holds_no_memory() {
-    let hasher = RandomState::default();
+    let hasher = SeedableRandomState::default();
     let mut table = Table::default();
     for lsn in 1..1_000_u64 {
         publish(&mut table, &hasher, &lsn.to_le_bytes(), &entry(lsn, true));
@@ -128,7 +128,7 @@ fn a_table_from_which_all_went_holds_no_memory() {
 
 #[test]
 fn a_count_of_stale_records_that_reached_its_top_stays_there() {
-    let hasher = RandomState::default();
+    let hasher = SeedableRandomState::default();
     let hash = hasher.hash_one(&b"k"[..]);
     let mut table = Table::default();
     for lsn in 1..=u64::from(OLDER_COUNT_MANY) + 1 {
@@ -144,7 +144,7 @@ fn a_count_of_stale_records_that_reached_its_top_stays_there() {
 #[test]
 fn a_table_agrees_with_a_map_through_removals_clearings_splits_and_joins_r108() {
     for part_count_max in [usize::MAX, 16] {
-        let hasher = RandomState::default();
+        let hasher = SeedableRandomState::default();
         let mut random = fastrand::Rng::with_seed(7);
         let (mut table, mut model) = (Table::default(), BTreeMap::<Vec<u8>, Entry>::new());
         let mut clearing = 0;
@@ -185,7 +185,7 @@ fn a_table_agrees_with_a_map_through_removals_clearings_splits_and_joins_r108() 
 
 #[test]
 fn a_part_splits_one_entry_past_its_limit_and_a_clearing_visits_no_entry_r108() {
-    let hasher = RandomState::default();
+    let hasher = SeedableRandomState::default();
     let mut table = Table::default();
     for lsn in 1..=100_000_u64 {
         publish_in_parts(&mut table, &hasher, &lsn.to_le_bytes(), &entry(lsn, false), 1_000);
@@ -205,7 +205,7 @@ fn a_part_splits_one_entry_past_its_limit_and_a_clearing_visits_no_entry_r108() 
 
 #[test]
 fn a_scan_meets_each_lasting_key_once_over_splits_joins_and_other_copies_r108() {
-    let hasher = RandomState::default();
+    let hasher = SeedableRandomState::default();
     let mut random = fastrand::Rng::with_seed(1);
     let mut copies = [usize::MAX, 64, 8].map(|part_count_max| (Table::default(), part_count_max));
     let mut lsn = 0;

@@ -14,7 +14,7 @@
 use std::hash::BuildHasher as _;
 use std::hint::black_box;
 
-use foldhash::fast::RandomState;
+use foldhash::fast::SeedableRandomState;
 use smallvec::SmallVec;
 
 use super::layout::{Placed, STAMP_AT, read_entry};
@@ -207,7 +207,7 @@ impl Table {
         count: usize,
         random: u64,
         now_s: u32,
-        hasher: &RandomState,
+        hasher: &SeedableRandomState,
         is_wanted: impl Fn(u8, bool) -> bool,
     ) -> Vec<Sampled> {
         // Begin at a random bucket of a random part.
