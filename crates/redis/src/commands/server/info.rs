@@ -1,5 +1,7 @@
 //! `INFO` and `MEMORY STATS`. They have only those fields of Redis that have a true value here.
 
+use std::fmt::{Display, Write};
+
 use bitcask::KeyCounts;
 use resp::Writer;
 
@@ -12,7 +14,37 @@ use crate::host::Facts;
 use crate::pubsub::subscriptions::Kind;
 use crate::queries::Inquiry;
 
-type Fields = Vec<(&'static str, String)>;
+/// Appends lines of the form `name:value` to a text.
+struct Fields<'t>(&'t mut String);
+
+impl Fields<'_> {
+    fn add(&mut self, name: &str, value: impl Display) {
+        self.0.extend([name, ":"]);
+        // A string takes every write.
+        write!(self.0, "{value}").unwrap_or_default();
+        self.0.push_str("\r\n");
+    }
+
+    fn add_all(&mut self, fields: impl IntoIterator<Item = (impl AsRef<str>, impl Display)>) {
+        for (name, value) in fields {
+            self.add(name.as_ref(), value);
+        }
+    }
+
+    /// Adds a number of bytes, and a second field that has it in MiB.
+    fn add_len(&mut self, name: &str, len: u64) {
+        self.add(name, len);
+        self.0.push_str(name);
+        self.add("_human", format_args!("{:.2}M", len as f64 / 1_048_576.0));
+    }
+
+    /// Adds fields that are 0, because Ringcask has nothing that they could count.
+    fn add_zeros(&mut self, names: &[&str]) {
+        for name in names {
+            self.0.extend([name, ":0\r\n"]);
+        }
+    }
+}
 
 /// Sections of `INFO`.
 const SECTIONS: [&str; 12] = [
@@ -37,12 +69,15 @@ const COMMANDSTATS: &str = "Commandstats";
 const USUAL_LEN: usize = 2048;
 
 pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    // Find the sections that are asked for.
     let has =
         |word: &str| call.args_from(1).iter().any(|arg| arg.eq_ignore_ascii_case(word.as_bytes()));
     let wants_default = call.args.len() == 1 || has("default");
     let is_asked = |section: &&str| {
         has(section) || has("all") || has("everything") || wants_default && *section != COMMANDSTATS
     };
+
+    // Write them in their usual order.
     let facts = cx.status().facts();
     let mut text = String::with_capacity(USUAL_LEN);
     for section in SECTIONS.into_iter().filter(is_asked) {
@@ -50,36 +85,62 @@ pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> O
             text.push_str("\r\n");
         }
         text.extend(["# ", section, "\r\n"]);
+        let fields = &mut Fields(&mut text);
         match section {
-            COMMANDSTATS => write_fields(&cx.shared().stats.lines(), &mut text),
-            "Errorstats" => write_fields(&cx.shared().stats.errors.lines(), &mut text),
-            "Keyspace" => write_fields(&keyspace(cx), &mut text),
-            _ => write_fields(&fields(section, &facts, call, cx), &mut text),
+            "Server" => write_server(&facts, call, cx, fields),
+            "Clients" => write_clients(&facts, cx, fields),
+            "Memory" => write_memory(call.cx.database, cx, fields),
+            "Persistence" => write_persistence(cx, fields),
+            "Stats" => write_stats(cx, fields),
+            "Replication" => write_replication(&facts, fields),
+            "CPU" => write_processor_times(cx, fields),
+            COMMANDSTATS => fields.add_all(cx.shared().stats.lines()),
+            "Errorstats" => fields.add_all(cx.shared().stats.errors.lines()),
+            "Cluster" => {
+                fields.add("cluster_enabled", u8::from(cx.shared().appearance.is_cluster_mode));
+            }
+            "Keyspace" => write_keyspace(cx, fields),
+            // There are no modules.
+            _ => {}
         }
     }
     out.verbatim(&text);
     Ok(())
 }
 
-fn write_fields(fields: &[(impl AsRef<str>, String)], text: &mut String) {
-    for (name, value) in fields {
-        text.extend([name.as_ref(), ":", value, "\r\n"]);
+/// Writes a line for each database that has keys, and that the user may use.
+fn write_keyspace(cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
+    for (database, KeyCounts { live, expiring, .. }) in (0..).zip(cx.status().recent_key_counts()) {
+        if live > 0 && cx.check_database(database).is_ok() {
+            let counts = format_args!("keys={live},expires={expiring},avg_ttl=0");
+            fields.add(&format!("db{database}"), counts);
+        }
     }
 }
 
-/// Returns a line for each database that has keys, and that the user may use.
-fn keyspace(cx: &Inquiry<'_>) -> Vec<(String, String)> {
-    let line = |(database, KeyCounts { live, expiring, .. })| {
-        cx.check_database(database).ok()?;
-        let counts = format!("keys={live},expires={expiring},avg_ttl=0");
-        (live > 0).then(|| (format!("db{database}"), counts))
-    };
-    (0..).zip(cx.status().recent_key_counts()).filter_map(line).collect()
+fn write_server(facts: &Facts, call: &Call<'_>, cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
+    let id = cx.status().settings().cluster_id.unwrap_or(facts.id);
+    fields.add("redis_version", call.cx.redis_version());
+    fields.add("ringcask_version", env!("CARGO_PKG_VERSION"));
+    fields.add("ringcask_id", format_args!("{id:032x}"));
+    fields.add("redis_mode", cx.shared().appearance.mode());
+    fields.add("os", std::env::consts::OS);
+    fields.add("arch_bits", usize::BITS);
+    fields.add("process_id", std::process::id());
+    fields.add("run_id", run_id(facts));
+    fields.add("tcp_port", facts.port);
+    fields.add("server_time_usec", call.cx.now_ms * 1000);
+    fields.add("uptime_in_seconds", facts.uptime_s);
+    fields.add("uptime_in_days", facts.uptime_s / 86_400);
 }
 
-/// Returns `used_memory` and `maxmemory`, whose ratio is what monitors show. With a limit of data
+fn run_id(facts: &Facts) -> String {
+    format!("{:040x}", facts.id ^ u128::from(facts.run_id))
+}
+
+/// Writes `used_memory` and `maxmemory`, whose ratio is what monitors show. With a limit of data
 /// they are about the pool of the connection's database, and otherwise about this process.
-fn memory_fields(database: u8, cx: &Inquiry<'_>) -> Fields {
+fn write_memory(database: u8, cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
     let memory = cx.status().memory();
     let status = cx.shared().cache.status();
     let pool = status.settings.pool_of(database);
@@ -89,63 +150,51 @@ fn memory_fields(database: u8, cx: &Inquiry<'_>) -> Fields {
         _ => (memory.len, memory.len_max),
     };
     let peak_len = memory.peak_len.max(len);
-    let human = |len: u64| format!("{:.2}M", len as f64 / 1_048_576.0);
+    let percent = 100.0 * len as f64 / peak_len.max(1) as f64;
     let functions = cx.shared().functions.size();
     let scripts = cx.shared().scripts.size();
-    let mut fields = vec![
-        ("used_memory", len.to_string()),
-        ("used_memory_human", human(len)),
-        ("used_memory_rss", memory.len.to_string()),
-        ("used_memory_rss_human", human(memory.len)),
-        ("used_memory_peak", peak_len.to_string()),
-        ("used_memory_peak_human", human(peak_len)),
-        ("used_memory_peak_perc", format!("{:.2}%", 100.0 * len as f64 / peak_len.max(1) as f64)),
-        ("used_memory_scripts_eval", scripts.len.to_string()),
-        ("used_memory_scripts", scripts.len.to_string()),
-        ("number_of_cached_scripts", scripts.count.to_string()),
-        ("maxmemory", len_max.to_string()),
-        ("maxmemory_human", human(len_max)),
-        ("maxmemory_policy", pool.rule.policy.name().to_owned()),
-        ("number_of_functions", functions.function_count.to_string()),
-        ("number_of_libraries", functions.library_count.to_string()),
-        ("used_memory_functions", functions.len.to_string()),
-    ];
-    fields.extend(data_len.map(|len| ("used_memory_dataset", len.to_string())));
-    if let Some(system_len) = memory.system_len {
-        fields.push(("total_system_memory", system_len.to_string()));
-        fields.push(("total_system_memory_human", human(system_len)));
+
+    // The fields for the data and for the system are left out where they are not known.
+    fields.add_len("used_memory", len);
+    fields.add_len("used_memory_rss", memory.len);
+    fields.add_len("used_memory_peak", peak_len);
+    fields.add("used_memory_peak_perc", format_args!("{percent:.2}%"));
+    fields.add("used_memory_scripts_eval", scripts.len);
+    fields.add("used_memory_scripts", scripts.len);
+    fields.add("number_of_cached_scripts", scripts.count);
+    fields.add_len("maxmemory", len_max);
+    fields.add("maxmemory_policy", pool.rule.policy.name());
+    fields.add("number_of_functions", functions.function_count);
+    fields.add("number_of_libraries", functions.library_count);
+    fields.add("used_memory_functions", functions.len);
+    if let Some(data_len) = data_len {
+        fields.add("used_memory_dataset", data_len);
     }
-    fields.extend(zeros(&[
-        "mem_replication_backlog",
-        "mem_clients_slaves",
-        "active_defrag_running",
-    ]));
-    fields
+    if let Some(system_len) = memory.system_len {
+        fields.add_len("total_system_memory", system_len);
+    }
+    fields.add_zeros(&["mem_replication_backlog", "mem_clients_slaves", "active_defrag_running"]);
 }
 
-fn client_fields(facts: &Facts, cx: &Inquiry<'_>) -> Fields {
+fn write_clients(facts: &Facts, cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
     let shared = cx.shared();
-    vec![
-        ("connected_clients", shared.clients.count().to_string()),
-        ("maxclients", facts.connection_count_max.to_string()),
-        ("blocked_clients", shared.blocked.count().to_string()),
-        ("tracking_clients", shared.tracking.size().client_count.to_string()),
-        ("pubsub_clients", shared.clients.count_of(ClientInfo::is_subscribed).to_string()),
-    ]
+    fields.add("connected_clients", shared.clients.count());
+    fields.add("maxclients", facts.connection_count_max);
+    fields.add("blocked_clients", shared.blocked.count());
+    fields.add("tracking_clients", shared.tracking.size().client_count);
+    fields.add("pubsub_clients", shared.clients.count_of(ClientInfo::is_subscribed));
 }
 
-fn persistence_fields(cx: &Inquiry<'_>) -> Fields {
-    let status = if cx.status().is_disk_writable() { "ok" } else { "err" };
-    let mut fields = zeros(&["loading", "async_loading", "rdb_bgsave_in_progress", "rdb_saves"]);
-    fields.push(("aof_enabled", "1".to_owned()));
-    fields.push(("aof_last_write_status", status.to_owned()));
-    fields
+fn write_persistence(cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
+    fields.add_zeros(&["loading", "async_loading", "rdb_bgsave_in_progress", "rdb_saves"]);
+    fields.add("aof_enabled", 1);
+    fields.add("aof_last_write_status", if cx.status().is_disk_writable() { "ok" } else { "err" });
 }
 
-fn processor_fields(cx: &Inquiry<'_>) -> Fields {
-    let Some(times) = cx.status().processor_times() else { return Fields::new() };
-    let times = [("used_cpu_sys", times.system), ("used_cpu_user", times.user)];
-    times.map(|(name, time)| (name, format!("{:.6}", time.as_secs_f64()))).into()
+fn write_processor_times(cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
+    let Some(times) = cx.status().processor_times() else { return };
+    fields.add("used_cpu_sys", format_args!("{:.6}", times.system.as_secs_f64()));
+    fields.add("used_cpu_user", format_args!("{:.6}", times.user.as_secs_f64()));
 }
 
 pub(super) fn totals(cx: &Inquiry<'_>) -> Totals {
@@ -164,78 +213,34 @@ pub(super) fn totals(cx: &Inquiry<'_>) -> Totals {
     ]
 }
 
-fn stats_fields(cx: &Inquiry<'_>) -> Fields {
+fn write_stats(cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
     let shared = cx.shared();
-    let name_count = |kind| shared.subscriptions.name_count(kind).to_string();
-    let totals = shared.stats.since_reset(totals(cx));
-    let mut fields = Vec::from(totals.map(|(name, total)| (name, total.to_string())));
     let tracked = shared.tracking.size();
-    fields.extend([
-        ("instantaneous_ops_per_sec", shared.stats.calls_per_second().to_string()),
-        ("total_error_replies", shared.stats.errors.total().to_string()),
-        ("tracking_total_keys", tracked.key_count.to_string()),
-        ("tracking_total_items", tracked.item_count.to_string()),
-        ("tracking_total_prefixes", tracked.prefix_count.to_string()),
-        ("pubsub_channels", name_count(Kind::Channel)),
-        ("pubsub_patterns", name_count(Kind::Pattern)),
-        ("pubsubshard_channels", name_count(Kind::Shard)),
-    ]);
-    fields.extend(zeros(&[
+    fields.add_all(shared.stats.since_reset(totals(cx)));
+    fields.add("instantaneous_ops_per_sec", shared.stats.calls_per_second());
+    fields.add("total_error_replies", shared.stats.errors.total());
+    fields.add("tracking_total_keys", tracked.key_count);
+    fields.add("tracking_total_items", tracked.item_count);
+    fields.add("tracking_total_prefixes", tracked.prefix_count);
+    fields.add("pubsub_channels", shared.subscriptions.name_count(Kind::Channel));
+    fields.add("pubsub_patterns", shared.subscriptions.name_count(Kind::Pattern));
+    fields.add("pubsubshard_channels", shared.subscriptions.name_count(Kind::Shard));
+    fields.add_zeros(&[
         "sync_full",
         "sync_partial_ok",
         "sync_partial_err",
         "total_forks",
         "latest_fork_usec",
         "migrate_cached_sockets",
-    ]));
-    fields
+    ]);
 }
 
-/// Returns a section with the fields that Redis clients and monitors read.
-fn fields(section: &str, facts: &Facts, call: &Call<'_>, cx: &Inquiry<'_>) -> Fields {
-    let shared = cx.shared();
-    let uptime = facts.uptime_s;
-    let run_id = || format!("{:040x}", facts.id ^ u128::from(facts.run_id));
-    let text = |text: &str| text.to_owned();
-    match section {
-        "Server" => vec![
-            ("redis_version", text(call.cx.redis_version())),
-            ("ringcask_version", text(env!("CARGO_PKG_VERSION"))),
-            (
-                "ringcask_id",
-                format!("{:032x}", cx.status().settings().cluster_id.unwrap_or(facts.id)),
-            ),
-            ("redis_mode", text(shared.appearance.mode())),
-            ("os", text(std::env::consts::OS)),
-            ("arch_bits", usize::BITS.to_string()),
-            ("process_id", std::process::id().to_string()),
-            ("run_id", run_id()),
-            ("tcp_port", facts.port.to_string()),
-            ("server_time_usec", (call.cx.now_ms * 1000).to_string()),
-            ("uptime_in_seconds", uptime.to_string()),
-            ("uptime_in_days", (uptime / 86_400).to_string()),
-        ],
-        "Clients" => client_fields(facts, cx),
-        "Memory" => memory_fields(call.cx.database, cx),
-        "Persistence" => persistence_fields(cx),
-        "CPU" => processor_fields(cx),
-        "Modules" => Fields::new(),
-        "Stats" => stats_fields(cx),
-        "Replication" => vec![
-            ("role", text("master")),
-            ("connected_slaves", text("0")),
-            ("master_failover_state", text("no-failover")),
-            ("master_replid", run_id()),
-            ("master_repl_offset", text("0")),
-            ("repl_backlog_active", text("0")),
-        ],
-        _ => vec![("cluster_enabled", u8::from(shared.appearance.is_cluster_mode).to_string())],
-    }
-}
-
-/// Returns fields that are 0, because Ringcask has nothing that they could count.
-fn zeros(names: &[&'static str]) -> Fields {
-    names.iter().map(|name| (*name, "0".to_owned())).collect()
+fn write_replication(facts: &Facts, fields: &mut Fields<'_>) {
+    fields.add("role", "master");
+    fields.add("connected_slaves", 0);
+    fields.add("master_failover_state", "no-failover");
+    fields.add("master_replid", run_id(facts));
+    fields.add_zeros(&["master_repl_offset", "repl_backlog_active"]);
 }
 
 /// `MEMORY STATS`.
