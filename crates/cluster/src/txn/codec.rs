@@ -147,6 +147,9 @@ impl<T: Wire> Wire for Option<T> {
     }
 }
 
+/// A list gets room for at most so many items before they are read, because its count may be false.
+const RESERVED_COUNT_MAX: u64 = 256;
+
 impl<T: Wire> Wire for Vec<T> {
     fn put(&self, out: &mut Vec<u8>) {
         (self.len() as u64).put(out);
@@ -155,7 +158,12 @@ impl<T: Wire> Wire for Vec<T> {
 
     /// Every item has a byte at least, so a false count ends with the input.
     fn take(input: &mut &[u8]) -> Option<Self> {
-        (0..u64::take(input)?).map(|_| T::take(input)).collect()
+        let count = u64::take(input)?;
+        let mut items = Self::with_capacity(usize::try_from(count.min(RESERVED_COUNT_MAX)).ok()?);
+        for _ in 0..count {
+            items.push(T::take(input)?);
+        }
+        Some(items)
     }
 }
 

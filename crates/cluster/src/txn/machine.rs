@@ -371,6 +371,7 @@ impl Transaction {
         self.round.wave += 1;
         self.round.sent_at = cx.now;
         let step_count = wave.len();
+        cx.actions.reserve(step_count + 1);
         for ((slot, task), to) in wave.into_iter().zip(primaries) {
             let (step, piece) = match task {
                 RoundTask::Read(piece) => (self.read_step(slot, &piece, step_count, cx), piece),

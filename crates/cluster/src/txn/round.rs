@@ -1,11 +1,12 @@
 //! A round: the steps of one phase. They leave in *waves*, each when the one before is answered, so
 //! that a large transaction fills no queue and holds no server's lock for long (R62).
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use budget::Budget;
 
 use super::steps::Step;
+use crate::map::slot_set::SlotSet;
 use crate::types::{Bytes, ServerId, SlotId, Time};
 
 /// A step takes as long as so many keys, even if it has fewer.
@@ -95,20 +96,23 @@ impl Round {
 
     /// Takes the steps of the next wave. Each has another slot, which keeps a slot's steps in order.
     pub(super) fn take_wave(&mut self, budget: &Budget) -> Vec<(SlotId, RoundTask)> {
-        let mut slots = BTreeSet::new();
+        let mut slots = SlotSet::default();
+        let mut step_count = 0;
         let mut sum = Weight::default();
         for (slot, task) in &self.queue {
             let weight = task.weight();
             sum.count += weight.count.max(STEP_KEY_COUNT);
             sum.len = sum.len.saturating_add(weight.len);
             let is_full = sum.count > budget.wave_count || sum.len > budget.wave_len;
-            if is_full && !slots.is_empty() && !mutant!("all steps sent at once") {
+            if is_full && step_count > 0 && !mutant!("all steps sent at once") {
                 break;
             }
-            if !slots.insert(*slot) {
+            if slots.contains(*slot) {
                 break;
             }
+            slots.insert(*slot);
+            step_count += 1;
         }
-        self.queue.drain(..slots.len()).collect()
+        self.queue.drain(..step_count).collect()
     }
 }

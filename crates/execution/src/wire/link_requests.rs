@@ -24,6 +24,9 @@ pub struct Tag {
     pub capabilities: ForwardingCapabilities,
 }
 
+/// Most requests have fewer bytes, with their tag.
+const USUAL_REQUEST_LEN: usize = 256;
+
 /// Appends a request for another server.
 pub(crate) fn write_request(
     protocol: Protocol,
@@ -32,6 +35,8 @@ pub(crate) fn write_request(
     out: &mut Vec<u8>,
 ) {
     let tag = Tag { protocol, attempt, capabilities: ForwardingCapabilities::OWN };
+    // A new buffer would otherwise grow four times.
+    out.reserve(USUAL_REQUEST_LEN);
     let mut writer = Writer::new(out, Protocol::Resp2);
     writer.array(args.len() + 1);
     writer.bulk(tag.to_bytes());

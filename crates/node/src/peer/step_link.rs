@@ -24,13 +24,17 @@ use crate::request::steps::Steps;
 /// The longest request: far more than the changes and keys of a transaction.
 const REQUEST_LEN_MAX: usize = 256 << 20;
 
+/// What a bulk string has beside its bytes: `$`, its length, and two line ends.
+const FRAMING_LEN_MAX: usize = 16;
+
 /// The number of a request, which its reply repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct StepTag(u64);
 
 fn frame_of(tag: StepTag, message: impl Wire) -> Vec<u8> {
-    let mut frame = Vec::new();
-    Writer::new(&mut frame, Protocol::Resp2).bulk((tag.0, message).to_bytes());
+    let bytes = (tag.0, message).to_bytes();
+    let mut frame = Vec::with_capacity(bytes.len() + FRAMING_LEN_MAX);
+    Writer::new(&mut frame, Protocol::Resp2).bulk(bytes);
     frame
 }
 

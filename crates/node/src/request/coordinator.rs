@@ -130,7 +130,8 @@ impl<'a, H: RequestHost, R: BatchRequest> Coordinator<'a, H, R> {
             self.batch.step(now, event, view, &mut shared, &mut self.actions);
         }
         self.kept_locks.follow(self.batch.transaction(), &self.actions, now);
-        let mut awaited = Vec::new();
+        let is_awaited = |action: &&TxnAction| matches!(action, TxnAction::Send(..));
+        let mut awaited = Vec::with_capacity(self.actions.iter().filter(is_awaited).count());
         let mut unawaited = Vec::new();
         let mut turn = None;
         for action in self.actions.drain(..) {

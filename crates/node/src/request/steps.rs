@@ -23,6 +23,9 @@ use crate::request::outcomes::{OperationOutcome, Outcomes, ReplyTo};
 use crate::request::server::{RequestHost, wait_until};
 use crate::storage::adapter::get;
 
+/// Few rounds have more steps for one server.
+const USUAL_STEP_COUNT: usize = 32;
+
 /// Steps with their slots.
 pub type Steps = Vec<(SlotId, Step)>;
 
@@ -46,10 +49,17 @@ pub(super) struct OutgoingStep {
 }
 
 /// The steps of a round that go to one server.
-#[derive(Default)]
 struct ServerSteps {
     ids: Vec<StepId>,
     steps: Steps,
+}
+
+impl ServerSteps {
+    /// Has room for a usual share of a round of `step_count` steps.
+    fn of_round(step_count: usize) -> Self {
+        let count = step_count.min(USUAL_STEP_COUNT);
+        Self { ids: Vec::with_capacity(count), steps: Vec::with_capacity(count) }
+    }
 }
 
 /// The steps that a coordinator has sent together.
@@ -76,6 +86,7 @@ impl SentRound {
     ) -> Option<u64> {
         // Without steps, the coordinator pauses before it tries again.
         let is_complete = wait_until(host, wake_at, || self.is_open() && self.batch.poll());
+        events.reserve(self.ids.len());
         self.batch.take(|index, outcome| {
             if let Some(id) = self.ids.get(index) {
                 events.push(TxnEvent::Replied(*id, outcome.into_reply()));
@@ -130,12 +141,14 @@ fn send_by_server(
     map: &Map,
     delivery: Delivery,
 ) -> SentRound {
-    let mut round = SentRound { ids: Vec::new(), batch: Outcomes::unordered(steps.len()) };
-    let mut shares = BTreeMap::<_, ServerSteps>::new();
+    let step_count = steps.len();
+    let mut round =
+        SentRound { ids: Vec::with_capacity(step_count), batch: Outcomes::unordered(step_count) };
+    let mut shares = BTreeMap::new();
     for OutgoingStep { to, slot, step, id } in steps {
         // This server comes last, because this thread may sync for it.
         let is_own = to == Some(host.requests().routing.own);
-        let share = shares.entry((is_own, to)).or_default();
+        let share = shares.entry((is_own, to)).or_insert_with(|| ServerSteps::of_round(step_count));
         share.ids.extend(id);
         share.steps.push((slot, step));
     }
