@@ -12,23 +12,19 @@ Profile = Counter[str]
 
 
 def tell(store: Store, *words: str) -> None:
-    """Does what callgrind_control does, but only looks at this store's servers."""
-    for server in store.servers:
-        output_of("vgdb", f"--vgdb-prefix={store.folder}/vgdb", f"--pid={server.pid}", *words)
+    """Does what callgrind_control does, but only looks at this store's server."""
+    output_of("vgdb", f"--vgdb-prefix={store.folder}/vgdb", f"--pid={store.servers[0].pid}", *words)
 
 
 def dump(store: Store, copy: Path | None) -> Profile:
-    """Returns the counts of all servers since they were zeroed. `copy` gets those of the first."""
+    """Returns the counts since they were zeroed."""
     tell(store, "dump")
-    paths = sorted(store.folder.glob("callgrind*.*"))
-    assert len(paths) == len(store.servers)
+    (path,) = store.folder.glob("callgrind.*")
+    profile = parse(path.read_text(errors="replace"))
     if copy:
         copy.parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(paths[0], copy)
-    profile = Profile()
-    for path in paths:
-        profile += parse(path.read_text(errors="replace"))
-        path.unlink()
+        shutil.copy(path, copy)
+    path.unlink()
     return profile
 
 

@@ -146,7 +146,7 @@ class Store:
     def launch(self, command: Arguments) -> Server:
         variables = {}
         if self.spec.under_callgrind:
-            files = [f"--callgrind-out-file={self.folder}/callgrind{len(self.servers)}", f"--vgdb-prefix={self.folder}/vgdb"]
+            files = [f"--callgrind-out-file={self.folder}/callgrind", f"--vgdb-prefix={self.folder}/vgdb"]
             command = ["valgrind", "--tool=callgrind", "--quiet", "--instr-atstart=no", "--compress-strings=no", *files, *command]
         else:
             variables = {"LD_PRELOAD": str(syncs_library(self.scratch)), "SYNCS_DIR": str(self.folder)}

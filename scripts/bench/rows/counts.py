@@ -4,7 +4,7 @@ import random
 import re
 import time
 from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from statistics import mean, median
@@ -26,7 +26,8 @@ WARM_UP_COUNT = 50
 WARM_UP_TRY_COUNT = 5
 # The same keys in every run.
 FIXED_PREFIX = "instruction:"
-IDLE_SECONDS = 4
+# One round of the slowest timer of an idle server, which trims memory.
+IDLE_SECONDS = 10
 # Until then a server raises the tombstone floors of the slots that the fill has written to.
 AFTERMATH_SECONDS = 31
 # Some timers fire once a second, so a run may hold one more of their bursts than its length suggests.
@@ -38,8 +39,6 @@ SYNC_SAMPLE_COUNTS = {20: 11, 2: 41}
 BITMAP_LEN = 1_200_000
 PLACEMENT_COUNT = 6
 FEW_KEY_COUNT = 5
-# Under callgrind a server is some fifty times slower. It must not be replaced for that.
-SLOW_TIMERS = ("--beacon-ms", "1000", "--lease-ms", "15000", "--read-lease-ms", "15000", "--grace-ms", "20000", "--silence-ms", "20000", "--stall-ms", "60000")
 
 FILLS = (
     workloads.FILL_STRINGS,
@@ -64,7 +63,7 @@ def dump(turn: Turn, name: str) -> callgrind.Profile:
 
 def fill_and_count_idle(turn: Turn) -> Idle:
     """Fills the store while callgrind is off, and then counts while no client is there."""
-    for fill in FILLS if turn.store.spec.server_count == 1 else ():
+    for fill in FILLS:
         with Load(turn.store, Workload((), fill=fill, key_count=turn.settings.scaled(ELEMENT_COUNT)), prefix=FIXED_PREFIX):
             pass
     if turn.store.spec.kind == "ringcask":
@@ -110,22 +109,6 @@ def instructions(workload: Workload, turn: Turn) -> Figures:
     warm_up(turn.store, workload)
     with Load(turn.store, workload, prefix=FIXED_PREFIX) as load:
         return count_instructions(turn, count, partial(load.run, count=count))
-
-
-def cluster_instructions(workload: Workload, count: int, prefix_count: int, turn: Turn) -> Figures:
-    """Runs `count` operations with each of several sets of names, which have different primaries."""
-    turn.store.once("idle", partial(fill_and_count_idle, turn))
-    with ExitStack() as stack:
-        loads = [stack.enter_context(Load(turn.store, workload)) for _ in range(prefix_count)]
-        for load in loads:
-            load.run(count=1)
-
-        def work() -> None:
-            for load in loads:
-                load.run(count=count)
-            time.sleep(10 * SETTLE_SECONDS)
-
-        return count_instructions(turn, count * prefix_count, work)
 
 
 def call_instructions(setup: Command, command: Callable[[int], Command], turn: Turn) -> Figures:
@@ -250,26 +233,16 @@ def instruction_rows() -> list[Row]:
     return [Row(f"count-instr-{name}", title, "instructions", measure, ours, peers, has_one_round=True) for name, title, measure in measures]
 
 
-def timed_instruction_rows(settings: Settings) -> list[Row]:
-    """Counts what `processor_rows` times. Times differ too much to compare two versions within a few percent."""
-    cluster = replace(CLUSTER, sync="never", flags=SLOW_TIMERS, under_callgrind=True)
-    standalone = replace(RINGCASK, under_callgrind=True)
+def call_instruction_rows() -> list[Row]:
+    """Counts two calls that `processor_rows` times. Times differ too much to compare two versions within a few percent."""
     few_keys = ("MSET", *(word for index in range(FEW_KEY_COUNT) for word in (f"few:{index}", 1)))
     bitmap = ("SET", "bits", "U" * BITMAP_LEN)
-    info = partial(call_instructions, few_keys, lambda _: ("INFO",))
     measures = [
-        ("set-get", "`SET`, then `GET`", partial(cluster_instructions, workloads.SET_AND_GET, settings.scaled(1000), 1), cluster),
-        ("mset50", "`MSET` of 50 keys", partial(cluster_instructions, workloads.mset(50), settings.scaled(60), 1), cluster),
-        ("del1000", "`DEL` of 1,000 keys", partial(cluster_instructions, workloads.delete(1000, 4), 3, 1), cluster),
-        ("publishing", "a script that sets 4 keys and publishes", partial(cluster_instructions, workloads.PUBLISHING_SCRIPT, settings.scaled(300), 1), cluster),
-        ("pipeline", "a pipeline of `SET` and 3 `SADD`s", partial(cluster_instructions, workloads.TAGGED_SET, settings.scaled(4), 100), cluster),
-        ("info", "`INFO`", info, cluster),
-        ("dbsize", "`DBSIZE` of 5 keys", partial(call_instructions, few_keys, lambda _: ("DBSIZE",)), cluster),
-        ("scan", "`SCAN` of 5 keys", partial(call_instructions, few_keys, lambda _: ("SCAN", 0)), cluster),
-        ("info-standalone", "`INFO`, standalone", info, standalone),
-        ("setbit-standalone", "`SETBIT` in 1.2 MB, standalone", partial(call_instructions, bitmap, lambda number: ("SETBIT", "bits", 40_000 * number, 1)), standalone),
+        ("info", "`INFO`", partial(call_instructions, few_keys, lambda _: ("INFO",))),
+        ("setbit", "`SETBIT` in 1.2 MB", partial(call_instructions, bitmap, lambda number: ("SETBIT", "bits", 40_000 * number, 1))),
     ]
-    return [Row(f"count-instr-{name}", title, "instructions", measure, spec, {}, has_one_round=True) for name, title, measure, spec in measures]
+    spec = replace(RINGCASK, under_callgrind=True)
+    return [Row(f"count-instr-{name}", title, "instructions", measure, spec, {}, has_one_round=True) for name, title, measure in measures]
 
 
 def sync_rows() -> list[Row]:
@@ -330,4 +303,4 @@ def pinned(row: Row) -> Row:
 def rows(settings: Settings) -> list[Row]:
     syncs, times = sync_rows(), processor_rows(settings)
     many_keys = [row for row in times if row.name in {"count-cpu-mset50", "count-cpu-del1000"}]
-    return instruction_rows() + timed_instruction_rows(settings) + syncs + times + [pinned(row) for row in syncs + many_keys]
+    return instruction_rows() + call_instruction_rows() + syncs + times + [pinned(row) for row in syncs + many_keys]
