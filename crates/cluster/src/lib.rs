@@ -70,7 +70,6 @@ mod request_id;
 pub mod router;
 mod rules;
 pub mod server;
-mod signs_of_life;
 mod slot_copies;
 mod storage;
 mod storage_types;

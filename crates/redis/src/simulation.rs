@@ -8,6 +8,11 @@ use crate::execution::request::{Multi, MultiStep, Request, Scope};
 pub use crate::script::skip_turns;
 use crate::shared::Shared;
 
+/// Seeds the numbers of this thread's scripts, which would otherwise depend on its earlier runs.
+pub fn seed_scripts(seed: u64) {
+    crate::script::seed_random(seed);
+}
+
 /// Returns `cx` for the client with this number.
 #[must_use]
 pub fn with_client(cx: CallContext, client_id: i64) -> CallContext {

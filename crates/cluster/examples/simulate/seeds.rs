@@ -5,9 +5,9 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use cluster::{
-    CACHE_MUTANTS, COLLECTION_MUTANTS, FEED_MUTANTS, FORM_MUTANTS, GROUP_COMMIT_MUTANTS,
-    GROUP_MUTANTS, LINEAGE_MUTANTS, MUTANTS, Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS,
-    TRANSACTION_MUTANTS,
+    CACHE_MUTANTS, COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS, FORM_MUTANTS,
+    GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, LINEAGE_MUTANTS, MUTANTS, Planted, REPAIR_MUTANTS,
+    STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -136,6 +136,7 @@ fn known_mutant(name: &str) -> Result<&'static str, String> {
         REPAIR_MUTANTS,
         LINEAGE_MUTANTS,
         FORM_MUTANTS,
+        EXPIRY_MUTANTS,
     ];
     let known = known.into_iter().flatten().map(|(known, _)| *known);
     known.clone().find(|known| *known == name).ok_or_else(|| {

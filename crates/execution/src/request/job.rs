@@ -55,7 +55,6 @@ impl fmt::Debug for EndWatch {
 }
 
 /// A request on its way.
-#[derive(Debug)]
 pub struct Job<'a> {
     pub request: Request<'a>,
     pub(crate) route: Route,
@@ -86,6 +85,16 @@ pub struct Job<'a> {
     pub(crate) is_silent: bool,
     /// The blocked client on whose behalf this job runs.
     pub blocked_client: Option<EndWatch>,
+}
+
+/// Shows only what is the same in every run, so that a simulation's traces can be compared.
+impl fmt::Debug for Job<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for arg in &self.request.call().args {
+            write!(formatter, "{} ", arg.escape_ascii())?;
+        }
+        write!(formatter, "as {:?}", self.choice.way)
+    }
 }
 
 /// What limits a read of one record.

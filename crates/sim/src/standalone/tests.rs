@@ -14,7 +14,7 @@ use crate::queue::MS;
 use crate::workloads::transactions::drills::{Drill, PIECE_LEN};
 
 /// Defects that few seeds find, each with one from `simulate --standalone mutants`.
-const RARE: &[(&str, u64)] = &[("an unreadable reply taken for none", 832)];
+const RARE: &[(&str, u64)] = &[("an unreadable reply taken for none", 328)];
 
 /// The defect that needs a crash between a commit and its resolutions.
 const FOUND_BY_DRILL: &str = "a vote settled by its first part";
@@ -35,7 +35,7 @@ fn assert_found(name: &'static str) {
 #[test]
 fn a_standalone_server_is_strictly_serializable_and_keeps_what_it_has_told_r3() {
     let mut executed_count = 0;
-    for seed in 1..=20 {
+    for seed in 1..=25 {
         let report = run(&Plan::standalone(seed));
         assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
         executed_count += report.routed;
@@ -72,7 +72,9 @@ fn no_update_takes_effect_that_has_read_a_write_which_found_no_room_r8() {
 fn a_seed_gives_the_threads_the_same_turns_each_time() {
     for seed in 1..=3 {
         let plan = Plan { is_traced: true, ..Plan::standalone(seed) };
-        assert!(run(&plan).trace == run(&plan).trace, "seed {seed}");
+        let (first, second) = (run(&plan).trace, run(&plan).trace);
+        assert_eq!(first.iter().zip(&second).find(|(a, b)| a != b), None, "seed {seed}");
+        assert_eq!(first.len(), second.len(), "seed {seed}");
     }
 }
 

@@ -7,10 +7,10 @@ use sim::run::{run, run_told};
 /// Each defect, with the first seed that finds it.
 const FOUND: &[(&str, u64)] = &[
     ("a database's own policy ignored", 2),
-    ("a key evicted without a second look", 2),
-    ("an eviction after its lease", 2),
-    ("caches miss the changes of an older setting", 89),
-    ("caches miss the records that were pending", 36),
+    ("a key evicted without a second look", 5),
+    ("an eviction after its lease", 7),
+    ("caches miss the changes of an older setting", 37),
+    ("caches miss the records that were pending", 17),
 ];
 
 #[test]

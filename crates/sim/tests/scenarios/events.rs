@@ -7,13 +7,13 @@ use sim::run::{run, run_told};
 /// Each defect, with the first seed that finds it.
 const FOUND: &[(&str, u64)] = &[
     ("an event sent before its commit", 1),
-    ("a lost frame unnoticed", 22),
-    ("a dead primary's events not missed", 5),
-    ("a replaced primary admits no gap", 185),
-    ("a hand-over before its events are sent", 280),
-    ("changes without an announcement leave no gap", 425),
+    ("a lost frame unnoticed", 3),
+    ("a dead primary's events not missed", 26),
+    ("a replaced primary admits no gap", 119),
+    ("a hand-over before its events are sent", 744),
+    ("changes without an announcement leave no gap", 37),
     ("a setting acknowledged before all primaries have it", 117),
-    ("a value expired without a second look", 2),
+    ("a value expired without a second look", 1),
 ];
 
 #[test]

@@ -10,10 +10,10 @@ use sim::run;
 /// Defects that whole clusters find, each with its seed from `simulate --deadlines mutants`.
 const FOUND_BY: &[(&str, u64)] = &[
     ("an expiry told by a permit", 1),
-    ("an expiry told by a replica", 2),
+    ("an expiry told by a replica", 8),
     ("an expiry told before a pending renewal", 2),
-    ("an expiry told after the renewal is published", 4),
-    ("a snapshot that lets a value expire", 23),
+    ("an expiry told after the renewal is published", 3),
+    ("a snapshot that lets a value expire", 30),
 ];
 
 /// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.

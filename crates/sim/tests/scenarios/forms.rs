@@ -28,12 +28,12 @@ fn transactions_lists_crowds_caches_and_scans_are_right_in_a_pinned_database_r10
 
 /// Defects of pinned databases and of the groups that they use, with a seed of `--pinned` for each.
 const PINNED_SEEDS: [(&str, u64); 9] = [
-    ("a form changed before a replica has the map", 44),
-    ("a blocked client that keeps its old name", 12),
-    ("a member that leaves without the later ones of its connection", 6),
+    ("a form changed before a replica has the map", 8),
+    ("a blocked client that keeps its old name", 16),
+    ("a member that leaves without the later ones of its connection", 2),
     ("the reply of another member", 2),
-    ("a commit before the last part", 4),
-    ("later parts lost at a failover", 32),
+    ("a commit before the last part", 2),
+    ("later parts lost at a failover", 4),
     ("a request pushed out by other clients", 7),
     ("a scan that skips the rest of a part", 1),
     ("a copy complete while a chunk is under way", 1),

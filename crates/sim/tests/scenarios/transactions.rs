@@ -7,11 +7,11 @@ use sim::run;
 
 /// Defects that whole clusters find, each with its seed from `simulate --transactions mutants`.
 const FOUND_BY: &[(&str, u64)] = &[
-    ("a replica reads over a vote", 3),
-    ("a snapshot of one round", 1),
-    ("a guess that is not validated", 1),
+    ("a replica reads over a vote", 15),
+    ("a snapshot of one round", 2),
+    ("a guess that is not validated", 5),
     ("a repeated request committed again", 1),
-    ("a repetition with another home", 3),
+    ("a repetition with another home", 1),
 ];
 
 /// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
@@ -41,23 +41,23 @@ fn transactions_are_strictly_serializable_and_happen_once_whatever_fails_r40() {
 
 /// Defects that lists find, each with its seed from `simulate --lists mutants`, or `--lists --mutant`.
 const FOUND_BY_LISTS: &[(&str, &str, u64)] = &[
-    ("pages left in another slot", "R51", 1),
-    ("a page changed without its head", "R52", 1),
+    ("pages left in another slot", "R51", 2),
+    ("a page changed without its head", "R52", 2),
     ("pending pages overlooked", "R52", 1),
-    ("a page newer than its head refused", "R52", 143),
-    ("a group appended record by record", "R52", 6),
-    ("a group sent record by record", "R52", 30),
-    ("pages read without a second look", "R53", 3),
-    ("a page from a copy with another head", "R53", 1),
-    ("pages published under a permit", "R53", 1),
+    ("a page newer than its head refused", "R52", 180),
+    ("a group appended record by record", "R52", 39),
+    ("a group sent record by record", "R52", 11),
+    ("pages read without a second look", "R53", 10),
+    ("a page from a copy with another head", "R53", 2),
+    ("pages published under a permit", "R53", 2),
     ("many pages read in the state machine", "R53", 4),
-    ("a sweep that trusts its listing", "R54", 7),
-    ("an anchor swept before its pages", "R54", 1),
-    ("a cut swept like a collection", "R64", 1),
-    ("a page swept before its children", "R64", 1),
-    ("a trim that records no cut", "R64", 1),
-    ("a reply that is not recorded", "R47", 1),
-    ("request ids ignored", "R47", 2),
+    ("a sweep that trusts its listing", "R54", 2),
+    ("an anchor swept before its pages", "R54", 2),
+    ("a cut swept like a collection", "R64", 17),
+    ("a page swept before its children", "R64", 5),
+    ("a trim that records no cut", "R64", 3),
+    ("a reply that is not recorded", "R47", 7),
+    ("request ids ignored", "R47", 5),
 ];
 
 /// Asserts that a defect fails a seed from `first` on, which passes without it.

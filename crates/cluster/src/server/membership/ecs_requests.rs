@@ -21,8 +21,8 @@ use crate::event::{Action, StopReason};
 use crate::map::listed::Standing;
 use crate::message::{Change, FromEcs, ToEcs};
 use crate::rules::old_messages;
+use crate::rules::signs_of_life::sign_every;
 use crate::server::server_machine::{Context, Server};
-use crate::signs_of_life::sign_every;
 use crate::types::{Incarnation, ServerId, Time};
 
 /// How long to wait before a change of the whole server is requested again.

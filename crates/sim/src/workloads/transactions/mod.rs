@@ -312,6 +312,7 @@ impl World {
         }
         // The ids of clients and pages come from the thread's generator.
         fastrand::seed(self.plan.seed);
+        redis::simulation::seed_scripts(self.plan.seed);
         redis::simulation::skip_turns();
         self.begin_connections();
         if self.plan.has_lists {

@@ -327,11 +327,11 @@ impl World {
             let goes_deaf = !is_deaf
                 && is_group
                 && matches!(bare(&step), Step::Commit(_))
-                && self.has_mishap(2);
+                && self.has_mishap(5);
             if goes_deaf {
                 tell!(self, "c{index} hears nothing from now on");
                 self.threads.connections[index].deaf_until = self.now + DEAF_FOR;
-                if self.transactions.rng.u8(..4) > 0 {
+                if self.transactions.rng.bool() {
                     let ask = Ask::Step(Box::new(step.clone()));
                     self.ask(
                         Owner::Transactions(from),
