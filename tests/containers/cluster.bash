@@ -19,7 +19,8 @@ isolate() {
         mount --bind "$path" "/proc/sys/${setting%=*}"
     done
     mount -t tmpfs tmpfs /run
-    mount -t tmpfs tmpfs /var/log
+    mkdir "$work/log"
+    mount --bind "$work/log" /var/log
     for path in /var/lib/kubelet /var/lib/cni; do
         mkdir -p "$path"
         mount -t tmpfs tmpfs "$path"
@@ -80,6 +81,13 @@ import_image() {
     podman save "$1" | ctr --namespace k8s.io images import -
 }
 
+# The kubelet deletes a pod's log with the pod. A second link to each file keeps it.
+keep_pod_logs() {
+    while sleep 1; do
+        cp --archive --link --no-clobber --no-target-directory "$work/log/pods" "$work/pod-logs" || true
+    done
+}
+
 start_cluster() {
     export PATH=$tools/bin:$PATH
     isolate
@@ -102,6 +110,7 @@ start_cluster() {
     start kube-proxy --kubeconfig "$KUBECONFIG" --hostname-override node --masquerade-all --conntrack-max-per-core 0 \
         --conntrack-tcp-timeout-established 0 --conntrack-tcp-timeout-close-wait 0
     start coredns -conf "$work/Corefile"
+    start keep_pod_logs
     await "the node is ready" kubectl wait --for condition=Ready node/node --timeout 1s
     # Clients of the test run beside the pods, and use their names.
     echo "nameserver $node_ip" >"$work/resolv.conf"

@@ -6,7 +6,8 @@
 # It needs root; Debian's podman, runc, containerd, containernetworking-plugins, catatonit, iptables and ruby-sidekiq; and in
 # $KUBERNETES_TOOLS/bin conda-forge's kubernetes-helm, kubernetes-server, kubernetes-client, etcd and coredns.
 # RINGCASK_BINARIES names programs to use instead of building them, and RINGCASK_RELEASED_BINARIES those of 0.1.13.
-# RINGCASK_KEEP=1 keeps the folder with the logs.
+# RINGCASK_KEEP=1 keeps the folder with the logs, those of deleted pods too.
+# Let nothing else run meanwhile: the pods request little processor time, and a build beside them starves them until Sidekiq times out.
 #
 # Between its steps it waits only for what Kubernetes waits for: that the pods are ready.
 set -euo pipefail
