@@ -1,7 +1,8 @@
 //! Connections that other servers open. They come to the clients' port, and their first line says
 //! what they are for.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use cluster::ServerId;
 use cluster::lines::{Opening, read_opening};
@@ -13,6 +14,10 @@ use crate::peer::gossip::GossipSession;
 use crate::peer::heartbeats::HeartbeatSession;
 use crate::peer::replication::PeerSession;
 use crate::peer::step_link::StepSession;
+
+/// A refused server dials again many times a second, and so do all that knew the last server at
+/// this address.
+const WARNING_EVERY: Duration = Duration::from_secs(10);
 
 /// What a connection is, by its first line.
 #[derive(Debug)]
@@ -61,6 +66,16 @@ enum Admission {
     Refused(String),
 }
 
+fn log_refusal(why: &str) {
+    static WARNED_AT: Mutex<Option<Instant>> = Mutex::new(None);
+    let mut warned_at = WARNED_AT.lock().unwrap_or_else(PoisonError::into_inner);
+    if warned_at.is_some_and(|at| at.elapsed() < WARNING_EVERY) {
+        return log::debug!("refused a connection from a server: {why}");
+    }
+    *warned_at = Some(Instant::now());
+    log::warn!("refused a connection from a server: {why}");
+}
+
 impl Node {
     /// Returns whether a connection with this first line is that of a server of this cluster.
     #[must_use]
@@ -74,7 +89,7 @@ impl Node {
             Admission::Client => return Accepted::Client,
             Admission::Peer { handshake, from } => (handshake, from),
             Admission::Refused(why) => {
-                log::warn!("refused a connection from a server: {why}");
+                log_refusal(&why);
                 replies.buffer().extend_from_slice(&refusal_line(&why));
                 return Accepted::Refused;
             }
