@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use harness::resp::Resp;
-use harness::{Server, Setup, eventually};
+use harness::{Cluster, Server, Setup, eventually};
+use rustix::process::Signal;
 
 const NO_SYNC: [&str; 2] = ["--sync", "never"];
 
@@ -134,6 +135,43 @@ fn a_client_waits_in_its_database_and_through_the_death_of_the_primary() {
     assert_eq!(waiting.gist(), "job");
     assert_eq!(client.last_of("SELECT 1,RPUSH q other"), ":1");
     assert_eq!(elsewhere.gist(), "q other");
+}
+
+#[test]
+fn workers_lose_no_job_while_the_other_servers_hang_for_longer_than_a_write_waits_r57() {
+    const JOB_COUNT: usize = 3000;
+    let cluster = Cluster::steady(3);
+    let address = cluster.servers[0].address();
+    // The workers' server is the primary of one queue.
+    let (queues, mut client) = (cluster.keys(), Resp::connect(address));
+    let jobs: String = (0..JOB_COUNT).map(|job| format!(" {job}")).collect();
+    for queue in &queues {
+        client.words(&format!("LPUSH {queue}{jobs}"));
+    }
+    let popped_count = AtomicUsize::new(0);
+    let work = |queue: &str| {
+        let mut worker = Resp::connect(address);
+        loop {
+            match worker.last_of(&format!("BRPOP {queue} 1")) {
+                job if job.starts_with(queue) => _ = popped_count.fetch_add(1, Ordering::Relaxed),
+                nothing if worker.last_of(&format!("LLEN {queue}")) == ":0" => return nothing,
+                nothing => assert_eq!(nothing, "*-1"),
+            }
+        }
+    };
+    thread::scope(|scope| {
+        // One worker's pops are short writes, and those of several are groups.
+        for (queue, count) in queues.iter().zip([8, 8, 1]) {
+            (0..count).for_each(|_| _ = scope.spawn(|| assert_eq!(work(queue), "*-1")));
+        }
+        eventually("jobs are popped", || popped_count.load(Ordering::Relaxed) > 100);
+        cluster.servers[1..].iter().for_each(Server::pause);
+        // A commit is given twice the time of one of these.
+        let replies = [(); 3].map(|()| client.last_of("SET key value"));
+        cluster.servers[1..].iter().for_each(|server| server.signal(Signal::CONT));
+        assert!(replies.iter().all(|reply| reply.starts_with('-')), "{replies:?}");
+    });
+    assert_eq!(popped_count.into_inner(), queues.len() * JOB_COUNT);
 }
 
 #[test]

@@ -30,6 +30,8 @@ pub struct Candidates {
     pub is_group: bool,
     /// Whether a primary of the cluster would execute the first without a transaction.
     pub is_for_primary: bool,
+    /// Whether they are the try of a blocked client (R57).
+    pub is_blocked: bool,
     /// The id of the group's commit, if this connection leads it (R24).
     pub request: Option<(u64, u64)>,
 }
@@ -60,7 +62,8 @@ pub enum Rest {
     Abandoned,
 }
 
-/// Returns the candidates among the commands from `first` on, without the id of their commit.
+/// Returns the candidates among the commands from `first` on. The router adds what it knows of
+/// their client.
 pub(super) fn candidates(
     all: &[Routed],
     first: usize,
@@ -89,7 +92,8 @@ pub(super) fn candidates(
         return None;
     }
     let is_for_primary = !settings.is_standalone && !waiting.first()?.is_batch();
-    Some(Candidates { indexes: first..first + count, is_group, is_for_primary, request: None })
+    let indexes = first..first + count;
+    Some(Candidates { indexes, is_group, is_for_primary, is_blocked: false, request: None })
 }
 
 /// Returns whether all commands go to the slot of one pinned database. Their group needs no vote, so

@@ -23,10 +23,6 @@ use crate::rules::pipelines;
 use crate::txn::ledger::REPLY_COUNT;
 use crate::types::Time;
 
-/// The longest wait of all, in case a server that is no peer has failed. Hardly any client waits
-/// longer.
-const WAIT_MAX: Duration = Duration::from_secs(30);
-
 /// How long commands wait for keys that long transactions have (R61). One that follows another
 /// without end could otherwise keep a client that has long gone.
 const OCCUPIED_MAX: Duration = Duration::from_secs(60);
@@ -100,6 +96,11 @@ impl Router {
     /// still ends within a second of its time-out (R57).
     pub(crate) const BRIEF_RETRY_MAX: Duration = Duration::from_millis(400);
 
+    /// The longest wait of all, in case a server that is no peer has failed. Hardly any client
+    /// waits longer. It is also how long the outcome of a blocked client's pop is sought, because
+    /// only its reply has the element (R57).
+    pub(crate) const WAIT_MAX: Duration = Duration::from_secs(30);
+
     /// The pause after a round that has brought nothing.
     pub const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
@@ -162,17 +163,19 @@ impl Router {
         let may_be_executed = |routed: &Routed| {
             routed.is_lost || routed.is_write() && matches!(routed.state, RouteState::Trying(_))
         };
-        if self.is_brief && !self.commands.iter().any(may_be_executed) {
-            Self::BRIEF_RETRY_MAX
-        } else {
+        if !self.is_brief {
             Self::RETRY_MAX
+        } else if self.commands.iter().any(may_be_executed) {
+            Self::WAIT_MAX
+        } else {
+            Self::BRIEF_RETRY_MAX
         }
     }
 
     /// Returns whether a wait that began at `since` has lasted too long.
     #[must_use]
     pub fn has_timed_out(now: Time, since: Time, well_at: Time, limit: Duration) -> bool {
-        now.since(since.max(well_at)) >= limit || now.since(since) >= WAIT_MAX
+        now.since(since.max(well_at)) >= limit || now.since(since) >= Self::WAIT_MAX
     }
 
     /// Handles one event and appends the actions that follow from it.
@@ -362,8 +365,9 @@ impl Router {
         let RouterPhase::Trying { since, left_count: 0, has_progress } = self.phase else { return };
         let transaction = self.commands.get(self.answered_count).filter(|first| first.is_batch());
         let has_transaction_ended = transaction.is_some_and(Routed::is_ended);
-        // A transaction stalls no server, however long it takes.
-        let stalled_for = if transaction.is_some() { Duration::ZERO } else { now.since(since) };
+        // A transaction stalls no server, however long it takes, and a blocked pop is no script.
+        let may_stall = transaction.is_none() && !self.is_brief;
+        let stalled_for = if may_stall { now.since(since) } else { Duration::ZERO };
         let has_run_ended = self.settle_failures(stalled_for);
         if has_run_ended || has_transaction_ended {
             self.restart_timeout(now);
@@ -482,6 +486,7 @@ impl Router {
         let chosen =
             grouping::candidates(&self.commands, self.answered_count, view.map, self.settings);
         let Some(mut candidates) = chosen else { return self.begin_tries(now, view, actions) };
+        candidates.is_blocked = self.is_brief;
         if !self.settings.is_standalone {
             // It is numbered like a round of one write.
             self.last_request.number = (self.last_request.number + 1) | (REPLY_COUNT - 1);

@@ -32,6 +32,7 @@ pub struct Gathered {
     /// Those whose values are not needed.
     pub(crate) blind_keys: Vec<Bytes>,
     pub(crate) connection_count: usize,
+    pub(crate) has_blocked_client: bool,
 }
 
 impl Transaction {
@@ -48,7 +49,7 @@ impl Transaction {
         let mut transaction = Self::with_budget(plan, budget);
         transaction.is_group = true;
         // A blocked client may join. The others are tried again within their own time limits.
-        transaction.shorten_time_limit();
+        transaction.is_brief = true;
         transaction
     }
 
@@ -74,6 +75,7 @@ impl Transaction {
 
     pub(super) fn take_members(&mut self, gathered: &Gathered, cx: &mut TxnContext<'_>) {
         self.attempt.has_members = true;
+        self.has_blocked_client = gathered.has_blocked_client;
         let keys = &mut self.attempt.keys;
         for (names, used) in [
             (&gathered.keys, KeyNeed::Value),

@@ -49,7 +49,9 @@ pub struct Transaction {
     /// Whether its request has waited long enough for blocked clients (R90).
     ignores_waits: bool,
     /// Whether it gives up soon if a server does not answer before the votes (R57).
-    is_brief: bool,
+    pub(super) is_brief: bool,
+    /// Whether it has a blocked client's pop, whose element is lost if the outcome stays unknown.
+    pub(super) has_blocked_client: bool,
     pub(super) failed_slots: Vec<SlotId>,
     /// The age of the first attempt.
     first_age: u64,
@@ -479,7 +481,8 @@ impl Transaction {
             _ => return self.refuse(Refusal::Stopped, cx),
         };
         self.round.clear();
-        let is_late = cx.now.since(lost_at) >= Router::RETRY_MAX;
+        let limit = if self.has_blocked_client { Router::WAIT_MAX } else { Router::RETRY_MAX };
+        let is_late = cx.now.since(lost_at) >= limit;
         if is_late || self.plan.request.is_none() {
             // The slots that have voted will ask the home slot.
             self.attempt.slots.clear();
@@ -561,6 +564,7 @@ impl Transaction {
             is_group: false,
             ignores_waits: false,
             is_brief: false,
+            has_blocked_client: false,
             failed_slots: Vec::new(),
             first_age: 0,
             is_long: false,
@@ -584,9 +588,11 @@ impl Transaction {
         undeclared.filter(|key| key.used == KeyNeed::Value).map(|key| &key.name)
     }
 
-    /// Gives its reads and locks the short time limit of a blocked client's try.
-    pub fn shorten_time_limit(&mut self) {
+    /// Gives it the time limits of a blocked client's try: a short one for reads and locks, and a
+    /// long one for a commit that may have been done (R57).
+    pub fn mark_blocked(&mut self) {
         self.is_brief = true;
+        self.has_blocked_client = true;
     }
 
     /// Returns the step that renews its locks once it is long.

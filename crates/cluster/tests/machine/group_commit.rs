@@ -27,8 +27,13 @@ struct Writer {
 
 const SMALL: Writer = Writer { count: 1, len: 1, reply_len: 1, asks: None };
 
-const TRANSACTION: Candidates =
-    Candidates { indexes: 0..1, is_group: false, is_for_primary: false, request: None };
+const TRANSACTION: Candidates = Candidates {
+    indexes: 0..1,
+    is_group: false,
+    is_for_primary: false,
+    is_blocked: false,
+    request: None,
+};
 
 impl BatchMember for Writer {
     fn byte_len(&self) -> usize {

@@ -296,7 +296,7 @@ fn a_blocked_client_waits_only_briefly_for_the_locks_of_a_silent_server_r57() {
         let plan = Plan { keys: vec![key_of(0), key_of(1)], is_write: true, ..Plan::default() };
         let mut transaction = Transaction::new(plan);
         if is_brief {
-            transaction.shorten_time_limit();
+            transaction.mark_blocked();
         }
         let ended_ms = (0..9000).step_by(100).find(|time_ms| {
             let mut actions = Vec::new();

@@ -136,6 +136,10 @@ impl Rounds {
         self.step(client, Event::Tick)
     }
 
+    pub fn mark_blocked(&mut self, client: usize) {
+        self.clients.get_mut(&client).unwrap().0.mark_blocked();
+    }
+
     pub fn step(&mut self, client: usize, event: Event) -> Option<Reply> {
         let (map, now, mut actions) = (self.host.machine.shared_map(), self.host.now, Vec::new());
         let now_ms = cluster::Storage::now_ms(&self.host.storage);

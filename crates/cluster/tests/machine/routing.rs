@@ -194,13 +194,23 @@ fn the_try_of_a_blocked_client_ends_soon_unless_a_pop_may_have_been_executed_r57
         ("GET a, GET b, GET c, GET d", REFUSED, 40..43),
         ("POP a", REFUSED, 40..43),
         ("POP a", Reply::Refused(Refusal::Occupied), 40..43),
-        ("POP a", Reply::Unknown, 400..403),
+        ("POP a", Reply::Unknown, 3000..3003),
     ] {
         let mut played = Played::new(pipeline, false);
         played.router.shorten_time_limit();
         let round_count = played.finish(|_| reply.clone()).len();
         assert!(round_counts.contains(&round_count), "{pipeline}, {reply:?}: {round_count}");
     }
+}
+
+#[test]
+fn the_pop_of_a_blocked_client_is_tried_again_after_a_long_try_r57() {
+    let mut played = Played::new("RUN a", false);
+    played.router.shorten_time_limit();
+    played.now = played.now + Router::RETRY_MAX * 2;
+    played.round(|_| Reply::Unknown);
+    assert_eq!(played.finish(done), [1]);
+    assert!(matches!(played.replies[..], [(Reply::Updated { .. }, _)]));
 }
 
 #[test]

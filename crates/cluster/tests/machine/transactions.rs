@@ -7,6 +7,7 @@ use cluster::{Ask, Level, Refusal, Reply, Update};
 
 use crate::heard::assert_caught;
 use crate::host::{put, slot};
+use crate::reads::ms;
 use crate::rounds::{Rounds, Script, key_of, keys_of, refusal_in};
 
 /// Runs a script as a transaction, and returns why it is refused, if it is.
@@ -117,6 +118,28 @@ fn a_commit_whose_reply_is_lost_is_sent_until_it_is_answered_and_counts_once_r41
         let counts = rounds.host.machine.transaction_counts(rounds.host.now);
         refusal_in(&reply).is_none() && counts.commit_count == 1
     });
+}
+
+#[test]
+fn the_commit_of_a_blocked_client_is_sent_for_half_a_minute_r57() {
+    for (is_blocked, lost_count, is_known) in
+        [(false, 4, true), (false, 5, false), (true, 30, true), (true, 31, false)]
+    {
+        let mut rounds = Rounds::new();
+        rounds.mishaps = vec![Reply::Unknown; lost_count];
+        rounds.begin(0, Script(vec![key_of(0)], vec![1]));
+        if is_blocked {
+            rounds.mark_blocked(0);
+        }
+        // The commit is sent once a second.
+        let play = |_| {
+            let reply = rounds.play().pop().map(|it| it.1);
+            rounds.host.now = rounds.host.now + ms(1000);
+            reply.or_else(|| rounds.step(0, Event::Tick))
+        };
+        let reply = (0..200).find_map(play).unwrap();
+        assert_eq!(reply != Reply::Unknown, is_known, "{is_blocked}, {lost_count}: {reply:?}");
+    }
 }
 
 /// Lets clients change two of four keys again and again. Returns the commits of each, and all attempts.

@@ -86,6 +86,9 @@ pub(super) fn execute_in_group<R: AnyWay>(
     let mailbox = Mailbox::new(connection_number);
     let mut joined = ConnectionMembers::new(Address(Arc::clone(&mailbox)));
     joined.limit_replies(client.quota_len());
+    if candidates.is_blocked {
+        joined.mark_blocked();
+    }
     for request in requests {
         let plan = request.plan();
         let kind = CallKind::of(request.route().shape, &plan.keys);

@@ -123,7 +123,11 @@ impl<C> Group<C> {
         if !mutant!("a member whose blocked client has gone") {
             self.remove_members(Rest::Abandoned, |state| state.member.is_abandoned());
         }
-        let mut all = Gathered { connection_count: self.connections.len(), ..Gathered::default() };
+        let mut all = Gathered {
+            connection_count: self.connections.len(),
+            has_blocked_client: self.connections.iter().any(|joined| joined.is_blocked),
+            ..Gathered::default()
+        };
         for MemberState { footprint, .. } in self.members() {
             for key in footprint.keys() {
                 let keys = if footprint.is_blind {

@@ -88,7 +88,7 @@ impl<'r, C> Batch<'r, C> {
             transaction.ignore_waits();
         }
         if tried.is_brief {
-            transaction.shorten_time_limit();
+            transaction.mark_blocked();
         }
         let requests = Some(BatchRequests::One { request, kind, budget, exit: tried.exit });
         Self { transaction, requests, connection_count: 1 }

@@ -103,18 +103,31 @@ pub struct ConnectionMembers<C> {
     pub(super) rest: Rest,
     /// The bytes of replies for which the connection has memory (R78).
     pub(super) quota_len: usize,
+    /// Whether the members are the try of a blocked client (R57).
+    pub(super) is_blocked: bool,
 }
 
 impl<C> ConnectionMembers<C> {
     /// Returns a connection without members.
     pub fn new(connection: C) -> Self {
-        Self { connection, members: Vec::new(), rest: Rest::NextGroup, quota_len: usize::MAX }
+        Self {
+            connection,
+            members: Vec::new(),
+            rest: Rest::NextGroup,
+            quota_len: usize::MAX,
+            is_blocked: false,
+        }
     }
 
     /// Limits the members' replies. Those behind the first that passes `quota_len` bytes in all wait
     /// for the next group.
     pub fn limit_replies(&mut self, quota_len: usize) {
         self.quota_len = quota_len;
+    }
+
+    /// Marks the members as the try of a blocked client, whose outcome is sought for longer.
+    pub fn mark_blocked(&mut self) {
+        self.is_blocked = true;
     }
 
     /// Adds the connection's next request.
