@@ -135,6 +135,9 @@ fn queues_work_off_a_backlog_through_a_kill_a_join_and_a_rolling_restart_beside_
 #[test]
 #[ignore = "heavy: installs applications from their registries"]
 fn a_backlog_moves_from_a_spread_database_into_a_pinned_one_while_it_is_worked_off() {
+    // This may build the programs, which must not happen while the backlog shrinks.
+    let kvclient =
+        given_binaries().map_or_else(|| binary("kvclient").to_path_buf(), |it| it.join("kvclient"));
     for name in draw(&["sidekiq"], 1) {
         let spread = with_binaries(Setup::steady(3)).start();
         let pinned = with_binaries(Setup::steady(3)).with_ecs(&["--pin=0"]).start();
@@ -142,9 +145,7 @@ fn a_backlog_moves_from_a_spread_database_into_a_pinned_one_while_it_is_worked_o
         let mut worker = Worker::behind_backlog(name, source);
         assert_eq!(Resp::connect(source).last_of("CONFIG SET notify-keyspace-events EA"), "+OK");
         let import = |flag: &str| {
-            let program =
-                given_binaries().map_or(binary("kvclient").to_path_buf(), |it| it.join("kvclient"));
-            let mut command = Command::new(program);
+            let mut command = Command::new(&kvclient);
             command.args(["-s", &target.to_string(), "import", flag]);
             Running::start(command.arg(format!("redis://{source}/0")))
         };
