@@ -36,6 +36,8 @@ const PAGES_FOR_OPERATORS: [&str; 11] = [
     "reference/zones",
 ];
 
+const OPERATIONS: &str = include_str!("../packages/operations.sh");
+
 /// Settings of a cluster on one machine, where docs/guide/install.md has a machine for each.
 const CLUSTER: &str = r#"
 run 'sudo systemctl stop ringcask-server@main'
@@ -236,8 +238,7 @@ fn the_tarball_starts_a_cluster_where_it_is_unpacked() {
 }
 
 #[test]
-fn the_commands_for_operators_work_as_they_stand() {
-    let script = include_str!("../packages/operations.sh");
+fn every_command_for_operators_is_tried() {
     for name in PAGES_FOR_OPERATORS {
         let path = top().join("docs").join(name).with_extension("md");
         let text = fs::read_to_string(path).unwrap().replace("\\\n", "");
@@ -250,9 +251,16 @@ fn the_commands_for_operators_work_as_they_stand() {
             let is_command = ["kv", "ecs", "redis", "scripts", "target"]
                 .iter()
                 .any(|start| command.starts_with(start));
-            assert!(!is_command || script.contains(&command), "{name}: {command} is not tried");
+            // object_storage.rs takes this one from its page.
+            let is_tried =
+                OPERATIONS.contains(&command) || command.starts_with("scripts/back-up.sh ");
+            assert!(!is_command || is_tried, "{name}: {command} is not tried");
         }
     }
+}
+
+#[test]
+fn the_commands_for_operators_work_as_they_stand() {
     if !has_command("redis-cli") {
         return skip("`redis-cli` is needed");
     }
@@ -260,7 +268,7 @@ fn the_commands_for_operators_work_as_they_stand() {
         let home = home();
         package(home.path(), &["tar"]);
         fs::copy(top().join("scripts/cluster.sh"), home.path().join("cluster.sh")).unwrap();
-        run_in_root(&home, script);
+        run_in_root(&home, OPERATIONS);
     }
 }
 
