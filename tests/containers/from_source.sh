@@ -18,7 +18,8 @@ prepare() {
     git -C "$top" ls-files -z --cached --others --exclude-standard | tar -C "$top" --null --files-from - -c | tar -C "$work/checkout" -x
     path=$work/tools:$(rustc --print sysroot)/bin:/usr/bin
     if [ -n "${RINGCASK_BINARIES-}" ]; then
-        cp -r "$RINGCASK_BINARIES" "$work/tools/programs"
+        mkdir "$work/tools/programs"
+        cp "$RINGCASK_BINARIES"/{ecs,kvserver,kvclient,kvbench} "$work/tools/programs"
         printf '#!/bin/sh\nset -e\ntest -f Cargo.lock\nmkdir target\ncp -r %s target/release\n' "$work/tools/programs" >"$work/tools/cargo"
         chmod 755 "$work/tools/cargo"
     else
