@@ -109,11 +109,12 @@ fn a_large_idle_collection_goes_before_fresh_keys_r94() {
         let client = &mut client_of(&servers[0], 0);
         store(client, "HSET hash f# <value>", 0..20_000);
         await_idle_time(client, "hash", 3);
-        store(client, "SET k# <value>", 0..3000);
+        // With more keys, the sample of the hash's primary would not have them all.
+        store(client, "SET k# <value>", 0..200);
         limit(client, "10mb", "allkeys-lru");
         eventually("the hash is evicted", || client.number("EXISTS hash") == Some(0));
         await_rounds(client);
-        assert_eq!(client.number("DBSIZE"), Some(3000));
+        assert_eq!(client.number("DBSIZE"), Some(200));
     });
 }
 
