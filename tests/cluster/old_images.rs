@@ -6,8 +6,9 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use bitcask::{Config, Lsn, SlotId, Store};
 use harness::cluster::SLOT_COUNT;
-use harness::{Cluster, Server, Setup, eventually, figure, folder, run};
+use harness::{Cluster, Launch, Server, Setup, eventually, figure, folder, run};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
@@ -178,4 +179,18 @@ fn an_old_image_that_has_served_alone_without_a_write_is_replaced_r101() {
     imaged.serve_image_alone();
     imaged.start_others();
     imaged.new.assert_in_all_copies(&mut imaged.cluster);
+}
+
+#[test]
+fn a_new_member_that_is_killed_has_stored_its_commit_points_also_with_sync_never_r20() {
+    let mut cluster = Setup::steady(1).with_servers(&["--sync", "never"]).start();
+    Data::default().write(Round::Old, &cluster.servers[0]);
+    let joined = cluster.start_server(Launch::new(&[]));
+    cluster.wait_until_level();
+    cluster.servers[joined].kill();
+
+    let (store, _) = Store::open(cluster.servers[joined].dir(), Config::default()).unwrap();
+    for slot in (0..SLOT_COUNT).map(|index| SlotId::new(index).unwrap()) {
+        assert!(store.commit_point(slot) > Some(Lsn(0)), "{slot:?} looks unfinished");
+    }
 }

@@ -419,6 +419,8 @@ pub enum Action {
     CloseEcs,
     /// Make this change of the map durable, and then report [`Event::MapPersisted`].
     PersistMap(Delta),
+    /// Sync the disk under every sync policy, and report no [`Event::Durable`] for this position or a later one until then.
+    ForceSync(Position),
     /// Scripts wait. Send [`Event::Turn`] when ticks and other servers' messages have had theirs.
     WantTurn,
     /// Send the steps of a settlement in the background, and those of the rounds that follow.

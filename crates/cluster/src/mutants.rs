@@ -343,6 +343,7 @@ pub const LINEAGE_MUTANTS: &[(&str, &str)] = &[
     ("a restarted only member serves at once", "R100"),
     ("absent copies not checked", "R101"),
     ("an unfinished image serves", "R101"),
+    ("a finished copy acknowledged before its sync", "R20"),
     ("a resigned unfinished image counts as whole", "R101"),
     ("copied records of a lost history kept", "R101"),
     ("a copy behind cut copies counts as behind", "R101"),

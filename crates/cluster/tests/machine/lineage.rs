@@ -149,6 +149,18 @@ fn is_serving(host: &Host) -> bool {
 }
 
 #[test]
+fn a_learner_forces_a_sync_of_the_commit_point_that_finishes_its_copy_r20() {
+    assert_holds_unless_planted("a finished copy acknowledged before its sync", || {
+        let mut host = catching_up();
+        let link = host.greet(B);
+        let (commit, floor) = (Epoch(2).lsn(0), Lsn(0));
+        let end = SlotMessage::Commit { commit, floor, request_floor: floor, has_reads: false };
+        host.tell(link, 2, end);
+        host.actions.contains(&Action::ForceSync(host.storage.appended()))
+    });
+}
+
+#[test]
 fn an_image_of_a_server_that_was_catching_up_waits_for_the_good_copy_and_gives_way_r101() {
     assert_holds_unless_planted("an unfinished image serves", || {
         let mut host = catching_up();

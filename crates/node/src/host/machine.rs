@@ -9,6 +9,7 @@
 //! Any thread may step the state machine: one that has read lines, one whose sync has ended, or the ticker. The only system call under the
 //! lock is the append.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -59,6 +60,8 @@ pub(crate) struct Core {
     sync: SyncPolicy,
     /// The position up to which the state machine knows records to be durable.
     durable_position: u64,
+    /// The positions that are durable only after a sync, whatever the policy, in rising order.
+    forced_syncs: VecDeque<u64>,
     /// Takes changes of the map to the thread that stores them.
     keeper: Sender<Delta>,
     actions: Vec<Action>,
@@ -96,6 +99,7 @@ impl Core {
             unsynced_replies: parts.unsynced_replies,
             sync: parts.sync,
             durable_position: 0,
+            forced_syncs: VecDeque::new(),
             keeper: parts.keeper,
             actions: Vec::new(),
             follow_ups: Vec::new(),
@@ -204,8 +208,8 @@ impl Core {
         }
         // Without syncs a record counts as durable when it is written, because it survives the end of the process.
         let is_enough = self.sync != SyncPolicy::Always || self.unsynced_replies.is_some();
-        while is_enough && self.durable_position < self.storage.written().0 {
-            self.mark_durable(self.storage.written().0);
+        while is_enough && self.durable_position < self.durable_without_sync() {
+            self.mark_durable(self.durable_without_sync());
             self.storage.flush();
             if self.storage.has_failed() {
                 // The next step reports this. Nothing counts as durable until then.
@@ -221,8 +225,16 @@ impl Core {
             self.effects.unsynced =
                 Some(written).filter(|written| *written > self.durable_position);
             self.effects.urgency = self.storage.take_urgency();
+        } else if let Some(forced) = self.forced_syncs.front() {
+            self.effects.unsynced = Some(*forced).filter(|it| *it <= self.storage.written().0);
         }
         std::mem::take(&mut self.effects)
+    }
+
+    /// Returns the position up to which everything is written, and nothing waits for a forced sync.
+    fn durable_without_sync(&self) -> u64 {
+        let written = self.storage.written().0;
+        self.forced_syncs.front().map_or(written, |forced| written.min(forced - 1))
     }
 
     /// Returns whether scripts wait for a turn. The caller must then give it.
@@ -243,6 +255,9 @@ impl Core {
     pub(super) fn mark_durable(&mut self, position: u64) {
         if position > self.durable_position && !self.storage.has_failed() {
             self.durable_position = position;
+            while self.forced_syncs.front().is_some_and(|forced| *forced <= position) {
+                self.forced_syncs.pop_front();
+            }
             self.step(Event::Durable(cluster::Position(position)));
         }
     }
@@ -321,6 +336,7 @@ impl Core {
                 let sender = self.heartbeats.queue(link, &Message::Beacon(renewal));
                 self.effects.senders.extend(sender);
             }
+            Action::ForceSync(position) => self.forced_syncs.push_back(position.0),
             Action::WantTurn => self.effects.wants_turn = true,
             Action::Mute(is_muted) => self.heartbeats.mute(is_muted),
             Action::SetTime(agreed) => wall_clock::set(agreed),

@@ -91,6 +91,10 @@ pub struct Host {
     pub ops: BTreeSet<usize>,
     is_syncing: bool,
     sync_begun: u64,
+    /// The last position for which the state machine has forced a sync.
+    forced_upto: u64,
+    /// Whether the sync under way reaches the disk. Otherwise it stands for a plain write.
+    is_sync_real: bool,
     writes_back: bool,
     /// How the process dies in its next step.
     pub dying: Option<(Crash, Option<Nanos>)>,
@@ -156,6 +160,8 @@ impl Host {
             ops: BTreeSet::new(),
             is_syncing: false,
             sync_begun: 0,
+            forced_upto: 0,
+            is_sync_real: false,
             writes_back: false,
             dying: None,
             stop: None,
@@ -296,6 +302,7 @@ impl World {
         host.reads = Reads::default();
         host.pages.clear();
         (host.is_syncing, host.sync_begun, host.writes_back) = (false, 0, false);
+        host.forced_upto = 0;
         (host.dying, host.fails_sync) = (None, false);
         host.stop = None;
         host.held.clear();
@@ -395,6 +402,7 @@ impl World {
                 self.send(node, link, cluster::Message::Beacon(beacon))
             }
             Action::Settle(settlement) => self.settle(node, settlement),
+            Action::ForceSync(position) => self.servers[node].forced_upto = position.0,
             Action::WantTurn => {
                 self.queue.push(now, What::Turn { node, boot: self.servers[node].boot })
             }
@@ -556,12 +564,11 @@ impl World {
             return;
         }
         host.is_syncing = true;
+        host.is_sync_real = policy == Policy::Always || host.forced_upto > host.sync_begun;
         host.sync_begun = appended;
         let boot = host.boot;
-        let takes = match policy {
-            Policy::Always => host.sync_takes(least),
-            Policy::Interval | Policy::Never => host.rng.u64(5_000..=50_000),
-        };
+        let takes =
+            if host.is_sync_real { host.sync_takes(least) } else { host.rng.u64(5_000..=50_000) };
         host.beats.log_sync = Some(self.now..self.now + takes);
         self.queue.push(self.now + takes, What::SyncDone { node, boot, position: appended });
         if policy != Policy::Always && !host.writes_back {
@@ -580,7 +587,6 @@ impl World {
         if !self.is_alive(node, boot) || self.is_held(node, what) {
             return;
         }
-        let policy = self.plan.policy;
         let host = &mut self.servers[node];
         host.is_syncing = false;
         let sync = host.beats.log_sync.take();
@@ -592,7 +598,7 @@ impl World {
             self.step(node, Event::StorageFailed);
             return;
         }
-        if policy == Policy::Always {
+        if host.is_sync_real {
             host.disk.synced(Position(position));
         }
         host.disk.tell(Position(position));

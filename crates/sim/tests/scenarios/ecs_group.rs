@@ -44,6 +44,12 @@ fn clusters_with_a_replicated_ecs_keep_their_promises_r34() {
 }
 
 #[test]
+fn a_learner_that_is_killed_before_its_promotion_has_a_finished_copy_r20() {
+    let report = run::run(&Plan::with_group(3_469_636_317_054_323_685));
+    assert!(report.violation.is_none(), "{:?}", report.violation);
+}
+
+#[test]
 fn every_planted_defect_of_the_ecs_is_found_by_a_seed_that_passes_without_it() {
     for (name, rule) in GROUP_MUTANTS.iter().filter(|(name, _)| !FOUND_BY_HAND.contains(name)) {
         let (_, seed) = FOUND_BY.iter().find(|(found, _)| found == name).expect(name);

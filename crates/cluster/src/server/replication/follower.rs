@@ -183,9 +183,13 @@ impl Server {
         }
         // A learner gets this message when its copy is complete. Its leftovers are overwritten
         // below the commit point, so the point must survive a restart before the learner becomes a
-        // member. The acknowledgement waits for that (R20).
+        // member. The acknowledgement waits for that (R20). Unlike a record, a commit point
+        // survives the end of the process only after a sync.
         if replica.is_learner() {
             cx.storage.keep_commit_point(slot);
+            if !mutant!("a finished copy acknowledged before its sync") {
+                cx.actions.push(Action::ForceSync(cx.storage.appended()));
+            }
         }
         self.confirm_copy(slot);
         self.note_rest(slot);
