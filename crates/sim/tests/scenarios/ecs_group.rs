@@ -22,6 +22,9 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("the old leader kept after a promise", 39),
 ];
 
+/// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
+const SEED_COUNT: u64 = 100;
+
 /// Those that the tests of `consensus` find.
 const FOUND_BY_HAND: &[&str] = &[
     "the coordinator's memory not replicated",
@@ -52,10 +55,14 @@ fn a_learner_that_is_killed_before_its_promotion_has_a_finished_copy_r20() {
 #[test]
 fn every_planted_defect_of_the_ecs_is_found_by_a_seed_that_passes_without_it() {
     for (name, rule) in GROUP_MUTANTS.iter().filter(|(name, _)| !FOUND_BY_HAND.contains(name)) {
-        let (_, seed) = FOUND_BY.iter().find(|(found, _)| found == name).expect(name);
-        assert_eq!(violation(*seed), None, "seed {seed} without {name:?}");
-        let _planted = Planted::new(name);
-        assert!(violation(*seed).is_some(), "{name:?}, against {rule}, passes seed {seed}");
+        let &(_, first) = FOUND_BY.iter().find(|(found, _)| found == name).expect(name);
+        let planted = Planted::new(name);
+        let seed = (first..first + SEED_COUNT).find(|seed| violation(*seed).is_some());
+        drop(planted);
+        let Some(seed) = seed else {
+            panic!("{name:?}, against {rule}, passes the seeds from {first} on");
+        };
+        assert_eq!(violation(seed), None, "seed {seed} without {name:?}");
     }
 }
 
