@@ -294,7 +294,8 @@ fn truncate_remains(active: &mut Active, context: &LogContext<'_>) -> Result<()>
     let (file, end) = (&active.file, active.footer.data_end);
     let cut = context.durability.replace_file(|| {
         file.set_len(end)?;
-        file.sync()?;
+        // The records before the cut need no further sync, so the note must learn of this one (R99).
+        file.sync_records()?;
         Ok(Some(Arc::clone(file)))
     });
     match cut {

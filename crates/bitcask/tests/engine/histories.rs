@@ -115,6 +115,11 @@ fn a_file_that_a_start_on_a_full_disk_adopts_survives_a_power_cut() {
 }
 
 #[test]
+fn records_that_the_cut_of_a_refused_write_has_synced_are_noted_r99() {
+    must_hold(416_696_018_354_299, Trouble::Any, STEP_COUNT);
+}
+
+#[test]
 fn a_request_floor_whose_sync_failed_may_hold_after_a_restart() {
     must_hold_of_copies(1_096_848_268_736_398, Trouble::Any, STEP_COUNT);
 }
