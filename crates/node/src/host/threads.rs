@@ -12,7 +12,7 @@
 //! | `scrub` | reads all files at a limited rate, and logs damage |
 //! | `feed`, `expire` | send the events of keyspace notifications; delete expired values for them |
 //! | `clients` | serves the inbox when clients' threads are busy |
-//! | `sync` | syncs while others wait (`--sync always`) |
+//! | `sync` | syncs while others wait: with `--sync always`, or for a forced sync |
 
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};

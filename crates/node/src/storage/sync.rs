@@ -1,4 +1,4 @@
-//! Decides which thread syncs the disk, on behalf of all that wait (`--sync always`).
+//! Decides which thread syncs the disk, on behalf of all that wait: with `--sync always`, or for a forced sync (R20).
 //!
 //! ```text
 //! a thread has appended ─▶ is a sync running? ─ no ──▶ it syncs, tells the state machine, and continues
