@@ -86,3 +86,16 @@ fn reads_of_a_quiet_slot_need_no_state_machine_and_stay_at_a_member_r87() {
         }
     });
 }
+
+#[test]
+fn a_scan_of_an_empty_database_asks_one_arc_and_then_each_server_once_r98() {
+    in_each_layout(&[], |servers| {
+        let client = &mut client_at(servers, 0);
+        // A slot that is not quiet yet costs a question of its own.
+        eventually("a scan with few questions", || {
+            let before = sum_of(servers, "requests_forwarded");
+            assert_eq!(client.words("SCAN 0"), "*2\r\n$1\r\n0\r\n*0\r\n");
+            sum_of(servers, "requests_forwarded") - before <= servers.len() as u64
+        });
+    });
+}

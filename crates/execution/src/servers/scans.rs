@@ -1,8 +1,8 @@
 //! Fetches a page of keys from the primaries, for `SCAN`, `KEYS` and their like.
 //!
 //! A primary answers for its own arc of the ring. In a database with few keys most arcs are empty, and
-//! each would cost a round trip. So after as many empty answers as there are servers, all primaries are
-//! asked at once which slots the page may skip (R98).
+//! each would cost a round trip. So when a page is likely to meet as many empty arcs as there are
+//! servers, all primaries are asked at once which slots it may skip (R98).
 
 use cluster::{Feature, SlotSet};
 use redis::KeyPage;
@@ -33,8 +33,10 @@ pub(crate) fn page(
         if page.next == 0 || keys.len() >= count || empty_count == 0 {
             return Ok(KeyPage { keys, next: page.next });
         }
+        // Each missing key may lie behind as many empty arcs as the page has met so far.
+        let expected_empty_count = empty_count.saturating_mul(count - keys.len());
         if skipped.is_none()
-            && empty_count >= map.servers().len()
+            && expected_empty_count >= map.servers().len()
             && map.allows(Feature::EmptySlots)
         {
             skipped = Some(empty_slots(server, database)?);
