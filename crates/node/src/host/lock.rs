@@ -15,8 +15,9 @@ const TRY_COUNT: u32 = 100;
 /// Pauses between two attempts, because each one slows the lock's holder.
 const PAUSE_COUNT: u32 = 10;
 
-/// How often a thread that can wait yields the processor before it sleeps.
-const YIELD_COUNT: u32 = 20;
+/// How often a thread that can wait yields the processor before it sleeps. On busy processors each
+/// yield costs a whole time slice, and only a thread that sleeps gets a turn between long holds.
+const YIELD_COUNT: u32 = 3;
 
 /// A thread yields once more for each so many operations, which it would have to copy otherwise. More yields would raise
 /// throughput a little, and make the slowest writes several times slower.
@@ -26,20 +27,24 @@ impl Node {
     /// Takes the lock. It is held for a few microseconds, less than a thread needs to fall asleep and wake, so this
     /// thread first waits awake for a short time.
     pub(super) fn lock(&self) -> MutexGuard<'_, Core> {
-        self.lock_yielding(0)
+        self.spin_for_lock(0).unwrap_or_else(|| self.sleep_at_lock())
     }
 
     /// Takes the lock for bulk work that may wait for the processor.
+    ///
+    /// The thread yields before it sleeps, because the lock's holder may have been preempted. This
+    /// makes many concurrent writes faster. But a thread that yields runs after all others, which
+    /// takes a tenth of a second with fifty threads. So the ticker must not call this, because
+    /// leases depend on it.
     pub(super) fn lock_for_bulk_work(&self) -> MutexGuard<'_, Core> {
-        self.lock_yielding(YIELD_COUNT)
+        self.spin_for_lock(YIELD_COUNT).unwrap_or_else(|| {
+            self.host.turns.let_owed_pass();
+            self.sleep_at_lock()
+        })
     }
 
-    /// Takes the lock. Yields the processor before it sleeps, because the lock's holder may have been preempted. This
-    /// makes many concurrent writes faster. But a thread that yields runs after all others, which takes a tenth of a
-    /// second with fifty threads. So the ticker must not yield, because leases depend on it.
-    fn lock_yielding(&self, yield_count: u32) -> MutexGuard<'_, Core> {
-        let sleep = || self.host.core.lock().unwrap_or_else(|_| abort_after_panic());
-        self.spin_for_lock(yield_count).unwrap_or_else(|| self.host.turns.sleep_in(sleep))
+    fn sleep_at_lock(&self) -> MutexGuard<'_, Core> {
+        self.host.turns.sleep_in(|| self.host.core.lock().unwrap_or_else(|_| abort_after_panic()))
     }
 
     /// Takes the lock if it is released soon: in the time of a few batches of `operation_count` operations.

@@ -10,6 +10,9 @@ use std::time::{Duration, Instant};
 /// A hold from which on the sleeping threads go first: a hundred times the usual one.
 const LONG_HOLD: Duration = Duration::from_millis(2);
 
+/// Pause between two checks whether those threads have had their turns: about one wake-up.
+const OWED_PAUSE: Duration = Duration::from_micros(50);
+
 /// The bits of [`Turns::latecomers`] that count threads.
 const COUNT_BITS: u32 = 32;
 
@@ -38,6 +41,14 @@ impl Turns {
     /// Returns whether sleeping threads go first. The last of them looks into the inbox afterwards.
     pub(super) fn are_owed(&self) -> bool {
         self.owed_count.load(Ordering::SeqCst) > 0
+    }
+
+    /// Waits until the threads that go first have had the lock. The lock itself is not fair: a
+    /// caller that went to sleep at it now could take it while one of them is waking up.
+    pub(super) fn let_owed_pass(&self) {
+        while self.are_owed() {
+            std::thread::sleep(OWED_PAUSE);
+        }
     }
 
     /// Counts a hold that began at `begun_at`. Call it before the lock is released.
@@ -71,5 +82,23 @@ mod tests {
             assert!(turns.are_owed());
         });
         assert!(!turns.are_owed());
+    }
+
+    #[test]
+    fn a_thread_that_lets_the_owed_pass_goes_on_only_after_their_turn_r108() {
+        let turns = Turns::default();
+        std::thread::scope(|scope| {
+            let latecomer = turns.sleep_in(|| {
+                turns.end_hold(Instant::now() - LONG_HOLD);
+                let latecomer = scope.spawn(|| {
+                    turns.let_owed_pass();
+                    turns.are_owed()
+                });
+                // The owed thread is slow to wake up.
+                std::thread::sleep(10 * LONG_HOLD);
+                latecomer
+            });
+            assert!(!latecomer.join().unwrap());
+        });
     }
 }
