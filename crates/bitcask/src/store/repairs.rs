@@ -183,7 +183,14 @@ impl Store {
         let table = &mut keydir.lock(slot).table;
         let entries = table.lowest_above(above, (count_max, usize::MAX));
         let listed = entries.into_iter().map(|(key, entry)| {
-            let lives_until_ms = table.lives_until_ms(keydir.hash(&key), &key);
+            // A lookup in a large slot misses the processor's cache, so only an expiry is worth one.
+            let lives_until_ms = if entry.is_tombstone {
+                None
+            } else if entry.has_expiry {
+                table.lives_until_ms(keydir.hash(&key), &key)
+            } else {
+                Some(u64::MAX)
+            };
             Listed { key, lsn: entry.lsn, lives_until_ms }
         });
         listed.collect()
