@@ -7,7 +7,7 @@ use crate::append::durability::Position;
 use crate::format::codec::{put_at, to_u32, to_usize};
 use crate::format::data_file::{DataFile, Footer};
 use crate::format::manifest::Version;
-use crate::format::record::{HEADER_LEN, Head, Kind, mark_more, stamp};
+use crate::format::record::{HEADER_LEN, Head, KEY_OFFSET_MAX, Kind, mark_more, stamp};
 use crate::format::record_info::{Content, RecordInfo};
 use crate::found::Found;
 use crate::keydir::entry::{Entry, EntryInfo};
@@ -49,17 +49,17 @@ struct Placed {
 }
 
 impl Batch {
-    /// Returns a batch with room for `count` records of `len` bytes in all.
+    /// Returns a batch with room for `count` records whose keys and values have `len` bytes.
     pub(crate) fn with_capacity(count: usize, len: usize) -> Self {
-        let mut bytes = Vec::with_capacity(len + HEADER_LEN * (count + 1));
+        let mut bytes = Vec::with_capacity(HEADER_LEN + len + KEY_OFFSET_MAX * count);
         bytes.resize(HEADER_LEN, 0);
         let records = Vec::with_capacity(count);
         Self { bytes, records, has_put: false, uses_reserve: false, version: Version::Plain }
     }
 
-    /// Makes room for `count` more records of `len` bytes in all.
+    /// Makes room for `count` more records whose keys and values have `len` bytes.
     pub(crate) fn reserve(&mut self, count: usize, len: usize) {
-        self.bytes.reserve(len + HEADER_LEN * count);
+        self.bytes.reserve(len + KEY_OFFSET_MAX * count);
         self.records.reserve(count);
     }
 

@@ -6,7 +6,7 @@
 //!   an opening: records above the slot's commit point
 //! ```
 
-use crate::append::batch::Appended;
+use crate::append::batch::{Appended, Prepared};
 use crate::append::durability::Position;
 use crate::engine::MOVED_COUNT_MAX;
 use crate::error::Result;
@@ -57,11 +57,23 @@ impl Store {
     ///
     /// A record that is pending already, by lsn and key, stays as it is.
     pub fn keep_pending(&self, appended: Appended) -> Position {
+        self.keep_all_pending(&appended);
+        appended.position
+    }
+
+    /// Keeps appended records as [pending](Self::keep_pending), and returns their memory for
+    /// [`prepare_behind`](Self::prepare_behind).
+    #[doc(hidden)]
+    pub fn keep_pending_and_reuse(&self, appended: Appended) -> Prepared {
+        self.keep_all_pending(&appended);
+        appended.into_empty()
+    }
+
+    fn keep_all_pending(&self, appended: &Appended) {
         for info in appended.records() {
             self.engine.keep_pending(&info, &appended.file);
         }
         appended.file.sub_unpublished(appended.count() as u64);
-        appended.position
     }
 
     /// Appends `writes` and keeps them as pending.

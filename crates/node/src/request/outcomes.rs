@@ -167,7 +167,8 @@ impl Outcomes {
             drop(state);
             unpark(&waiter);
         } else if let Some(then) = state.then.take() {
-            let outcomes = state.outcomes.drain(..).flatten().collect();
+            let mut outcomes = Vec::with_capacity(state.outcomes.len());
+            outcomes.extend(state.outcomes.drain(..).flatten());
             let unsynced = state.unsynced;
             drop(state);
             then(outcomes, unsynced);

@@ -29,7 +29,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bitcask::{Error, Found, MemoryPressure, Op, Share, Store, Write};
+use bitcask::{Error, Found, MemoryPressure, Op, Prepared, Share, Store, Write};
 use cluster::txn::Urgency;
 use cluster::{
     Bytes, Current, Entry, Extent, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused,
@@ -85,6 +85,8 @@ struct Stage {
     commits: ImmediateCommits,
     records: Vec<Staged>,
     len: usize,
+    /// The memory in which the last records were encoded, for the next ones.
+    spare: Option<Prepared>,
     /// Number of positions given to staged items.
     count: u64,
     /// If records wait for free space, the time of the next attempt.
@@ -212,12 +214,12 @@ impl Stage {
             store.publish_pending(engine_slot(slot), lsn, &key);
         }
         if !self.points.is_empty() {
-            let points = std::mem::take(&mut self.points).into_iter();
+            // A map that is emptied in this way keeps its first node.
+            let points = std::iter::from_fn(|| self.points.pop_first());
             let points = points.map(|(slot, lsn)| (engine_slot(slot), lsn));
             let is_persisted =
                 |(slot, _): &_| !self.is_standalone || store.commit_point(*slot).is_some();
-            let mut points: Vec<_> = points.collect();
-            points.retain(is_persisted);
+            let points: SmallVec<[_; USUAL_GROUP_COUNT]> = points.filter(is_persisted).collect();
             // The commit points may include records that a failed write has lost.
             if !self.has_failed {
                 store.set_commit_points(&points);
@@ -265,10 +267,11 @@ impl Stage {
     }
 
     /// Appends the records in one piece, from the reserve if need be: they were accepted while there was free space.
-    fn append(&self, store: &Store) -> Result<(), Error> {
-        let writes: Vec<Write<'_>> =
+    fn append(&mut self, store: &Store) -> Result<(), Error> {
+        let writes: SmallVec<[Write<'_>; USUAL_GROUP_COUNT]> =
             self.records.iter().map(|staged| write(staged.slot, &staged.record)).collect();
-        let mut prepared = store.prepare(&writes)?;
+        let memory = self.spare.take().unwrap_or_else(Prepared::none);
+        let mut prepared = store.prepare_behind(memory, &writes)?;
         let mut begin = 0;
         for batch in self.records.chunk_by(|_, next| next.is_batched) {
             let range = begin..begin + batch.len();
@@ -279,7 +282,7 @@ impl Stage {
         prepared.use_reserve();
         let appended = store.append_prepared(prepared);
         simulation::with(|it| it.note_append(appended.as_ref().err()));
-        store.keep_pending(appended?);
+        self.spare = Some(store.keep_pending_and_reuse(appended?));
         Ok(())
     }
 
@@ -496,13 +499,13 @@ impl Storage for NodeStorage {
     }
 
     fn is_empty(&self, slot: SlotId) -> bool {
-        self.flush();
-        let is_staged = self.stage.borrow().records.iter().any(|staged| staged.slot == slot);
+        // Other slots' records stay staged, because each slot's first record asks this.
+        self.flush_commits_of(engine_slot(slot));
         let is_empty = self.store.slot_stats(engine_slot(slot)).is_none_or(|stats| {
             // Bytes, because reserved keys are not counted as keys.
             stats.live_len == 0 && stats.pending_count + stats.request_count == 0
         });
-        is_empty && !is_staged
+        is_empty && !self.stage.borrow().records.iter().rev().any(|staged| staged.slot == slot)
     }
 
     fn slot_len(&self, slot: SlotId) -> u64 {
@@ -519,12 +522,11 @@ impl Storage for NodeStorage {
     }
 
     fn keep_commit_point(&mut self, slot: SlotId) {
-        let mut stage = self.stage.borrow_mut();
+        // It sets no urgency: a slot's first record may be a vote, which waits for others (R92).
+        let stage = self.stage.get_mut();
         stage.points_to_persist.push(slot);
         stage.count += 1;
         self.appended += 1;
-        // It sets no urgency: a slot's first record may be a vote, which waits for others (R92).
-        stage.flush(&self.store);
     }
 
     fn tombstone_floor(&self, slot: SlotId) -> Lsn {
@@ -927,5 +929,38 @@ mod tests {
         storage.keep_commit_point(SlotId::FIRST);
         storage.append(SlotId::FIRST, &vote).unwrap();
         assert_eq!(storage.take_urgency(), Some(Urgency::Vote));
+    }
+
+    #[test]
+    fn the_first_records_of_many_slots_share_one_write_and_sync_their_commit_points_r100() {
+        let folder = tempfile::tempdir().unwrap();
+        let config = || bitcask::Config { has_background: false, ..bitcask::Config::default() };
+        let (store, _) = Store::open(folder.path(), config()).unwrap();
+        let mut storage = NodeStorage::of_member(store.clone(), 4096);
+        let slots = Vec::from_iter(SlotId::all().take(50));
+        storage.create(&slots);
+        for slot in slots.iter().copied() {
+            storage.set_commit_point(slot, Lsn(1));
+            assert!(storage.is_empty(slot));
+            storage.keep_commit_point(slot);
+            storage.append(slot, &Record::tombstone(Lsn(2), [1].into())).unwrap();
+            assert!(!storage.is_empty(slot));
+        }
+        assert_eq!(storage.written(), Position(0));
+
+        storage.flush();
+        assert_eq!(storage.written(), storage.appended());
+        store.sync().unwrap();
+
+        // A copy of the open folder has what a crash would leave.
+        let image = tempfile::tempdir().unwrap();
+        for entry in std::fs::read_dir(folder.path()).unwrap().map(Result::unwrap) {
+            std::fs::copy(entry.path(), image.path().join(entry.file_name())).unwrap();
+        }
+        let (restarted, _) = Store::open(image.path(), config()).unwrap();
+        for slot in slots.into_iter().map(engine_slot) {
+            assert_eq!(restarted.commit_point(slot), Some(Lsn(1)));
+            assert_eq!(restarted.pending(slot).len(), 1);
+        }
     }
 }
