@@ -1,7 +1,7 @@
 """How long does another client wait while a job looks at all keys of a pinned database?
 
 The rows share one cluster with default timers, and change it in their order: some keys expire, some
-are evicted, and the last row flushes the rest.
+are evicted, and a flush removes the rest. Then a new cluster shows the copy of larger values.
 """
 
 import subprocess
@@ -22,7 +22,9 @@ from settings import BenchError, Settings
 from stores import PINNED, Store, addresses, listening_port
 
 KEY_COUNT = 10_000_000
-VALUE = "v" * 32
+VALUE_LEN = 32
+# Values with which a copy is bound by `--move-rate`, and not by the processors.
+LARGER_VALUE_LEN = 500
 # One key in so many expires while the others are stored.
 EXPIRING_PART = 100
 SCAN_COUNT = 100
@@ -36,12 +38,13 @@ AFTERMATH_SECONDS = 3
 Job = Callable[[Store, int], Figures]
 
 
-def fill(store: Store, count: int) -> None:
+def fill(store: Store, count: int, value_len: int) -> None:
+    value = "v" * value_len
     with store.client() as client:
         for batch in batches(count):
-            client.call("MSET", *(word for index in batch for word in (f"key:{index}", VALUE)))
+            client.call("MSET", *(word for index in batch for word in (f"key:{index}", value)))
         for batch in batches(count // EXPIRING_PART):
-            client.socket.sendall(encode(("SET", f"expiring:{index}", VALUE, "PX", 1) for index in batch))
+            client.socket.sendall(encode(("SET", f"expiring:{index}", value, "PX", 1) for index in batch))
             expect([client.read() for _ in batch], ["OK"] * len(batch))
 
 
@@ -147,9 +150,9 @@ def flush(store: Store, _: int) -> Figures:
     return {}
 
 
-def measure(job: Job, count: int, turn: Turn) -> Figures:
+def measure(job: Job, count: int, value_len: int, turn: Turn) -> Figures:
     store = turn.store
-    store.once("fill", partial(fill, store, count))
+    store.once("fill", partial(fill, store, count, value_len))
     has_ended = threading.Event()
     with ThreadPoolExecutor(1) as threads:
         bystander = threads.submit(longest_wait, store, has_ended)
@@ -178,5 +181,10 @@ def rows(settings: Settings) -> list[Row]:
         ("flush", "`FLUSHDB`, and the merges after it", flush),
     ]
     count = settings.scaled(KEY_COUNT)
-    ours = replace(PINNED, purpose="large slot")
-    return [Row(f"slot-{name}", title, "ms", partial(measure, job, count), ours, {}, has_one_round=True, is_new=True) for name, title, job in jobs]
+
+    def row(name: str, title: str, job: Job, value_len: int) -> Row:
+        ours = replace(PINNED, purpose=f"large slot of {value_len}-byte values")
+        return Row(f"slot-{name}", title, "ms", partial(measure, job, count, value_len), ours, {}, has_one_round=True, is_new=True)
+
+    larger_copy = row(f"copy-{LARGER_VALUE_LEN}", f"a copy of values of {LARGER_VALUE_LEN} bytes", copy, LARGER_VALUE_LEN)
+    return [*(row(name, title, job, VALUE_LEN) for name, title, job in jobs), larger_copy]
