@@ -4,6 +4,7 @@
 //! processor if it can afford that, and sleeps last.
 
 use std::sync::{MutexGuard, TryLockError};
+use std::time::Duration;
 
 use crate::host::machine::Core;
 use crate::node::Node;
@@ -23,6 +24,9 @@ const YIELD_COUNT: u32 = 3;
 /// throughput a little, and make the slowest writes several times slower.
 const OPERATIONS_PER_YIELD: u32 = 16;
 
+/// Pause between two checks whether the sleeping threads have had their turns: about one wake-up.
+const OWED_PAUSE: Duration = Duration::from_micros(50);
+
 impl Node {
     /// Takes the lock. It is held for a few microseconds, less than a thread needs to fall asleep and wake, so this
     /// thread first waits awake for a short time.
@@ -38,7 +42,7 @@ impl Node {
     /// leases depend on it.
     pub(super) fn lock_for_bulk_work(&self) -> MutexGuard<'_, Core> {
         self.spin_for_lock(YIELD_COUNT).unwrap_or_else(|| {
-            self.host.turns.let_owed_pass();
+            self.host.turns.let_owed_pass(|| std::thread::sleep(OWED_PAUSE));
             self.sleep_at_lock()
         })
     }

@@ -10,9 +10,6 @@ use std::time::{Duration, Instant};
 /// A hold from which on the sleeping threads go first: a hundred times the usual one.
 const LONG_HOLD: Duration = Duration::from_millis(2);
 
-/// Pause between two checks whether those threads have had their turns: about one wake-up.
-const OWED_PAUSE: Duration = Duration::from_micros(50);
-
 /// The bits of [`Turns::latecomers`] that count threads.
 const COUNT_BITS: u32 = 32;
 
@@ -43,11 +40,11 @@ impl Turns {
         self.owed_count.load(Ordering::SeqCst) > 0
     }
 
-    /// Waits until the threads that go first have had the lock. The lock itself is not fair: a
-    /// caller that went to sleep at it now could take it while one of them is waking up.
-    pub(super) fn let_owed_pass(&self) {
+    /// Calls `pause` until the threads that go first have had the lock. The lock itself is not fair:
+    /// a caller that went to sleep at it now could take it while one of them is waking up.
+    pub(super) fn let_owed_pass(&self, pause: impl Fn()) {
         while self.are_owed() {
-            std::thread::sleep(OWED_PAUSE);
+            pause();
         }
     }
 
@@ -87,15 +84,17 @@ mod tests {
     #[test]
     fn a_thread_that_lets_the_owed_pass_goes_on_only_after_their_turn_r108() {
         let turns = Turns::default();
+        let (paused, pauses) = crossbeam_channel::bounded(0);
         std::thread::scope(|scope| {
-            let latecomer = turns.sleep_in(|| {
+            let turns = &turns;
+            let latecomer = turns.sleep_in(move || {
                 turns.end_hold(Instant::now() - LONG_HOLD);
-                let latecomer = scope.spawn(|| {
-                    turns.let_owed_pass();
+                let latecomer = scope.spawn(move || {
+                    turns.let_owed_pass(|| paused.send(()).unwrap_or_default());
                     turns.are_owed()
                 });
-                // The owed thread is slow to wake up.
-                std::thread::sleep(10 * LONG_HOLD);
+                // The owed thread wakes up only when the latecomer has paused three times.
+                assert_eq!(pauses.iter().take(3).count(), 3);
                 latecomer
             });
             assert!(!latecomer.join().unwrap());
