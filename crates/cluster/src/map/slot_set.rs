@@ -16,30 +16,28 @@ const WORD_LEN: usize = u64::BITS as usize;
 /// A set of slots.
 #[derive(Clone, Debug)]
 pub struct SlotSet {
-    words: Box<[u64; WORD_COUNT]>,
+    words: [u64; WORD_COUNT],
     /// All words below this one are empty.
     first: usize,
 }
 
 impl Default for SlotSet {
     fn default() -> Self {
-        Self { words: Box::new([0; WORD_COUNT]), first: WORD_COUNT }
+        Self { words: [0; WORD_COUNT], first: WORD_COUNT }
     }
 }
 
 impl SlotSet {
     /// Appends a bit for each possible slot. Slot 0 is the lowest bit of the first byte.
     pub(crate) fn put_bits(&self, out: &mut Vec<u8>) {
-        out.extend(self.words.iter().flat_map(|word| word.to_le_bytes()));
+        out.extend_from_slice(self.words.map(u64::to_le_bytes).as_flattened());
     }
 
     /// Takes those bits from the front of `input`.
     pub(crate) fn take_bits(input: &mut &[u8]) -> Option<Self> {
-        let mut set = Self { first: 0, ..Self::default() };
-        for word in &mut *set.words {
-            *word = u64::from_le_bytes(input.split_off(..size_of::<u64>())?.try_into().ok()?);
-        }
-        Some(set)
+        let (words, _) = input.split_off(..WORD_COUNT * size_of::<u64>())?.as_chunks();
+        let words: [_; WORD_COUNT] = words.try_into().ok()?;
+        Some(Self { words: words.map(u64::from_le_bytes), first: 0 })
     }
 
     /// Adds a slot.
@@ -119,6 +117,12 @@ impl SlotSet {
         self.words.iter().map(|word| word.count_ones()).sum()
     }
 
+    /// Returns whether the set has no slot.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.words == [0; WORD_COUNT]
+    }
+
     /// Adds the slots of another set.
     pub fn add_all(&mut self, other: &Self) {
         self.combine(other, |own, other| own | other);
@@ -136,7 +140,7 @@ impl SlotSet {
     }
 
     fn combine(&mut self, other: &Self, combine: impl Fn(u64, u64) -> u64) {
-        for (own, other) in self.words.iter_mut().zip(&*other.words) {
+        for (own, other) in self.words.iter_mut().zip(&other.words) {
             *own = combine(*own, *other);
         }
     }
@@ -208,10 +212,12 @@ mod tests {
         let slot = |index| SlotId::new(index).unwrap();
         let mut set = SlotSet::default();
         assert_eq!(set.pop_first(), None);
+        assert!(set.is_empty());
         let last = hashring::SLOT_COUNT - 1;
         set.extend([last, 64, 0, 63, 64, 1000].map(slot));
         assert_eq!(set.pop_first(), Some(slot(0)));
         assert_eq!(set.pop_first(), Some(slot(63)));
+        assert!(!set.is_empty());
         set.insert(slot(5));
         let rest: Vec<u16> = std::iter::from_fn(|| set.pop_first()).map(SlotId::index).collect();
         assert_eq!(rest, [5, 64, 1000, last]);

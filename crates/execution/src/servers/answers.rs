@@ -41,7 +41,7 @@ pub(crate) fn answer_question(
             let mut uncounted = node.map().slots_led_by(node.identity().0);
             let counts = node.slot_key_counts(database_in(rest)?);
             uncounted.remove_all(&counts.slots);
-            if uncounted.count() > 0 {
+            if !uncounted.is_empty() {
                 return Some(PeerAnswer::NotReady);
             }
             let sum: usize = counts.found.iter().map(|(_, count)| count).sum();

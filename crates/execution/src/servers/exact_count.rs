@@ -41,7 +41,7 @@ fn count_by_slot(server: &ServerHandle, database: u8) -> redis::Outcome<usize> {
             sum = new.map(|(_, count)| count).fold(sum, u64::saturating_add);
             uncounted.remove_all(&slots);
         }
-        if uncounted.count() == 0 {
+        if uncounted.is_empty() {
             return Ok(sum.try_into().unwrap_or(usize::MAX));
         }
         if retrying_since.get_or_insert_with(Instant::now).elapsed() >= Router::RETRY_MAX {

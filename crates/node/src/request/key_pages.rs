@@ -137,6 +137,9 @@ impl Node {
         let mut counts = self.list_quiet_slots(database, count);
         let mut busy = self.map().slots_led_by(self.id);
         busy.remove_all(&counts.slots);
+        if busy.is_empty() {
+            return counts;
+        }
         for (slot, count) in self.list_slots(&Vec::from_iter(busy.iter()), count) {
             counts.slots.insert(slot);
             counts.found.push((slot, count));
