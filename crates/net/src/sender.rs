@@ -121,6 +121,13 @@ impl Sender {
         self.line.kill(&mut self.line.lock());
     }
 
+    /// Returns whether two senders send on the same connection.
+    #[inline]
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.line, &other.line)
+    }
+
     /// Returns whether lines may still be queued.
     #[must_use]
     pub fn is_open(&self) -> bool {

@@ -8,6 +8,7 @@ use cluster::txn::{Settlement, Urgency};
 use cluster::{
     Bytes, Cause, Event, Link, Notice, PageTicket, ReadTicket, ServerId, StopReason, Version,
 };
+use smallvec::SmallVec;
 
 use crate::host::lifecycle::End;
 use crate::host::open_operations::Answers;
@@ -27,10 +28,8 @@ pub(super) struct Effects {
     pub(super) settlements: Vec<Settlement>,
     /// Reads whose results the state machine needs.
     pub(super) reads: Vec<(ReadTicket, Bytes)>,
-    /// Links with queued messages.
-    pub(super) flushes: Vec<Link>,
-    /// Their senders.
-    pub(super) senders: Vec<net::Sender>,
+    /// The connections with queued messages. A write usually goes to two replicas.
+    pub(super) senders: SmallVec<[net::Sender; 2]>,
     /// Whether scripts wait in the state machine for a turn.
     pub(super) wants_turn: bool,
     /// The position up to which records need a sync, if any do.

@@ -13,7 +13,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 
 use crate::clock;
 use crate::host::machine::Core;
-use crate::host::open_operations::Queued;
+use crate::host::open_operations::{Queued, QueuedSteps};
 use crate::simulation::{self, Signal};
 
 /// Bytes added for each batch to those of its keys and values.
@@ -53,7 +53,7 @@ impl Inbox {
         self.len.load(Ordering::Relaxed)
     }
 
-    pub(super) fn push(&self, steps: Vec<Queued>) {
+    pub(super) fn push(&self, steps: QueuedSteps) {
         let len = len_of(&steps);
         let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
         batches.extend(steps);

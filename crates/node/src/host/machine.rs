@@ -382,8 +382,7 @@ impl Core {
             write_message
         };
         let Some(sender) = self.links.queue(link, |line| write(line, message)) else { return };
-        if !self.effects.flushes.contains(&link) {
-            self.effects.flushes.push(link);
+        if !self.effects.senders.iter().any(|listed| listed.is_same(sender)) {
             self.effects.senders.push(sender.clone());
         }
     }

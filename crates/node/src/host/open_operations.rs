@@ -20,11 +20,17 @@ const INDEX_BITS: u32 = BATCH_COUNT_MAX.trailing_zeros();
 /// Bits for the place.
 const PLACE_BITS: u32 = 32 - INDEX_BITS;
 
+/// The positions of operations in their batch. Those of a single request need no allocation.
+type Indexes = SmallVec<[usize; 2]>;
+
+/// The steps that some operations were cut into. Without scripts there is one.
+pub(super) type QueuedSteps = SmallVec<[Queued; 1]>;
+
 /// Operations of one batch, for one step: only the last may be a script.
 #[derive(Debug)]
 pub(super) struct Queued {
     pub(super) batch: Arc<Outcomes>,
-    pub(super) indexes: Vec<usize>,
+    pub(super) indexes: Indexes,
     pub(super) operations: Vec<(SlotId, Bytes, Ask)>,
     /// The bytes of their keys and values.
     pub(super) len: usize,
@@ -35,14 +41,14 @@ impl Queued {
     pub(super) fn copy<'a>(
         batch: &Arc<Outcomes>,
         operations: impl Iterator<Item = Operation<'a>>,
-    ) -> Vec<Self> {
-        let mut all = Vec::<Self>::new();
+    ) -> QueuedSteps {
+        let mut all = QueuedSteps::new();
         let mut is_full = true;
         let count = operations.size_hint().1.unwrap_or(0).min(BATCH_COUNT_MAX);
         for operation in operations {
             if is_full {
                 let count = if operation.may_run_long() { 1 } else { count };
-                let indexes = Vec::with_capacity(count);
+                let indexes = Indexes::with_capacity(count);
                 let operations = Vec::with_capacity(count);
                 all.push(Self { batch: Arc::clone(batch), indexes, operations, len: 0 });
             }
@@ -114,7 +120,7 @@ struct Place {
     turn: u32,
     batch: Option<Arc<Outcomes>>,
     /// The operations' positions in the batch.
-    indexes: Vec<usize>,
+    indexes: Indexes,
     /// A bit for each operation without an outcome.
     open: u128,
 }
@@ -130,7 +136,7 @@ pub(super) struct Answers {
 
 impl OpenOperations {
     /// Registers the operations for these positions of a batch, and returns the number of the first. The others follow.
-    pub(super) fn add(&mut self, batch: Arc<Outcomes>, indexes: Vec<usize>) -> OpId {
+    pub(super) fn add(&mut self, batch: Arc<Outcomes>, indexes: Indexes) -> OpId {
         let count = indexes.len();
         assert!((1..=BATCH_COUNT_MAX).contains(&count), "a place has a bit for each operation");
         self.submitted_count += count as u64;
@@ -167,7 +173,7 @@ impl OpenOperations {
         place.open &= !(1 << bit);
         if place.open == 0 {
             place.batch = None;
-            place.indexes = Vec::new();
+            place.indexes = Indexes::new();
             self.free.push(at);
         }
     }

@@ -24,7 +24,7 @@ use spare::{LargeValue, SPARE};
 use crate::node::Node;
 use crate::request::front_end::{Attempt, LocalRequest};
 use crate::request::operations::{Operation, Task};
-use crate::request::ordered_reads::WaitingRead;
+use crate::request::ordered_reads::{KnownOutcomes, WaitingRead};
 use crate::request::outcomes::{OperationOutcome, Outcomes};
 use crate::request::quota::RoundReplies;
 use crate::storage::adapter::engine_slot;
@@ -45,8 +45,8 @@ impl Node {
         let keys = tries.clone().map(|(_, request, _)| (slot(request), request.key()));
         self.prefetch(keys, Intent::Write);
         let mut updates = SmallVec::<[Operation<'_>; USUAL_COUNT]>::new();
-        let mut reads = Vec::new();
-        let mut ended = Vec::new();
+        let mut reads = SmallVec::<[WaitingRead<'_, R>; 1]>::new();
+        let mut ended = KnownOutcomes::new();
         let mut buf = Vec::new();
         // Whether permits have answered all earlier tries of the round.
         let mut is_leading = false;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use cluster::router::Access;
 use cluster::{Event, Refusal, Reply, SlotId, Time};
 use net::LARGE_REPLY_LEN;
+use smallvec::SmallVec;
 
 use crate::clock;
 use crate::node::Node;
@@ -16,6 +17,9 @@ use crate::request::quota::RoundReplies;
 
 /// How long reads wait for the state machine: far longer than it lets them wait for leases.
 const PERMIT_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// The outcomes that are known at once, each with its position in its batch.
+pub(super) type KnownOutcomes = SmallVec<[(usize, OperationOutcome); 1]>;
 
 /// A read that has no outcome yet.
 pub(super) struct WaitingRead<'r, R> {
@@ -101,7 +105,7 @@ impl Node {
     pub(super) fn read_in_order<R: LocalRequest>(
         self: &Arc<Self>,
         mut reads: &[WaitingRead<'_, R>],
-        ended: &mut Vec<(usize, OperationOutcome)>,
+        ended: &mut KnownOutcomes,
         batch: &Arc<Outcomes>,
     ) -> bool {
         let mut round = ReadRound::default();
