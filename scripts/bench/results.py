@@ -17,6 +17,8 @@ OURS = "ringcask"
 BEFORE = "before "
 # With more busy processors than this, rates say more about other programs than about the stores.
 OTHER_LOAD_MAX = 0.3
+# The rounds of a steady rate differ from their median by this share at most.
+DEVIATION_MAX = 0.1
 
 
 @dataclass
@@ -27,12 +29,18 @@ class RowResult:
     sides: dict[str, list[Figures]] = field(default_factory=dict)
     errors: dict[str, str] = field(default_factory=dict)
     seconds: float = 0
+    # The length of its turns, if it is a rate whose turns may get longer.
+    turn_seconds: float | None = None
 
     def values(self, side: str = OURS, figure: str = "value") -> list[float]:
         return [figures[figure] for figures in self.sides[side]]
 
     def median(self, side: str = OURS, figure: str = "value") -> float:
         return median(self.values(side, figure))
+
+    def is_steady(self) -> bool:
+        """Returns whether all of Ringcask's rounds are near their median."""
+        return all(abs(value - self.median()) <= DEVIATION_MAX * self.median() for value in self.values())
 
     def ratios(self, side: str, figure: str = "value") -> list[float]:
         """Returns ours divided by the side's for each round, because a disturbance affects both."""

@@ -37,3 +37,9 @@ class Row:
     has_one_round: bool = False
     # Older releases lack what the row measures, so --before does not apply.
     is_new: bool = False
+    # A longer turn would measure something else.
+    has_fixed_turns: bool = False
+
+    def has_timed_turns(self) -> bool:
+        """Returns whether it is a rate that longer turns make steadier."""
+        return self.unit == PER_SECOND and not self.has_one_round and not self.has_fixed_turns

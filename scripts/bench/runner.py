@@ -13,6 +13,8 @@ from stores import Spec, Store
 
 # A store's merges and write-backs slow down whoever is next.
 PAUSE_SECONDS = 0.15
+# The turns of a rate that is not steady are doubled so many times at most.
+DOUBLING_COUNT_MAX = 2
 FAILURES = (BenchError, OSError, subprocess.SubprocessError)
 
 
@@ -27,24 +29,37 @@ class Runner:
     running: dict[Spec, Store] = field(default_factory=dict)
 
     def measure(self, row: Row) -> RowResult:
-        """A side that fails is left out from then on, and the result has its error."""
+        """Measures a row. A rate that is not steady is measured anew with longer turns, and the last try counts."""
         begun_at = time.monotonic()
+        settings = self.settings
+        result = self.measure_rounds(row, settings)
+        if row.has_timed_turns():
+            for _ in range(DOUBLING_COUNT_MAX):
+                if result.errors or result.is_steady():
+                    break
+                settings = replace(settings, seconds=2 * settings.seconds)
+                result = self.measure_rounds(row, settings)
+            result.turn_seconds = settings.seconds
+        result.seconds = round(time.monotonic() - begun_at, 1)
+        return result
+
+    def measure_rounds(self, row: Row, settings: Settings) -> RowResult:
+        """A side that fails is left out from then on, and the result has its error."""
         older = {BEFORE + name: replace(row.ours, programs=folder) for name, folder in self.older.items() if not row.is_new}
         specs = {OURS: row.ours, **older, **row.peers}
         self.stop_all_but(set(specs.values()))
         result = RowResult(row.title, row.unit, {side: [] for side in specs})
-        for _ in range(1 if row.has_one_round else self.settings.rounds):
+        for _ in range(1 if row.has_one_round else settings.rounds):
             for side in random.sample(list(result.sides), len(result.sides)):
                 try:
                     store = self.store(specs[side])
                     time.sleep(PAUSE_SECONDS)
-                    figures = row.measure(Turn(row.name, side, store, self.settings, self.programs, self.profiles))
+                    figures = row.measure(Turn(row.name, side, store, settings, self.programs, self.profiles))
                     result.sides[side].append({name: float(f"{value:.6g}") for name, value in figures.items()})
                 except FAILURES as error:
                     result.errors[side] = str(error)
                     del result.sides[side]
                     self.stop_all_but(set(self.running) - {specs[side]})
-        result.seconds = round(time.monotonic() - begun_at, 1)
         return result
 
     def store(self, spec: Spec) -> Store:

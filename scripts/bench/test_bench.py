@@ -2,14 +2,19 @@
 
 import unittest
 from dataclasses import replace
+from pathlib import Path
+from unittest.mock import patch
 
 import callgrind
 import page
 import relay
 from resp import encode
-from results import OURS, Results, RowResult
+from results import OURS, Figures, Results, RowResult
+from row import PER_SECOND, Row, Turn
 from rows import all_rows
+from runner import Runner
 from settings import BenchError, Settings
+from stores import RINGCASK
 from tables import TABLES
 
 
@@ -40,7 +45,30 @@ class PageTest(unittest.TestCase):
         self.assertIn("other programs", page.warning(replace(sound, other_load=1)))
 
 
+def measure_values(values: list[float], unit: str = PER_SECOND) -> tuple[RowResult, list[float]]:
+    """Measures a row whose turns give these values. Also returns the lengths of its turns."""
+    lengths: list[float] = []
+
+    def measure(turn: Turn) -> Figures:
+        lengths.append(turn.settings.seconds)
+        return {"value": values[len(lengths) - 1]}
+
+    with patch.object(Runner, "store"), patch("runner.PAUSE_SECONDS", 0):
+        return Runner(Settings(), Path(), {}, Path(), None).measure(Row("", "", unit, measure, RINGCASK, {})), lengths
+
+
 class MeasuringTest(unittest.TestCase):
+    def test_only_a_rate_with_a_round_past_the_limit_gets_longer_turns(self) -> None:
+        self.assertEqual(measure_values([90, 100, 110])[1], [3] * 3)
+        self.assertEqual(measure_values([1, 100, 110], "ms")[1], [3] * 3)
+        for rounds in [89.0, 100, 100], [100, 100, 111.0]:
+            result, lengths = measure_values([*rounds, 70, 71, 72])
+            self.assertEqual((result.values(), result.turn_seconds, lengths), ([70, 71, 72], 6, [3] * 3 + [6] * 3))
+
+    def test_a_rate_that_never_gets_steady_keeps_its_last_rounds(self) -> None:
+        result, _ = measure_values([1, 2, 3, 4, 5, 6, 7, 8, 9])
+        self.assertEqual((result.values(), result.turn_seconds, result.is_steady()), ([7, 8, 9], 12, False))
+
     def test_a_ratio_is_the_median_of_the_rounds_ratios(self) -> None:
         sides = {OURS: [1.0, 20.0, 30.0], "redis": [2.0, 40.0, 10.0]}
         row = RowResult("", "", {side: [{"value": value} for value in values] for side, values in sides.items()})

@@ -1,6 +1,7 @@
 """Clients that are programs of their own: kvbench, redis-benchmark, Sidekiq and BullMQ."""
 
 import json
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -13,6 +14,8 @@ from stores import Store, addresses
 
 # The libraries do not tell refusals from unknown outcomes, and report both as failed.
 ERRORS = ("refused", "unknown", "failed", "wrong")
+# Fewer requests would end before redis-benchmark's clock shows any time.
+REQUEST_COUNT_MIN = 2000
 
 
 @dataclass
@@ -60,8 +63,9 @@ def stepwise(store: Store, command: Arguments, variables: Mapping[str, str] | No
 
 
 def kvbench_queues(turn: Turn, ports: list[int], *flags: object) -> Figures:
-    command = [turn.programs / "kvbench", "queues", *flags, "--stepwise", "-s", addresses(ports), "--duration", turn.settings.seconds]
-    return stepwise(turn.store, command)
+    command = [turn.programs / "kvbench", "queues", *flags, "--stepwise", "-s", addresses(ports), "--duration"]
+    stepwise(turn.store, [*command, turn.settings.warm_up_seconds()])
+    return stepwise(turn.store, [*command, turn.settings.seconds])
 
 
 def kvbench(turn: Turn, *flags: object) -> str:
@@ -87,3 +91,16 @@ def redis_benchmark(store: Store, count: int, *words: object) -> Figures:
     # The columns are the test, the rate, and the mean, least, p50, p95, p99 and highest latency in ms.
     cells = output.splitlines()[-1].strip('"').split('","')
     return {"value": float(cells[1]), "p99_us": float(cells[6]) * 1000, **usage.per_operation(count)}
+
+
+def redis_benchmark_rate(turn: Turn, *words: object) -> Figures:
+    """redis-benchmark runs for a number of requests, so the warm-up finds out how many fill a turn."""
+    begun_at = time.monotonic()
+    sent_count = 0
+    rate = 0.0
+    while (seconds_left := begun_at + turn.settings.warm_up_seconds() - time.monotonic()) > 0:
+        count = max(REQUEST_COUNT_MIN, int(rate * seconds_left))
+        redis_benchmark(turn.store, count, *words)
+        sent_count += count
+        rate = sent_count / (time.monotonic() - begun_at)
+    return redis_benchmark(turn.store, max(REQUEST_COUNT_MIN, int(rate * turn.settings.seconds)), *words)

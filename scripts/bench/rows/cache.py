@@ -11,7 +11,7 @@ from results import Figures
 from row import PER_SECOND, Row, Turn
 from settings import Settings
 from stores import REDIS, RINGCASK
-from tools import redis_benchmark
+from tools import redis_benchmark, redis_benchmark_rate
 
 KEY_COUNT = 200_000
 HELD_PART = 10
@@ -20,6 +20,7 @@ VALUE = "." * 1000
 BATCH_COUNT = 100
 # Both stores tell uses apart by the second, so a key must stay for several seconds.
 READS_PER_SECOND = 20_000
+SET_NEW_KEYS = ("-r", 1_000_000_000, "-t", "set")
 READS_PER_HELD_KEY = 12
 EVICTING = "evicting"
 
@@ -61,17 +62,14 @@ def hit_percent(turn: Turn) -> Figures:
 def new_key_rate(depth: int, turn: Turn) -> Figures:
     """Nearly every `SET` has a new key. One side evicts a key for each, and the other grows."""
 
-    def write(count: int, depth: int) -> Figures:
-        return redis_benchmark(turn.store, max(1000, count), "-r", 1_000_000_000, "-P", depth, "-t", "set")
-
     def fill() -> None:
-        write(turn.settings.scaled(200_000), 16)
+        redis_benchmark(turn.store, max(1000, turn.settings.scaled(200_000)), "-P", 16, *SET_NEW_KEYS)
         if turn.store.spec.purpose == EVICTING:
             with turn.store.client() as client:
                 limit_to_present_data(client)
 
     turn.store.once("filled", fill)
-    return write(int(turn.settings.seconds * (300_000 if depth > 1 else 60_000)), depth)
+    return redis_benchmark_rate(turn, "-P", depth, *SET_NEW_KEYS)
 
 
 def rows(_: Settings) -> list[Row]:

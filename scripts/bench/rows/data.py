@@ -109,7 +109,7 @@ def rows(_: Settings) -> list[Row]:
         Row("data-load", "keys loaded a second", PER_SECOND, load_rate, ours, peers, has_one_round=True),
         Row("data-memory", "MB of memory, without the page cache", "MB", memory, ours, peers, has_one_round=True),
         Row("data-get", "gets a second, depth 16, files in the page cache", PER_SECOND, partial(get_rate, page_cache.fill), ours, peers),
-        Row("data-get-cold", "gets a second, depth 16, empty page cache", PER_SECOND, partial(get_rate, page_cache.empty), ours, peers),
+        Row("data-get-cold", "gets a second, depth 16, empty page cache", PER_SECOND, partial(get_rate, page_cache.empty), ours, peers, has_fixed_turns=True),
         Row("data-restart", "seconds until it serves after `kill -9`", "s", restart, ours, peers),
         Row("data-set", "sets a second, depth 16", PER_SECOND, set_rate, ours, peers),
     ]

@@ -8,13 +8,9 @@ from results import Figures
 from row import PER_SECOND, Row, Turn
 from settings import Settings
 from stores import REDIS, RINGCASK
-from tools import kvbench, kvbench_queues, kvbench_rate, redis_benchmark
+from tools import kvbench, kvbench_queues, kvbench_rate, redis_benchmark, redis_benchmark_rate
 from workloads import INCREMENT
 
-# redis-benchmark runs for a number of requests. So many take about a second.
-REQUESTS_PER_SECOND = 30_000
-PIPELINED_REQUESTS_PER_SECOND = 250_000
-FUNCTION_CALLS_PER_SECOND = 5_000
 ANY = "__rand_int__"
 SET = ("-t", "set")
 GET = ("-t", "get")
@@ -22,8 +18,7 @@ GET = ("-t", "get")
 
 def resp_rate(words: tuple[object, ...], depth: int, turn: Turn, fill: tuple[object, ...] = SET) -> Figures:
     turn.store.once(str(fill), lambda: redis_benchmark(turn.store, max(6400, turn.settings.scaled(300_000)), "-P", 64, *fill))
-    count = turn.settings.seconds * (PIPELINED_REQUESTS_PER_SECOND if depth > 1 else REQUESTS_PER_SECOND)
-    return redis_benchmark(turn.store, max(1000, int(count)), "-P", depth, *words)
+    return redis_benchmark_rate(turn, "-P", depth, *words)
 
 
 def function_rate(function_count: int, turn: Turn) -> Figures:
@@ -35,8 +30,7 @@ def function_rate(function_count: int, turn: Turn) -> Figures:
     )
     with Client(turn.store.ports[0]) as client:
         client.call("FUNCTION", "LOAD", "REPLACE", "\n".join([top_level, *map(function.format, range(function_count))]))
-    # A store that runs the library anew for each call is a hundred times slower.
-    return redis_benchmark(turn.store, max(1000, int(turn.settings.seconds * FUNCTION_CALLS_PER_SECOND)), "fcall", "f0", 1, "k")
+    return redis_benchmark_rate(turn, "fcall", "f0", 1, "k")
 
 
 def line_rate(mix: str, depth: int, key_count: int, value_len: int, turn: Turn) -> Figures:
