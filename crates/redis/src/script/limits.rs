@@ -38,10 +38,13 @@ thread_local! {
     static HELD_LEN: Cell<usize> = const { Cell::new(0) };
     /// The heap when the script began: libraries, and the scripts that were compiled before.
     static BASE_LEN: Cell<usize> = const { Cell::new(0) };
+    /// Whether the script's request was refused. Otherwise a new hook would let the script go on.
+    static IS_REFUSED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Sets the limits for a script that begins.
 pub(super) fn start(lua: &Lua) -> mlua::Result<()> {
+    IS_REFUSED.set(false);
     let used_len = lua.used_memory();
     lua.set_memory_limit(heap::begin(used_len))?;
     BASE_LEN.set(used_len);
@@ -85,7 +88,7 @@ pub(super) fn switch(lua: &Lua) -> mlua::Result<()> {
 }
 
 /// Runs after each garbage collection. It must not raise an error, because it may run inside a call
-/// that `mlua` does not protect. So a script whose time is over gets no more memory instead.
+/// that `mlua` does not protect. So a script that must end gets no more memory instead.
 pub(super) fn after_collection(lua: &Lua) -> mlua::Result<()> {
     if check(lua).is_err() {
         return limit_memory(lua, 1);
@@ -118,13 +121,18 @@ pub(super) fn making_small_values<T>(
     made
 }
 
-/// Ends a script whose time is over: from now on every instruction fails, also where it catches
-/// errors.
+/// Ends a script whose time is over, or whose request was refused: from now on every instruction
+/// fails, also where it catches errors.
 pub(super) fn check(lua: &Lua) -> mlua::Result<()> {
-    if !deadline::is_over() {
+    if !is_refused() && !deadline::is_over() {
         return Ok(());
     }
     stop(lua)
+}
+
+/// Returns whether a refusal has ended this thread's script.
+pub(super) fn is_refused() -> bool {
+    IS_REFUSED.get()
 }
 
 /// Reserves memory for the script's heap and `len` more bytes. Ends the script if its request is
@@ -132,7 +140,11 @@ pub(super) fn check(lua: &Lua) -> mlua::Result<()> {
 pub(super) fn reserve(lua: &Lua, keyspace: &mut Keyspace<'_>, len: usize) -> mlua::Result<()> {
     // With the base, every script of a job library would need a claim, and wait for large replies.
     let own_len = lua.used_memory().saturating_sub(BASE_LEN.get());
-    keyspace.reserve(MemoryUse::Script, own_len + len).or_else(|_| stop(lua))
+    if keyspace.reserve(MemoryUse::Script, own_len + len).is_ok() {
+        return Ok(());
+    }
+    IS_REFUSED.set(true);
+    stop(lua)
 }
 
 fn stop(lua: &Lua) -> mlua::Result<()> {
@@ -164,9 +176,11 @@ pub(super) fn check_memory(lua: &Lua, len: usize) -> mlua::Result<()> {
 pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
     let held_len = HELD_LEN.take();
     let base_len = BASE_LEN.get();
+    let is_refused = IS_REFUSED.take();
     let waited = heap::suspend(wait);
     HELD_LEN.set(held_len);
     BASE_LEN.set(base_len);
+    IS_REFUSED.set(is_refused);
     waited
 }
 

@@ -164,13 +164,14 @@ fn use_vm(
         };
         let done = work(&mut vm);
         // The script may have caught the error that was to end it.
-        if deadline::is_over() {
-            let stop = Stop::time_over();
+        let is_late = deadline::is_over();
+        let done = if is_late { Err(Stop::time_over()) } else { done };
+        *place = if is_late || limits::is_refused() {
             // A new state would have to compile its scripts again, which makes them late too.
-            *place = deadline::suspend(|| vm.recovered()?.tidied());
-            return Err(stop);
-        }
-        *place = vm.tidied();
+            deadline::suspend(|| vm.recovered()?.tidied())
+        } else {
+            vm.tidied()
+        };
         done
     }));
     let too_many = "ERR the script uses too many values at once, so nothing of it was done";

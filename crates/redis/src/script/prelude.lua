@@ -560,7 +560,7 @@ local function call_function(library, name, keys, arguments)
     return pcall(function() return callback(keys, arguments) end)
 end
 
--- After a script's time is over, every instruction fails and no memory is given, in this file too.
+-- After a script's time is over or its request is refused, every instruction fails and no memory is given, in this file too.
 local function recover()
     redis.register_function, redis.acl_check_cmd = nil, acl_check_cmd
     catch(nil)

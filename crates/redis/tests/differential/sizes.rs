@@ -326,3 +326,23 @@ fn a_script_is_refused_whole_as_soon_as_one_slot_has_too_many_changes() {
     assert!(local.eval(&source("{t}", "1/0")).contains("at most 15 MiB in one slot; split"));
     assert_eq!((local.costs.read_count, local.costs.write_count), (11, 0));
 }
+
+#[test]
+fn a_refused_script_goes_on_neither_after_a_garbage_collection_nor_in_another_coroutine() {
+    let mut local = Local::new(1024);
+    local.cx.database = 1;
+    local.cx.slot_len_max = 64 + names::of_key(1, b"{t}10").len() + 1;
+    // In some of so many runs, a collection ends while the refusal is being raised.
+    for (call, run_count) in [
+        ("pcall(redis.pcall, 'incr', '{t}' .. i)", 5000),
+        ("coroutine.resume(coroutine.create(function() redis.call('incr', '{t}' .. i) end))", 1),
+    ] {
+        for run in 0..run_count {
+            let reply = local.eval(&format!("for i = 10, 99 do {call} end"));
+            assert!(reply.contains("at most 15 MiB in one slot; split"), "{call}: {reply}");
+            let costs = (local.costs.read_count, local.costs.write_count);
+            assert_eq!(costs, (2, 0), "{call}, run {run}");
+        }
+    }
+    assert_eq!(local.eval("return 7"), ":7\r\n");
+}
