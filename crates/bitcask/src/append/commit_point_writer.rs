@@ -53,7 +53,7 @@ fn write_promised(engine: &Engine, points: &[(Generation, Lsn)]) -> Result<()> {
     };
     let unkept: Vec<_> = points.iter().filter(|point| !is_kept(point)).copied().collect();
     // What came into force before a point was asked for is durable when that is.
-    if points.is_empty() { Ok(()) } else { write(engine, &unkept) }
+    write(engine, &unkept)
 }
 
 /// Writes commit points to the manifest, if there are any, and what waits for it. Everything appended when they were gathered must have been

@@ -84,6 +84,9 @@ impl Durability {
         let is_due = |promised: &&PromisedPoint| promised.position <= upto.0;
         let due: Vec<_> =
             self.lock_promised().iter().filter(is_due).map(|promised| promised.point).collect();
+        if due.is_empty() {
+            return Ok(());
+        }
         commit_points::keep_promise(|| keep(&due))?;
         self.lock_promised().retain(|promised| promised.position > upto.0);
         Ok(())

@@ -158,6 +158,15 @@ impl Router {
         self.is_brief = true;
     }
 
+    /// Handles [`RouterEvent::PipelineEnded`], which needs neither the time nor a map.
+    #[doc(hidden)]
+    pub fn end_pipeline(&mut self) {
+        if matches!(self.phase, RouterPhase::Idle) {
+            self.has_written = false;
+            self.is_late = false;
+        }
+    }
+
     /// Returns how long the present commands are tried.
     fn time_limit(&self) -> Duration {
         let may_be_executed = |routed: &Routed| {
@@ -206,10 +215,7 @@ impl Router {
                 self.restart_timeout(now);
                 self.begin_round(now, view, actions);
             }
-            (RouterEvent::PipelineEnded, RouterPhase::Idle) => {
-                self.has_written = false;
-                self.is_late = false;
-            }
+            (RouterEvent::PipelineEnded, _) => self.end_pipeline(),
             (RouterEvent::Tried(id, outcome), RouterPhase::Trying { .. })
                 if id.round == self.round =>
             {

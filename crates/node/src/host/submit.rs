@@ -82,11 +82,14 @@ impl Node {
         let effects = Self::step(core, |core| {
             // The inbox may hold earlier operations of this connection.
             let is_next = self.host.inbox.deliver_some_to(core);
-            let mut steps = copied.unwrap_or_else(|| {
-                let done_count =
-                    if is_next { core.commit_first(operations.clone(), batch) } else { 0 };
-                Queued::copy(batch, operations.skip(done_count))
-            });
+            let may_commit = is_next && copied.is_none();
+            let done_count =
+                if may_commit { core.commit_first(operations.clone(), batch) } else { 0 };
+            if done_count == operations.len() {
+                return;
+            }
+            let mut steps =
+                copied.unwrap_or_else(|| Queued::copy(batch, operations.skip(done_count)));
             if is_next && steps.len() == 1 {
                 core.submit(steps.remove(0));
             } else if !steps.is_empty() {

@@ -111,8 +111,7 @@ impl<H: RequestHost> Pipeline<H> {
     /// Says that the client has had all replies and sent nothing more.
     pub fn end(&mut self) {
         self.has_effect = false;
-        let view = RouterView { map: &self.host.borrow_map(), well_at: Time(0) };
-        self.router.step(Time(0), RouterEvent::PipelineEnded, view, &mut self.actions);
+        self.router.end_pipeline();
     }
 
     /// Says that something was done besides its requests, so the client must not repeat its
