@@ -228,9 +228,9 @@ def instruction_rows() -> list[Row]:
         ("enqueue", "enqueue", workloads.ENQUEUE),
         ("job", "job", workloads.JOBS),
     ]
-    measures = [(name, title, partial(instructions, workload)) for name, title, workload in operations]
-    measures.append(("idle", "an idle second", partial(idle_instructions)))
-    return [Row(f"count-instr-{name}", title, "instructions", measure, ours, peers, has_one_round=True) for name, title, measure in measures]
+    # They have rounds, because the trim of memory, which comes every 10 s, adds 2 % to a turn of `SET`s that it meets.
+    rows = [Row(f"count-instr-{name}", title, "instructions", partial(instructions, load), ours, peers) for name, title, load in operations]
+    return [*rows, Row("count-instr-idle", "an idle second", "instructions", idle_instructions, ours, peers, has_one_round=True)]
 
 
 def call_instruction_rows() -> list[Row]:
