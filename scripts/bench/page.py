@@ -9,7 +9,7 @@ from pathlib import Path
 
 from charts import Chart
 from report import number, ratio
-from results import OURS, Results
+from results import DEVIATION_MAX, OURS, Results
 from settings import TOP, BenchError, Settings
 from tables import TABLES
 
@@ -35,13 +35,22 @@ def warning(results: Results) -> str:
     return f"\n\n**These figures are rough:** the run {', and '.join(reasons)}." if reasons else ""
 
 
+def steadiness(results: Results) -> str:
+    """Says how many rates had longer turns, and names those that are not steady."""
+    rates = {name: row for name, row in results.rows.items() if row.turn_seconds}
+    longer_count = sum(row.turn_seconds != results.settings.seconds for row in rates.values())
+    text = f"Of {len(rates)} rates, {longer_count} had longer turns."
+    unsteady = [f"`{name}`" for name, row in rates.items() if not row.is_steady()]
+    return f"{text} These have a round that is over {DEVIATION_MAX * 100:g} % from their median: {', '.join(unsteady) or 'none'}."
+
+
 def origin(results: Results) -> str:
     versions = results.versions
     return (
         f"* **Programs:** Ringcask {versions[OURS]} at commit `{results.commit}`, Redis {versions['redis']} and Valkey {versions['valkey']},"
         f" on {results.date}.\n"
         f"* **Machine:** {results.machine}. Clients and all servers share it.\n"
-        f"* **Rounds:** {results.settings.rounds}, with turns of about {results.settings.seconds:g} s for a rate.{warning(results)}"
+        f"* **Rounds:** {results.settings.rounds}, with turns of about {results.settings.seconds:g} s for a rate. {steadiness(results)}{warning(results)}"
     )
 
 

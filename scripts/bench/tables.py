@@ -45,6 +45,18 @@ def spread(suffix: str = "") -> Column:
     return Column("its rounds", lambda row: f"{number(min(row.values()))} to {number(max(row.values()))}", suffix)
 
 
+def slot_job(row: RowResult) -> str:
+    """Describes how fast the job of a row `slot-*` was."""
+    (figures,) = row.sides[OURS]
+    if "page_ms" in figures:
+        return f"{number(figures['page_keys'])} keys a page, in {number(figures['page_ms'])} ms"
+    if "copy_mb_a_second" in figures:
+        return f"{number(figures['copy_mb_a_second'])} MB/s"
+    if "evicted_keys" in figures:
+        return f"{number(figures['evicted_keys'])} keys in {figures['seconds']:.1f} s"
+    return f"{figures['seconds']:.1f} s"
+
+
 def names(prefix: str, endings: str) -> tuple[str, ...]:
     return tuple(prefix + ending for ending in endings.split())
 
@@ -113,6 +125,11 @@ TABLES = {
             median_of("Valkey", "valkey"),
             median_of("its bystander", "valkey", "bystander_ms"),
         ),
+    ),
+    "large_slot": Table(
+        "meanwhile",
+        names("slot-", "idle scan count expiry compare backup eviction copy copy-500 flush"),
+        (median_of("slowest write, ms"), Column("the job", slot_job)),
     ),
     "moving": Table(
         "keys a second",
