@@ -23,7 +23,7 @@ const PLACE_BITS: u32 = 32 - INDEX_BITS;
 /// The positions of operations in their batch. Those of a single request need no allocation.
 type Indexes = SmallVec<[usize; 2]>;
 
-/// The steps that some operations were cut into. Without scripts there is one.
+/// The steps that some operations were cut into. A script or [`BATCH_COUNT_MAX`] ends a step.
 pub(super) type QueuedSteps = SmallVec<[Queued; 1]>;
 
 /// Operations of one batch, for one step: only the last may be a script.
