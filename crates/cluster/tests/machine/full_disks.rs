@@ -134,6 +134,50 @@ fn drains_wait_ten_seconds_for_merges_and_are_then_refused_until_one_fits_r65() 
     });
 }
 
+/// Returns the refusals of a put and of an update, which both add a key to database 0.
+fn refusals_of_growth(host: &mut Host) -> [Option<Refusal>; 2] {
+    host.ask("put", put(&[0; VALUE_LEN]));
+    host.ack(host.out(B));
+    let of_put = match host.last_reply() {
+        Some(Reply::Refused(refusal)) => Some(refusal),
+        _ => None,
+    };
+    [of_put, execute(host, "update", Change { len: VALUE_LEN, purpose: Purpose::Any }).err()]
+}
+
+#[test]
+fn only_writes_to_a_cache_are_tried_again_when_a_replica_is_full_r93() {
+    for (caches, expected) in [(0b01, Refusal::Occupied), (0b10, Refusal::Full)] {
+        let (mut host, link) = primary();
+        host.machine.note_caches(caches);
+        host.peers_drain_len = SHARE;
+        host.echo(link);
+        assert_eq!(refusals_of_growth(&mut host), [Some(expected); 2]);
+    }
+}
+
+#[test]
+fn writes_to_a_cache_wait_ten_seconds_for_space_and_anew_after_a_put_has_fitted_r93() {
+    let (mut host, link) = primary();
+    host.machine.note_caches(1);
+    fill(&mut host);
+    for (beacon_count, expected) in
+        [(0, Refusal::Occupied), (99, Refusal::Occupied), (1, Refusal::Full)]
+    {
+        for _ in 0..beacon_count {
+            host.wait(Duration::from_millis(100));
+            host.echo(link);
+            host.ack(host.out(B));
+        }
+        assert_eq!(refusals_of_growth(&mut host), [Some(expected); 2]);
+    }
+    host.storage.is_low = false;
+    host.ask("k", put(b"fits"));
+    host.ack(host.out(B));
+    fill(&mut host);
+    assert_eq!(refusals_of_growth(&mut host), [Some(Refusal::Occupied); 2]);
+}
+
 #[test]
 fn a_cluster_with_older_servers_takes_no_drains_r65() {
     assert_caught(&["a drain below its format level"], || {

@@ -52,6 +52,18 @@ fn an_empty_cache_is_watched_and_a_protected_database_is_not_r93() {
 }
 
 #[test]
+fn a_database_is_a_cache_while_it_has_keys_to_evict_and_eviction_is_not_paused_r93() {
+    let caches = |settings: &Settings, key_counts| {
+        Planner::default().step(0, settings, report(1, key_counts), vec![], &[1]).caches.0
+    };
+    let mut settings = settings(0, Policy::AllkeysLru);
+    assert_eq!(caches(&settings, [5, 5]), 0xfffe);
+    assert_eq!(caches(&settings, [5, 0]), 0);
+    settings.paused_until_ms = 1;
+    assert_eq!(caches(&settings, [5, 5]), 0);
+}
+
+#[test]
 fn a_silent_server_counts_while_it_is_a_primary_and_a_pause_evicts_nothing_r93() {
     let mut settings = settings(3600, Policy::AllkeysLru);
     let own = report(1, [0, 10]);

@@ -64,6 +64,7 @@ impl Evictor {
             reminded_at: Instant::now(),
             stored_version: None,
             is_memory_short: false,
+            caches: Databases::default(),
             moving: Databases::default(),
             tracking_checked_at: Instant::now(),
         };
@@ -99,6 +100,8 @@ struct Rounds {
     /// The version of this server's own copy of the settings.
     stored_version: Option<Lsn>,
     is_memory_short: bool,
+    /// The databases that had keys to evict in the last round.
+    caches: Databases,
     /// The databases that unfinished moves filled at the last look.
     moving: Databases,
     tracking_checked_at: Instant,
@@ -246,6 +249,9 @@ impl Rounds {
             != plan.is_memory_short
         {
             self.node.note_memory_short(plan.is_memory_short);
+        }
+        if std::mem::replace(&mut self.caches, plan.caches) != plan.caches {
+            self.node.note_caches(plan.caches);
         }
     }
 }

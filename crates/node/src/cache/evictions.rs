@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cluster::feed::Eviction;
 use cluster::{SlotId, Update};
-use eviction::Candidate;
+use eviction::{Candidate, Databases};
 
 use crate::node::Node;
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
@@ -99,6 +99,11 @@ impl Node {
 
     pub(crate) fn has_limit_of_data(&self) -> bool {
         self.cache.has_limit.load(Relaxed)
+    }
+
+    /// Sets the databases whose writes are tried again when they meet a full disk.
+    pub fn note_caches(&self, databases: Databases) {
+        self.with_core(|core| core.note_caches(databases.0));
     }
 
     /// Says whether any server needs the memory of deleted keys soon.

@@ -127,6 +127,10 @@ impl Core {
         self.machine.pause_votes(until);
     }
 
+    pub(crate) fn note_caches(&mut self, databases: u32) {
+        self.machine.note_caches(databases);
+    }
+
     pub(crate) fn note_memory_short(&mut self, is_short: bool) {
         self.machine.note_memory_short(is_short);
     }

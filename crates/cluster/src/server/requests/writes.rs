@@ -72,8 +72,13 @@ impl Server {
         let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
         let newest = replica.newest_now(&asked.key, cx.storage);
         let Some(write) = asked.write(cx.storage) else { unreachable!("reads do not come here") };
-        if write.value.is_some() && self.has_full_disk(slot, cx.storage) {
-            return Err(Refusal::Full);
+        if write.value.is_some()
+            && let Err(refusal) = self.check_space_for_put(slot, &asked.key, cx.storage)
+        {
+            if refusal.is_transient() {
+                self.divert(&asked);
+            }
+            return Err(refusal);
         }
         let live = newest.filter(|newest| newest.is_live).map(|newest| newest.lsn);
         let outcome = match write.effect(live) {
