@@ -9,7 +9,7 @@ use crate::error::{Context, Result};
 use crate::format::data_file::{DataFile, FILE_HEADER_LEN, FOOTER_LEN};
 use crate::format::record::Kind;
 use crate::format::record_info::RecordInfo;
-use crate::format::scan::{Item, Scan};
+use crate::format::scan::{Item, Scan, ValuePlace};
 use crate::format::{hint_file, manifest};
 
 /// Bytes that are read between two calls of a [`Pace`].
@@ -41,10 +41,8 @@ pub(super) fn damaged_ranges(
                 {
                     list_lost(engine, file, &info);
                 }
-                let (len, head_len, crc) = (head.record_len(), head.len(), head.value_crc);
-                let record = scan.record_bytes(at, len)?;
-                record.len() == len
-                    && record.get(head_len..).is_some_and(|value| crc32fast::hash(value) == crc)
+                let value = ValuePlace::of(&head, at);
+                scan.check_value(value)?
             }
         };
         if !is_whole {

@@ -21,6 +21,21 @@ pub(crate) enum Item<'a> {
     Damage(u64),
 }
 
+/// Where a record's value stands, and the checksum that it was written with.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ValuePlace {
+    offset: u64,
+    len: usize,
+    crc: u32,
+}
+
+impl ValuePlace {
+    /// Returns the place of the value whose record begins at `at`.
+    pub(crate) fn of(head: &Head<'_>, at: u64) -> Self {
+        Self { offset: at + head.len() as u64, len: head.value_len as usize, crc: head.value_crc }
+    }
+}
+
 /// A reading position in a data file.
 #[derive(Debug)]
 pub(crate) struct Scan<'f> {
@@ -125,8 +140,35 @@ impl<'f> Scan<'f> {
         Ok(self.end)
     }
 
-    /// Returns the bytes of the record of `len` bytes at `at`; fewer when the file ends before.
-    pub(crate) fn record_bytes(&mut self, at: u64, len: usize) -> Result<&[u8]> {
+    /// Gives a value to `visit` in pieces, and then returns whether it is the one that was written.
+    ///
+    /// Merges and the scrub run beside clients, who may have all the spare memory (R78). So they
+    /// never hold a large value whole.
+    pub(crate) fn read_value(
+        &mut self,
+        value: ValuePlace,
+        mut visit: impl FnMut(&[u8]) -> Result<()>,
+    ) -> Result<bool> {
+        let mut hasher = crc32fast::Hasher::new();
+        for done_len in (0..value.len).step_by(CHUNK_LEN) {
+            let piece_len = (value.len - done_len).min(CHUNK_LEN);
+            let piece = self.bytes_at(value.offset + done_len as u64, piece_len)?;
+            if piece.len() < piece_len {
+                return Ok(false);
+            }
+            hasher.update(piece);
+            visit(piece)?;
+        }
+        Ok(hasher.finalize() == value.crc)
+    }
+
+    /// Returns whether a value is the one that was written.
+    pub(crate) fn check_value(&mut self, value: ValuePlace) -> Result<bool> {
+        self.read_value(value, |_| Ok(()))
+    }
+
+    /// Returns the `len` bytes at `at`; fewer when the file ends before.
+    pub(crate) fn bytes_at(&mut self, at: u64, len: usize) -> Result<&[u8]> {
         let bytes = self.window.bytes(self.file, at, len, self.end)?;
         Ok(bytes.get(..len).unwrap_or(bytes))
     }

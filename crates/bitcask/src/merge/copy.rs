@@ -26,7 +26,7 @@ use crate::format::data_file::DataFile;
 use crate::format::file_id::FileId;
 use crate::format::record::Head;
 use crate::format::record_info::{Content, RecordInfo};
-use crate::format::scan::{Item, Scan};
+use crate::format::scan::{Item, Scan, ValuePlace};
 use crate::keydir::{Intent, PREFETCH_COUNT, Slot};
 use crate::lsn::Lsn;
 use crate::merge::data_file_writer::DataFileWriter;
@@ -93,7 +93,7 @@ enum Needed {
 struct Copied {
     record_len: usize,
     head_len: usize,
-    value_crc: u32,
+    value: ValuePlace,
     lsn: Lsn,
 }
 
@@ -125,10 +125,7 @@ impl<'a> MergeCopier<'a> {
                 Item::Damage(_) => return Err(input.damaged(at, "record header")),
             };
             match decision {
-                Decision::Copied(copied) => {
-                    let record = scan.record_bytes(at, copied.record_len)?;
-                    self.copy(input, at, &copied, record)?;
-                }
+                Decision::Copied(copied) => self.copy(input, at, &copied, &mut scan)?,
                 Decision::Remembered(request, generation, lsn) => {
                     self.write(&Head::remembered(request, generation, lsn))?;
                 }
@@ -152,14 +149,21 @@ impl<'a> MergeCopier<'a> {
         self.output.write(head, &[])
     }
 
-    fn copy(&mut self, input: &DataFile, at: u64, copied: &Copied, record: &[u8]) -> Result<()> {
-        let value = record.get(copied.head_len..).unwrap_or_default();
-        if record.len() != copied.record_len || crc32fast::hash(value) != copied.value_crc {
-            // A copy would give damaged bytes a new, valid checksum. So the file stays as it is.
+    fn copy(
+        &mut self,
+        input: &DataFile,
+        at: u64,
+        copied: &Copied,
+        scan: &mut Scan<'_>,
+    ) -> Result<()> {
+        let head = scan.bytes_at(at, copied.head_len)?;
+        let output = self.output.begin_copy(head, copied.record_len, copied.lsn)?;
+        if !scan.read_value(copied.value, |piece| output.append(piece))? {
+            // The merge fails and its copies are deleted, so the damaged file stays as it is.
             return Err(input.damaged(at, "value checksum"));
         }
-        self.copied_len += record.len() as u64;
-        self.output.copy(record, copied.head_len, copied.lsn)
+        self.copied_len += copied.record_len as u64;
+        Ok(())
     }
 
     fn decide(&mut self, file: FileId, offset: u64, head: &Head<'_>) -> Decision {
@@ -171,7 +175,7 @@ impl<'a> MergeCopier<'a> {
                 return Decision::Copied(Copied {
                     record_len: head.record_len(),
                     head_len: head.len(),
-                    value_crc: head.value_crc,
+                    value: ValuePlace::of(head, offset),
                     lsn: head.lsn,
                 });
             }

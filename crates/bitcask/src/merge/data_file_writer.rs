@@ -25,7 +25,8 @@ pub(crate) struct DataFileWriter<'a> {
     current: Option<OpenFile>,
 }
 
-struct OpenFile {
+/// The file that copies are written to.
+pub(crate) struct OpenFile {
     file: DataFile,
     /// What the footer will say; its end counts the gathered bytes too.
     footer: Footer,
@@ -34,6 +35,16 @@ struct OpenFile {
 }
 
 impl OpenFile {
+    /// Appends a piece of the value whose record was [begun](DataFileWriter::begin_copy) last.
+    pub(crate) fn append(&mut self, piece: &[u8]) -> Result<()> {
+        self.buffer.extend_from_slice(piece);
+        self.flush_if_full()
+    }
+
+    fn flush_if_full(&mut self) -> Result<()> {
+        if self.buffer.len() >= CHUNK_LEN { self.flush() } else { Ok(()) }
+    }
+
     fn flush(&mut self) -> Result<()> {
         self.file.write(&self.buffer, self.written_to)?;
         // Else the sync at the end would have the log's syncs wait behind all of it.
@@ -50,16 +61,30 @@ impl<'a> DataFileWriter<'a> {
         Self { engine, file_len_max, finished: Vec::new(), current: None }
     }
 
-    /// Copies a whole record, whose value was found whole. Its head gets the checksum of its new place; the value's
+    /// Copies the head of a record of `record_len` bytes, and returns the file to which the caller
+    /// must append the whole value. The head gets the checksum of its new place; the value's
     /// checksum stays the one it was written with.
-    pub(crate) fn copy(&mut self, record: &[u8], head_len: usize, lsn: Lsn) -> Result<()> {
-        let current = self.file_with_room(record.len())?;
+    pub(crate) fn begin_copy(
+        &mut self,
+        head: &[u8],
+        record_len: usize,
+        lsn: Lsn,
+    ) -> Result<&mut OpenFile> {
+        let current = self.file_with_room(record_len)?;
         let start = current.buffer.len();
-        current.buffer.extend_from_slice(record);
+        current.buffer.extend_from_slice(head);
         let place = current.buffer.get_mut(start..).unwrap_or_default();
-        stamp(place, head_len, current.file.seed, current.footer.data_end);
-        current.footer.count(lsn, record.len());
-        if current.buffer.len() >= CHUNK_LEN { current.flush() } else { Ok(()) }
+        stamp(place, head.len(), current.file.seed, current.footer.data_end);
+        current.footer.count(lsn, record_len);
+        // Tombstones have no value to append.
+        current.flush_if_full()?;
+        Ok(current)
+    }
+
+    /// Copies a whole record, whose value was found whole.
+    pub(crate) fn copy(&mut self, record: &[u8], head_len: usize, lsn: Lsn) -> Result<()> {
+        let (head, value) = record.split_at(head_len);
+        self.begin_copy(head, record.len(), lsn)?.append(value)
     }
 
     /// Writes a record that was not there before.

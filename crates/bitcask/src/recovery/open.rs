@@ -322,7 +322,7 @@ fn salvage(
             write_lost(file, at, &head, &mut output)?;
         } else {
             let (len, head_len, lsn) = (head.record_len(), head.len(), head.lsn);
-            let record = rules::damage::copied(scan.record_bytes(at, len)?, head_len);
+            let record = rules::damage::copied(scan.bytes_at(at, len)?, head_len);
             output.copy(&record, head_len, lsn)?;
         }
     }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::error::Result;
 use crate::format::data_file::{DataFile, FILE_HEADER_LEN};
 use crate::format::record::Kind;
-use crate::format::scan::{Item, Scan};
+use crate::format::scan::{Item, Scan, ValuePlace};
 use crate::rules;
 
 /// Bytes that are not what was written.
@@ -83,14 +83,13 @@ fn survey(file: &DataFile, durable_min: u64, ending: Ending) -> Result<Survey> {
             Item::Record(head) => {
                 let start = group_start.unwrap_or(at);
                 group_start = head.has_more.then_some(start);
-                let (len, head_len, crc) = (head.record_len(), head.len(), head.value_crc);
-                let record = scan.record_bytes(at, len)?;
-                let value = record.get(head_len..).unwrap_or_default();
-                if record.len() < len || crc32fast::hash(value) != crc {
+                let len = head.record_len();
+                let value = ValuePlace::of(&head, at);
+                if scan.check_value(value)? {
+                    record_count += 1;
+                } else {
                     bad.push(damage(file, at, len as u64, "value checksum"));
                     ends.push(start);
-                } else {
-                    record_count += 1;
                 }
             }
             Item::Damage(len) => {

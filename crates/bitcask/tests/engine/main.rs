@@ -12,6 +12,7 @@ mod ended;
 mod gate;
 mod groups;
 mod histories;
+mod large_values;
 mod ledger;
 mod look;
 mod losses;
