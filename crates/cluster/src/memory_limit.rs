@@ -77,8 +77,6 @@ pub struct Allowance {
     pub cache_len_max: u64,
     /// What all clients may hold together.
     pub spare_len: u64,
-    /// The part of that which the allocator has probably kept from deleted keys.
-    pub kept_len: u64,
     /// What one request may read, change and reply together.
     pub request_len_max: u64,
     /// By how much the process may grow for new connections.
@@ -148,14 +146,7 @@ impl MemoryLimit {
         if mutant!("the cache keeps its memory") {
             cache_len_max = self.cache_len_max;
         }
-        let least_len = REQUEST_PART * REQUEST_LEN_MIN;
-        let spare_len = spare_len.max(least_len);
-
-        // The process may be as large as its keys have ever made it. Any more is a passing request's.
-        let grown_len =
-            program_len + self.fitted_len + self.fitted_len / WASTE_PART + connections_len;
-        let unused_len = self.len_max.saturating_sub(process_len.min(grown_len));
-        let kept_len = spare_len.saturating_sub(unused_len.max(least_len));
+        let spare_len = spare_len.max(REQUEST_PART * REQUEST_LEN_MIN);
 
         let pressure = self.pressure(reading, keys_len_max);
         self.is_full = pressure != MemoryPressure::None;
@@ -165,7 +156,6 @@ impl MemoryLimit {
             keys_len_max,
             cache_len_max,
             spare_len,
-            kept_len,
             request_len_max: spare_len / REQUEST_PART,
             connections_len_max: percent(self.len_max, CONNECTIONS_PERCENT)
                 .saturating_sub(process_len),
@@ -250,17 +240,6 @@ mod tests {
             let it = step(&mut limit, keys_mib, 800);
             let found = (it.pressure, it.cache_len_max / MIB, it.request_len_max / MIB);
             assert_eq!(found, (pressure, cache_mib, request_mib), "{keys_mib}");
-        }
-    }
-
-    #[test]
-    fn what_the_process_keeps_of_deleted_keys_is_not_there_for_a_large_value_r78() {
-        let mut limit = limit();
-        for (keys_mib, process_mib, unused_mib) in
-            [(0, 700, 866), (600, 700, 200), (0, 700, 324), (0, 900, 200), (0, 100, 866)]
-        {
-            let it = step(&mut limit, keys_mib, process_mib);
-            assert_eq!((it.spare_len - it.kept_len) / MIB, unused_mib, "{keys_mib} {process_mib}");
         }
     }
 

@@ -1,5 +1,9 @@
 //! Decides whether a value that is larger than its pool's limit fits into the spare memory.
+//!
+//! The pools' counts are not enough for that. The allocator keeps the memory of deleted keys and of
+//! ended scripts in pieces, which no large value can use. So the process is measured too.
 
+use std::fmt::Debug;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::fence;
 
@@ -10,6 +14,15 @@ const WRITE_FACTOR: usize = 4;
 
 /// All input together has this part of the spare memory at most. That limit covers a value within it.
 const INPUT_PART: usize = 6;
+
+/// A large value leaves this part of the spare memory at most to the growth of other requests.
+const MARGIN_PART: usize = 6;
+
+/// Measures the process.
+pub trait ProcessGauge: Debug + Send + Sync {
+    /// Returns by how many bytes the process can grow now before it reaches its limit.
+    fn unused_len(&self) -> usize;
+}
 
 /// What a request does with a value, and the value's bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,18 +48,34 @@ impl LargeValue {
             Self::Received(len) | Self::Rewritten(len) => len.saturating_mul(WRITE_FACTOR),
         }
     }
+
+    /// Returns whether that memory is within what any run may have.
+    fn is_small(self) -> bool {
+        self.needed_len() <= RUN_LEN_MIN * RUN_FACTOR
+    }
+
+    /// Returns the part of its memory which the process does not have yet.
+    fn missing_len(self) -> usize {
+        match self {
+            Self::Received(len) => self.needed_len() - len,
+            Self::Read(_) | Self::Rewritten(_) => self.needed_len(),
+        }
+    }
 }
 
 /// The memory that is counted for a large value. Dropping it gives that back.
 #[derive(Debug)]
 pub struct HeldValue {
     spare: &'static SpareMemory,
+    /// Its bytes in the pool of values.
     len: usize,
+    promised_len: usize,
 }
 
 impl Drop for HeldValue {
     fn drop(&mut self) {
         self.spare.remove(Pool::Values, self.len);
+        self.spare.promised_len.fetch_sub(self.promised_len, Relaxed);
     }
 }
 
@@ -55,43 +84,61 @@ impl SpareMemory {
     fn covers(&self, value: LargeValue) -> bool {
         match value {
             LargeValue::Received(len) => len <= self.len.load(Relaxed) / INPUT_PART,
-            _ => value.needed_len() <= RUN_LEN_MIN * RUN_FACTOR,
+            _ => value.is_small(),
         }
     }
 
-    /// Returns the memory that the other pools and the allocator leave for a value.
-    fn left_for_value(&self, value: LargeValue) -> usize {
-        self.left_by_others(value.pool()).saturating_sub(self.kept_len.load(Relaxed))
+    /// Returns whether the process can grow by `len` bytes.
+    fn can_grow_by(&self, len: usize) -> bool {
+        self.process.get().is_none_or(|gauge| len <= gauge.unused_len())
+    }
+
+    /// Returns what other requests may add to the process while a value is copied: as much again as
+    /// they count now. On a quiet server a value can thus have all that is left.
+    fn margin_len(&self, value: LargeValue) -> usize {
+        let others = Pool::ALL.into_iter().filter(|it| ![value.pool(), Pool::Values].contains(it));
+        let others_len: usize = others.map(|pool| self.held_len(pool)).sum();
+        others_len.min(self.len.load(Relaxed) / MARGIN_PART)
+    }
+
+    /// Returns whether a value fits if the other pools leave `left_len` bytes.
+    fn fits_into(&self, value: LargeValue, left_len: usize) -> bool {
+        self.covers(value)
+            || (value.needed_len() <= left_len && self.can_grow_by(value.missing_len()))
     }
 
     /// Returns whether a value fits beside what the other pools hold now.
     #[must_use]
     pub fn fits_now(&self, value: LargeValue) -> bool {
-        self.covers(value) || value.needed_len() <= self.left_for_value(value)
+        self.fits_into(value, self.left_by_others(value.pool()))
     }
 
-    /// Returns whether a value would fit if no other client held anything.
+    /// Returns whether a value would fit if no other pool counted anything.
     #[must_use]
     pub fn fits_alone(&self, value: LargeValue) -> bool {
         let unused = Self::new();
         unused.set_len(self.len.load(Relaxed));
-        unused.set_kept_len(self.kept_len.load(Relaxed));
-        unused.fits_now(value)
+        self.fits_into(value, unused.left_by_others(value.pool()))
     }
 
     /// Counts the memory of a value, or returns `None` if it does not fit now.
     #[must_use]
     pub fn hold(&'static self, value: LargeValue) -> Option<HeldValue> {
-        if self.covers(value) {
-            return Some(HeldValue { spare: self, len: 0 });
+        if value.is_small() {
+            return Some(HeldValue { spare: self, len: 0, promised_len: 0 });
         }
-        // It is counted before the check, so that two values never take the same memory. The check
-        // then only asks whether anything is left.
-        let len = value.needed_len().saturating_sub(1);
+        // It is counted before the checks, so that two values never take the same memory. The check
+        // of the pools then only asks whether anything is left.
+        let is_covered = self.covers(value);
+        let len = if is_covered { 0 } else { value.needed_len() - 1 };
+        let promised_len = value.missing_len();
         self.add(Pool::Values, len);
+        let others_promised_len = self.promised_len.fetch_add(promised_len, Relaxed);
         fence(SeqCst);
-        let held = HeldValue { spare: self, len };
-        if self.left_for_value(value) > 0 { Some(held) } else { None }
+        let held = HeldValue { spare: self, len, promised_len };
+        let fits_pools = is_covered || self.left_by_others(value.pool()) > 0;
+        let growth_len = promised_len + others_promised_len + self.margin_len(value);
+        if fits_pools && self.can_grow_by(growth_len) { Some(held) } else { None }
     }
 }
 
@@ -119,8 +166,52 @@ mod tests {
             assert!(spare.hold(value(len_max + 1)).is_none());
             assert!(spare.hold(value(len_max)).is_some());
         }
-        spare.set_kept_len(2);
-        assert!(!spare.fits_alone(LargeValue::Read(48 * MIB)));
+    }
+
+    #[derive(Debug)]
+    struct Unused(usize);
+
+    impl ProcessGauge for Unused {
+        fn unused_len(&self) -> usize {
+            self.0
+        }
+    }
+
+    #[test]
+    fn what_the_allocator_keeps_is_not_there_for_a_large_value_r78() {
+        let spare = spare_of_96_mib();
+        spare.set_gauge(Unused(60 * MIB));
+        for (value, len_max) in [
+            (LargeValue::Received as fn(usize) -> LargeValue, 20 * MIB),
+            (LargeValue::Read, 30 * MIB),
+            (LargeValue::Rewritten, 15 * MIB),
+        ] {
+            for (len, fits) in [(len_max, true), (len_max + 1, false)] {
+                assert_eq!(spare.fits_alone(value(len)), fits);
+                assert_eq!(spare.fits_now(value(len)), fits);
+                assert_eq!(spare.hold(value(len)).is_some(), fits);
+            }
+        }
+
+        // A held value may not have its copies yet when the process is measured for the next one.
+        let held = spare.hold(LargeValue::Received(10 * MIB));
+        assert!(held.is_some() && spare.hold(LargeValue::Read(15 * MIB)).is_some());
+        assert!(spare.hold(LargeValue::Read(15 * MIB + 1)).is_none());
+        drop(held);
+
+        for (others_len, len_max) in [(2 * MIB, 29 * MIB), (20 * MIB, 22 * MIB)] {
+            spare.add(Pool::Scripts, others_len);
+            assert!(spare.hold(LargeValue::Read(len_max)).is_some());
+            assert!(spare.hold(LargeValue::Read(len_max + 1)).is_none());
+            spare.remove(Pool::Scripts, others_len);
+        }
+
+        let at_limit = spare_of_96_mib();
+        at_limit.set_gauge(Unused(0));
+        assert!(at_limit.hold(LargeValue::Read(RUN_LEN_MIN)).is_some());
+        assert!(at_limit.hold(LargeValue::Received(2 * MIB)).is_some());
+        // The limit of all input covers this one, but does not know what the allocator keeps.
+        assert!(at_limit.hold(LargeValue::Received(2 * MIB + 1)).is_none());
     }
 
     #[test]

@@ -14,9 +14,10 @@
 
 mod large_values;
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-pub use large_values::{HeldValue, LargeValue};
+pub use large_values::{HeldValue, LargeValue, ProcessGauge};
 
 /// The spare memory of this process.
 pub static SPARE: SpareMemory = SpareMemory::new();
@@ -75,9 +76,9 @@ impl Pool {
 #[derive(Debug)]
 pub struct SpareMemory {
     len: AtomicUsize,
-    /// The part of it that the allocator keeps from deleted keys. It is in pieces, so no large value
-    /// can use it.
-    kept_len: AtomicUsize,
+    process: OnceLock<Box<dyn ProcessGauge>>,
+    /// What the held values may still add to the size of the process.
+    promised_len: AtomicUsize,
     held_lens: [AtomicUsize; Pool::ALL.len()],
 }
 
@@ -93,7 +94,8 @@ impl SpareMemory {
     pub const fn new() -> Self {
         Self {
             len: AtomicUsize::new(usize::MAX),
-            kept_len: AtomicUsize::new(0),
+            process: OnceLock::new(),
+            promised_len: AtomicUsize::new(0),
             held_lens: [const { AtomicUsize::new(0) }; Pool::ALL.len()],
         }
     }
@@ -103,9 +105,9 @@ impl SpareMemory {
         self.len.store(len, Relaxed);
     }
 
-    /// Sets how much of it the allocator keeps from deleted keys.
-    pub fn set_kept_len(&self, len: usize) {
-        self.kept_len.store(len, Relaxed);
+    /// Sets what measures the process before a large value is taken. Only the first call counts.
+    pub fn set_gauge(&self, gauge: impl ProcessGauge + 'static) {
+        self.process.get_or_init(|| Box::new(gauge));
     }
 
     /// Counts `len` more bytes in a pool.

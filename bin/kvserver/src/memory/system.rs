@@ -13,6 +13,7 @@ use std::sync::LazyLock;
 
 use cluster::memory_limit::Reading;
 use rustix::process::{Resource, getrlimit};
+use spare::ProcessGauge;
 
 use super::cgroups;
 
@@ -124,6 +125,12 @@ impl Limit {
     /// Returns whether an rlimit is near enough to matter.
     pub(super) fn counts_mappings(&self) -> bool {
         self.slack_len(self.data_len).min(self.slack_len(self.address_space_len)) < self.len
+    }
+}
+
+impl ProcessGauge for Limit {
+    fn unused_len(&self) -> usize {
+        usize::try_from(self.len.saturating_sub(self.read().process_len)).unwrap_or(usize::MAX)
     }
 }
 

@@ -56,6 +56,7 @@ impl MemoryWatch {
         listeners: Vec<Arc<Counters>>,
         gauge: &Arc<MemoryGauge>,
     ) -> io::Result<Self> {
+        spare::SPARE.set_gauge(sizes.limit);
         let mut watcher = Watcher {
             limit: sizes.limit,
             machine: sizes.new_machine(),
@@ -145,7 +146,6 @@ impl Watcher {
     fn apply(&self, allowance: &Allowance, open_count: u64) {
         self.store.set_memory_pressure(allowance.pressure);
         spare::SPARE.set_len(to_usize(allowance.spare_len));
-        spare::SPARE.set_kept_len(to_usize(allowance.kept_len));
         redis::memory_limits::limit_requests(to_usize(allowance.request_len_max));
         let buffer_len = to_usize(allowance.request_len_max / BUFFER_PART);
         let own_count = OWN_CONNECTION_COUNT.saturating_sub(open_count);

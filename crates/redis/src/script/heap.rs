@@ -3,6 +3,9 @@
 //! `mlua` enforces one fixed limit for each state. So the script's hook and its garbage collections
 //! count what the heap has grown by, and set that limit anew. In between, each script may take only
 //! its share of what is free, so all of them together never take more than is free.
+//!
+//! All heaps together get what one request may count. The allocator keeps much of a heap when its
+//! script has ended, and the buffers of large requests then come on top of that.
 
 use std::cell::Cell;
 
@@ -50,13 +53,22 @@ pub(super) fn count(used_len: usize) -> usize {
     let Heap { start_len, counted_len: old_len, .. } = HEAP.get();
     let counted_len = used_len.saturating_sub(start_len) / STEP_LEN * STEP_LEN;
     SPARE.replace(Pool::Scripts, old_len, counted_len);
-    let free_len = SPARE.left_for(Pool::Scripts).saturating_sub(SPARE.held_len(Pool::Scripts));
+    let all_len = SPARE.held_len(Pool::Scripts);
+    let more_len =
+        growth_until_count(all_len, SPARE.left_for(Pool::Scripts), lone_request_len_max());
     // Garbage is collected only when the heap has doubled.
     let least_len = start_len.max(GROWTH_LEN_MIN);
-    let growth_len = (counted_len + free_len / RUNNING_COUNT_MAX).max(least_len);
+    let growth_len = (counted_len + more_len).max(least_len);
     let len_max = start_len.saturating_add(growth_len).min(lone_request_len_max()).min(LEN_MAX);
     HEAP.set(Heap { start_len, counted_len, len_max });
     len_max
+}
+
+/// Returns by how much one heap may grow until its next count. All heaps have `all_len` bytes, the
+/// other pools leave them `left_len`, and their own limit is `pool_len_max`.
+fn growth_until_count(all_len: usize, left_len: usize, pool_len_max: usize) -> usize {
+    let share_len = left_len.saturating_sub(all_len) / RUNNING_COUNT_MAX;
+    share_len.min(pool_len_max.saturating_sub(all_len))
 }
 
 /// Returns the memory that this thread's script may have.
@@ -75,4 +87,18 @@ pub(super) fn suspend<T>(wait: impl FnOnce() -> T) -> T {
     let waited = wait();
     HEAP.set(heap);
     waited
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_heaps_together_keep_within_their_pool_and_what_the_others_leave_r78() {
+        for (all_len, left_len, expected) in
+            [(0, 90, 30), (0, 30, 10), (20, 90, 10), (21, 30, 3), (30, 90, 0), (31, 90, 0)]
+        {
+            assert_eq!(growth_until_count(all_len, left_len, 30), expected, "{all_len} {left_len}");
+        }
+    }
 }
