@@ -70,8 +70,8 @@ pub struct Plan {
     pub tasks: Vec<Task>,
     /// What becomes of writes.
     pub admissions: Admissions,
-    /// The databases that have keys to evict. Their writes are tried again when a disk is full.
-    pub caches: Databases,
+    /// Whether any database has keys to evict. Writes that meet a full disk are then tried again.
+    pub can_evict: bool,
     /// Whether any server needs the memory of deleted keys soon.
     pub is_memory_short: bool,
     /// The data of the whole cluster.
@@ -93,7 +93,7 @@ impl Plan {
     /// Drops all of that, because data is being moved in or restored.
     pub fn pause(&mut self) {
         self.tasks.clear();
-        self.caches = Databases::default();
+        self.can_evict = false;
         self.admissions = Admissions { refused: self.admissions.refused, ..Admissions::default() };
     }
 }
@@ -245,7 +245,7 @@ impl Planner {
             }
             return;
         }
-        plan.caches.0 |= pool.databases.0;
+        plan.can_evict = true;
         admissions.watched.0 |= pool.databases.0;
         if excess_len > (len_max / LAG_PART).max(LAG_LEN_MIN) {
             admissions.slowed.0 |= pool.databases.0;

@@ -315,6 +315,7 @@ impl Server {
         self.liveness.note_tick(cx.now, &self.config);
         self.close_silent_ecs(cx);
         self.requests.forget_unasked_slots(cx.now);
+        self.watch_full_disks(cx.now, cx.storage);
         if !self.membership.is_registered() {
             self.end_waits(cx);
             self.register_again(cx);

@@ -146,10 +146,10 @@ fn refusals_of_growth(host: &mut Host) -> [Option<Refusal>; 2] {
 }
 
 #[test]
-fn only_writes_to_a_cache_are_tried_again_when_a_replica_is_full_r93() {
-    for (caches, expected) in [(0b01, Refusal::Occupied), (0b10, Refusal::Full)] {
+fn writes_are_tried_again_at_a_full_replica_only_if_eviction_can_make_space_r93() {
+    for (can_evict, expected) in [(true, Refusal::Occupied), (false, Refusal::Full)] {
         let (mut host, link) = primary();
-        host.machine.note_caches(caches);
+        host.machine.note_evictable(can_evict);
         host.peers_drain_len = SHARE;
         host.echo(link);
         assert_eq!(refusals_of_growth(&mut host), [Some(expected); 2]);
@@ -157,25 +157,42 @@ fn only_writes_to_a_cache_are_tried_again_when_a_replica_is_full_r93() {
 }
 
 #[test]
-fn writes_to_a_cache_wait_ten_seconds_for_space_and_anew_after_a_put_has_fitted_r93() {
-    let (mut host, link) = primary();
-    host.machine.note_caches(1);
+fn a_delete_does_not_overtake_a_put_that_waits_for_eviction_r30() {
+    let (mut host, _) = primary();
+    host.machine.note_evictable(true);
     fill(&mut host);
-    for (beacon_count, expected) in
-        [(0, Refusal::Occupied), (99, Refusal::Occupied), (1, Refusal::Full)]
-    {
-        for _ in 0..beacon_count {
-            host.wait(Duration::from_millis(100));
-            host.echo(link);
-            host.ack(host.out(B));
-        }
-        assert_eq!(refusals_of_growth(&mut host), [Some(expected); 2]);
-    }
-    host.storage.is_low = false;
-    host.ask("k", put(b"fits"));
+    let value = [0; VALUE_LEN].into();
+    let request = Some((7, 1));
+    host.ask("k", Ask::Put { value, expires_at_ms: None, condition: None, request });
+    assert_eq!(host.last_reply(), Some(Reply::Refused(Refusal::Occupied)));
+    host.ask("k", Ask::Delete { request: Some((7, 2)) });
     host.ack(host.out(B));
-    fill(&mut host);
-    assert_eq!(refusals_of_growth(&mut host), [Some(Refusal::Occupied); 2]);
+    assert!(matches!(host.last_reply(), Some(Reply::Refused(it)) if it.is_transient()));
+}
+
+/// Lets tenths of a second pass, in which the replica stays in touch.
+fn wait_tenths(host: &mut Host, link: Link, count: usize) {
+    for _ in 0..count {
+        host.wait(Duration::from_millis(100));
+        host.echo(link);
+        host.ack(host.out(B));
+    }
+}
+
+#[test]
+fn writes_wait_for_eviction_in_the_first_ten_seconds_of_each_full_disk_r93() {
+    let (mut host, link) = primary();
+    host.machine.note_evictable(true);
+    for _ in 0..2 {
+        fill(&mut host);
+        // The time runs although no write has been refused yet.
+        wait_tenths(&mut host, link, 99);
+        assert_eq!(refusals_of_growth(&mut host), [Some(Refusal::Occupied); 2]);
+        wait_tenths(&mut host, link, 2);
+        assert_eq!(refusals_of_growth(&mut host), [Some(Refusal::Full); 2]);
+        host.storage.is_low = false;
+        wait_tenths(&mut host, link, 1);
+    }
 }
 
 #[test]

@@ -576,6 +576,20 @@ fn pages_are_staged_only_under_the_lock_of_their_owner_r63() {
     });
 }
 
+#[test]
+fn staged_pages_wait_at_a_full_disk_only_if_eviction_can_make_space_r93() {
+    for (can_evict, expected) in [(true, Refusal::Occupied), (false, Refusal::Full)] {
+        let mut host = alone();
+        host.machine.note_evictable(can_evict);
+        ask(&mut host, lock(1, "k"));
+        host.storage.is_low = true;
+        let page = Edit { key: names::PagesId(1).page(1).into(), ..edit("") };
+        let stage = Step::Stage(name(1), Bytes::from(*b"k"), vec![page]);
+        host.ask("", Ask::Step(Box::new(stage)));
+        assert_eq!(host.last_reply(), Some(Reply::Refused(expected)));
+    }
+}
+
 fn close_database_0(host: &mut Host) {
     host.change_forms(Forms { closed: Some(0), ..Forms::default() });
 }

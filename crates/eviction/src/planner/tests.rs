@@ -52,15 +52,15 @@ fn an_empty_cache_is_watched_and_a_protected_database_is_not_r93() {
 }
 
 #[test]
-fn a_database_is_a_cache_while_it_has_keys_to_evict_and_eviction_is_not_paused_r93() {
-    let caches = |settings: &Settings, key_counts| {
-        Planner::default().step(0, settings, report(1, key_counts), vec![], &[1]).caches.0
+fn eviction_can_make_space_while_it_has_keys_and_is_not_paused_r93() {
+    let can_evict = |settings: &Settings, key_counts| {
+        Planner::default().step(0, settings, report(1, key_counts), vec![], &[1]).can_evict
     };
     let mut settings = settings(0, Policy::AllkeysLru);
-    assert_eq!(caches(&settings, [5, 5]), 0xfffe);
-    assert_eq!(caches(&settings, [5, 0]), 0);
+    assert!(can_evict(&settings, [5, 5]));
+    assert!(!can_evict(&settings, [5, 0]));
     settings.paused_until_ms = 1;
-    assert_eq!(caches(&settings, [5, 5]), 0);
+    assert!(!can_evict(&settings, [5, 5]));
 }
 
 #[test]

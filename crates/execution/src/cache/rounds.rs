@@ -64,7 +64,7 @@ impl Evictor {
             reminded_at: Instant::now(),
             stored_version: None,
             is_memory_short: false,
-            caches: Databases::default(),
+            can_evict: false,
             moving: Databases::default(),
             tracking_checked_at: Instant::now(),
         };
@@ -100,8 +100,8 @@ struct Rounds {
     /// The version of this server's own copy of the settings.
     stored_version: Option<Lsn>,
     is_memory_short: bool,
-    /// The databases that had keys to evict in the last round.
-    caches: Databases,
+    /// Whether the last round has found keys to evict.
+    can_evict: bool,
     /// The databases that unfinished moves filled at the last look.
     moving: Databases,
     tracking_checked_at: Instant,
@@ -250,8 +250,8 @@ impl Rounds {
         {
             self.node.note_memory_short(plan.is_memory_short);
         }
-        if std::mem::replace(&mut self.caches, plan.caches) != plan.caches {
-            self.node.note_caches(plan.caches);
+        if std::mem::replace(&mut self.can_evict, plan.can_evict) != plan.can_evict {
+            self.node.note_evictable(plan.can_evict);
         }
     }
 }

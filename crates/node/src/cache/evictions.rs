@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cluster::feed::Eviction;
 use cluster::{SlotId, Update};
-use eviction::{Candidate, Databases};
+use eviction::Candidate;
 
 use crate::node::Node;
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
@@ -101,9 +101,9 @@ impl Node {
         self.cache.has_limit.load(Relaxed)
     }
 
-    /// Sets the databases whose writes are tried again when they meet a full disk.
-    pub fn note_caches(&self, databases: Databases) {
-        self.with_core(|core| core.note_caches(databases.0));
+    /// Says whether any database has keys to evict, so that a full disk may soon have space.
+    pub fn note_evictable(&self, can_evict: bool) {
+        self.with_core(|core| core.note_evictable(can_evict));
     }
 
     /// Says whether any server needs the memory of deleted keys soon.

@@ -127,8 +127,8 @@ impl Core {
         self.machine.pause_votes(until);
     }
 
-    pub(crate) fn note_caches(&mut self, databases: u32) {
-        self.machine.note_caches(databases);
+    pub(crate) fn note_evictable(&mut self, can_evict: bool) {
+        self.machine.note_evictable(can_evict);
     }
 
     pub(crate) fn note_memory_short(&mut self, is_short: bool) {

@@ -261,7 +261,10 @@ impl World {
         host.disk.set_full(host.full > 0);
         host.memory = host.memory.as_ref().map(Memory::restarted);
         let identity = host.identity();
-        host.machine = Some(Server::new(config, identity, host.map.clone(), &*host.disk));
+        let mut machine = Server::new(config, identity, host.map.clone(), &*host.disk);
+        // In half of all incarnations, writes that meet a full disk are tried again (R93).
+        machine.note_evictable(host.life.is_multiple_of(2));
+        host.machine = Some(machine);
         let boot = host.boot;
         let at = self.now + host.rng.u64(0..=20 * MS);
         let is_complete = host.is_complete;

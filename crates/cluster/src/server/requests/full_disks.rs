@@ -5,7 +5,7 @@
 //! |---|---|
 //! | only deletes | taken, and never come here |
 //! | marked as [draining](Purpose::Drain), or no longer than what they replace | taken if they fit into each full disk's share for drains |
-//! | any others of a cache | tried again, until eviction and merges have made space (R93) |
+//! | any others, while eviction can make space | tried again during the first 10 s of a full disk (R93) |
 //! | any others | refused |
 //!
 //! When a share is used up, merges usually win it back in a moment. So the refusal is at first one
@@ -23,8 +23,8 @@ use crate::txn::steps::Edit;
 use crate::types::{ServerId, SlotId, Time};
 use crate::update::Purpose;
 
-/// How long a slot's drains, and writes to its caches, are tried again. A merge of a full data file
-/// takes a few seconds.
+/// How long writes that wait for space are tried again. A merge of a full data file takes a few
+/// seconds.
 const PACED_MAX: Duration = Duration::from_secs(10);
 
 /// A shortage is forgotten when no drain has met it for this long.
@@ -39,7 +39,7 @@ const CLEARLY_LONGER_LEN: usize = 4096;
 /// A share is divided among so many primaries at most. More rarely drain at full speed together.
 const SHARING_COUNT_MAX: usize = 4;
 
-/// The time in which no drain of a slot, and no write to its caches, has fitted.
+/// The time in which no drain of a slot has fitted.
 #[derive(Debug)]
 pub(super) struct Shortage {
     since: Time,
@@ -78,15 +78,30 @@ impl Server {
         self.peers.values().any(|peer| peer.health.has_full_disk())
     }
 
-    /// Sets the databases that have keys to evict, with a bit for each (R93).
+    /// Says whether any database has keys that may be evicted (R93).
     #[doc(hidden)]
-    pub fn note_caches(&mut self, databases: u32) {
-        self.requests.caches = databases;
+    pub fn note_evictable(&mut self, can_evict: bool) {
+        self.requests.can_evict = can_evict;
     }
 
-    fn is_in_cache(&self, name: &[u8]) -> bool {
-        let Some((database, _)) = names::database_and_form(name) else { return false };
-        database < names::DATABASE_COUNT && self.requests.caches >> database & 1 == 1
+    /// Notes since when this server's disk, or that of any peer, has been full.
+    pub(crate) fn watch_full_disks(&mut self, now: Time, storage: &dyn Storage) {
+        if storage.is_full() || self.has_full_peer() {
+            self.requests.full_since.get_or_insert(now);
+        } else {
+            self.requests.full_since = None;
+        }
+    }
+
+    /// Returns the refusal of changes that would add data to a full disk.
+    ///
+    /// Rounds of eviction hold writes to caches up before a disk is full. But a server that catches
+    /// up can fill its disk between two rounds, and eviction then frees it for every database. The
+    /// time is not counted by slot, or a client would wait anew for each of thousands.
+    pub(crate) fn refusal_of_growth(&self) -> Refusal {
+        let now = self.ticked_at.unwrap_or_default();
+        let is_recent = self.requests.full_since.is_none_or(|since| now.since(since) < PACED_MAX);
+        if self.requests.can_evict && is_recent { Refusal::Occupied } else { Refusal::Full }
     }
 
     fn full_followers(&self, slot: SlotId) -> impl Iterator<Item = ServerId> {
@@ -99,7 +114,7 @@ impl Server {
     /// Checks that the slot's disks take these changes, and `extra_len` bytes of other records.
     ///
     /// # Errors
-    /// `Occupied` if merges may soon make space for them, and otherwise `Full`.
+    /// `Occupied` if merges or eviction may soon make space for them, and otherwise `Full`.
     pub(crate) fn claim_space<'a>(
         &mut self,
         slot: SlotId,
@@ -109,12 +124,9 @@ impl Server {
         storage: &mut dyn Storage,
     ) -> Result<(), Refusal> {
         if self.has_full_disk(slot, storage) {
-            let names = changes.clone().map(|change| change.key);
-            let Some(left_len) = self.drain_len(slot, storage) else {
-                return Err(self.refuse_growth(slot, names));
-            };
+            let left_len = self.drain_len(slot, storage).ok_or_else(|| self.refusal_of_growth())?;
             if purpose != Purpose::Drain && self.would_grow(changes.clone(), storage) {
-                return Err(self.refuse_growth(slot, names));
+                return Err(self.refusal_of_growth());
             }
             let len = (extra_len + changes.map(ChangeSize::record_len).sum::<usize>()) as u64;
             if len > left_len {
@@ -124,38 +136,6 @@ impl Server {
         }
         self.requests.shortages.remove(&slot);
         Ok(())
-    }
-
-    /// Checks that the slot's disks take a put.
-    ///
-    /// # Errors
-    /// As for [`claim_space`](Self::claim_space).
-    pub(super) fn check_space_for_put(
-        &mut self,
-        slot: SlotId,
-        name: &[u8],
-        storage: &dyn Storage,
-    ) -> Result<(), Refusal> {
-        if self.has_full_disk(slot, storage) {
-            return Err(self.refuse_growth(slot, std::iter::once(name)));
-        }
-        self.requests.shortages.remove(&slot);
-        Ok(())
-    }
-
-    /// Returns the refusal of changes for which a full disk has no share.
-    ///
-    /// Rounds of eviction hold writes to caches up before a disk is full. But a server that catches
-    /// up can fill its disk between two rounds, so a write that was let through is tried again.
-    fn refuse_growth<'a>(
-        &mut self,
-        slot: SlotId,
-        names: impl Iterator<Item = &'a [u8]>,
-    ) -> Refusal {
-        if names.take(COMPARED_COUNT_MAX).any(|name| self.is_in_cache(name)) {
-            return self.note_shortage(slot);
-        }
-        Refusal::Full
     }
 
     /// Returns whether the slot's disks take a record that could also be left out.
@@ -208,7 +188,7 @@ impl Server {
         }
     }
 
-    /// Returns the refusal of a drain, or of a write to a cache, that does not fit.
+    /// Returns the refusal of a drain that does not fit.
     fn note_shortage(&mut self, slot: SlotId) -> Refusal {
         let now = self.ticked_at.unwrap_or_default();
         let since = match self.requests.shortages.get(&slot) {

@@ -43,10 +43,12 @@ pub(crate) struct Requests {
     pub(super) diverted: BTreeMap<u64, Diverted>,
     /// When an update of each slot was last refused for lack of leases.
     pub(super) updates_refused_at: BTreeMap<SlotId, Time>,
-    /// The slots whose last drain, or write to a cache, did not fit on a full disk (R65).
+    /// The slots whose last drain did not fit on a full disk (R65).
     pub(super) shortages: BTreeMap<SlotId, Shortage>,
-    /// The databases that have keys to evict, with a bit for each.
-    pub(super) caches: u32,
+    /// Whether any database has keys that may be evicted (R93).
+    pub(super) can_evict: bool,
+    /// Since when each tick has found a full disk, here or at a peer.
+    pub(super) full_since: Option<Time>,
     /// How many short writes have left for each reason.
     pub(super) exit_counts: BTreeMap<Exit, u64>,
 }

@@ -72,9 +72,8 @@ impl Server {
         let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
         let newest = replica.newest_now(&asked.key, cx.storage);
         let Some(write) = asked.write(cx.storage) else { unreachable!("reads do not come here") };
-        if write.value.is_some()
-            && let Err(refusal) = self.check_space_for_put(slot, &asked.key, cx.storage)
-        {
+        if write.value.is_some() && self.has_full_disk(slot, cx.storage) {
+            let refusal = self.refusal_of_growth();
             if refusal.is_transient() {
                 self.divert(&asked);
             }

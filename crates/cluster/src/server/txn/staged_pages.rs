@@ -31,9 +31,13 @@ impl Server {
         if !has_lock || !are_pages {
             return Ok(Done::Now(reply_without_record(Answer::No)));
         }
-        // It is not tried again: each try of a result that is too large would use the share up (R65).
         let sizes = pages.iter().map(|page| ChangeSize::of(slot, page));
-        self.claim_space(slot, sizes, 0, purpose, cx.storage).or(Err(Refusal::Full))?;
+        if self.claim_space(slot, sizes, 0, purpose, cx.storage).is_err() {
+            // A drain is not tried again: each try of a result that is too large would use the
+            // share up (R65).
+            let is_drain = purpose == Purpose::Drain;
+            return Err(if is_drain { Refusal::Full } else { self.refusal_of_growth() });
+        }
         let proposals = pages.into_iter().map(Proposal::from).collect();
         self.write_step(slot, proposals, cx).map(Done::Written)
     }
