@@ -53,14 +53,6 @@ impl LargeValue {
     fn is_small(self) -> bool {
         self.needed_len() <= RUN_LEN_MIN * RUN_FACTOR
     }
-
-    /// Returns the part of its memory which the process does not have yet.
-    fn missing_len(self) -> usize {
-        match self {
-            Self::Received(len) => self.needed_len() - len,
-            Self::Read(_) | Self::Rewritten(_) => self.needed_len(),
-        }
-    }
 }
 
 /// The memory that is counted for a large value. Dropping it gives that back.
@@ -88,6 +80,18 @@ impl SpareMemory {
         }
     }
 
+    /// Returns by how much a value's copies make the process grow.
+    fn missing_len(&self, value: LargeValue) -> usize {
+        let is_standalone = self.is_standalone.load(Relaxed);
+        let copy_count = if is_standalone { WRITE_FACTOR - 1 } else { WRITE_FACTOR };
+        match value {
+            LargeValue::Read(_) => value.needed_len(),
+            // The process already has the request's copy.
+            LargeValue::Received(len) => len.saturating_mul(copy_count - 1),
+            LargeValue::Rewritten(len) => len.saturating_mul(copy_count),
+        }
+    }
+
     /// Returns whether the process can grow by `len` bytes.
     fn can_grow_by(&self, len: usize) -> bool {
         self.process.get().is_none_or(|gauge| len <= gauge.unused_len())
@@ -104,7 +108,7 @@ impl SpareMemory {
     /// Returns whether a value fits if the other pools leave `left_len` bytes.
     fn fits_into(&self, value: LargeValue, left_len: usize) -> bool {
         self.covers(value)
-            || (value.needed_len() <= left_len && self.can_grow_by(value.missing_len()))
+            || (value.needed_len() <= left_len && self.can_grow_by(self.missing_len(value)))
     }
 
     /// Returns whether a value fits beside what the other pools hold now.
@@ -131,7 +135,7 @@ impl SpareMemory {
         // of the pools then only asks whether anything is left.
         let is_covered = self.covers(value);
         let len = if is_covered { 0 } else { value.needed_len() - 1 };
-        let promised_len = value.missing_len();
+        let promised_len = self.missing_len(value);
         self.add(Pool::Values, len);
         let others_promised_len = self.promised_len.fetch_add(promised_len, Relaxed);
         fence(SeqCst);
@@ -205,6 +209,10 @@ mod tests {
             assert!(spare.hold(LargeValue::Read(len_max + 1)).is_none());
             spare.remove(Pool::Scripts, others_len);
         }
+
+        spare.note_standalone();
+        assert!(spare.hold(LargeValue::Rewritten(20 * MIB)).is_some());
+        assert!(spare.hold(LargeValue::Rewritten(20 * MIB + 1)).is_none());
 
         let at_limit = spare_of_96_mib();
         at_limit.set_gauge(Unused(0));

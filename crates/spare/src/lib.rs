@@ -15,7 +15,7 @@
 mod large_values;
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 
 pub use large_values::{HeldValue, LargeValue, ProcessGauge};
 
@@ -77,6 +77,7 @@ impl Pool {
 pub struct SpareMemory {
     len: AtomicUsize,
     process: OnceLock<Box<dyn ProcessGauge>>,
+    is_standalone: AtomicBool,
     /// What the held values may still add to the size of the process.
     promised_len: AtomicUsize,
     held_lens: [AtomicUsize; Pool::ALL.len()],
@@ -95,6 +96,7 @@ impl SpareMemory {
         Self {
             len: AtomicUsize::new(usize::MAX),
             process: OnceLock::new(),
+            is_standalone: AtomicBool::new(false),
             promised_len: AtomicUsize::new(0),
             held_lens: [const { AtomicUsize::new(0) }; Pool::ALL.len()],
         }
@@ -108,6 +110,11 @@ impl SpareMemory {
     /// Sets what measures the process before a large value is taken. Only the first call counts.
     pub fn set_gauge(&self, gauge: impl ProcessGauge + 'static) {
         self.process.get_or_init(|| Box::new(gauge));
+    }
+
+    /// Notes that this server is in no cluster, so it copies no value into a message.
+    pub fn note_standalone(&self) {
+        self.is_standalone.store(true, Relaxed);
     }
 
     /// Counts `len` more bytes in a pool.

@@ -21,6 +21,8 @@ const SCRIPTS_PART: u64 = 32;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sizes {
     pub(super) limit: Limit,
+    /// Whether the server is in no cluster, and so makes one copy less of a large value.
+    pub(super) is_standalone: bool,
     pub(crate) cache_len: usize,
     /// The limit for each kind of buffer.
     pub(crate) buffer_len: usize,
@@ -38,6 +40,7 @@ impl Sizes {
         };
         Self {
             limit,
+            is_standalone: args.bootstrap.is_none(),
             cache_len: size(args.cache_bytes, CACHE_PART),
             buffer_len: size(args.buffer_bytes, BUFFER_PART),
         }

@@ -57,6 +57,9 @@ impl MemoryWatch {
         gauge: &Arc<MemoryGauge>,
     ) -> io::Result<Self> {
         spare::SPARE.set_gauge(sizes.limit);
+        if sizes.is_standalone {
+            spare::SPARE.note_standalone();
+        }
         let mut watcher = Watcher {
             limit: sizes.limit,
             machine: sizes.new_machine(),
