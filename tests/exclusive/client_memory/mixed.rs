@@ -6,7 +6,7 @@ use harness::resp::Resp;
 use harness::{Launch, Server, Setup, eventually};
 
 use super::{LIMITED, MIB, assert_unharmed, at_once, clients_of};
-use crate::server::memory_limit::{Load, fill, is_full};
+use crate::server::memory_limit::{Load, fill, info, is_full};
 
 const CLIENT_COUNT_OF_KIND: usize = 8;
 const ROUND_COUNT: usize = 12;
@@ -145,10 +145,20 @@ fn a_value_that_a_full_server_has_no_memory_for_is_refused_until_it_has_room_r78
     assert_served_or_refused(&write_largest(&server), "+OK");
     assert_unharmed(&server);
 
+    // A start loads the flushed keys that no merge has removed yet, and the allocator keeps that too.
+    server.kill();
+    server.start_again();
+    assert_served_or_refused(&write_largest(&server), "+OK");
+    assert_unharmed(&server);
+
+    eventually("merges have removed the flushed keys", || {
+        info(&server, "live_bytes") + info(&server, "dead_bytes") < LARGEST_LEN + MIB
+    });
     server.kill();
     server.start_again();
     eventually("the value fits again", || write_largest(&server) == b"+OK\r\n");
     assert_eq!(Resp::connect(server.address()).ask(&["GET", "largest"]).len(), LARGEST_LEN + 13);
+    assert_unharmed(&server);
 }
 
 #[test]
