@@ -64,7 +64,10 @@ impl ChangedSlots {
     /// `is_marked`, so that the next change marks it again.
     pub(super) fn drain(&self, mut visit: impl FnMut(SlotId)) {
         for (position, word) in self.0.iter().enumerate() {
-            slots_in(position, word.swap(0, Ordering::SeqCst)).for_each(&mut visit);
+            // Most words are empty, and a load costs far less than a swap.
+            if word.load(Ordering::SeqCst) != 0 {
+                slots_in(position, word.swap(0, Ordering::SeqCst)).for_each(&mut visit);
+            }
         }
     }
 }

@@ -20,6 +20,18 @@ impl Server {
     #[doc(hidden)]
     #[must_use]
     pub fn quiet_slots(&self, now: Time) -> SlotSet {
+        self.quiet_slots_like(now, |_| true)
+    }
+
+    /// Returns the quiet slots whose primary this server is.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn quiet_led_slots(&self, now: Time) -> SlotSet {
+        self.quiet_slots_like(now, |newest| self.map.slot(newest).primary_id() == Some(self.me()))
+    }
+
+    /// Returns the quiet slots of the replica sets whose newest slot is wanted.
+    fn quiet_slots_like(&self, now: Time, is_wanted: impl Fn(SlotId) -> bool) -> SlotSet {
         if !self.membership.is_registered()
             || self.has_stopped()
             || self.disk.has_failed()
@@ -27,7 +39,8 @@ impl Server {
         {
             return SlotSet::default();
         }
-        let mut quiet = self.map.slots_like(|newest| self.has_leases_for(newest, now));
+        let mut quiet =
+            self.map.slots_like(|newest| is_wanted(newest) && self.has_leases_for(newest, now));
         quiet.intersect(&self.at_rest);
         // A write that began at the very end of a step is noted only in the next.
         quiet.remove_all(&self.touched);

@@ -236,7 +236,9 @@ fn a_list_does_not_count_if_its_slot_was_away_meanwhile_r77() {
 }
 
 fn is_quiet(host: &Host) -> bool {
-    host.machine.quiet_slots(host.now).contains(slot(0))
+    let is_quiet = host.machine.quiet_slots(host.now).contains(slot(0));
+    assert_eq!(host.machine.quiet_led_slots(host.now).contains(slot(0)), is_quiet);
+    is_quiet
 }
 
 #[test]

@@ -176,6 +176,17 @@ fn a_backup_lets_a_read_wait_until_its_primary_opens_reads_in_a_new_epoch_r14() 
 }
 
 #[test]
+fn a_backup_s_quiet_slot_is_not_among_those_that_it_lists_as_a_primary_r98() {
+    let (mut host, link) = backup_in_new_epoch();
+    host.wait(ms(20));
+    host.echo_with_leases(link, &[ME]);
+    open_reads(&mut host, link);
+    host.wait(ms(20));
+    assert!(host.machine.quiet_slots(host.now).contains(slot(0)));
+    assert!(host.machine.quiet_led_slots(host.now).is_empty());
+}
+
+#[test]
 fn a_read_at_the_former_primary_of_a_slot_waits_for_the_lease_of_the_new_one() {
     let mut host = handing_over();
     assert_eq!(get(&mut host), None);

@@ -30,16 +30,15 @@ impl Node {
         database: u8,
         list: impl Fn(SlotId) -> T,
     ) -> Listed<T> {
-        let map = self.map();
-        let mut slots = map.slots_led_by(self.id);
+        let version = self.map().version();
         // This time comes first: no write after the check renews what had expired by then (R76).
         let now_ms = wall_clock::now_ms();
-        self.keep_quiet_slots(&mut slots, map.version());
+        let mut slots = self.quiet_led_slots(version);
         let occupied = ring_slots(self.store.slots_with_keys(database));
         let found = occupied.filter(|slot| slots.contains(*slot)).map(|slot| (slot, list(slot)));
         let mut found: Vec<_> = wall_clock::as_of(now_ms, || found.collect());
         // Like any read, the list counts only if role and leases still hold after it (R13).
-        self.keep_quiet_slots(&mut slots, map.version());
+        slots.intersect(&self.quiet_led_slots(version));
         if !self.is_synced(self.inspect(Core::next_sync_position)) {
             // A crash of a standalone server could take back what was seen in the other slots.
             slots = slots.iter().filter(|slot| self.is_slot_synced(*slot)).collect();
@@ -48,15 +47,15 @@ impl Node {
         Listed { slots, found }
     }
 
-    /// Removes the slots that are not quiet, or all if another map is in force.
-    fn keep_quiet_slots(&self, slots: &mut SlotSet, version: Version) {
+    /// Returns the quiet slots of this primary, or none if another map is in force.
+    fn quiet_led_slots(&self, version: Version) -> SlotSet {
         self.inspect(|core| {
             if core.machine().map().version() == version {
-                slots.intersect(&core.machine().quiet_slots(clock::now()));
+                core.machine().quiet_led_slots(clock::now())
             } else {
-                *slots = SlotSet::default();
+                SlotSet::default()
             }
-        });
+        })
     }
 
     /// Waits until the published keys of these slots are complete. Returns the marks of those whose
