@@ -10,6 +10,7 @@
 //! | 5 | 0.1.11 | keyspace notifications, expiring fields of hashes, and the commands of Redis 7.4 |
 //! | 6 | 0.1.13 | repairs of single records, comparisons of copies, limits of memory, and the turns of blocked clients |
 //! | 7 | 0.1.14 | marks of copies that are absent, ahead or different |
+//! | 8 | 0.1.15 | reports of slots that wait, and copies that are set aside |
 //!
 //! Older programs ignore unknown names in JSON, so they would drop a map's level. Wherever a change
 //! with a level is stored or pushed, it has a [`Guarded`] form, on which they fail and show why:
@@ -48,8 +49,10 @@ impl Level {
     pub const REPAIRS: Self = Self(6);
     /// Marks of copies that are absent, ahead or different.
     pub const COPY_MARKS: Self = Self(7);
+    /// Reports of slots that wait, and copies that are set aside.
+    pub const VERDICTS: Self = Self(8);
     /// The highest that this version knows.
-    pub const OWN: Self = Self::COPY_MARKS;
+    pub const OWN: Self = Self::VERDICTS;
 
     pub(crate) fn is_base(&self) -> bool {
         *self == Self::BASE
@@ -67,6 +70,7 @@ impl fmt::Display for Level {
             Self::EVENTS => f.write_str(", which needs Ringcask 0.1.11 or later"),
             Self::REPAIRS => f.write_str(", which needs Ringcask 0.1.13 or later"),
             Self::COPY_MARKS => f.write_str(", which needs Ringcask 0.1.14 or later"),
+            Self::VERDICTS => f.write_str(", which needs Ringcask 0.1.15 or later"),
             _ => Ok(()),
         }
     }
@@ -143,7 +147,7 @@ mod tests {
         // Versions before 0.1.5 parse it like this.
         let error = serde_json::from_str::<Delta>(&written(Level::TRANSACTIONS)).unwrap_err();
         assert!(error.to_string().contains("needs Ringcask 0.1.5 or later"), "{error}");
-        let error = serde_json::from_str::<Guarded>(&written(Level(8))).unwrap_err();
-        assert!(error.to_string().starts_with("it has format level 8"), "{error}");
+        let error = serde_json::from_str::<Guarded>(&written(Level(9))).unwrap_err();
+        assert!(error.to_string().starts_with("it has format level 9"), "{error}");
     }
 }
