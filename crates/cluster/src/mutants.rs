@@ -435,6 +435,8 @@ const EXECUTION_MUTANTS: &[(&str, &str)] = &[
     ("a hold without a limit", "R90"),
     ("a write that passes a blocked client", "R90"),
     ("a pop from a later key without a second look", "R57"),
+    ("a pop given up after half a minute", "R57"),
+    ("a pop repeated after it is forgotten", "R57"),
 ];
 
 /// Every defect of the feed of events that can be planted, with the rule that it breaks.

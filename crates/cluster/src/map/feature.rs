@@ -73,6 +73,8 @@ pub enum Feature {
     LargeSlots,
     /// The commands that delete or set on a condition, such as `DELEX` and `XACKDEL`.
     Conditions,
+    /// A reply tells how many commands its transaction or script has executed.
+    CommandCounts,
 }
 
 impl Level {
@@ -112,6 +114,7 @@ impl Level {
             | Feature::ForwardedRights
             | Feature::LargeSlots
             | Feature::Conditions => Self::COPY_MARKS,
+            Feature::CommandCounts => Self::VERDICTS,
         }
     }
 }
