@@ -20,7 +20,7 @@ const LIBRARY: &str =
     "#!lua name=answers\nredis.register_function('answer',function()return(42)end)";
 
 /// Stores what needs level 6.
-fn write_values(cluster: &Cluster) {
+pub(super) fn write_values(cluster: &Cluster) {
     let server = &cluster.servers[0];
     let client = &mut Resp::connect(server.address());
     ask(client, &format!("SETRANGE large 0 {}", "x".repeat(100_000)));
@@ -37,7 +37,7 @@ fn write_values(cluster: &Cluster) {
     );
 }
 
-fn assert_values_at_level(cluster: &Cluster, level: Level) {
+pub(super) fn assert_values_at_level(cluster: &Cluster, level: Level) {
     assert_eq!(cluster.status().level, Some(level));
     for server in &cluster.servers {
         let client = &mut Resp::connect(server.address());
@@ -59,7 +59,7 @@ fn assert_values_at_level(cluster: &Cluster, level: Level) {
 }
 
 /// Kills a server, and then stops two, so that slots lose members down to their last.
-fn restart_servers(cluster: &mut Cluster) {
+pub(super) fn restart_servers(cluster: &mut Cluster) {
     cluster.servers[0].kill();
     cluster.servers[0].start_again();
     wait_until_healthy(cluster);
@@ -90,7 +90,7 @@ fn find_difference(cluster: &mut Cluster) {
 
 #[test]
 #[ignore = "heavy: builds the released version"]
-fn a_cluster_that_is_held_at_level_6_is_used_taken_back_and_then_raised_to_level_7_r48() {
+fn a_cluster_that_is_held_at_level_6_is_used_taken_back_and_then_raised_r48() {
     let Some(old) = released(RELEASED[4]) else {
         return skip("this clone has no history to build the released version from");
     };

@@ -19,7 +19,7 @@ use crate::redis::sweeps::page_count;
 
 /// A process of the cluster, by its index.
 #[derive(Clone, Copy, Debug)]
-enum Process {
+pub(super) enum Process {
     Server(usize),
     Node(usize),
 }
@@ -80,8 +80,18 @@ fn servers_then_nodes() -> Vec<Process> {
 
 /// Upgrades one process after the other, and holds the cluster at `level`.
 pub(super) fn upgrade_held(cluster: &mut Cluster, level: Level, progress: &Progress) {
+    upgrade_some_held(cluster, servers_then_nodes(), level, progress);
+}
+
+/// Does the same with only these processes.
+pub(super) fn upgrade_some_held(
+    cluster: &mut Cluster,
+    processes: impl IntoIterator<Item = Process>,
+    level: Level,
+    progress: &Progress,
+) {
     let flag = format!("--max-format-level={}", level.0);
-    for process in servers_then_nodes() {
+    for process in processes {
         let hold = matches!(process, Process::Node(_)).then_some(flag.as_str());
         process.restart_with(cluster, None, hold);
         wait_until_healthy(cluster);

@@ -3,10 +3,10 @@
 #
 #   tests/released/make.sh BINARIES FOLDER
 #
-# BINARIES is the folder of `kvserver`, `ecs` and `kvclient` of that version, 0.1.13 or later. FOLDER is new, and is named after the commit. It gets:
+# BINARIES is the folder of `kvserver`, `ecs` and `kvclient` of that version, 0.1.14 or later. FOLDER is new, and is named after the commit. It gets:
 #
 #   {stopped,killed}/alone     a standalone server
-#   {stopped,killed}/cluster   three servers and their ECS
+#   {stopped,killed}/cluster   three servers and their ECS; databases 3 and 4 are pinned
 #   killed/group               three servers and an ECS of three nodes, whose addresses are in `nodes`
 #   */*/replies                what the servers answered to `read` for every key
 #   */*/redis-replies          what they answered to the requests in `redis-reads`
@@ -167,6 +167,35 @@ redis.register_function('add', function(keys, args) return redis.call('incrby', 
     encode SET '' empty-key
 }
 
+# Databases that clusters have pinned: one with each type in pages, and one that is flushed. The first has its own channels.
+pinned_writes() {
+    local n members=(member-of-a-collection-{1..100}) fields=() scores=()
+    for n in {1..100}; do
+        fields+=("field$n" "${members[n - 1]}")
+        scores+=("$n" "${members[n - 1]}")
+    done
+    cat <<END
+CONFIG SET own-channels-databases 3
+SELECT 3
+MSET counter 7 {a}tagged 1 {b}tagged 2 gone soon
+DEL gone
+SET expiring text PXAT 5000000000008
+SET long:string $(printf '%016500d' 3)
+APPEND long:string appended
+RPUSH paged:list ${members[*]}
+HSET paged:hash ${fields[*]}
+SADD paged:set ${members[*]}
+ZADD paged:zset ${scores[*]}
+XADD jobs 1-1 job first
+XGROUP CREATE jobs workers 0
+XREADGROUP GROUP workers ada STREAMS jobs >
+SELECT 4
+RPUSH flushed ${members[*]}
+FLUSHDB
+SET after flush
+END
+}
+
 redis_reads() {
     local size
     for size in small paged; do
@@ -202,6 +231,18 @@ PEXPIRETIME counter
 LRANGE paged:list 0 -1
 SELECT 2
 KEYS *
+SELECT 3
+MGET counter {a}tagged {b}tagged gone expiring
+PEXPIRETIME expiring
+GET long:string
+LRANGE paged:list 0 -1
+HGETALL paged:hash
+SMEMBERS paged:set
+ZRANGE paged:zset 0 -1
+XRANGE jobs - +
+XPENDING jobs workers
+SELECT 4
+KEYS *
 SELECT 15
 KEYS *
 HGETALL small:hash
@@ -214,6 +255,7 @@ record() {
     redis_writes | ask_redis >/dev/null
     field_writes | ask_redis >/dev/null
     long_writes | ask_redis >/dev/null
+    pinned_writes | ask_redis >/dev/null
     encoded_writes | send_redis >/dev/null
     # Neither limit is reached.
     echo CONFIG SET maxmemory 1gb maxmemory-policy volatile-lfu | ask_redis >/dev/null
@@ -233,6 +275,7 @@ fill_cluster() {
         servers+=("$at")
     done
     "$binaries/kvclient" -s "$at" cluster health --settled --wait 60 >/dev/null
+    for n in 3 4; do "$binaries/kvclient" -s "$at" cluster pin $n >/dev/null; done
     # Each server takes the writes of its own slots and refuses the others.
     for at in "${servers[@]}"; do
         puts 9 | ask >/dev/null

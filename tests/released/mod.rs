@@ -7,8 +7,10 @@
 mod fields;
 mod functions;
 mod history;
+mod level_eight;
 mod level_seven;
 mod level_six;
+mod pinned;
 mod queues;
 mod types;
 
@@ -36,7 +38,7 @@ use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
 
 /// The commits that were released.
-const RELEASED: [&str; 5] = ["e85dd80", "23c9d8a", "bac2199", "6522e09", "ecf31804"];
+const RELEASED: [&str; 6] = ["e85dd80", "23c9d8a", "bac2199", "6522e09", "ecf31804", "965368d5"];
 /// Numbers of keys that only a value tells of.
 const PLANTED: std::ops::Range<u32> = 0..32;
 /// Milliseconds of eighty years: `session` was put to live for some fifteen more.
