@@ -112,6 +112,10 @@ pub(crate) struct Args {
     #[arg(long)]
     pub(crate) load: bool,
 
+    /// With --load: delete the stored and the inserted keys after the measurement
+    #[arg(long, requires = "load", conflicts_with = "transaction_keys")]
+    pub(crate) clean: bool,
+
     /// Requests per second over all connections, sent on time even if replies are late [default: as many as possible]
     #[arg(long, value_name = "PER-SECOND", value_parser = number::count)]
     pub(crate) rate: Option<u64>,

@@ -1,4 +1,4 @@
-//! Runs a whole benchmark: load, runs in turn over all targets, report, verdict.
+//! Runs a whole benchmark: load, runs in turn over all targets, report, cleaning, verdict.
 //!
 //! With several targets the runs alternate (A B C A B C …). So whatever else happens on the machine (heat,
 //! neighbours, clock rates) affects all of them, and each ratio is computed within one round.
@@ -36,9 +36,20 @@ pub(crate) fn run(plan: &Plan, out: &mut dyn Write) -> Result<()> {
             }
         }
     }
-    if workload.until == Until::Ops(0) {
-        return verdict(total);
+    if workload.until != Until::Ops(0) {
+        write(out, &measure(plan, &mut benches, &mut total)?)?;
     }
+    if plan.clean {
+        for bench in &mut benches {
+            total.merge(&bench.clean()?.stats);
+        }
+    }
+    verdict(total)
+}
+
+/// Makes all runs, adds their counts to `total`, and returns the report.
+fn measure(plan: &Plan, benches: &mut [TargetBench<'_>], total: &mut Stats) -> Result<String> {
+    let workload = &plan.workload;
     let mut all: Vec<Series> =
         plan.targets.iter().map(|target| Series::new(target.clone())).collect();
     for number in 0..plan.runs {
@@ -48,16 +59,14 @@ pub(crate) fn run(plan: &Plan, out: &mut dyn Write) -> Result<()> {
             series.runs.push(Summary::new(&found));
         }
     }
-    let text = match &plan.format {
+    Ok(match &plan.format {
         Format::Table => report::tables(workload, &all),
         Format::Json => json::render(workload, &all),
         Format::Row(title) => {
             note_hints(plan, &all);
             report::row(title, &all)
         }
-    };
-    write(out, &text)?;
-    verdict(total)
+    })
 }
 
 /// Writes hints to standard error, because a row has no place for them.

@@ -5,6 +5,7 @@
 //!
 //! ```text
 //!   args ─▶ plan ─▶ bench ─┬─▶ load     fills the key space
+//!                          ├─▶ clean    empties it at the end
 //!                          └─▶ run      connections × worker threads, one measured window
 //!                                │
 //!          source (which key) ─▶ worker ─▶ connection ─▶ server

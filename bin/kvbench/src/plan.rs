@@ -96,6 +96,8 @@ pub(crate) struct Plan {
     pub(crate) targets: Vec<Target>,
     pub(crate) workload: Workload,
     pub(crate) load: bool,
+    /// Whether the keys are deleted at the end.
+    pub(crate) clean: bool,
     pub(crate) runs: u64,
     pub(crate) seed: u32,
     pub(crate) format: Format,
@@ -145,7 +147,8 @@ impl TryFrom<Args> for Plan {
             (false, Some(title)) => Format::Row(title),
             (false, None) => Format::Table,
         };
-        Ok(Self { targets, workload, load: args.load, runs: args.runs, seed: args.seed, format })
+        let Args { load, clean, runs, seed, .. } = args;
+        Ok(Self { targets, workload, load, clean, runs, seed, format })
     }
 }
 

@@ -16,10 +16,10 @@ use crate::error::{Error, Result};
 use crate::key_owners::KeyOwners;
 use crate::number::rate;
 use crate::plan::{Until, Workload};
-use crate::proto::Wire;
 use crate::proto::memcached::Memcached;
 use crate::proto::redis::Redis;
 use crate::proto::ringcask::Ringcask;
+use crate::proto::{Kind, Wire};
 use crate::routes::{Routes, SERVERS_MAX};
 use crate::schedule::Schedule;
 use crate::source::{RequestGenerator, Source};
@@ -75,17 +75,32 @@ impl<'a> TargetBench<'a> {
     /// # Errors
     /// If the server cannot be reached or closes a connection.
     pub(crate) fn load(&mut self) -> Result<RunResult> {
+        self.sweep(Kind::Set, u64::from(self.workload.keys), "loading")
+    }
+
+    /// Deletes the keys of the load, and those that the runs have inserted.
+    ///
+    /// # Errors
+    /// If the server cannot be reached or closes a connection.
+    pub(crate) fn clean(&mut self) -> Result<RunResult> {
+        // The connections insert in turns, so the busiest one has the highest index.
+        let turn_count = self.inserted.iter().copied().max().unwrap_or(0);
+        let keys = u64::from(self.workload.keys) + turn_count * self.workload.connections as u64;
+        self.sweep(Kind::Delete, keys, "deleting")
+    }
+
+    /// Sends one request of this kind for each of the first `keys` keys.
+    fn sweep(&mut self, kind: Kind, keys: u64, title: &'static str) -> Result<RunResult> {
         let connections = self.workload.connections.min(LOAD_CONNECTIONS_MAX);
         let len = FRAME_LEN_MAX + self.workload.key_len + *self.workload.value_len.end();
         let depth = (LOAD_BATCH_LEN_MAX / len).clamp(1, LOAD_DEPTH_MAX);
-        let keys = u64::from(self.workload.keys);
         let routes = Routes::discover(&self.target)?;
         let opened = self.connect(&routes, &vec![None; connections], depth)?;
         let now = Instant::now();
         let window = Window { measure_from: now, end: None, ops_max: u64::MAX };
         let stride = connections as u64;
         let setups = (0_u64..).zip(opened).map(|(next, connections)| {
-            let source = Source::Load { next, stride, keys };
+            let source = Source::Sweep { kind, next, stride, keys };
             WorkerSetup {
                 connections,
                 pinned_server: None,
@@ -95,7 +110,7 @@ impl<'a> TargetBench<'a> {
                 seed: u64::MAX - next,
             }
         });
-        let bar = bar("loading", "{pos}/{len} keys", keys);
+        let bar = bar(title, "{pos}/{len} keys", keys);
         self.run_workers((&routes, None), setups.collect(), depth, &bar, |ops, _| ops)
     }
 

@@ -27,8 +27,8 @@ pub(crate) struct Op {
 /// The requests of one connection.
 #[derive(Clone, Debug)]
 pub(crate) enum Source {
-    /// Every `stride`th key of the key space, once.
-    Load { next: u64, stride: u64, keys: u64 },
+    /// One request of this kind for every `stride`th key of the key space.
+    Sweep { kind: Kind, next: u64, stride: u64, keys: u64 },
     /// An endless mix.
     Mix(RequestGenerator),
 }
@@ -37,10 +37,10 @@ impl Source {
     /// Returns the next request, or `None` at the end.
     pub(crate) fn next(&mut self) -> Option<Op> {
         match self {
-            Self::Load { next, stride, keys } => {
+            Self::Sweep { kind, next, stride, keys } => {
                 let key = u32::try_from(*next).ok().filter(|_| *next < *keys)?;
                 *next += *stride;
-                Some(Op { kind: Kind::Set, key, is_modify: false })
+                Some(Op { kind: *kind, key, is_modify: false })
             }
             Self::Mix(generator) => Some(generator.next()),
         }
@@ -49,7 +49,7 @@ impl Source {
     /// Returns the number of inserted keys.
     pub(crate) fn inserted(&self) -> u64 {
         match self {
-            Self::Load { .. } => 0,
+            Self::Sweep { .. } => 0,
             Self::Mix(generator) => generator.inserted,
         }
     }
@@ -159,7 +159,8 @@ mod tests {
     fn loading_connections_cover_every_key_once() {
         let mut keys: Vec<u32> = (0..7)
             .flat_map(|index| {
-                let mut source = Source::Load { next: index, stride: 7, keys: 100 };
+                let mut source =
+                    Source::Sweep { kind: Kind::Set, next: index, stride: 7, keys: 100 };
                 std::iter::from_fn(move || source.next().map(|op| op.key)).collect::<Vec<_>>()
             })
             .collect();

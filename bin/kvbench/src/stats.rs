@@ -79,7 +79,7 @@ impl Stats {
         let nanos = u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX);
         let (total, histogram) = match kind {
             Kind::Get | Kind::Scan => (&mut self.counts.gets, &mut self.get_latency),
-            Kind::Set => (&mut self.counts.sets, &mut self.set_latency),
+            Kind::Set | Kind::Delete => (&mut self.counts.sets, &mut self.set_latency),
         };
         *total += u64::from(count);
         histogram.saturating_record_n(nanos, count);

@@ -241,6 +241,7 @@ impl<'a, W: Wire> Worker<'a, W> {
                 Kind::Scan => (frame_len, (frame_len + value_len).saturating_mul(op.key as usize)),
                 Kind::Get => (frame_len, frame_len + value_len),
                 Kind::Set => (frame_len + value_len, frame_len),
+                Kind::Delete => (frame_len, frame_len),
             };
             replies_len += reply;
             requests_len += request;
@@ -301,12 +302,13 @@ impl<'a, W: Wire> Worker<'a, W> {
                 *turn = turn.wrapping_add(1);
                 shared.routes.member(key, *turn)
             }
-            Kind::Get | Kind::Set => shared.routes.primary(key),
+            Kind::Get | Kind::Set | Kind::Delete => shared.routes.primary(key),
         };
         let Some(lane) = lanes.get_mut(index) else { return };
         let mut value_len = 0;
         match op.kind {
             Kind::Get => wire.get(&mut lane.out, key),
+            Kind::Delete => wire.delete(&mut lane.out, key),
             Kind::Scan => wire.scan(&mut lane.out, &lane.cursor, op.key),
             Kind::Set => {
                 let (from, to) = (*shared.value_len.start(), *shared.value_len.end());

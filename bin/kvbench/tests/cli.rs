@@ -265,6 +265,28 @@ fn in_a_cluster_each_request_goes_to_the_server_of_its_key() {
 }
 
 #[test]
+fn cleaning_deletes_the_loaded_and_the_inserted_keys_and_counts_in_no_run() {
+    let args = "--load --mix d --ops 4000 --json -c 3";
+    for protocol in ["ringcask", "redis"] {
+        let cluster = Cluster::start(protocol, Manner::Honest);
+        let [low, high] = cluster.addresses;
+        let line = format!("-s {low},{high} --proto {protocol} {SMALL} {args}");
+        assert!(kvbench(&line).status.success());
+        assert!(cluster.counts().iter().sum::<usize>() > 500);
+        let output = kvbench(&format!("{line} --clean"));
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+        let run = &json(&output)["targets"][0]["runs"][0];
+        assert_eq!(run["gets"].as_u64().unwrap() + run["sets"].as_u64().unwrap(), 4000);
+        assert_eq!(cluster.counts(), [0, 0]);
+    }
+    let address = fake::start("memcached", Manner::Honest);
+    assert!(bench("memcached", address, &format!("{args} --clean")).status.success());
+    let found = json(&bench("memcached", address, "--mix get --ops 100 --json"));
+    assert_eq!(found["targets"][0]["runs"][0]["not_found"].as_u64(), Some(100));
+    assert_eq!(kvbench("-s 127.0.0.1:1 --clean").status.code(), Some(2));
+}
+
+#[test]
 fn a_pinned_connection_asks_one_server_for_its_own_keys() {
     for protocol in ["ringcask", "redis"] {
         let cluster = Cluster::start(protocol, Manner::Honest);

@@ -1,9 +1,10 @@
-//! memcached: the text protocol, `get` and `set` only.
+//! memcached: the text protocol, `get`, `set` and `delete` only.
 //!
 //! | request | replies |
 //! |---|---|
 //! | `get key` | `VALUE key flags n`, `value`, `END`; `END` alone (not found); `SERVER_ERROR …` |
 //! | `set key 0 0 n`, `value` | `STORED`; `NOT_STORED`; `SERVER_ERROR …`; `CLIENT_ERROR …` |
+//! | `delete key` | `DELETED`; `NOT_FOUND`; `SERVER_ERROR …` |
 //!
 //! Each part ends in CR LF. Source: `doc/protocol.txt` of memcached 1.6.
 
@@ -31,15 +32,21 @@ impl Wire for Memcached {
         out.extend_from_slice(b"\r\n");
     }
 
+    fn delete(self, out: &mut Vec<u8>, key: &[u8]) {
+        out.extend_from_slice(b"delete ");
+        out.extend_from_slice(key);
+        out.extend_from_slice(b"\r\n");
+    }
+
     fn reply<'a>(self, kind: Kind, key: &[u8], input: &'a [u8], _searched: usize) -> Step<'a> {
         let Some((header, len)) = line(input, 0) else {
             return if input.len() > HEADER_LEN_MAX { Step::Nonsense } else { Step::More };
         };
         let reply = |outcome| Step::Reply { len, outcome };
         match (kind, header) {
-            (Kind::Set, b"STORED") => reply(Outcome::Stored),
+            (Kind::Set, b"STORED") | (Kind::Delete, b"DELETED") => reply(Outcome::Stored),
             (Kind::Set, b"NOT_STORED") => reply(Outcome::Refused(header)),
-            (Kind::Get, b"END") => reply(Outcome::NotFound),
+            (Kind::Get, b"END") | (Kind::Delete, b"NOT_FOUND") => reply(Outcome::NotFound),
             (Kind::Get, [b'V', b'A', b'L', b'U', b'E', b' ', rest @ ..]) => {
                 value(key, rest, input, len)
             }

@@ -17,6 +17,7 @@ pub(crate) mod ringcask;
 pub(crate) enum Kind {
     Get,
     Set,
+    Delete,
     /// Some successive entries (Ringcask only).
     Scan,
 }
@@ -24,17 +25,17 @@ pub(crate) enum Kind {
 /// The meaning of a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome<'a> {
-    /// A set was done.
+    /// A set or a delete was done.
     Stored,
     /// The value that a get returned.
     Value(&'a [u8]),
     /// The lines of the entries that a scan returned, and the cursor for the next scan.
     Scanned { items: &'a [u8], next: &'a [u8] },
-    /// A get found nothing.
+    /// A get or a delete found nothing.
     NotFound,
     /// An error with the server's message. Nothing was done.
     Refused(&'a [u8]),
-    /// A set that may or may not take effect, with the server's message.
+    /// A write that may or may not take effect, with the server's message.
     Unknown(&'a [u8]),
     /// A reply for another key than the requested one, with its first bytes.
     OtherKey(&'a [u8]),
@@ -58,6 +59,9 @@ pub(crate) trait Wire: Copy + Send {
 
     /// Appends a set of `key`. `fill` appends its value of `value_len` bytes.
     fn set(self, out: &mut Vec<u8>, key: &[u8], value_len: usize, fill: impl FnOnce(&mut Vec<u8>));
+
+    /// Appends a delete of `key`.
+    fn delete(self, out: &mut Vec<u8>, key: &[u8]);
 
     /// Appends a scan of `count` entries from a cursor on; an empty cursor is the beginning. Protocols without scans
     /// append nothing.

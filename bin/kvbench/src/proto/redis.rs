@@ -57,6 +57,10 @@ impl Wire for Redis {
         writer.bulk_of(value_len, fill);
     }
 
+    fn delete(self, out: &mut Vec<u8>, key: &[u8]) {
+        write_request(out, [b"DEL", key]);
+    }
+
     fn reply<'a>(self, kind: Kind, _key: &[u8], input: &'a [u8], _searched: usize) -> Step<'a> {
         if self.transaction_keys > 0 {
             return self.transaction_reply(input);
@@ -69,8 +73,10 @@ impl Wire for Redis {
         let outcome = match (kind, reply) {
             (_, Reply::Error(text)) => Outcome::Refused(text),
             (Kind::Get, Reply::Bulk(value)) => Outcome::Value(value),
-            (Kind::Get, Reply::Null) => Outcome::NotFound,
-            (Kind::Set, Reply::Simple(b"OK")) => Outcome::Stored,
+            (Kind::Get, Reply::Null) | (Kind::Delete, Reply::Integer(0)) => Outcome::NotFound,
+            (Kind::Set, Reply::Simple(b"OK")) | (Kind::Delete, Reply::Integer(1)) => {
+                Outcome::Stored
+            }
             _ => return Step::Nonsense,
         };
         Step::Reply { len, outcome }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `get key` | `get_success key value`, `get_error key not found`, `get_error key reason` |
 //! | `put key value` | `put_success key`, `put_update key`, `put_error key reason`, `put_unknown key reason` |
+//! | `delete key` | `delete_success key`, `delete_error key not found`, `delete_error key reason`, `delete_unknown key reason` |
 //! | `scan cursor count` | `scan_item key value` for each entry, then `scan_success next items`; `scan_error cursor reason` |
 //! | all | `server_not_responsible`, `server_write_lock`, `server_stopped`, `error what` |
 //!
@@ -39,6 +40,12 @@ impl Wire for Ringcask {
         out.push(b'\n');
     }
 
+    fn delete(self, out: &mut Vec<u8>, key: &[u8]) {
+        out.extend_from_slice(b"delete ");
+        out.extend_from_slice(key);
+        out.push(b'\n');
+    }
+
     fn scan(self, out: &mut Vec<u8>, cursor: &[u8], count: u32) {
         out.extend_from_slice(b"scan ");
         out.extend_from_slice(if cursor.is_empty() { b"-" } else { cursor });
@@ -48,7 +55,7 @@ impl Wire for Ringcask {
 
     fn reply<'a>(self, kind: Kind, key: &[u8], input: &'a [u8], searched: usize) -> Step<'a> {
         // Otherwise a long line of another protocol would be read to its end.
-        if !matches!(input.first(), None | Some(b'g' | b'p' | b's' | b'e')) {
+        if !matches!(input.first(), None | Some(b'g' | b'p' | b'd' | b's' | b'e')) {
             return Step::Nonsense;
         }
         if kind == Kind::Scan {
@@ -62,17 +69,21 @@ impl Wire for Ringcask {
                 Some([b' ', value @ ..]) => Outcome::Value(value),
                 _ => Outcome::OtherKey(line),
             },
-            (Kind::Get, b"get_error") => match about(key, rest) {
+            (Kind::Get, b"get_error") | (Kind::Delete, b"delete_error") => match about(key, rest) {
                 Some(b" not found") => Outcome::NotFound,
                 Some(_) => Outcome::Refused(line),
                 None => Outcome::OtherKey(line),
             },
-            (Kind::Set, b"put_success" | b"put_update") => match about(key, rest) {
-                Some([]) => Outcome::Stored,
-                _ => Outcome::OtherKey(line),
-            },
+            (Kind::Set, b"put_success" | b"put_update") | (Kind::Delete, b"delete_success") => {
+                match about(key, rest) {
+                    Some([]) => Outcome::Stored,
+                    _ => Outcome::OtherKey(line),
+                }
+            }
             (Kind::Set, b"put_error") => Outcome::Refused(line),
-            (Kind::Set, b"put_unknown") => Outcome::Unknown(line),
+            (Kind::Set, b"put_unknown") | (Kind::Delete, b"delete_unknown") => {
+                Outcome::Unknown(line)
+            }
             (
                 _,
                 b"error" | b"server_not_responsible" | b"server_write_lock" | b"server_stopped",
@@ -142,6 +153,8 @@ mod tests {
         check(Ringcask, Kind::Get, b"get_error key not found\r\n", Outcome::NotFound);
         check(Ringcask, Kind::Set, b"put_success key\r\n", Outcome::Stored);
         check(Ringcask, Kind::Set, b"put_update key\r\n", Outcome::Stored);
+        check(Ringcask, Kind::Delete, b"delete_success key\r\n", Outcome::Stored);
+        check(Ringcask, Kind::Delete, b"delete_error key not found\r\n", Outcome::NotFound);
         let found = b"scan_item a 1 2\r\nscan_item b \r\n".as_slice();
         let whole = [found, b"scan_success 7-1-62 2\r\n"].concat();
         check(Ringcask, Kind::Scan, &whole, Outcome::Scanned { items: found, next: b"7-1-62" });

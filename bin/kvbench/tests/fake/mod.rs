@@ -29,6 +29,12 @@ pub enum Manner {
     Greets,
 }
 
+struct Request {
+    verb: String,
+    key: String,
+    value: Option<String>,
+}
+
 struct Server {
     protocol: &'static str,
     manner: Manner,
@@ -123,7 +129,7 @@ impl Server {
             stream.write_all(b"Connection to KVServer established\r\n").ok()?;
         }
         loop {
-            let (key, value) = self.request(&mut lines)?;
+            let Request { verb, key, value } = self.request(&mut lines)?;
             let number = self.requests.fetch_add(1, Ordering::Relaxed);
             match self.manner {
                 Manner::HangsUp(at) if number == at => return None,
@@ -133,7 +139,8 @@ impl Server {
             let reply = match value {
                 _ if key == "SLOTS" || key == "keyrange_read" => self.map(),
                 _ if key == "keyrange" => self.map().replacen("_read", "", 1),
-                _ if key == "WAIT" => format!(":{}\r\n", self.copies),
+                _ if verb == "WAIT" => format!(":{}\r\n", self.copies),
+                _ if verb == "DEL" || verb == "delete" => self.delete(&key),
                 Some(value) => self.set(key, value),
                 None => self.get(&key),
             };
@@ -141,26 +148,25 @@ impl Server {
         }
     }
 
-    fn request(
-        &self,
-        lines: &mut impl Iterator<Item = String>,
-    ) -> Option<(String, Option<String>)> {
+    fn request(&self, lines: &mut impl Iterator<Item = String>) -> Option<Request> {
         let line = lines.next()?;
         let mut words = line.split(' ').map(str::to_owned);
         match self.protocol {
             "ringcask" => {
                 let verb = words.next()?;
-                Some((words.next().unwrap_or(verb), words.next()))
+                let key = words.next().unwrap_or_else(|| verb.clone());
+                Some(Request { verb, key, value: words.next() })
             }
-            "memcached" => match words.next()?.as_str() {
-                "get" => Some((words.next()?, None)),
-                _ => Some((words.next()?, lines.next())),
-            },
+            "memcached" => {
+                let verb = words.next()?;
+                let value = if verb == "set" { lines.next() } else { None };
+                Some(Request { verb, key: words.next()?, value })
+            }
             _ => {
                 let verb = lines.nth(1)?;
                 let key = lines.nth(1)?;
                 let value = (line == "*3").then(|| lines.nth(1)).flatten();
-                Some((if verb == "WAIT" { verb } else { key }, value))
+                Some(Request { verb, key, value })
             }
         }
     }
@@ -187,6 +193,17 @@ impl Server {
             ("memcached", None) => "END\r\n".into(),
             (_, Some(value)) => format!("${}\r\n{value}\r\n", value.len()),
             (_, None) => "$-1\r\n".into(),
+        }
+    }
+
+    fn delete(&self, key: &str) -> String {
+        let was_there = self.entries.lock().unwrap().remove(key).is_some();
+        match (self.protocol, was_there) {
+            ("ringcask", true) => format!("delete_success {key}\r\n"),
+            ("ringcask", false) => format!("delete_error {key} not found\r\n"),
+            ("memcached", true) => "DELETED\r\n".into(),
+            ("memcached", false) => "NOT_FOUND\r\n".into(),
+            _ => format!(":{}\r\n", u8::from(was_there)),
         }
     }
 
