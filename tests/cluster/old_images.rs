@@ -2,13 +2,15 @@
 //! Its copies do not win. `differing_copies` has the case in which they take writes.
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use bitcask::{Config, Lsn, SlotId, Store};
+use cluster::coordinator::ServerStatus;
 use harness::cluster::SLOT_COUNT;
-use harness::{Cluster, Launch, Server, Setup, eventually, figure, folder, run};
+use harness::{Cluster, Launch, Server, Setup, eventually, figure, folder, records, run};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
@@ -26,6 +28,36 @@ pub(super) const LONG_GRACE: [&str; 1] = ["--rejoin-grace-ms=600000"];
 /// Longer than a server of the default timers takes to remove two silent members.
 const FAILOVER: Duration = Duration::from_secs(3);
 
+/// Returns a copy of a running server's folder.
+pub(super) fn take_image(server: &Server) -> TempDir {
+    let image = folder();
+    server.pause();
+    run(Command::new("cp").arg("-a").arg(server.dir()).arg(image.path().join("data"))).succeeded();
+    server.signal(Signal::CONT);
+    image
+}
+
+/// Starts a server that has ended on an image of its folder.
+pub(super) fn start_on_image(server: &mut Server, image: &TempDir) {
+    fs::remove_dir_all(server.dir()).unwrap();
+    fs::rename(image.path().join("data"), server.dir()).unwrap();
+    server.start_again();
+}
+
+/// Only stored commit points show that a server is ahead. A backup stores them.
+pub(super) fn store_commit_points(server: &Server) {
+    let home = folder();
+    let reply = server.ask(&format!("backup {}", home.path().join("backup").display()));
+    assert!(reply.starts_with("backup_success"), "{reply}");
+}
+
+/// Returns the folders in which a server has set its files aside.
+fn folders_aside(server: &Server) -> Vec<PathBuf> {
+    let entries = fs::read_dir(server.dir()).unwrap().map(Result::unwrap);
+    let aside = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("aside-"));
+    aside.map(|entry| entry.path()).collect()
+}
+
 /// A cluster, and an image of one server's folder that lacks the last round of writes.
 pub(super) struct Imaged {
     pub(super) cluster: Cluster,
@@ -42,11 +74,7 @@ impl Imaged {
         let server = &cluster.servers[RESTORED];
         let old = Data::default().write(Round::Old, server);
         cluster.wait_until_level();
-        let image = folder();
-        server.pause();
-        run(Command::new("cp").arg("-a").arg(server.dir()).arg(image.path().join("data")))
-            .succeeded();
-        server.signal(Signal::CONT);
+        let image = take_image(server);
         let new = old.write(Round::New, server);
         cluster.wait_until_level();
         Self { cluster, image, old, new }
@@ -60,20 +88,12 @@ impl Imaged {
 
     /// Starts the server that has ended on the image of its folder.
     fn restore(&mut self) {
-        let server = &mut self.cluster.servers[RESTORED];
-        fs::remove_dir_all(server.dir()).unwrap();
-        fs::rename(self.image.path().join("data"), server.dir()).unwrap();
-        server.start_again();
+        start_on_image(&mut self.cluster.servers[RESTORED], &self.image);
     }
 
     /// Kills all servers, starts the image, and waits until it serves its old data alone.
     pub(super) fn serve_image_alone(&mut self) {
-        // Only stored commit points show that a server is ahead. A backup stores them.
-        for server in &self.cluster.servers {
-            let home = folder();
-            let reply = server.ask(&format!("backup {}", home.path().join("backup").display()));
-            assert!(reply.starts_with("backup_success"), "{reply}");
-        }
+        self.cluster.servers.iter().for_each(store_commit_points);
         self.kill_all();
         self.restore();
         let server = &self.cluster.servers[RESTORED];
@@ -124,6 +144,20 @@ impl Imaged {
             status.slots.complete == usize::from(SLOT_COUNT) && self.cluster.running().all(is_back)
         });
         self.new.assert_in_all_copies(&mut self.cluster);
+        for server in &self.cluster.servers {
+            assert_eq!(
+                folders_aside(server),
+                [""; 0].map(PathBuf::from),
+                "no history was replaced"
+            );
+        }
+    }
+
+    /// Asserts that the restored server, which has ended, keeps its image in one folder aside.
+    fn assert_image_is_aside(&self) {
+        let folders = folders_aside(&self.cluster.servers[RESTORED]);
+        assert_eq!(folders.len(), 1, "{folders:?}");
+        self.old.assert_strings_in(&records::open(&folders[0]).unwrap(), |_| true);
     }
 }
 
@@ -179,6 +213,56 @@ fn an_old_image_that_has_served_alone_without_a_write_is_replaced_r101() {
     imaged.serve_image_alone();
     imaged.start_others();
     imaged.new.assert_in_all_copies(&mut imaged.cluster);
+    imaged.assert_image_is_aside();
+}
+
+/// Restarts the first two servers together with a flag.
+fn restart_first_two(cluster: &mut Cluster, flag: &str) {
+    let launch = cluster.launch().with_flags([flag.to_owned()]);
+    cluster.servers[..2].iter().for_each(|server| server.signal(Signal::STOP));
+    cluster.servers[..2].iter_mut().for_each(Server::kill);
+    cluster.servers[..2].iter_mut().for_each(|server| server.start_again_as(launch.clone()));
+    cluster.wait_until_level();
+}
+
+#[test]
+fn an_image_from_the_middle_of_a_first_copy_replaces_no_whole_copy_r101() {
+    let mut cluster = Setup::of(2).with_ecs(&SHORT_GRACE).start();
+    let old = Data::default().write(Round::Old, &cluster.servers[RESTORED]);
+    let padding = "x".repeat(16 << 10);
+    for number in 0..512 {
+        let request = format!("put padding{number} {padding}");
+        eventually("the padding is stored", || {
+            cluster.running().any(|server| server.ask(&request).starts_with("put_"))
+        });
+    }
+    store_commit_points(&cluster.servers[RESTORED]);
+    let image = take_image(&cluster.servers[RESTORED]);
+    // The slots are copied one after another, which takes a minute at this rate.
+    restart_first_two(&mut cluster, "--move-rate=64KiB");
+    let joined = cluster.start_server(Launch::new(&[]));
+    eventually("the third server has finished some slots, and copies others", || {
+        let status = cluster.status();
+        let address = cluster.servers[joined].address().to_string();
+        let is_midway = |it: &ServerStatus| it.primary + it.backup > 0 && it.learner > 0;
+        status.servers.iter().any(|it| it.address == address && is_midway(it))
+    });
+    let new = old.write(Round::New, &cluster.servers[RESTORED]);
+    store_commit_points(&cluster.servers[joined]);
+    let unfinished = take_image(&cluster.servers[joined]);
+    restart_first_two(&mut cluster, "--move-rate=64MiB");
+
+    let mut imaged = Imaged { cluster, image, old, new };
+    imaged.serve_image_alone();
+    let server = &mut imaged.cluster.servers[joined];
+    start_on_image(server, &unfinished);
+    eventually("its copies with holes are ahead, and do not take over", || {
+        let has_given_way = imaged.cluster.servers[RESTORED].log().contains("with a better copy");
+        has_given_way && !imaged.cluster.status().differences.is_empty()
+    });
+    imaged.start_others();
+    imaged.new.assert_in_all_copies(&mut imaged.cluster);
+    imaged.assert_image_is_aside();
 }
 
 #[test]

@@ -77,6 +77,7 @@ mod sweep;
 pub mod txn;
 mod types;
 mod update;
+mod wait;
 mod write;
 
 pub use backup_label::BackupLabel;
@@ -124,6 +125,7 @@ pub use types::{
     Time, Version,
 };
 pub use update::{Compute, Current, NewState, Purpose, Records, Update, Updated};
+pub use wait::Wait;
 pub use write::Write;
 
 // What only the other crates of the workspace use.

@@ -368,6 +368,12 @@ pub const LINEAGE_MUTANTS: &[(&str, &str)] = &[
     ("a disputed slot gets new copies", "R102"),
     ("a failover ends a dispute", "R102"),
     ("a wrong copy dropped before it is set aside", "R103"),
+    ("a replaced copy dropped before it is set aside", "R103"),
+    ("an unfinished image that is no member counts as whole", "R101"),
+    ("a second restart forgets an unfinished image", "R101"),
+    ("an image of a catch-up counts as whole", "R101"),
+    ("a finished copy looks unfinished", "R101"),
+    ("a folder aside without the files", "R103"),
 ];
 
 /// Every defect of the scrub's schedule that can be planted. The unit tests of `node` find them.

@@ -71,6 +71,10 @@ pub struct Report {
     pub excused: u64,
     /// Disks that were restored from images.
     pub restores: u64,
+    /// Those of them whose image was from the middle of a copy.
+    pub unfinished_restores: u64,
+    /// Folders in which servers have set their files aside.
+    pub folders_aside: u64,
     /// Slots that an old copy has served.
     pub forks: u64,
     /// Those of them whose lost records could not be told from leftovers.
@@ -103,6 +107,8 @@ impl Report {
         self.unknown += other.unknown;
         self.excused += other.excused;
         self.restores += other.restores;
+        self.unfinished_restores += other.unfinished_restores;
+        self.folders_aside += other.folders_aside;
         self.forks += other.forks;
         self.undecidable += other.undecidable;
         self.revived += other.revived;

@@ -171,6 +171,7 @@ impl World {
         }
         self.check_end();
         self.check_forks();
+        self.check_losses();
         self.check_pipelines();
         self.check_transactions();
         self.check_subscriptions();

@@ -19,6 +19,7 @@ use fastrand::Rng;
 use crate::check::forks::Forks;
 use crate::check::history::History;
 use crate::check::invariants::SlotTruth;
+use crate::check::losses::Losses;
 use crate::faults::load::Crowd;
 use crate::faults::restarts::Restarter;
 use crate::faults::schedule::Faults;
@@ -91,6 +92,8 @@ pub struct World {
     pub truth: Vec<SlotTruth>,
     /// What is known of old and forged copies.
     pub forks: Forks,
+    /// The values that must outlast those faults.
+    pub losses: Losses,
     /// The keys that a server has logged as values that may be deleted (R81).
     pub doubtful_keys: BTreeSet<(SlotId, Bytes)>,
     /// What is known of each slot's pair of counters.
@@ -183,6 +186,7 @@ impl World {
             faults: Faults::new(node_count, plan.rng(5)),
             truth: (0..plan.slots).map(|_| SlotTruth::default()).collect(),
             forks: Forks::default(),
+            losses: Losses::default(),
             doubtful_keys: BTreeSet::new(),
             pairs: (0..pair_count).map(|slot| Pair::new(slot, plan.slots)).collect(),
             pipelines: Pipelines::new(plan.rng(21)),

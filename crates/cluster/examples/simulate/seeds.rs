@@ -281,6 +281,8 @@ impl Sum {
             ("healed after the faults in", format!("{:.2} s", all.healed_in as f64 / 1e9 / runs)),
             ("slots that lost their last copy", all.excused.to_string()),
             ("disks restored from images", all.restores.to_string()),
+            ("… from the middle of a copy", all.unfinished_restores.to_string()),
+            ("folders aside", all.folders_aside.to_string()),
             ("slots served from an old image", all.forks.to_string()),
             ("… whose loss no commit point showed", all.undecidable.to_string()),
             ("deleted values that came back, and were logged", all.revived.to_string()),

@@ -15,6 +15,7 @@ use std::cmp::Reverse;
 
 use super::slot_changes::{Life, raised, with_primary};
 use crate::map::Map;
+use crate::map::feature::Feature;
 use crate::map::listed::Slot;
 use crate::map::marks::{CopyState, LogEnd, Mark};
 use crate::message::CopyReport;
@@ -111,19 +112,23 @@ fn forget_oldest(slot: &mut Slot) {
 }
 
 /// A primary that has not served since its start says where its log ends.
-pub(super) fn ask_for_checks(slot: &Slot, asker: Life, log_end: LogEnd) -> Option<Slot> {
+pub(super) fn ask_for_checks(map: &Map, slot: &Slot, asker: Life, log_end: LogEnd) -> Option<Slot> {
     if slot.primary != Some(asker) || !slot.has_copies_to_check(log_end) {
         return None;
     }
     let mut next = raised(slot);
     for mark in next.marks.copies.iter_mut().filter(|mark| mark.needs_check(slot.term, log_end)) {
+        // An earlier primary's log may have ended sooner.
+        if mark.state == CopyState::Absent || log_end.lsn < mark.log_end {
+            mark.log_end = log_end.lsn;
+            if map.allows(Feature::Verdicts) {
+                mark.log_term = slot.term;
+            }
+        }
         if mark.state == CopyState::Absent {
             mark.state = CopyState::Unchecked;
-            mark.log_end = log_end.lsn;
             mark.is_log_unproven = false;
         }
-        // An earlier primary's log may have ended sooner.
-        mark.log_end = mark.log_end.min(log_end.lsn);
         mark.is_log_unproven |= log_end.is_unproven;
         mark.checked_in = slot.term;
         // This primary has sent no learner anything yet.

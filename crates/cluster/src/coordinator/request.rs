@@ -200,9 +200,10 @@ impl Coordinator {
             return None;
         }
         match change {
-            Change::AskForChecks { log_end, .. } => {
-                Some(("copies to check", mark_changes::ask_for_checks(slot, asker, log_end)?))
-            }
+            Change::AskForChecks { log_end, .. } => Some((
+                "copies to check",
+                mark_changes::ask_for_checks(&self.map, slot, asker, log_end)?,
+            )),
             Change::Report { report, .. } => {
                 let kind = match report {
                     CopyReport::Behind => "copies checked",

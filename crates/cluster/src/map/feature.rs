@@ -75,6 +75,11 @@ pub enum Feature {
     Conditions,
     /// A reply tells how many commands its transaction or script has executed.
     CommandCounts,
+    /// A finished copy proves that by its commit point, and a copy that loses against another history
+    /// is set aside (R101, R103).
+    Verdicts,
+    /// Servers tell the ECS which of their copies wait (R100, R101).
+    WaitReports,
 }
 
 impl Level {
@@ -114,7 +119,7 @@ impl Level {
             | Feature::ForwardedRights
             | Feature::LargeSlots
             | Feature::Conditions => Self::COPY_MARKS,
-            Feature::CommandCounts => Self::VERDICTS,
+            Feature::CommandCounts | Feature::Verdicts | Feature::WaitReports => Self::VERDICTS,
         }
     }
 }

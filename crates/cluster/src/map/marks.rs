@@ -42,6 +42,9 @@ pub struct Mark {
     /// has asked for one.
     #[serde(with = "json_ids::lsn", default, skip_serializing_if = "is_zero")]
     pub log_end: Lsn,
+    /// The term of the primary whose log ended there. Zero below format level 8.
+    #[serde(rename = "of", default, skip_serializing_if = "is_zero")]
+    pub log_term: Epoch,
     /// Whether that log may lack records before its end.
     #[serde(rename = "cut", default, skip_serializing_if = "is_zero")]
     pub is_log_unproven: bool,
@@ -94,6 +97,7 @@ impl Mark {
             state,
             checked_in: Epoch(0),
             log_end: Lsn(0),
+            log_term: Epoch(0),
             is_log_unproven: false,
             is_report_old: false,
             learned_in: Epoch(0),
@@ -195,6 +199,12 @@ impl Marks {
     /// Returns whether an lsn is older than a restarted primary's term, and beyond the end of its log.
     pub(crate) fn is_beyond_checked_log(&self, lsn: Lsn) -> bool {
         self.copies.iter().any(|mark| lsn > mark.log_end && lsn < mark.checked_in.lsn(0))
+    }
+
+    /// Returns whether a restarted primary certainly lacked the record with this lsn. Records that the
+    /// slot has taken since are beyond the checked log too, if the primary has restarted again.
+    pub(crate) fn is_lost(&self, lsn: Lsn) -> bool {
+        self.copies.iter().any(|mark| lsn > mark.log_end && lsn < mark.log_term.lsn(0))
     }
 
     /// Gives a server's copy a state, and keeps what else its mark says.

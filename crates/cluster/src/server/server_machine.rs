@@ -127,7 +127,6 @@ impl Server {
     /// recovered.
     #[must_use]
     pub fn new(config: Config, identity: Identity, map: Map, storage: &dyn Storage) -> Self {
-        let lineage = Lineage::new(&map, identity.server, storage);
         let permits = Permits::new(usize::from(map.slot_count()));
         permits.set_forms(map.forms());
         let mut server = Self {
@@ -144,7 +143,7 @@ impl Server {
             serials: Serials::default(),
             disk: Disk::default(),
             events: EventLog::default(),
-            lineage,
+            lineage: Lineage::default(),
             liveness: Liveness::default(),
             membership: Membership::default(),
             repairs: Repairs::default(),
@@ -157,6 +156,7 @@ impl Server {
                 replica.recover(storage);
             }
         }
+        server.note_folder(storage);
         server.note_unnamed_damage(storage);
         server.note_copies_to_renew(storage);
         server
@@ -250,7 +250,7 @@ impl Server {
             Event::PageDone(ticket, page) => self.handle_page(ticket, page, cx),
             Event::Forget { slot, client } => self.forget_client(slot, client, cx),
             Event::Verify => self.begin_verification(),
-            Event::SetAside(is_done) => self.finish_discard(is_done, cx),
+            Event::SetAside(is_done) => self.handle_set_aside(is_done, cx),
             Event::DamageReports { inquiry, undamaged } => {
                 self.handle_damage_reports(inquiry, &undamaged, cx);
             }

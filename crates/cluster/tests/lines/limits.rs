@@ -256,6 +256,7 @@ fn the_whole_map_of_the_largest_cluster_fits_its_limit_twice() {
         cluster::Mark {
             checked_in: epoch,
             log_end: Lsn(u64::MAX),
+            log_term: epoch,
             is_log_unproven: true,
             is_report_old: true,
             learned_in: epoch,

@@ -13,17 +13,17 @@ use crate::host::{B, C, Host, ME, held, record, slot};
 use crate::repairs::{assert_holds_unless_planted, empty_listing, replica, restarted, unverified};
 
 /// Returns a slot of `B` and `C`, in which this server's copy has a mark.
-fn marked(state: CopyState) -> Slot {
+pub fn marked(state: CopyState) -> Slot {
     let mark = Mark { log_end: Epoch(1).lsn(1), ..Mark::new(ME, state) };
     Slot { marks: Marks { copies: vec![mark], ..Marks::NONE }, ..held(2, B, &[C], None) }
 }
 
 /// Returns the only replica of `B` after a restart, before it has heard `B`.
-fn restarted_replica() -> Host {
+pub fn restarted_replica() -> Host {
     restarted(held(1, B, &[ME], None), |_| {})
 }
 
-fn wait_with_ecs(host: &mut Host, seconds: u64) {
+pub fn wait_with_ecs(host: &mut Host, seconds: u64) {
     for _ in 0..10 * seconds {
         host.settle();
         host.hear_ecs();
@@ -31,7 +31,7 @@ fn wait_with_ecs(host: &mut Host, seconds: u64) {
     }
 }
 
-fn has_deposed(host: &Host) -> bool {
+pub fn has_deposed(host: &Host) -> bool {
     host.asked().iter().any(|change| matches!(change, Change::Depose { .. }))
 }
 
@@ -125,7 +125,7 @@ fn a_wrong_copy_stays_until_its_files_are_set_aside_r103() {
 }
 
 /// Returns a former replica that is committed up to 1.2, and has since copied 1.4 from `B`.
-fn catching_up() -> Host {
+pub fn catching_up() -> Host {
     let (mut host, _) = replica(held(1, B, &[ME], None));
     host.change(vec![], vec![(slot(0), Slot { term: Epoch(2), ..held(2, B, &[], Some(ME)) })]);
     let link = host.greet(B);
@@ -139,12 +139,13 @@ fn catching_up() -> Host {
 }
 
 /// Returns `listed` in the term of its epoch, with a mark that its primary has had checked.
-fn checked(listed: Slot, mark: Mark) -> Slot {
-    let mark = Mark { checked_in: listed.epoch, log_end: Epoch(1).lsn(2), ..mark };
+pub fn checked(listed: Slot, mark: Mark) -> Slot {
+    let log_end = Epoch(1).lsn(2);
+    let mark = Mark { checked_in: listed.epoch, log_end, log_term: listed.epoch, ..mark };
     Slot { term: listed.epoch, marks: Marks { copies: vec![mark], ..Marks::NONE }, ..listed }
 }
 
-fn is_serving(host: &Host) -> bool {
+pub fn is_serving(host: &Host) -> bool {
     host.machine.slot_status(host.now, slot(0)).can_write
 }
 
@@ -238,6 +239,9 @@ fn a_learner_drops_what_it_has_copied_beyond_a_restarted_primary_s_log_r101() {
         host.change(vec![], vec![(slot(0), listed)]);
         let link = host.greet(C);
         let open = SlotMessage::Open { commit: Epoch(5).lsn(0), is_learner: true, above: Lsn(0) };
+        host.tell(link, 5, open.clone());
+        assert!(host.storage.newest(slot(0), b"c").is_some(), "it is set aside first");
+        host.step(Event::SetAside(true));
         host.tell(link, 5, open);
         host.storage.newest(slot(0), b"c").is_none()
     });
@@ -311,7 +315,7 @@ fn a_primary_gives_way_only_after_its_replicas_have_stopped_reading_r101() {
     });
 }
 
-fn lose_power(host: &mut Host) {
+pub fn lose_power(host: &mut Host) {
     let position = host.storage.appended();
     host.storage.inner.synced(position);
     host.storage.inner.crash(Crash::Power);

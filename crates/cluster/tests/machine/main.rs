@@ -11,6 +11,7 @@
 )]
 
 mod accusing;
+mod aside;
 mod bounds;
 mod clearings;
 mod clocks;
@@ -35,6 +36,7 @@ mod repairs;
 mod rounds;
 mod routing;
 mod stalls;
+mod standings;
 mod standstill;
 mod sweeps;
 mod transactions;

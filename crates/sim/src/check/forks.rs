@@ -130,6 +130,7 @@ impl World {
     /// Notes that a server's files are set aside.
     pub fn note_set_aside(&mut self, node: usize) {
         self.forks.not_set_aside.retain(|(of, _)| *of != node);
+        self.keep_folder_aside(node);
     }
 
     /// Notes what a server tells the ECS of its copies.
@@ -140,6 +141,7 @@ impl World {
                 self.forks.removals.insert(slot, (epoch, member));
             }
             if let Change::Report { slot, report: CopyReport::Behind, .. } = *change {
+                self.note_leftovers(node, slot);
                 let disk = &self.servers[node].disk;
                 let mut commit = disk.commit_point(slot);
                 // The start of a term names no record, and merges may have dropped those before it.
@@ -334,6 +336,7 @@ impl World {
             if let Some(wrong) = self.complaint_of_marks(*slot, &old, new, &entry.why) {
                 self.fail(format!("slot {}: {wrong}", slot.index()));
             }
+            self.losses.has_had_dispute |= new.marks.is_disputed();
             self.follow_wrong_copies(*slot, &old, new);
             // The copy that takes over may be old too. It has the others checked anew.
             if new.marks.replaced_in > old.marks.replaced_in {

@@ -222,6 +222,8 @@ impl World {
             self.truth[at(slot)].ended_by_comparison.insert((record.lsn, record.key));
         }
         if self.plan.has_images {
+            self.follow_values(node, &appends, &publishes);
+            self.take_image_of_copy(node, slots_of(touched));
             slots_of(touched).for_each(|slot| self.watch_history(node, slot));
             appends.retain(|(slot, _)| !self.forks.is_forked(*slot));
             publishes.retain(|(slot, _)| !self.forks.is_forked(*slot));
@@ -627,6 +629,9 @@ impl World {
     pub fn look_at(&mut self, slot: SlotId) {
         if self.plan.has_pairs {
             self.check_pair(slot);
+        }
+        if self.forks.is_forked(slot) {
+            self.check_values_exist(slot);
         }
         let truth = &self.truth[at(slot)];
         let mut primary = None;

@@ -23,6 +23,8 @@ pub mod history;
 #[cfg(feature = "simulator")]
 pub mod invariants;
 mod linear;
+#[cfg(feature = "simulator")]
+pub mod losses;
 mod mortal;
 mod once;
 mod order;

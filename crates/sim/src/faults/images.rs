@@ -3,6 +3,7 @@
 //! | fault | what happens |
 //! |---|---|
 //! | a restore | servers start from old images of their disks, alone or after a power cut, in any order |
+//! | | half of the images are from a moment at which the server was copying a slot |
 //! | a cut | a server starts without its newest synced records, and knows that some are missing |
 //! | a forgery | a key vanishes from one copy, and nothing but a comparison can show it |
 //!
@@ -16,13 +17,16 @@ use cluster::{Lsn, Map, Record, SlotId, Storage as _};
 
 use crate::check::invariants::Seen;
 use crate::hosts::disk::{Crash, Disk, SimStorage};
-use crate::hosts::node::State;
+use crate::hosts::node::{Host, State};
 use crate::plan::{Kind, Plan, Policy};
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::world::World;
 
 /// The most images that are kept of one disk.
 const IMAGE_COUNT_MAX: usize = 3;
+
+/// One in this many steps of a learner that change its copy replaces its image of a copy.
+const COPY_IMAGE_ODDS: u8 = 6;
 
 /// How often the operator looks for copies that differ, once the faults have ended.
 const LOOK_EVERY: Nanos = 3 * SECOND;
@@ -33,6 +37,20 @@ pub struct Image {
     disk: SimStorage,
     map: Map,
     taken_at: Nanos,
+}
+
+impl Image {
+    /// Returns what a server's disk would hold after a power cut now.
+    fn of(host: &Host, now: Nanos) -> Option<Self> {
+        let disk = host.disk.model().filter(|disk| !disk.is_failed())?;
+        // A server that has never registered has no folder of a cluster.
+        if !host.map.servers().contains_key(&host.id) || host.owes {
+            return None;
+        }
+        let mut disk = disk.clone();
+        disk.crash(Crash::Power);
+        Some(Self { disk, map: host.map.clone(), taken_at: now })
+    }
 }
 
 impl Plan {
@@ -76,16 +94,20 @@ impl World {
 
     fn take_images(&mut self) {
         for host in &mut self.servers {
-            let Some(disk) = host.disk.model().filter(|disk| !disk.is_failed()) else { continue };
-            // A server that has never registered has no folder of a cluster.
-            if host.map.servers().contains_key(&host.id) && !host.owes {
-                let mut disk = disk.clone();
-                disk.crash(Crash::Power);
-                if host.images.len() == IMAGE_COUNT_MAX {
-                    host.images.remove(host.rng.usize(..IMAGE_COUNT_MAX));
-                }
-                host.images.push(Image { disk, map: host.map.clone(), taken_at: self.now });
+            let Some(image) = Image::of(host, self.now) else { continue };
+            if host.images.len() == IMAGE_COUNT_MAX {
+                host.images.remove(host.rng.usize(..IMAGE_COUNT_MAX));
             }
+            host.images.push(image);
+        }
+    }
+
+    /// Now and then takes an image of a server whose step has changed one of these slots as a learner.
+    pub fn take_image_of_copy(&mut self, node: usize, mut slots: impl Iterator<Item = SlotId>) {
+        let host = &mut self.servers[node];
+        let is_copying = slots.any(|slot| host.map.slot(slot).learner_id() == Some(host.id));
+        if is_copying && !self.faults.is_over && host.rng.u8(..COPY_IMAGE_ODDS) == 0 {
+            host.image_of_copy = Image::of(host, self.now);
         }
     }
 
@@ -138,7 +160,10 @@ impl World {
     /// Gives a server that is down an old image of its disk, if there is one.
     fn restore(&mut self, node: usize) {
         let host = &self.servers[node];
-        let Some(image) = self.faults.rng.choice(&host.images).cloned() else { return };
+        let of_copy = host.image_of_copy.as_ref().filter(|_| self.faults.rng.bool());
+        self.tally.unfinished_restores += u64::from(of_copy.is_some());
+        let image = of_copy.or_else(|| self.faults.rng.choice(&host.images));
+        let Some(image) = image.cloned() else { return };
         for slot in image.disk.slots() {
             for record in self.abandoned_records(&image.disk, slot) {
                 self.note_abandoned_record(slot, &record);
@@ -204,6 +229,7 @@ impl World {
         }
         let Some(key) = host.disk.model_mut().and_then(|disk| disk.forge(slot)) else { return };
         self.note_forgery(slot);
+        self.losses.note_forged(slot, &key);
         let key = String::from_utf8_lossy(&key).into_owned();
         self.note(format!("{key} of slot {} vanishes from s{}", slot.index(), node + 1));
     }

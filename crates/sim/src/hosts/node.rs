@@ -78,6 +78,8 @@ pub struct Host {
     is_complete: bool,
     /// Old images of its disk.
     pub images: Vec<Image>,
+    /// An image from a moment at which it was copying a slot.
+    pub image_of_copy: Option<Image>,
     /// When its process started.
     pub started_at: Nanos,
     /// The rejoin grace, which arrives with the answer to its registration.
@@ -152,6 +154,7 @@ impl Host {
             was_unverifiable: false,
             is_complete: true,
             images: Vec::new(),
+            image_of_copy: None,
             started_at: 0,
             stated_grace: None,
             life: 0,

@@ -16,6 +16,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a copy with new writes gives way", 22),
     ("a difference not reported", 1),
     ("a wrong copy dropped before it is set aside", 1),
+    ("a folder aside without the files", 1),
 ];
 
 /// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
@@ -48,13 +49,16 @@ fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
         sum.add(&report);
     }
     assert!(sum.restores >= 40 && sum.forks > 0, "{} restores, {} forks", sum.restores, sum.forks);
+    assert!(sum.unfinished_restores > 0 && sum.folders_aside > 0, "{sum:?}");
 }
 
 #[test]
 fn every_planted_defect_of_old_images_and_differing_copies_is_found() {
     let by_hand = concat!(
         include_str!("../../../cluster/tests/coordinator/marks.rs"),
+        include_str!("../../../cluster/tests/machine/aside.rs"),
         include_str!("../../../cluster/tests/machine/lineage.rs"),
+        include_str!("../../../cluster/tests/machine/standings.rs"),
     );
     for (name, _) in LINEAGE_MUTANTS {
         let Some(&(_, first)) = FOUND_BY.iter().find(|(found, _)| found == name) else {

@@ -4,25 +4,41 @@
 //! lacks acknowledged writes. Only another copy can show that. Nothing here happens below format
 //! level 7.
 //!
+//! ```text
+//! standing, map, storage ──facts──▶ verdict ──▶ requests to the ECS, a wait, or a folder aside
+//! ```
+//!
 //! | file | what it does |
 //! |---|---|
-//! | `restarts` | a restarted member resigns if it is outdated, and waits before it serves alone |
-//! | `marked_copies` | reports on this server's marked copies, and gives way to a better one |
-//! | `discards` | sets the files aside, and drops the copies that an operator has marked wrong |
+//! | `standing` | what this server knows of one copy, and how that changes |
+//! | `facts` | reduces a copy and its slot to booleans and small enums |
+//! | `verdict` | the one function that decides what becomes of a copy |
+//! | `duties` | executes the verdicts |
+//! | `committed` | tells members of each other's committed records, and where a log ends |
+//! | `aside` | has the files set aside before a copy is dropped |
+//! | `comparisons` | remembers which replicas differ from their primaries |
+//! | `waits` | lists the copies that wait, for the status and the log |
 //! | `notice` | what the host logs |
-//! | `state` | the state of all these |
+//! | `state` | the state that belongs to no single copy |
 //!
-//! **Owns** `Lineage`, and each copy's `Confirmation`.
+//! **Owns** `Lineage`, and each copy's `CopyStanding`.
 //!
 //! **May call** `replication/` for a copy's log, and to send messages; `membership/` to request
 //! changes; `repair/` to have a copy compared; `liveness/` for who is heard.
 
-mod discards;
-mod marked_copies;
+mod aside;
+mod committed;
+mod comparisons;
+mod duties;
+mod facts;
 mod notice;
-mod restarts;
+mod standing;
 mod state;
+mod verdict;
+#[cfg(test)]
+mod verdict_tests;
+mod waits;
 
 pub use notice::Notice;
-pub(super) use restarts::Confirmation;
+pub(super) use standing::CopyStanding;
 pub(super) use state::Lineage;

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::map::Map;
+use super::aside::Aside;
+use super::comparisons::Comparisons;
 use crate::map::feature::Feature;
-use crate::map::marks::Mark;
 use crate::map::slot_set::SlotSet;
 use crate::message::Change;
 use crate::server::server_machine::Server;
-use crate::storage::Storage;
-use crate::types::{Epoch, Lsn, ServerId, SlotId, Time};
+use crate::types::{Epoch, SlotId, Time};
+use crate::wait::Wait;
 
 /// How long to wait before a change that the ECS has not made is requested again.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
@@ -23,61 +23,23 @@ const DEFAULT_REJOIN_GRACE: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(crate) struct Lineage {
     rejoin_grace: Option<Duration>,
-    /// The slots whose copies may have holes, because the map in this server's folder did not list it
-    /// as a member. The folder may be an image from before the server had caught up.
-    pub(super) maybe_unfinished: SlotSet,
-    /// Those of these slots whose copies cannot have been promoted: a learner stores its primary's
-    /// commit point first (R20). If the ECS lists this server as a member, its folder is an old image.
-    pub(super) unfinished: SlotSet,
-    /// The slots in which an unfinished copy has met another member, and must resign. The map will
-    /// mark it like a whole copy, so this lasts until the copy is confirmed.
-    pub(super) with_holes: SlotSet,
-    /// The slots whose unconfirmed primary this server is, and has reconciled with all members.
-    pub(super) reconciled: SlotSet,
-    /// The slots that may need a request to the ECS, or a step of a discard.
+    /// The slots whose verdicts may ask for a step.
     pub(super) due: SlotSet,
     /// The last request about each slot: the epoch that it named, and its time.
-    pub(super) asked: BTreeMap<SlotId, (Epoch, Time)>,
-    /// The results of comparisons that the map may not show yet.
-    pub(super) verdicts: BTreeMap<SlotId, Verdict>,
-    /// The replicas that are marked as differing, and when they are compared again.
-    pub(super) differing: SlotSet,
-    pub(super) compare_at: Time,
-    /// The slots whose wrong copies the host is setting aside.
-    pub(super) being_set_aside: Option<Vec<SlotId>>,
-    /// The host is not asked for that before this time, because it has failed.
-    pub(super) set_aside_at: Time,
-    /// When to look whether this server waits for others, and to log that. It looks once.
-    pub(super) report_wait_at: Option<Time>,
-}
-
-/// The result of comparing a replica with its primary.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Verdict {
-    /// The primary's term. The result says nothing about another primary.
-    pub(super) term: Epoch,
-    pub(super) is_equal: bool,
+    asked: BTreeMap<SlotId, (Epoch, Time)>,
+    pub(super) aside: Aside,
+    pub(super) comparisons: Comparisons,
+    /// The copies that wait, and when they are listed anew.
+    pub(super) waits: BTreeMap<SlotId, Wait>,
+    pub(super) list_waits_at: Option<Time>,
+    /// When to log whether this server waits for others. It does that once.
+    pub(super) log_waits_at: Option<Time>,
 }
 
 impl Lineage {
-    /// Returns the state of a server that has just started, with the map from its folder.
-    pub(crate) fn new(map: &Map, me: ServerId, storage: &dyn Storage) -> Self {
-        let mut lineage = Self::default();
-        for (slot, listed) in map.slots().filter(|(_, listed)| !listed.is_member(me)) {
-            lineage.maybe_unfinished.insert(slot);
-            let commit = storage.commit_point(slot);
-            let is_former_member = listed.marks.of(me).is_some_and(Mark::is_whole);
-            if commit == Lsn(0) || commit < listed.term.lsn(0) && !is_former_member {
-                lineage.unfinished.insert(slot);
-            }
-        }
-        lineage
-    }
-
-    /// Notes that the map in this server's folder no longer casts doubt on a copy.
-    pub(super) fn end_doubt(&mut self, slot: SlotId) {
-        self.maybe_unfinished.remove(slot);
-        self.unfinished.remove(slot);
+    /// Returns whether this server has requested a change of a slot in this epoch.
+    pub(super) fn has_asked_in(&self, slot: SlotId, epoch: Epoch) -> bool {
+        self.asked.get(&slot).is_some_and(|(asked_in, _)| *asked_in == epoch)
     }
 
     /// Returns how long absent servers may take to return.

@@ -43,8 +43,8 @@ impl Server {
         // A stopping server would take the only complete copy with it (R58).
         let may_accuse = !self.is_stopping() || mutant!("a stopping server accuses");
         if may_accuse && let Some(extra_wait) = self.extra_wait(cx.now) {
-            let mut accused = self.accuse_primaries(&slots, extra_wait, cx.now);
-            accused.append(&mut self.accuse_replicas(&slots, extra_wait, cx.now));
+            let mut accused = self.accuse_primaries(&slots, extra_wait, cx);
+            accused.append(&mut self.accuse_replicas(&slots, extra_wait, cx));
             for (id, cause) in accused {
                 self.note_accusation(id, cause, cx);
             }
@@ -120,14 +120,15 @@ impl Server {
         &mut self,
         slots: &[SlotId],
         extra_wait: Duration,
-        now: Time,
+        cx: &Context<'_>,
     ) -> BTreeMap<ServerId, Cause> {
+        let now = cx.now;
         let mut accused = BTreeMap::new();
         for &slot in slots {
             if let Some(replica) = self.replica(slot)
                 && let Some(role) = replica.as_follower()
                 && !role.is_learner
-                && self.can_do_without(slot, role.primary, now)
+                && self.can_do_without(slot, role.primary, cx)
                 && let Some(cause) =
                     self.why_replace(role.primary, replica.listed_at(), extra_wait, now)
             {
@@ -140,8 +141,9 @@ impl Server {
 
     /// Returns whether this server may go on without a member. It may not be left alone with a copy
     /// that is unverified (R81), or that may be an old image (R100).
-    fn can_do_without(&self, slot: SlotId, member: ServerId, now: Time) -> bool {
-        !self.needs_to_compare_with(slot, member, now) && !self.awaits_return_of(slot, member, now)
+    fn can_do_without(&self, slot: SlotId, member: ServerId, cx: &Context<'_>) -> bool {
+        !self.needs_to_compare_with(slot, member, cx.now)
+            && !self.awaits_return_of(slot, member, cx)
     }
 
     /// Returns why a primary must be replaced, once its leases from this server have ended (R27).
@@ -175,8 +177,9 @@ impl Server {
         &mut self,
         slots: &[SlotId],
         extra_wait: Duration,
-        now: Time,
+        cx: &Context<'_>,
     ) -> BTreeMap<ServerId, Cause> {
+        let now = cx.now;
         let mut accused = BTreeMap::new();
         for &slot in slots {
             let Some(replica) = self.replica(slot) else { continue };
@@ -187,7 +190,7 @@ impl Server {
             }
             let failed = primary.followers.members().find_map(|(id, follower)| {
                 let cause = self.why_remove(*id, follower, extra_wait, now)?;
-                self.can_do_without(slot, *id, now).then_some((*id, cause))
+                self.can_do_without(slot, *id, cx).then_some((*id, cause))
             });
             if let Some((member, cause)) = failed {
                 accused.insert(member, cause);

@@ -47,9 +47,13 @@ impl Server {
 
     pub(super) fn drop_surplus_now(&mut self, cx: &mut Context<'_>) {
         let mut dropped = Vec::new();
-        while let Some(slot) = self.membership.surplus.pop_first() {
+        for slot in std::mem::take(&mut self.membership.surplus).iter() {
             // This server may hold the slot again.
             if !self.is_surplus(slot) {
+                continue;
+            }
+            if self.awaits_folder_aside(slot, cx) {
+                self.membership.surplus.insert(slot);
                 continue;
             }
             if let Some(replica) = self.replica_mut(slot) {

@@ -412,7 +412,7 @@ impl Server {
     /// Ends a comparison, with its result if it has one.
     fn end_comparison(&mut self, slot: SlotId, is_equal: Option<bool>) {
         if let Some(is_equal) = is_equal {
-            self.note_verdict(slot, is_equal);
+            self.note_comparison(slot, is_equal);
         }
         let comparisons = &mut self.repairs.comparisons;
         let source = comparisons.running.remove(&slot).and_then(|comparison| comparison.source);

@@ -195,7 +195,7 @@ impl Server {
         if self.map.slot(slot).is_member(from) {
             self.note_reconciliation(slot, cx.storage);
         }
-        if self.is_outdated(slot, cx.storage) {
+        if self.is_outdated(slot, cx) {
             // Adopting would not bring the deletes below the floor. This primary resigns (R100).
             if let Some(follower) = self.follower_mut(slot, from) {
                 follower.owes_since = None;

@@ -43,7 +43,12 @@ impl Server {
             self.note_reconciliation(slot, cx.storage);
         }
         // An outdated replica would be sent what it lacks, but not the deletes below the floor (R100).
-        if !is_taken || self.is_outdated(slot, cx.storage) {
+        // A learner may be told to begin anew, so a copy that has lost is set aside first (R103).
+        let is_new_learner = matches!(body, SlotMessage::Open { is_learner: true, .. });
+        if !is_taken
+            || self.is_outdated(slot, cx)
+            || is_new_learner && self.awaits_folder_aside(slot, cx)
+        {
             return self.answer_primary(from, at, SlotMessage::Refused { known }, cx);
         }
         let has_room = match body {
@@ -118,9 +123,19 @@ impl Server {
     ) -> bool {
         let replica = self.replicas.get_mut(usize::from(slot.index()));
         let Some(replica) = replica else { return true };
-        withdrawals::before_record(&self.permits, slot, || {
+        // A learner is sent commit points only when its copy is complete.
+        let needs_proof = if replica.is_learner() {
+            commit.is_some() || replica.standing.is_confirmed()
+        } else {
+            replica.is_new(cx.storage)
+        };
+        let has_room = withdrawals::before_record(&self.permits, slot, || {
             replica.keep_prepared(records, commit, cx.storage)
-        })
+        });
+        if needs_proof {
+            self.keep_proof_of_log(slot, cx.storage);
+        }
+        has_room
     }
 
     /// Stores committed records that are copied to this learner. They are published at once,
@@ -187,6 +202,7 @@ impl Server {
         // survives the end of the process only after a sync.
         if replica.is_learner() {
             cx.storage.keep_commit_point(slot);
+            self.keep_proof_of_log(slot, cx.storage);
             if !mutant!("a finished copy acknowledged before its sync") {
                 cx.actions.push(Action::ForceSync(cx.storage.appended()));
             }
@@ -208,7 +224,7 @@ impl Server {
             let is_replica =
                 replica.as_follower().is_some_and(|role| role.primary == from && !role.is_learner);
             // An outdated replica has refused the records that came before (R100).
-            let is_confirmed = replica.confirmation.is_given();
+            let is_confirmed = replica.standing.is_confirmed();
             if is_replica && is_confirmed && replica.epoch == *epoch {
                 replica.publish_upto(*commit, cx.storage);
             }

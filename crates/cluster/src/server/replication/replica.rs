@@ -15,7 +15,7 @@ use super::follower_progress::{Followers, RecordNames};
 use super::pending::Pending;
 use super::waiters::Waiters;
 use crate::rules::commits;
-use crate::server::lineage::Confirmation;
+use crate::server::lineage::CopyStanding;
 use crate::server::membership::{Damage, Moves};
 use crate::storage_types::Position;
 use crate::txn::ledger::FIRST_VOTE;
@@ -58,7 +58,7 @@ pub(crate) struct Replica {
     /// Kept by `membership/`.
     pub(crate) damage: Damage,
     /// Kept by `lineage/`.
-    pub(crate) confirmation: Confirmation,
+    pub(crate) standing: CopyStanding,
     /// The newest record that a member or an earlier commit point has named as committed, since this
     /// server became a member (R100).
     pub(crate) named_committed: Lsn,
@@ -193,7 +193,7 @@ impl Replica {
             is_unfinished: false,
             request_floor: Lsn(0),
             damage: Damage::default(),
-            confirmation: Confirmation::default(),
+            standing: CopyStanding::default(),
             named_committed: Lsn(0),
             has_votes: false,
             op_count: 0,

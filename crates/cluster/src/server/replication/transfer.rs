@@ -207,6 +207,11 @@ impl Server {
         let Some(replica) = self.replica(slot) else { return };
         let commit = replica.commit;
         let Some(primary) = replica.primary() else { return };
+        // A complete copy proves itself by a commit point in this epoch: see `keep_proof_of_log`.
+        let has_older_write = replica.pending.last_between(commit, replica.epoch.lsn(0)).is_some();
+        if has_older_write && self.map.allows(Feature::Verdicts) {
+            return;
+        }
         let is_ready = |follower: &Follower| {
             let has_replacements =
                 follower.replacements.iter().all(|lsn| *lsn <= commit && *lsn <= follower.acked);

@@ -1,0 +1,199 @@
+//! Executes the verdicts on this server's copies, and answers the other mechanisms' questions by them.
+//!
+//! A slot is *due* when something has happened that may change its verdict. It stays due, and its
+//! request is repeated, until the map shows the result.
+
+use super::facts::OtherSlots;
+use super::notice::Notice;
+use super::standing::CopyStanding;
+use super::verdict::{Position, Verdict, verdict};
+use crate::event::Action;
+use crate::map::marks::{LogEnd, Mark};
+use crate::message::{Change, CopyReport};
+use crate::server::server_machine::{Context, Server};
+use crate::types::{ServerId, SlotId, Time};
+
+/// How many slots were reported for the first time in one step, for the log.
+#[derive(Default)]
+struct Findings {
+    outdated_count: usize,
+    ahead_count: usize,
+    giving_way_count: usize,
+    differing_count: usize,
+    leftover_count: usize,
+}
+
+impl Server {
+    /// Takes the next step in all slots that are due.
+    pub(crate) fn attend_marks(&mut self, cx: &mut Context<'_>) {
+        if !self.has_copy_marks() || self.disk.has_failed() {
+            return;
+        }
+        self.compare_differing_copies(cx.now);
+        let due: Vec<SlotId> = self.lineage.due.iter().collect();
+        let other_slots = if due.iter().any(|slot| self.shows_old_disk(*slot, cx)) {
+            OtherSlots::ShowOldDisk
+        } else {
+            OtherSlots::ShowNothing
+        };
+        let mut findings = Findings::default();
+        let mut to_set_aside = Vec::new();
+        let mut to_drop = Vec::new();
+        for slot in due {
+            let Some(replica) = self.replica(slot) else { continue };
+            let epoch = replica.epoch();
+            let verdict = verdict(self.facts(replica, other_slots, cx));
+            let change = match verdict {
+                Verdict::Outdated | Verdict::Resign => Change::Resign { slot, epoch },
+                Verdict::GiveWay => Change::GiveWay { slot, epoch },
+                Verdict::Report(report) => Change::Report { slot, epoch, report },
+                Verdict::SetAside => {
+                    to_set_aside.push(slot);
+                    continue;
+                }
+                Verdict::Drop => {
+                    to_drop.push(slot);
+                    continue;
+                }
+                // A primary asks for checks at the end of its reconciliation.
+                Verdict::AskForChecks
+                | Verdict::Serve
+                | Verdict::Keep
+                | Verdict::Wait(_)
+                | Verdict::Release => {
+                    self.lineage.due.remove(slot);
+                    self.forget_comparison(slot);
+                    continue;
+                }
+            };
+            // The successor waits for no leases, so no replica may still serve reads (R21).
+            let is_early = verdict == Verdict::GiveWay
+                && !mutant!("a primary gives way while its replicas read")
+                && !self.stop_all_reads(slot, cx);
+            if !is_early && self.ask_once(slot, change, cx.now) {
+                findings.count(verdict, self.has_pending_beyond_log(slot));
+            }
+        }
+        self.drop_wrong_copies(&to_drop, cx);
+        self.set_aside(to_set_aside, cx);
+        findings.report(cx);
+        self.list_waits(cx);
+    }
+
+    /// Returns whether this server's unchecked copy has a committed record that the primary lacks.
+    fn shows_old_disk(&self, slot: SlotId, cx: &Context<'_>) -> bool {
+        let Some(replica) = self.replica(slot) else { return false };
+        self.map.slot(slot).marks.of(self.me()).is_some_and(Mark::awaits_report)
+            && self.position_outside(replica, cx.storage) == Position::Beyond
+    }
+
+    /// Returns the verdict on one copy, whatever the other slots show.
+    fn verdict_of_copy(&self, slot: SlotId, cx: &Context<'_>) -> Verdict {
+        let Some(replica) = self.replica(slot) else { return Verdict::Keep };
+        verdict(self.facts(replica, OtherSlots::ShowNothing, cx))
+    }
+
+    /// Returns whether this member lacks a committed record, and must leave the slot to the others.
+    #[inline]
+    pub(crate) fn is_outdated(&self, slot: SlotId, cx: &Context<'_>) -> bool {
+        // Every record of a replica passes here, and a confirmed one is never outdated.
+        self.replica(slot).is_some_and(|it| matches!(it.standing, CopyStanding::Unconfirmed(_)))
+            && self.verdict_of_copy(slot, cx) == Verdict::Outdated
+    }
+
+    /// Returns whether a copy that is no member's must stay as it is, until the files are set aside.
+    pub(crate) fn awaits_folder_aside(&mut self, slot: SlotId, cx: &Context<'_>) -> bool {
+        if self.map.slot(slot).marks.is_none()
+            || self.verdict_of_copy(slot, cx) != Verdict::SetAside
+        {
+            return false;
+        }
+        self.lineage.due.insert(slot);
+        true
+    }
+
+    /// Returns whether this server must not ask for a member's removal yet, because it would be
+    /// left alone with an unconfirmed copy.
+    pub(crate) fn awaits_return_of(
+        &self,
+        slot: SlotId,
+        member: ServerId,
+        cx: &Context<'_>,
+    ) -> bool {
+        let Some(replica) = self.replica(slot) else { return false };
+        if replica.standing.is_confirmed() {
+            return false;
+        }
+        let others = self.others(slot, Some(member), cx.now);
+        self.member_facts(replica, others, cx).wait_for_members().is_some()
+    }
+
+    /// Returns the change by which this primary has a failed replica removed. The ECS forgets a copy
+    /// that the slot can do without, unless it is told that the others may all be old.
+    pub(crate) fn removal_of(&self, slot: SlotId, member: ServerId) -> Change {
+        let epoch = self.map.slot(slot).epoch;
+        let is_confirmed = self.replica(slot).is_some_and(|it| it.standing.is_confirmed());
+        if self.has_copy_marks() && (!is_confirmed || self.is_unverified(slot)) {
+            Change::Exclude { slot, epoch, member }
+        } else {
+            Change::Remove { slot, epoch, member }
+        }
+    }
+
+    /// Returns whether a primary that has reconciled with all members may begin its term.
+    pub(crate) fn may_begin_term(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
+        if !self.has_copy_marks() {
+            return true;
+        }
+        let Some(replica) = self.replica_mut(slot) else { return false };
+        let CopyStanding::Unconfirmed(member) = &mut replica.standing else { return true };
+        member.is_reconciled = true;
+        match self.verdict_of_copy(slot, cx) {
+            Verdict::Serve => return true,
+            Verdict::AskForChecks => {
+                let Some(replica) = self.replica(slot) else { return false };
+                let lsn = self.log_end_for_checks(replica, cx.storage);
+                self.ask_for_checks(slot, LogEnd { lsn, is_unproven: false }, cx.now);
+            }
+            Verdict::Wait(_) => {}
+            _ => self.lineage.due.insert(slot),
+        }
+        false
+    }
+
+    /// Requests that the copies which a slot has lost are checked against this primary's log.
+    pub(super) fn ask_for_checks(&mut self, slot: SlotId, log_end: LogEnd, now: Time) {
+        let epoch = self.map.slot(slot).epoch;
+        self.ask_once(slot, Change::AskForChecks { slot, epoch, log_end }, now);
+    }
+}
+
+impl Findings {
+    fn count(&mut self, verdict: Verdict, has_pending_beyond_log: bool) {
+        match verdict {
+            Verdict::Outdated => self.outdated_count += 1,
+            Verdict::GiveWay => self.giving_way_count += 1,
+            Verdict::Report(CopyReport::Ahead | CopyReport::AheadWithHoles) => {
+                self.ahead_count += 1
+            }
+            Verdict::Report(CopyReport::Differs) => self.differing_count += 1,
+            Verdict::Report(CopyReport::Behind) if has_pending_beyond_log => {
+                self.leftover_count += 1
+            }
+            _ => {}
+        }
+    }
+
+    fn report(self, cx: &mut Context<'_>) {
+        let mut report = |count: usize, notice: fn(usize) -> Notice| {
+            if count > 0 {
+                cx.actions.push(Action::Notice(notice(count)));
+            }
+        };
+        report(self.outdated_count, Notice::Outdated);
+        report(self.ahead_count, Notice::Ahead);
+        report(self.giving_way_count, Notice::GivingWay);
+        report(self.differing_count, Notice::Differs);
+        report(self.leftover_count, Notice::Leftovers);
+    }
+}

@@ -1,0 +1,227 @@
+//! Reduces a copy, its standing and its slot in the map to the facts on which `verdict` decides.
+
+use std::cmp::Ordering;
+
+use super::standing::{CopyStanding, Extent};
+use super::verdict::{Contents, Facts, Marked, Member, Others, Outsider, Position, Primary};
+use crate::map::feature::Feature;
+use crate::map::listed::Standing;
+use crate::map::marks::{CopyState, LogEnd, Mark};
+use crate::server::replication::Replica;
+use crate::server::server_machine::{Context, Server};
+use crate::storage::Storage;
+use crate::types::{Lsn, ServerId, SlotId, Time};
+
+/// What the server's other slots show about the primaries' disks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OtherSlots {
+    ShowNothing,
+    /// Some primary has lost acknowledged writes, so pending records may be more of them.
+    ShowOldDisk,
+}
+
+fn position(lsn: Lsn, point: Lsn) -> Position {
+    match lsn.cmp(&point) {
+        Ordering::Less => Position::Before,
+        Ordering::Equal => Position::Equal,
+        Ordering::Greater => Position::Beyond,
+    }
+}
+
+impl Server {
+    /// Returns the facts about this server's copy of a slot.
+    pub(super) fn facts(
+        &self,
+        replica: &Replica,
+        other_slots: OtherSlots,
+        cx: &Context<'_>,
+    ) -> Facts {
+        let slot = replica.slot();
+        if !self.map.slot(slot).is_member(self.me()) {
+            return Facts::Outsider(self.outsider_facts(replica, other_slots, cx.storage));
+        }
+        let member = self.member_facts(replica, self.others(slot, None, cx.now), cx);
+        if replica.primary().is_some() {
+            Facts::Primary(member, self.primary_facts(replica, cx.storage))
+        } else {
+            Facts::Replica(member, self.last_comparison(slot))
+        }
+    }
+
+    /// Returns the facts about a member's copy, with these facts about the other members.
+    pub(super) fn member_facts(
+        &self,
+        replica: &Replica,
+        others: Others,
+        cx: &Context<'_>,
+    ) -> Member {
+        let unconfirmed = match replica.standing {
+            CopyStanding::Unconfirmed(member) if self.has_copy_marks() => Some(member),
+            _ => None,
+        };
+        let grace = self.lineage.rejoin_grace();
+        Member {
+            mark: self.marked(replica.slot()),
+            is_confirmed: unconfirmed.is_none(),
+            is_unfinished: replica.standing.extent() == Extent::Unfinished,
+            is_unverified: self.is_unverified(replica.slot()),
+            position: position(replica.whole_upto(cx.storage), replica.named_committed),
+            others,
+            has_met_member: unconfirmed.is_some_and(|member| member.has_met_member),
+            is_in_rejoin_grace: unconfirmed
+                .is_some_and(|member| cx.now.since(member.since) < grace),
+        }
+    }
+
+    /// Returns the state of a slot's other members. The `accused` one does not count as heard.
+    pub(super) fn others(&self, slot: SlotId, accused: Option<ServerId>, now: Time) -> Others {
+        let is_heard = |id| Some(id) != accused && !self.is_missed(id, now);
+        if self.other_members(slot).next().is_none() {
+            Others::None
+        } else if self.other_members(slot).any(is_heard) {
+            Others::Heard
+        } else if self.other_members(slot).any(|id| self.may_return(id)) {
+            Others::Missed
+        } else {
+            Others::Leaving
+        }
+    }
+
+    /// Returns whether a server is worth waiting for. One that is told to leave may never come back.
+    fn may_return(&self, id: ServerId) -> bool {
+        self.map.servers().get(&id).is_some_and(|server| server.standing != Standing::Leaving)
+    }
+
+    fn marked(&self, slot: SlotId) -> Marked {
+        let Some(mark) = self.map.slot(slot).marks.of(self.me()) else { return Marked::No };
+        match mark.state {
+            CopyState::Absent => Marked::No,
+            CopyState::Ahead if !mark.awaits_report() => Marked::Ahead,
+            CopyState::Unchecked | CopyState::Ahead => Marked::ToCheck,
+            CopyState::Differs => Marked::Differs,
+            CopyState::Wrong => Marked::Wrong,
+        }
+    }
+
+    fn primary_facts(&self, replica: &Replica, storage: &dyn Storage) -> Primary {
+        let slot = replica.slot();
+        let listed = self.map.slot(slot);
+        let marks = &listed.marks.copies;
+        let awaits =
+            |state| marks.iter().any(|mark| mark.state == state && self.may_return(mark.server));
+        let has_copies_to_check = !marks.is_empty() && {
+            let lsn = self.log_end_for_checks(replica, storage);
+            listed.has_copies_to_check(LogEnd { lsn, is_unproven: false })
+        };
+
+        // The ECS chooses among the whole copies that are ahead, so each must cover this one.
+        let rivals = marks.iter().filter(|mark| mark.state == CopyState::Ahead && mark.is_whole());
+        let points = rivals.map(|mark| mark.log_end);
+        let point = if mutant!("the latest point counts") { points.max() } else { points.min() };
+        // An unproven last record was left out of the point. A new write is of a later epoch.
+        let against_rival = point.map(|at| position(replica.last_write(storage), Lsn(at.0 + 1)));
+
+        let is_answered =
+            !self.membership.is_resigning(slot) || mutant!("a term begun while giving way");
+        Primary {
+            is_reconciled: matches!(replica.standing, CopyStanding::Unconfirmed(it) if it.is_reconciled),
+            has_copies_to_check,
+            awaits_unchecked_copy: awaits(CopyState::Unchecked),
+            awaits_copy_ahead: awaits(CopyState::Ahead),
+            against_rival,
+            was_refused: self.lineage.has_asked_in(slot, listed.epoch) && is_answered,
+        }
+    }
+
+    fn outsider_facts(
+        &self,
+        replica: &Replica,
+        other_slots: OtherSlots,
+        storage: &dyn Storage,
+    ) -> Outsider {
+        let slot = replica.slot();
+        let marks = &self.map.slot(slot).marks;
+        let mark = marks.of(self.me());
+        let is_unverified = self.is_unverified(slot);
+        let is_former_member = mark.is_some_and(Mark::is_whole);
+        let contents = if replica.describe_copy(storage).is_none() {
+            Contents::Nothing
+        } else if replica.last_committed(storage) == Lsn(0) {
+            Contents::Uncommitted
+        } else {
+            Contents::Committed
+        };
+        // A copy that has taken the slot over was removed once, so it may lack later writes too.
+        let is_successors_log = mark.is_some_and(|mark| mark.log_end < marks.replaced_in.lsn(0))
+            && !mutant!("a successor's log makes pending records leftovers");
+        let is_disk_old =
+            other_slots == OtherSlots::ShowOldDisk && is_former_member && !is_unverified;
+        let commit = replica.commit_point();
+        Outsider {
+            mark: self.marked(slot),
+            contents,
+            has_holes: !is_former_member || replica.standing.extent() == Extent::Unfinished,
+            is_unverified,
+            position: self.position_outside(replica, storage),
+            has_pending_beyond: self.has_pending_beyond_log(slot),
+            is_log_old: marks.has_two_histories() || is_successors_log || is_disk_old,
+            is_log_unproven: mark.is_some_and(|mark| mark.is_log_unproven),
+            is_replaced: self.map.allows(Feature::Verdicts)
+                && commit > Lsn(0)
+                && commit < marks.replaced_in.lsn(0)
+                && !storage.is_empty(slot),
+            is_set_aside: matches!(
+                replica.standing,
+                CopyStanding::Outside { is_set_aside: true, .. }
+            ),
+        }
+    }
+
+    /// Returns where the committed records of a copy that is no member's end, against the log of a
+    /// restarted primary. A learner copies only committed records.
+    pub(super) fn position_outside(&self, replica: &Replica, storage: &dyn Storage) -> Position {
+        let listed = self.map.slot(replica.slot());
+        if listed.marks.copies.is_empty() {
+            return Position::Before;
+        }
+        let committed = replica.last_committed(storage);
+        let copied = replica.last_copied(storage);
+        let mark = listed.marks.of(self.me());
+        if let Some(mark) = mark.filter(|mark| mark.awaits_report()) {
+            // What it has learned since the check came from the primary.
+            if mark.has_learned_since_check() {
+                return Position::Equal;
+            }
+            return position(committed.max(copied), mark.log_end);
+        }
+        // Nobody asks about this copy, but the other copies' marks say where that log ended.
+        let has_lost_record = mark.is_none() && listed.marks.is_lost(committed)
+            || !replica.has_learned_from(listed.primary) && listed.marks.is_lost(copied);
+        if has_lost_record { Position::Beyond } else { Position::Before }
+    }
+
+    /// Returns whether this server's marked copy has a pending record beyond the primary's log.
+    pub(super) fn has_pending_beyond_log(&self, slot: SlotId) -> bool {
+        let Some(mark) = self.map.slot(slot).marks.of(self.me()) else { return false };
+        let Some(replica) = self.replica(slot) else { return false };
+        // Records of the checking primary's own term are no part of what it has lost.
+        replica.pending.last_between(mark.log_end, mark.checked_in.lsn(0)).is_some()
+    }
+}
+
+impl Replica {
+    /// Returns the lsn up to which this member's copy has all records. A learner gets new records
+    /// before old ones, so the pending records of a copy that may be unfinished prove nothing.
+    pub(super) fn whole_upto(&self, storage: &dyn Storage) -> Lsn {
+        let may_have_holes = (self.standing.extent() != Extent::Whole
+            || self.commit_point() == Lsn(0))
+            && !mutant!("an image of an unfinished copy taken for whole");
+        if may_have_holes { self.last_committed(storage) } else { self.log_end(storage) }
+    }
+
+    /// Returns the lsn of this copy's newest write, committed or not.
+    pub(super) fn last_write(&self, storage: &dyn Storage) -> Lsn {
+        let committed = self.last_committed(storage).max(self.last_stored(storage));
+        committed.max(self.pending.last().unwrap_or_default())
+    }
+}

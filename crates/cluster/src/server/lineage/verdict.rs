@@ -1,0 +1,298 @@
+//! Decides what becomes of a copy, from facts about it and about its slot (R100 to R103).
+//!
+//! All facts are booleans and small enums, so `verdict_tests` can go through every combination.
+//! `docs/internals/lineage.md` has the rules as a table, in the order of this file.
+
+use crate::message::CopyReport;
+use crate::wait::Wait;
+
+/// Where one log ends, compared with a point in another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Position {
+    Before,
+    Equal,
+    Beyond,
+}
+
+/// What the map says of a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Marked {
+    /// The copy has no mark, or is only absent.
+    No,
+    /// The ECS waits for a report: the copy is unchecked, or was ahead before a restart.
+    ToCheck,
+    Ahead,
+    Differs,
+    Wrong,
+}
+
+/// The other members of a slot, as one member sees them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Others {
+    /// The slot has no other member.
+    None,
+    /// At least one of them is heard.
+    Heard,
+    /// None is heard, and at least one may return.
+    Missed,
+    /// None is heard, and an operator has told all of them to leave.
+    Leaving,
+}
+
+/// The result of a replica's last comparison with its present primary (R102).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Compared {
+    NotLately,
+    Equal,
+    Differs,
+}
+
+/// The facts about a copy, by its server's role.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Facts {
+    Primary(Member, Primary),
+    Replica(Member, Compared),
+    /// A learner's copy, or one without a role.
+    Outsider(Outsider),
+}
+
+/// The facts about any member's copy.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Member {
+    pub(super) mark: Marked,
+    pub(super) is_confirmed: bool,
+    /// Whether the copy is known to be an image from the middle of a copy.
+    pub(super) is_unfinished: bool,
+    /// Whether damage may have taken records, so that the copy awaits a comparison (R81).
+    pub(super) is_unverified: bool,
+    /// The copy's log without holes, against the newest record that any member knows as committed.
+    pub(super) position: Position,
+    pub(super) others: Others,
+    pub(super) has_met_member: bool,
+    pub(super) is_in_rejoin_grace: bool,
+}
+
+/// What a primary knows of the copies that its slot has lost.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Primary {
+    /// Whether it has the records of all members.
+    pub(super) is_reconciled: bool,
+    /// Whether the map lacks the end of its log, against which the lost copies are checked.
+    pub(super) has_copies_to_check: bool,
+    /// Whether a copy is unchecked, and its server was not told to leave.
+    pub(super) awaits_unchecked_copy: bool,
+    /// Whether a copy is ahead, with or without holes, and its server was not told to leave.
+    pub(super) awaits_copy_ahead: bool,
+    /// If a whole copy is ahead: the primary's writes, against the point where the two have parted.
+    pub(super) against_rival: Option<Position>,
+    /// Whether the ECS has answered a request in this epoch, and has changed nothing.
+    pub(super) was_refused: bool,
+}
+
+/// The facts about a copy that is no member's.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Outsider {
+    pub(super) mark: Marked,
+    pub(super) contents: Contents,
+    /// Whether the copy is unfinished, or was a learner's since its removal.
+    pub(super) has_holes: bool,
+    pub(super) is_unverified: bool,
+    /// The copy's committed records, against the log of a restarted primary.
+    pub(super) position: Position,
+    /// Whether the copy has pending records beyond that log.
+    pub(super) has_pending_beyond: bool,
+    /// Whether that log is known to be old, or another slot has shown an old disk to a former member.
+    pub(super) is_log_old: bool,
+    /// Whether that log may lack records before its end, because all members' files were cut.
+    pub(super) is_log_unproven: bool,
+    /// Whether the copy's commit point is from before another history has replaced the slot's.
+    pub(super) is_replaced: bool,
+    pub(super) is_set_aside: bool,
+}
+
+/// What a copy holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Contents {
+    Nothing,
+    /// No record of it is known as committed.
+    Uncommitted,
+    Committed,
+}
+
+/// What a server does with a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// The primary serves the slot.
+    Serve,
+    /// The copy stays as it is, and a member goes on with the others.
+    Keep,
+    /// The member neither serves nor has its last other member removed.
+    Wait(Wait),
+    /// The primary has the ECS store where its log ends, because serving moves that point.
+    AskForChecks,
+    /// The member lacks committed records. It takes and adopts nothing, and resigns.
+    Outdated,
+    /// The replica resigns, because an operator has marked it wrong.
+    Resign,
+    /// The primary gives the slot to another history.
+    GiveWay,
+    /// The server tells the ECS this, and keeps the copy as it is.
+    Report(CopyReport),
+    /// The server sets its files aside, and keeps the copy as it is until then.
+    SetAside,
+    /// The server drops the copy now.
+    Drop,
+    /// A primary may continue or replace the copy, and the server may drop it as surplus.
+    Release,
+}
+
+/// Returns what becomes of a copy.
+pub(super) fn verdict(facts: Facts) -> Verdict {
+    match facts {
+        Facts::Primary(member, _) | Facts::Replica(member, _) if member.is_outdated() => {
+            Verdict::Outdated
+        }
+        Facts::Primary(member, primary) => of_primary(member, primary),
+        Facts::Replica(member, compared) => of_replica(member, compared),
+        Facts::Outsider(outsider) => of_outsider(outsider),
+    }
+}
+
+impl Facts {
+    /// Returns the line that the status has for this copy, if it waits.
+    pub(super) fn wait(self) -> Option<Wait> {
+        match (verdict(self), self) {
+            (Verdict::Wait(wait), _) => Some(wait),
+            (Verdict::SetAside, _) => Some(Wait::SetAside),
+            // A confirmed primary serves until a successor is ready.
+            (Verdict::GiveWay, Self::Primary(member, _)) if !member.is_confirmed => {
+                Some(Wait::BetterCopy)
+            }
+            // Whatever else a member does, it may be waiting for the others.
+            (_, Self::Primary(member, _) | Self::Replica(member, _)) => member.wait_for_members(),
+            (_, Self::Outsider(_)) => None,
+        }
+    }
+}
+
+impl Member {
+    /// Returns whether this member must leave the slot to the others.
+    ///
+    /// Every committed record is on all members (R10), so a log that ends before one has lost
+    /// acknowledged writes. An unfinished copy has the newest records without the older ones, so
+    /// after a reconciliation both logs would seem whole. An unverified copy gets what it lacks by
+    /// its comparison.
+    fn is_outdated(self) -> bool {
+        let would_spread_holes = self.is_unfinished
+            && self.has_met_member
+            && !mutant!("an unfinished image is reconciled");
+        !self.is_confirmed
+            && (self.position == Position::Before || would_spread_holes)
+            && self.others != Others::None
+            && !self.is_unverified
+            && !mutant!("an outdated member stays")
+    }
+
+    /// Returns why this member does not have the silent others removed, if it does not. The first
+    /// server to start after a power loss must not decide alone what the data is.
+    pub(super) fn wait_for_members(self) -> Option<Wait> {
+        let is_waiting = !self.is_confirmed
+            && self.is_in_rejoin_grace
+            && self.others == Others::Missed
+            && !mutant!("a restarted server removes the last other member");
+        if !is_waiting {
+            return None;
+        }
+        Some(if self.is_unfinished { Wait::WholeCopy } else { Wait::RejoinGrace })
+    }
+}
+
+fn of_replica(member: Member, compared: Compared) -> Verdict {
+    match (member.mark, compared) {
+        (Marked::Wrong, _) => Verdict::Resign,
+        (Marked::No, Compared::Differs) if !mutant!("a difference not reported") => {
+            Verdict::Report(CopyReport::Differs)
+        }
+        (Marked::Differs, Compared::Equal) => Verdict::Report(CopyReport::Equal),
+        _ => member.wait_for_members().map_or(Verdict::Keep, Verdict::Wait),
+    }
+}
+
+fn of_primary(member: Member, primary: Primary) -> Verdict {
+    let is_unfinished = member.is_unfinished && !mutant!("an unfinished image serves");
+    let is_in_grace =
+        member.is_in_rejoin_grace && !mutant!("a restarted only member serves at once");
+
+    // The ECS refuses while no successor runs. A restarted primary then waits as for any lost copy.
+    let waits_for_successor = primary.awaits_copy_ahead && (is_unfinished || is_in_grace);
+    if must_give_way(member, primary)
+        && (member.is_confirmed || !primary.was_refused || waits_for_successor)
+    {
+        return Verdict::GiveWay;
+    }
+    if member.is_confirmed {
+        return Verdict::Serve;
+    }
+    if !primary.is_reconciled {
+        return member.wait_for_members().map_or(Verdict::Keep, Verdict::Wait);
+    }
+    if primary.has_copies_to_check && !mutant!("absent copies not checked") {
+        return Verdict::AskForChecks;
+    }
+    if is_unfinished && (primary.awaits_unchecked_copy || primary.awaits_copy_ahead) {
+        return Verdict::Wait(Wait::WholeCopy);
+    }
+    if is_in_grace && member.others == Others::None && primary.awaits_unchecked_copy {
+        return Verdict::Wait(Wait::RejoinGrace);
+    }
+    Verdict::Serve
+}
+
+/// Returns whether an operator has marked a primary wrong, or a whole copy has all its writes and
+/// more.
+fn must_give_way(member: Member, primary: Primary) -> bool {
+    // An unfinished copy has not served, so its records came from another primary.
+    let is_covered = primary.against_rival.is_some_and(|position| {
+        position != Position::Beyond
+            || member.is_unfinished
+            || mutant!("a copy with new writes gives way")
+    });
+    // Until it has met and compared with its members, it may be an image from before their writes.
+    let awaits_comparison = member.is_unverified && member.others != Others::None;
+    let knows_its_writes = (member.is_confirmed || primary.is_reconciled) && !awaits_comparison
+        || mutant!("a restarted primary gives way before it has met its members");
+    member.mark == Marked::Wrong || is_covered && knows_its_writes
+}
+
+fn of_outsider(copy: Outsider) -> Verdict {
+    let has_lost = copy.position == Position::Beyond
+        || copy.is_replaced && !mutant!("a replaced copy dropped before it is set aside");
+    match copy.mark {
+        Marked::ToCheck => Verdict::Report(report_on(copy)),
+        Marked::Ahead | Marked::Differs => Verdict::Keep,
+        Marked::Wrong if copy.contents == Contents::Nothing => Verdict::Report(CopyReport::Dropped),
+        Marked::Wrong if copy.is_set_aside => Verdict::Drop,
+        Marked::Wrong if mutant!("a wrong copy dropped before it is set aside") => Verdict::Drop,
+        Marked::Wrong => Verdict::SetAside,
+        Marked::No if has_lost && copy.contents != Contents::Nothing && !copy.is_set_aside => {
+            Verdict::SetAside
+        }
+        Marked::No => Verdict::Release,
+    }
+}
+
+/// Returns how a marked copy compares with the log of the restarted primary.
+fn report_on(copy: Outsider) -> CopyReport {
+    // Commit points are stored late, so the last acknowledged writes are pending after a crash. But so
+    // are leftovers (R20), and only an old log tells the two apart.
+    let is_ahead = copy.position == Position::Beyond || copy.has_pending_beyond && copy.is_log_old;
+    let may_fill_gap =
+        copy.is_log_unproven && !copy.is_unverified && copy.contents == Contents::Committed;
+    if is_ahead && !copy.has_holes && !copy.is_unverified {
+        CopyReport::Ahead
+    } else if is_ahead || may_fill_gap {
+        CopyReport::AheadWithHoles
+    } else {
+        CopyReport::Behind
+    }
+}

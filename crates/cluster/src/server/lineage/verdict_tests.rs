@@ -1,0 +1,231 @@
+//! Goes through every combination of facts, and checks what no verdict may ever do.
+
+use super::verdict::{
+    Compared, Contents, Facts, Marked, Member, Others, Outsider, Position, Primary, Verdict,
+    verdict,
+};
+use crate::message::CopyReport;
+use crate::mutants::Planted;
+use crate::wait::Wait;
+
+const POSITIONS: [Position; 3] = [Position::Before, Position::Equal, Position::Beyond];
+const MARKS: [Marked; 5] =
+    [Marked::No, Marked::ToCheck, Marked::Ahead, Marked::Differs, Marked::Wrong];
+
+/// Reads a number digit by digit, with another base for each fact.
+struct Digits(usize);
+
+impl Digits {
+    fn one_of<T: Copy, const N: usize>(&mut self, values: [T; N]) -> T {
+        let value = values[self.0 % N];
+        self.0 /= N;
+        value
+    }
+
+    fn flag(&mut self) -> bool {
+        self.one_of([false, true])
+    }
+}
+
+/// Returns everything that `make` can make of some digits. It must always read the same facts.
+fn combinations<T>(make: fn(&mut Digits) -> T) -> impl Iterator<Item = T> {
+    (0..).map_while(move |number| {
+        let mut digits = Digits(number);
+        let made = make(&mut digits);
+        (digits.0 == 0).then_some(made)
+    })
+}
+
+fn member(digits: &mut Digits) -> Member {
+    Member {
+        mark: digits.one_of(MARKS),
+        is_confirmed: digits.flag(),
+        is_unfinished: digits.flag(),
+        is_unverified: digits.flag(),
+        position: digits.one_of(POSITIONS),
+        others: digits.one_of([Others::None, Others::Heard, Others::Missed, Others::Leaving]),
+        has_met_member: digits.flag(),
+        is_in_rejoin_grace: digits.flag(),
+    }
+}
+
+fn primary(digits: &mut Digits) -> (Member, Primary) {
+    let [before, equal, beyond] = POSITIONS.map(Some);
+    let primary = Primary {
+        is_reconciled: digits.flag(),
+        has_copies_to_check: digits.flag(),
+        awaits_unchecked_copy: digits.flag(),
+        awaits_copy_ahead: digits.flag(),
+        against_rival: digits.one_of([None, before, equal, beyond]),
+        was_refused: digits.flag(),
+    };
+    (member(digits), primary)
+}
+
+fn replica(digits: &mut Digits) -> (Member, Compared) {
+    (member(digits), digits.one_of([Compared::NotLately, Compared::Equal, Compared::Differs]))
+}
+
+fn outsider(digits: &mut Digits) -> Outsider {
+    Outsider {
+        mark: digits.one_of(MARKS),
+        contents: digits.one_of([Contents::Nothing, Contents::Uncommitted, Contents::Committed]),
+        has_holes: digits.flag(),
+        is_unverified: digits.flag(),
+        position: digits.one_of(POSITIONS),
+        has_pending_beyond: digits.flag(),
+        is_log_old: digits.flag(),
+        is_log_unproven: digits.flag(),
+        is_replaced: digits.flag(),
+        is_set_aside: digits.flag(),
+    }
+}
+
+fn all_facts() -> impl Iterator<Item = Facts> {
+    let primaries = combinations(primary).map(|(member, it)| Facts::Primary(member, it));
+    let replicas = combinations(replica).map(|(member, it)| Facts::Replica(member, it));
+    primaries.chain(replicas).chain(combinations(outsider).map(Facts::Outsider))
+}
+
+/// Asserts that a rule holds for all facts, and that each of these defects breaks it.
+fn assert_always(holds: fn(Facts, Verdict) -> bool, defects: &[&'static str]) {
+    let breach = || all_facts().find(|facts| !holds(*facts, verdict(*facts)));
+    let found = breach();
+    assert!(found.is_none(), "{found:?} gives {:?}", found.map(verdict));
+    for defect in defects {
+        let _planted = Planted::new(defect);
+        assert!(breach().is_some(), "{defect:?} is not found");
+    }
+}
+
+#[test]
+fn every_combination_of_facts_is_tried() {
+    let member_count = 5 * 3 * 4 * 32;
+    assert_eq!(all_facts().count(), member_count * (4 * 32 + 3) + 5 * 3 * 3 * 128);
+}
+
+#[test]
+fn a_copy_that_is_ahead_or_has_lost_is_dropped_only_after_it_was_set_aside_r103() {
+    assert_always(
+        |facts, verdict| {
+            let may_go = matches!(
+                verdict,
+                Verdict::Drop | Verdict::Release | Verdict::Report(CopyReport::Dropped)
+            );
+            let Facts::Outsider(copy) = facts else { return !may_go };
+            let is_precious =
+                copy.position == Position::Beyond || copy.is_replaced || copy.mark != Marked::No;
+            // After this report the primary may continue the copy from a point that it never had.
+            let is_denied =
+                copy.position == Position::Beyond && verdict == Verdict::Report(CopyReport::Behind);
+            let is_safe = copy.is_set_aside || copy.contents == Contents::Nothing;
+            !is_denied && (!may_go || !is_precious || is_safe)
+        },
+        &[
+            "a wrong copy dropped before it is set aside",
+            "a replaced copy dropped before it is set aside",
+        ],
+    );
+}
+
+#[test]
+fn a_copy_that_has_not_lost_sets_nothing_aside_r103() {
+    assert_always(
+        |facts, verdict| match facts {
+            Facts::Outsider(copy) if verdict == Verdict::SetAside => {
+                copy.mark == Marked::Wrong || copy.is_replaced || copy.position == Position::Beyond
+            }
+            _ => verdict != Verdict::SetAside,
+        },
+        &[],
+    );
+}
+
+#[test]
+fn a_copy_with_known_holes_never_takes_over_unasked_r101() {
+    assert_always(
+        |facts, verdict| match facts {
+            // The ECS gives a slot only to a copy that has made this report.
+            Facts::Outsider(copy) if verdict == Verdict::Report(CopyReport::Ahead) => {
+                !copy.has_holes && !copy.is_unverified
+            }
+            // It serves only when each other copy has less, or an operator has told its server to leave.
+            Facts::Primary(member, primary)
+                if verdict == Verdict::Serve && member.is_unfinished && !member.is_confirmed =>
+            {
+                let has_whole_member = member.has_met_member && member.others != Others::None;
+                !primary.has_copies_to_check
+                    && !primary.awaits_unchecked_copy
+                    && !primary.awaits_copy_ahead
+                    && (!has_whole_member || member.is_unverified)
+            }
+            _ => true,
+        },
+        &[
+            "an unfinished image serves",
+            "an unfinished image is reconciled",
+            "absent copies not checked",
+        ],
+    );
+}
+
+#[test]
+fn a_primary_with_new_writes_gives_way_only_on_an_operator_s_command_r101() {
+    assert_always(
+        |facts, verdict| match facts {
+            Facts::Primary(member, primary) if verdict == Verdict::GiveWay => {
+                let has_no_new_write = member.is_unfinished
+                    || matches!(primary.against_rival, Some(Position::Before | Position::Equal));
+                let knows_that = member.is_confirmed || primary.is_reconciled;
+                member.mark == Marked::Wrong
+                    || primary.against_rival.is_some() && has_no_new_write && knows_that
+            }
+            _ => verdict != Verdict::GiveWay,
+        },
+        &[
+            "a copy with new writes gives way",
+            "a restarted primary gives way before it has met its members",
+        ],
+    );
+}
+
+#[test]
+fn no_copy_waits_without_a_line_in_the_status_r100() {
+    assert_always(
+        |facts, verdict| {
+            let is_held_up = match (facts, verdict) {
+                (_, Verdict::Wait(_) | Verdict::SetAside) => true,
+                (Facts::Outsider(_), _) => false,
+                // The ECS refuses this for as long as the better copy's server is away.
+                (Facts::Primary(member, _), Verdict::GiveWay) => !member.is_confirmed,
+                // A member may hold back the removal of the silent others.
+                (Facts::Primary(member, _) | Facts::Replica(member, _), _) => {
+                    member.wait_for_members().is_some()
+                }
+            };
+            // A primary that neither serves nor waits is at work: with its members, or with the ECS.
+            let is_idle = matches!((facts, verdict), (Facts::Primary(_, it), Verdict::Keep) if it.is_reconciled);
+            facts.wait().is_some() == is_held_up && !is_idle
+        },
+        &[],
+    );
+}
+
+#[test]
+fn nobody_waits_for_servers_that_were_told_to_leave_r100() {
+    assert_always(
+        |facts, _| {
+            let awaits_somebody = match facts {
+                Facts::Primary(member, primary) => {
+                    member.others == Others::Missed
+                        || primary.awaits_unchecked_copy
+                        || primary.awaits_copy_ahead
+                }
+                Facts::Replica(member, _) => member.others == Others::Missed,
+                Facts::Outsider(_) => false,
+            };
+            awaits_somebody || !matches!(facts.wait(), Some(Wait::RejoinGrace | Wait::WholeCopy))
+        },
+        &[],
+    );
+}

@@ -1,0 +1,70 @@
+//! Lists the copies that wait, so that the status and the log can say why a slot is not served.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::facts::OtherSlots;
+use super::notice::Notice;
+use super::standing::CopyStanding;
+use crate::event::Action;
+use crate::server::replication::Replica;
+use crate::server::server_machine::{Context, Server};
+use crate::types::{SlotId, Time};
+use crate::wait::Wait;
+
+/// How often the list is made anew, while any copy may wait. Verdicts change with time alone.
+const LIST_EVERY: Duration = Duration::from_millis(250);
+
+impl Server {
+    /// Returns the copies that wait, and for what.
+    #[must_use]
+    pub fn copy_waits(&self) -> &BTreeMap<SlotId, Wait> {
+        &self.lineage.waits
+    }
+
+    /// Notes that a copy may have to wait. A wait is listed only after the failure timeout, because
+    /// every restarted server needs a moment to hear the others.
+    pub(super) fn watch_waits(&mut self, now: Time) {
+        self.lineage.list_waits_at.get_or_insert(now + self.config.grace);
+    }
+
+    /// Plans to log whether this server waits for others, once it would usually have taken over.
+    pub(crate) fn plan_wait_report(&mut self, now: Time) {
+        self.lineage.log_waits_at = Some(now + 2 * self.config.grace);
+    }
+
+    /// Makes the list anew, and logs it, if these are due.
+    pub(super) fn list_waits(&mut self, cx: &mut Context<'_>) {
+        if self.lineage.list_waits_at.take_if(|at| *at <= cx.now).is_some() {
+            let may_wait = |replica: &&Replica| {
+                matches!(replica.standing, CopyStanding::Unconfirmed(_))
+                    || self.lineage.due.contains(replica.slot())
+            };
+            let mut waits = BTreeMap::new();
+            let mut may_any_wait = false;
+            for replica in self.replicas.iter().filter(may_wait) {
+                may_any_wait = true;
+                if let Some(wait) = self.facts(replica, OtherSlots::ShowNothing, cx).wait() {
+                    waits.insert(replica.slot(), wait);
+                }
+            }
+            self.lineage.waits = waits;
+            if may_any_wait {
+                self.lineage.list_waits_at = Some(cx.now + LIST_EVERY);
+            }
+        }
+        if self.lineage.log_waits_at.take_if(|at| *at <= cx.now).is_some() {
+            self.log_waits(cx);
+        }
+    }
+
+    fn log_waits(&self, cx: &mut Context<'_>) {
+        let count_of = |wait: Wait| self.lineage.waits.values().filter(|it| **it == wait).count();
+        if count_of(Wait::RejoinGrace) > 0 {
+            cx.actions.push(Action::Notice(Notice::Waiting(self.lineage.rejoin_grace())));
+        }
+        if let count @ 1.. = count_of(Wait::WholeCopy) {
+            cx.actions.push(Action::Notice(Notice::Unfinished(count)));
+        }
+    }
+}

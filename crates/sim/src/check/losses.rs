@@ -1,0 +1,148 @@
+//! No acknowledged value vanishes, also where a slot has forked and the other checks have ended (R103).
+//!
+//! The checker follows the last record that any server has written for each key, in whichever
+//! history. If that is a committed value without a deadline, nobody has deleted or evicted the key.
+//!
+//! | checked | when |
+//! |---|---|
+//! | some disk or folder aside has the value, whatever health says | a forked slot is looked at |
+//! | a member or a folder aside has it | the end, when the cluster is healthy |
+//! | no server sets files aside unless a disk has lost records, or copies have differed | it does |
+//!
+//! Two losses are exempt. One is the last second's limit: a copy had the value only as a pending record
+//! when it was checked. The other is confirmed by an operator: a recovery, or a good copy's server that
+//! was told to leave. The key that a forgery removes is not followed, because the fault has deleted it.
+
+use std::collections::BTreeMap;
+
+use cluster::{Bytes, Record, SlotId, Standing};
+
+use crate::hosts::disk::{Disk as _, SimStorage};
+use crate::hosts::node::Host;
+use crate::words;
+use crate::workloads::clearings::is_cleared;
+use crate::world::World;
+
+/// The values that must not vanish, and the folders in which they may be.
+#[derive(Debug, Default)]
+pub struct Losses {
+    last_written: BTreeMap<SlotId, BTreeMap<Bytes, Written>>,
+    /// Each server's disk at each moment at which its files were set aside.
+    folders_aside: Vec<SimStorage>,
+    /// Whether any slot has been disputed.
+    pub(super) has_had_dispute: bool,
+}
+
+/// The record of a key with the highest lsn.
+#[derive(Debug)]
+struct Written {
+    record: Record,
+    /// Whether a primary has committed the record, so that a client may have been told of it.
+    is_committed: bool,
+    is_exempt: bool,
+}
+
+impl Losses {
+    fn written_mut(&mut self, slot: SlotId, key: &[u8]) -> Option<&mut Written> {
+        self.last_written.get_mut(&slot)?.get_mut(key)
+    }
+
+    /// Stops following a key's last value, because a forgery has removed it.
+    pub fn note_forged(&mut self, slot: SlotId, key: &[u8]) {
+        if let Some(written) = self.written_mut(slot, key) {
+            written.is_exempt = true;
+        }
+    }
+}
+
+impl World {
+    /// Notes the records that a server's step has appended and published.
+    pub(super) fn follow_values(
+        &mut self,
+        node: usize,
+        appends: &[(SlotId, Record)],
+        publishes: &[(SlotId, Record)],
+    ) {
+        for (slot, record) in appends.iter().filter(|(_, record)| !record.is_request_only()) {
+            let keys = self.losses.last_written.entry(*slot).or_default();
+            if keys.get(&record.key).is_none_or(|last| last.record.lsn < record.lsn) {
+                let written =
+                    Written { record: record.clone(), is_committed: false, is_exempt: false };
+                keys.insert(record.key.clone(), written);
+            }
+        }
+        let host = &self.servers[node];
+        let Some(machine) = host.machine.as_ref() else { return };
+        for (slot, record) in publishes {
+            let is_primary = machine.map().slot(*slot).primary_id() == Some(host.id);
+            if let Some(written) = self.losses.written_mut(*slot, &record.key) {
+                written.is_committed |= is_primary && written.record.lsn == record.lsn;
+            }
+        }
+    }
+
+    /// Exempts the pending records of a copy that has reported nothing beyond its primary's log.
+    pub(super) fn note_leftovers(&mut self, node: usize, slot: SlotId) {
+        for pending in self.servers[node].disk.pending(slot) {
+            if let Some(written) = self.losses.written_mut(slot, &pending.key) {
+                written.is_exempt |= written.record.lsn == pending.lsn;
+            }
+        }
+    }
+
+    /// Keeps a server's files in a folder aside, and checks that it had a reason.
+    pub(super) fn keep_folder_aside(&mut self, node: usize) {
+        self.tally.folders_aside += 1;
+        if !self.forks.has_lost_records && !self.losses.has_had_dispute && !self.ecs.has_recovered {
+            self.fail(format!("R103: s{} sets its files aside after ordinary faults", node + 1));
+        }
+        if !cluster::is_planted("a folder aside without the files") {
+            self.losses.folders_aside.extend(self.servers[node].disk.model().cloned());
+        }
+    }
+
+    /// Looks whether each value of a slot is still on some disk.
+    pub(super) fn check_values_exist(&mut self, slot: SlotId) {
+        self.check_values(slot, |_, _| true);
+    }
+
+    /// Looks whether the members of each slot have all its values that are in no folder aside.
+    pub fn check_losses(&mut self) {
+        let slots: Vec<SlotId> = self.losses.last_written.keys().copied().collect();
+        for slot in slots {
+            self.check_values(slot, |world, host| {
+                let standing = world.ecs.map.servers().get(&host.id).map(|it| it.standing);
+                let was_told_to_leave = standing.is_none_or(|it| it == Standing::Leaving);
+                world.ecs.map.slot(slot).is_member(host.id) || was_told_to_leave
+            });
+        }
+    }
+
+    /// Fails if a value is in no folder aside, and on none of the servers that count.
+    fn check_values(&mut self, slot: SlotId, counts: impl Fn(&Self, &Host) -> bool) {
+        let truth = &self.truth[usize::from(slot.index())];
+        // An excused slot has no primary, so health fails.
+        if truth.is_excused || truth.was_recovered() {
+            return;
+        }
+        let must_exist = |written: &&Written| {
+            let Record { key, value, expires_at_ms, .. } = &written.record;
+            let may_be_cleared = self.plan.has_clearings && is_cleared(key);
+            written.is_committed
+                && !written.is_exempt
+                && value.is_some()
+                && expires_at_ms.is_none()
+                && !may_be_cleared
+        };
+        let exists = |record: &Record| {
+            let mut hosts = self.servers.iter().filter(|host| counts(self, host));
+            hosts.any(|host| host.disk.holds(slot, record, false))
+                || self.losses.folders_aside.iter().any(|disk| disk.holds(slot, record, false))
+        };
+        let values = self.losses.last_written.get(&slot).into_iter().flat_map(BTreeMap::values);
+        let lost = values.filter(must_exist).find(|written| !exists(&written.record));
+        if let Some(lost) = lost.map(|written| words::record(&written.record)) {
+            self.fail(format!("R103: slot {} has lost {lost}, and no folder has it", slot.index()));
+        }
+    }
+}
