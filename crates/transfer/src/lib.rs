@@ -13,6 +13,7 @@
 //! |---|---|
 //! | `follow/` | copies a source that stays in use, and then its changes |
 //! | `moves/` | the checkpoint of such a move |
+//! | `preflight/` | foresees what the target's policies and limits would lose |
 //! | `compare/` | finds the keys that differ between two stores |
 //! | `formats/` | what sources and sinks both know of files |
 //! | `connections/` | connections in Redis's protocol |
@@ -25,6 +26,7 @@ pub mod follow;
 pub mod formats;
 pub mod keys;
 pub mod moves;
+pub mod preflight;
 pub mod sinks;
 pub mod sources;
 pub mod threads;

@@ -286,7 +286,7 @@ fn a_move_pauses_eviction_only_in_its_target_r93() {
     ask(address, "CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lru");
     fill(1);
     let way = Move { nodes: &[address], target: address, options: " --map-db 1:2" };
-    let _follower = way.follow();
+    let _follower = way.start("import --follow --accept-risks").says("caught up");
     fill(3);
     let key_count = |database: u8| {
         ask(address, &format!("SELECT {database},DBSIZE"))[1..].parse::<u32>().unwrap()

@@ -88,6 +88,14 @@ impl Move<'_> {
         eventually("the follower has all changes", || self.differences().is_none());
     }
 
+    /// Waits as well, but allows for the error of translating deadlines to another clock.
+    pub(super) fn wait_until_near(&self) {
+        let words = format!("compare redis://{}{}", self.nodes[0], self.options);
+        eventually("the follower has all changes", || {
+            run(&mut kvclient(self.target, &words)).code() == 0
+        });
+    }
+
     pub(super) fn finish(&self) {
         self.start("import --finish").says("the pause grows with").ends(0, "finished");
         assert_eq!(self.differences(), None);
@@ -251,7 +259,7 @@ fn events_that_are_off_are_named_and_never_switched_on_r111() {
     let server = standalone();
     let way = Move { nodes: &[redis.address], target: server.address(), options: "" };
     redis.write("ACL SETUSER default -psync");
-    way.start("import --follow").says("\"gxE\"").ends(1, "set notify-keyspace-events to EA");
+    way.start("import --follow").says("\"gxE\"").ends(1, "set notify-keyspace-events to gxEA");
     assert_eq!(
         redis.connection.last_of("CONFIG GET notify-keyspace-events"),
         "notify-keyspace-events gxE"

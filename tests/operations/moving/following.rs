@@ -94,6 +94,8 @@ fn a_key_that_is_over_stays_until_the_move_is_finished_also_without_its_redis() 
     let Some(mut redis) = Redis::start("--enable-debug-command yes") else { return };
     let server = standalone();
     redis.write("DEBUG SET-ACTIVE-EXPIRE 0, SET copied 1 PXAT 5, SET stays 1");
+    // The scan with which sizes are estimated would make the Redis delete the key.
+    redis.write("ACL SETUSER default -scan");
     let mut follower = redis.follow(server.address());
     redis.write("SET followed 1 PXAT 5");
     redis.wait_for_follower(&mut follower);

@@ -2,16 +2,21 @@
 //! reports.
 
 mod bulks;
+mod checks;
+mod clocks;
 mod event_safety;
 mod events;
 mod following;
 mod interruptions;
 mod mutants;
+mod odd_sources;
 mod old_versions;
 mod omissions;
+mod redis_clusters;
 mod relay;
 mod safety;
 mod scans;
+mod source_load;
 
 use harness::binaries::binary;
 use harness::cluster::free_address;
@@ -48,6 +53,13 @@ impl Running {
         eventually(text, || self.group.ended().is_some() || self.output().contains(text));
         assert!(self.output().contains(text), "{text}: {}", self.output());
         self
+    }
+
+    /// Waits until its last line about the lag begins with `text`.
+    fn wait_for_lag(&self, text: &str) {
+        eventually(text, || {
+            self.output().rsplit_once("lag: ").is_some_and(|(_, lag)| lag.starts_with(text))
+        });
     }
 
     pub(crate) fn ends(mut self, code: i32, text: &str) {

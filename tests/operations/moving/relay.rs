@@ -1,6 +1,8 @@
-//! A relay that can hold back one request, so that a test decides what happens before it arrives.
+//! A relay that can hold back one request, so that a test decides what happens before it arrives. It
+//! can also hide a word of the replies, to stand in for a provider.
 
 use harness::eventually_some;
+use harness::resp::reply_len;
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
@@ -40,6 +42,8 @@ struct State {
     /// A word of the request to hold, and its last word.
     wanted: Option<[String; 2]>,
     held: Option<Held>,
+    /// A word of the replies, and the word of the same length that the client gets for it.
+    renamed: Option<[&'static str; 2]>,
 }
 
 pub(super) struct Relay {
@@ -61,6 +65,12 @@ impl Relay {
         relay
     }
 
+    pub(super) fn renaming(server: SocketAddr, word: &'static str, other: &'static str) -> Self {
+        let relay = Self::to(server);
+        relay.state.lock().unwrap().renamed = Some([word, other]);
+        relay
+    }
+
     /// Runs `cause`, and holds the first request that ends with `last` after `word` was sent.
     pub(super) fn hold<T>(&self, word: &str, last: &str, cause: impl FnOnce() -> T) -> (Held, T) {
         self.state.lock().unwrap().wanted = Some([word, last].map(|it| format!("\n{it}\r\n")));
@@ -69,13 +79,35 @@ impl Relay {
     }
 }
 
+/// Forwards whole replies, so that no word is cut, and closes the client's connection with the server's.
+fn copy_renaming(from: &mut TcpStream, to: &mut TcpStream, words: [&str; 2]) -> io::Result<()> {
+    let [word, other] = words.map(str::as_bytes);
+    let mut unsent = Vec::new();
+    let mut buffer = vec![0; 1 << 16];
+    while let Ok(len @ 1..) = from.read(&mut buffer) {
+        unsent.extend_from_slice(&buffer[..len]);
+        while let Some(len) = reply_len(&unsent) {
+            let mut reply: Vec<u8> = unsent.drain(..len).collect();
+            if let Some(at) = reply.windows(word.len()).position(|it| it == word) {
+                reply[at..][..word.len()].copy_from_slice(other);
+            }
+            to.write_all(&reply)?;
+        }
+    }
+    to.shutdown(Shutdown::Both)
+}
+
 fn forward(mut client: TcpStream, mut server: TcpStream, state: &Mutex<State>) -> io::Result<()> {
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     let mut from = server.try_clone()?;
     let mut to = client.try_clone()?;
+    let renamed = state.lock().unwrap().renamed;
     let replies = thread::spawn(move || {
-        io::copy(&mut from, &mut to).unwrap_or_default();
+        match renamed {
+            Some(words) => copy_renaming(&mut from, &mut to, words).unwrap_or_default(),
+            None => drop(io::copy(&mut from, &mut to)),
+        }
         io::copy(&mut from, &mut io::sink()).unwrap_or_default();
     });
     let mut sent = String::new();
@@ -86,7 +118,8 @@ fn forward(mut client: TcpStream, mut server: TcpStream, state: &Mutex<State>) -
             sent += &String::from_utf8_lossy(&buffer[..len]);
             if sent.ends_with(last) && sent.contains(word) {
                 let held = Held { client, server, rest: buffer[..len].to_vec(), replies };
-                *state = State { wanted: None, held: Some(held) };
+                state.wanted = None;
+                state.held = Some(held);
                 return Ok(());
             }
         }

@@ -30,7 +30,7 @@ impl Details {
         let mut ends = None;
         if extras.has_ends {
             let connection = RedisConnection::beside(client)?;
-            ends = Some(ValueReader::new(connection, true, "-1".to_owned()));
+            ends = Some(ValueReader::of_own(connection));
         }
         Ok(Self { has_versions: extras.has_versions, ends })
     }

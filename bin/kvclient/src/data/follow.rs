@@ -16,10 +16,16 @@ pub(crate) struct FollowArgs {
     /// With --follow: delete all keys in the databases of an unfinished move, and copy again.
     #[arg(long, requires = "follow", conflicts_with = "finish")]
     start_over: bool,
+    /// With --follow: follow by keyspace events, also where the Redis allows a replica. It continues a move that a replica has begun.
+    #[arg(long, requires = "follow", conflicts_with = "finish")]
+    by_events: bool,
+    /// With --follow or --finish: only warn if Ringcask's policies or limits would evict keys or refuse writes.
+    #[arg(long, requires = "move")]
+    accept_risks: bool,
     /// End a --follow after the writers have stopped: wait for the last changes, and let keys expire.
     #[arg(long, group = "move", conflicts_with_all = ["follow", "dry_run", "keep_going", "from_line"])]
     finish: bool,
-    /// With --follow or --finish: the source has restarted or been replaced, and has all data. Its keys replace Ringcask's, and those that it lacks are deleted.
+    /// With --follow or --finish: the source has all data, although it has restarted, been replaced, or cannot be recognized. Its keys replace Ringcask's, and those that it lacks are deleted.
     #[arg(long, requires = "move", conflicts_with = "without_source")]
     trust_source: bool,
     /// With --finish: do not ask the Redis, keep the keys that Ringcask has, and give up any changes that have not been applied.
@@ -43,8 +49,9 @@ pub(crate) fn run(
 ) -> Status {
     let redis = Redis::parse(address, options, client.config().timeout);
     let Ok(redis) = redis.inspect_err(|why| complain(why)) else { return Status::Usage };
-    let FollowArgs { start_over, trust_source, without_source, .. } = *args;
-    let options = Options { start_over, trust_source, without_source };
+    let FollowArgs { start_over, trust_source, accept_risks, by_events, without_source, .. } =
+        *args;
+    let options = Options { start_over, trust_source, accept_risks, by_events, without_source };
     let work = if args.finish { follow::finish } else { follow::follow };
     match work(client, &redis, &options) {
         Ok(()) => Status::Done,

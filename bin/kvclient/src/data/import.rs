@@ -5,10 +5,13 @@ use std::path::PathBuf;
 
 use client::Client;
 use terminal::exit_status::{Status, complain};
-use transfer::connections::redis_address::{RedisOptions, shown};
+use transfer::connections::clock::Clock;
+use transfer::connections::redis_address::{Redis, RedisOptions, shown};
 use transfer::connections::server_info;
 use transfer::formats::reading::{Form, Reading};
 use transfer::moves::unfinished::Unfinished;
+use transfer::preflight;
+use transfer::preflight::forecast::Forecast;
 use transfer::sources::open;
 use transfer::sources::source::Amount;
 use transfer::sources::source::Source;
@@ -48,7 +51,7 @@ pub(crate) fn show(
     config: &client::Config,
     has_limits: bool,
 ) -> io::Result<Status> {
-    match open(args, config) {
+    match open(args, config, Clock::LOCAL) {
         Some((mut source, _)) => dry_run::run(
             &mut *source,
             &shown(&args.file),
@@ -66,7 +69,10 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
     let Ok(has_pieces) = adopted.inspect_err(|error| complain(&answer::explain(error))) else {
         return Ok(Status::Refused);
     };
-    let Some((source, amount)) = open(args, client.config()) else { return Ok(Status::Refused) };
+    let clock = if has_pieces { Clock::beside(client) } else { Clock::LOCAL };
+    let Some((source, amount)) = open(args, client.config(), clock) else {
+        return Ok(Status::Refused);
+    };
     let moves = if has_pieces { Unfinished::find(client) } else { Unfinished::default() };
     for note in
         moves.notes("Its keys do not expire; --finish --without-source ends it and keeps them")
@@ -79,18 +85,35 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
         keep_going: args.keep_going,
         has_pieces,
         existing: Existing::Replace,
+        clock,
+        forecast: if has_pieces { foresee(client, args) } else { Forecast::default() },
     };
     store(client, source, amount, &args.file, rules)
 }
 
+/// Warns of what the policies of a running Redis tell, and returns what warns of the rest.
+fn foresee(client: &mut Client, args: &ImportArgs) -> Forecast {
+    let forecast = Forecast::read(client);
+    let Ok(redis) = Redis::parse(&args.file, &args.redis, client.config().timeout) else {
+        return forecast;
+    };
+    preflight::warn_before_scan(client, &redis);
+    forecast.without_policies()
+}
+
 /// Opens the source, or reports why it cannot be read.
-fn open(args: &ImportArgs, config: &client::Config) -> Option<(Box<dyn Source>, Amount)> {
+fn open(
+    args: &ImportArgs,
+    config: &client::Config,
+    clock: Clock,
+) -> Option<(Box<dyn Source>, Amount)> {
     let reading = Reading {
         form: args.form.clone(),
         redis: args.redis.clone(),
         from_line: args.from_line,
         timeout: config.timeout,
         limits: config.limits,
+        clock,
         interrupt: config.interrupt.clone().unwrap_or_default(),
     };
     match open::open(&args.file, reading) {

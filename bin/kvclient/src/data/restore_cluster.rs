@@ -10,9 +10,11 @@ use crate::offline;
 use terminal::exit_status::{Status, complain};
 use terminal::show;
 use terminal::signals::Signals;
+use transfer::connections::clock::Clock;
 use transfer::connections::redis_connection::RedisConnection;
 use transfer::connections::server_info;
 use transfer::moves::unfinished::Unfinished;
+use transfer::preflight::forecast::Forecast;
 use transfer::sources::source::Amount;
 use transfer::sources::source::Source;
 use transfer::writer::store::{Rules, store};
@@ -62,7 +64,15 @@ pub(crate) fn run(
         }
     }
     let moves = Unfinished::default();
-    let rules = Rules { moves, from: from_part, keep_going: false, has_pieces, existing };
+    let rules = Rules {
+        moves,
+        from: from_part,
+        keep_going: false,
+        has_pieces,
+        existing,
+        clock: if has_pieces { Clock::beside(client) } else { Clock::LOCAL },
+        forecast: if has_pieces { Forecast::read(client) } else { Forecast::default() },
+    };
     let source = Box::new(Selected { source, selection, moves: Unfinished::default() });
     let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
     signals.finish(|| store(client, source, amount, path, rules))

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use client::Client;
 
+use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::{RedisConnection, Scanned, integer, is_moved};
 use crate::connections::redis_databases::Survey;
@@ -32,14 +33,15 @@ impl Sides {
     pub fn open(client: &mut Client, redis: &Redis) -> io::Result<Self> {
         let mut source = redis.connect()?;
         let mut target = RedisConnection::beside(client)?;
+        let clock = Clock::of(&mut target)?.unwrap_or(Clock::LOCAL);
         let stored =
             checkpoint::read(&mut target, checkpoint::home(&redis.databases)).ok().flatten();
         Ok(Self {
             survey: Survey::of(&mut source, &redis.databases)?,
             is_followed: stored.is_some(),
             has_shifted_deadlines: stored.is_some_and(|stored| stored.has_shifted_deadlines()),
-            source: RedisKeys::on_demand(source),
-            target: RedisKeys::on_demand(target),
+            source: RedisKeys::of_source(source, clock)?,
+            target: RedisKeys::of_target(target),
             source_database: 0,
             target_database: 0,
         })
@@ -78,7 +80,8 @@ impl Sides {
         self.target.demand(self.target_database, there.map(|(key, _)| key))?;
         let mut targets = summarize(&mut self.target)?;
         if self.has_shifted_deadlines {
-            targets.values_mut().for_each(|summary| summary.shift_back());
+            let skew = self.source.times().server_skew;
+            targets.values_mut().for_each(|summary| summary.shift_back(skew));
         }
         let differences = sources.into_iter().filter_map(|(key, source)| {
             difference(&source, targets.get(&key), tolerance).map(|how| (key, how))

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use crate::keys::entry::{End, Found};
 use crate::keys::piece::{Part, Piece, Row};
+use crate::keys::skew::Skew;
 use crate::moves::deadlines;
 use crate::sources::source::Source;
 
@@ -39,9 +40,9 @@ impl Summary {
     }
 
     /// Gives it the deadlines that the key gets when its move is finished.
-    pub(crate) fn shift_back(&mut self) {
+    pub(crate) fn shift_back(&mut self, skew: Skew) {
         for End(at_ms) in self.field_ends.iter_mut().map(|(_, end)| end).chain(&mut self.end) {
-            *at_ms = deadlines::shift_back(*at_ms).unwrap_or(*at_ms);
+            *at_ms = deadlines::shift_back(*at_ms, skew).unwrap_or(*at_ms);
         }
     }
 }

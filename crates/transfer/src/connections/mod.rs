@@ -4,7 +4,10 @@
 //!
 //! **May call** no other folder.
 
+pub mod clock;
+pub(crate) mod key_sizes;
 pub mod redis_address;
+pub(crate) mod redis_cluster;
 pub mod redis_connection;
 pub mod redis_databases;
 pub mod redis_info;

@@ -81,6 +81,7 @@ impl Redis {
         let own_host = self.address.server.rsplit_once(':').map_or("", |(host, _)| host);
         let mut node = self.clone();
         node.address.server = join(if host.is_empty() { own_host } else { host }, port);
+        node.address.named_host.get_or_insert_with(|| own_host.trim_matches(['[', ']']).to_owned());
         node
     }
 
@@ -100,6 +101,8 @@ impl Redis {
 pub(crate) struct RedisAddress {
     server: String,
     has_tls: bool,
+    /// For a node that a Redis Cluster has announced: the host that the user has named.
+    named_host: Option<String>,
     user: String,
     password: Option<Vec<u8>>,
     /// The database, if the address names one.
@@ -131,6 +134,7 @@ impl RedisAddress {
         Ok(Self {
             server: parse_server(&server)?,
             has_tls,
+            named_host: None,
             user: percent_decode_str(user).decode_utf8_lossy().into_owned(),
             password: (!password.is_empty()).then(|| percent_decode_str(password).collect()),
             database: database.or(Err("after the `/` comes the number of a database"))?,
@@ -144,8 +148,16 @@ impl RedisAddress {
         let password = self.password.clone().or_else(of_variable);
         let credentials =
             password.map(|password| Credentials { user: self.user.clone(), password });
-        let opened =
-            RedisConnection::open(&self.server, timeout, tls.as_ref(), credentials.as_ref());
+        let open = |tls: Option<&Tls>| {
+            RedisConnection::open(&self.server, timeout, tls, credentials.as_ref())
+        };
+        let opened = match (open(tls.as_ref()), tls.zip(self.named_host.as_ref())) {
+            // Some providers announce IP addresses, and give all nodes the cluster's certificate.
+            (Err(error), Some((tls, host))) if error.kind() == io::ErrorKind::InvalidData => {
+                open(Some(&tls.for_host(host))).or(Err(error))
+            }
+            (opened, _) => opened,
+        };
         let mut connection = opened.map_err(|error| self.advise(error))?;
         let selected = connection.select(self.database.unwrap_or(0));
         selected.and_then(|()| connection.key_count()).map_err(|error| self.advise(error))?;
@@ -196,6 +208,7 @@ mod tests {
             let expected = RedisAddress {
                 server,
                 has_tls,
+                named_host: None,
                 user,
                 password: password.map(Into::into),
                 database,

@@ -272,6 +272,21 @@ pub(crate) fn is_transient(error: &io::Error) -> bool {
     }
 }
 
+/// Returns `None` for a request that the server will never execute, such as one that the user may not give.
+pub(crate) fn unless_refused<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
+    match outcome {
+        Err(error) if error.kind() == io::ErrorKind::Other && !is_transient(&error) => Ok(None),
+        outcome => outcome.map(Some),
+    }
+}
+
+/// Returns whether a server takes a request that reads a key. A node of a Redis Cluster redirects
+/// only a command that it knows.
+pub(crate) fn knows(connection: &mut RedisConnection, words: &[&[u8]]) -> bool {
+    let is_redirection = |why: String| why.starts_with("MOVED ") || why.starts_with("ASK ");
+    connection.call(words, |_| Some(())).err().is_none_or(|error| is_redirection(error.to_string()))
+}
+
 /// Returns the text of a reply that is an error.
 pub(crate) fn error_of(reply: &Reply<'_>) -> Option<String> {
     match reply {

@@ -11,6 +11,9 @@ use terminal::show;
 
 use super::redis_connection::RedisConnection;
 
+/// The error of a survey at such a node.
+pub(crate) const CLUSTER_REPLICA: &str = "this is a replica in a Redis Cluster; name its primary";
+
 /// The chosen databases with their new numbers. Without a choice, all keep their numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatabaseMap(BTreeMap<u32, u8>);
@@ -38,6 +41,12 @@ impl DatabaseMap {
     /// Returns the numbers in Ringcask.
     pub(crate) fn targets(&self) -> Vec<u8> {
         self.pairs().into_iter().map(|(_, target)| target).collect()
+    }
+
+    /// Returns the source's number for one of the [`targets`](Self::targets).
+    pub(crate) fn source_of(&self, target: u8) -> u32 {
+        let chosen = self.0.iter().find(|(_, number)| **number == target);
+        chosen.map_or(target.into(), |(source, _)| *source)
     }
 
     /// Returns whether this database of Ringcask gets keys.
@@ -142,7 +151,7 @@ impl Survey {
         }
         survey.is_cluster_node = info.is_redis_cluster();
         if survey.is_cluster_node && info.is_replica() {
-            return Err(io::Error::other("this is a replica in a Redis Cluster; name its primary"));
+            return Err(io::Error::other(CLUSTER_REPLICA));
         }
         if let Some(missed) = info.missed_writes() {
             survey.left_out.push(missed.to_owned());

@@ -53,6 +53,25 @@ impl Info {
         self.field("run_id").map(|run| format!("{run}/{history}"))
     }
 
+    /// Returns the [`store_id`](Self::store_id) that this Redis had before it changed its role without a
+    /// full synchronization. Its present history then has all of the earlier one.
+    pub(crate) fn earlier_store_id(&self) -> Option<String> {
+        Some(format!("{}/{}", self.field("run_id")?, self.earlier_history()?))
+    }
+
+    /// Returns the `master_replid` before the last change of role.
+    pub(crate) fn earlier_history(&self) -> Option<&str> {
+        self.field("master_replid2").filter(|id| id.bytes().any(|digit| digit != b'0'))
+    }
+
+    /// Returns whether this primary has the data of a recent reply, although its `master_replid` may
+    /// be new: its first replica changes that. Had it been a replica meanwhile, it would have an
+    /// earlier history, for an hour.
+    pub(crate) fn has_stayed_primary_since(&self, before: &Self) -> bool {
+        let is_same_process = self.field("run_id") == before.field("run_id");
+        is_same_process && !self.is_replica() && self.earlier_history().is_none()
+    }
+
     /// Returns the id of a Ringcask cluster or standalone server, from version 0.1.14 on.
     pub(crate) fn ringcask_id(&self) -> Option<&str> {
         self.field("ringcask_id")

@@ -10,7 +10,7 @@
 //!
 //! **Owns** the choice of the way, and the beginning of a move.
 //!
-//! **May call** `compare/`, `connections/`, `keys/`, `moves/`, `sources/` and `writer/`.
+//! **May call** `compare/`, `connections/`, `keys/`, `moves/`, `preflight/`, `sources/` and `writer/`.
 
 mod beginning;
 mod events;
@@ -25,12 +25,18 @@ pub use options::Options;
 use crate::connections::redis_address::Redis;
 use crate::moves::checkpoint::Phase;
 use crate::moves::stop::Stop;
+use crate::preflight;
 use crate::writer::target::Target;
+use options::BY_EVENTS;
 use report::say;
 
 /// Follows a source until the move is finished.
 pub fn follow(client: &mut Client, redis: &Redis, options: &Options) -> Result<(), String> {
     let mut target = Target::open(client, &redis.databases).map_err(explain)?;
+    let risks = preflight::before_copy(client, redis).map_err(|error| error.to_string())?;
+    // A move that has begun can always continue.
+    let has_begun = target.checkpoint.is_some() && !options.start_over;
+    risks.report(has_begun || options.accept_risks)?;
     match follow_either_way(redis, &mut target, options) {
         Err(Stop::Superseded(None)) => {
             say("stopped: the move is finished, or its checkpoint was deleted");
@@ -46,19 +52,30 @@ pub fn follow(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
 fn follow_either_way(redis: &Redis, target: &mut Target, options: &Options) -> Result<(), Stop> {
     // A move that has begun keeps its way.
     let stored = target.checkpoint.as_ref().filter(|_| !options.start_over);
-    if stored.is_some_and(|stored| stored.phase == Phase::Finishing) {
+    // Only a replica's finishing step changes something for good: its deadlines.
+    if stored.is_some_and(|stored| stored.phase == Phase::Finishing && stored.events.is_none()) {
         return Err("this move is partly finished; run --finish again".into());
     }
     let reason = if stored.is_some_and(|stored| stored.events.is_some()) {
         "the move has begun that way".to_owned()
+    } else if options.by_events {
+        "--by-events is given".to_owned()
     } else {
         let can_change_way = stored.is_none_or(|stored| stored.phase == Phase::Copying);
         match replica::follow(redis, target, options) {
             Err(Stop::NoReplication(reason)) if can_change_way => reason,
+            Err(Stop::Failed(why) | Stop::Refused { why, .. }) if is_about_key(&why) => {
+                return Err(format!("{why}. {BY_EVENTS}").into());
+            }
             outcome => return outcome,
         }
     };
     events::follow(redis, target, options, &reason)
+}
+
+/// Returns whether a replica has stopped at something that it cannot pass over.
+fn is_about_key(why: &str) -> bool {
+    why.starts_with("cannot apply ") || why.starts_with("cannot copy ")
 }
 
 /// Ends a move after its writers have stopped.
@@ -70,13 +87,19 @@ pub fn finish(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
     if stored.phase == Phase::Copying && !options.without_source {
         return Err("the first copy is not complete; let --follow catch up, or add --without-source to keep only the keys that are there".into());
     }
+    // The step itself explains a source that cannot be reached, and may not need it.
+    if !options.without_source
+        && let Ok(risks) = preflight::before_finish(client, redis)
+    {
+        risks.report(options.accept_risks).map_err(|why| format!("not finished: {why}"))?;
+    }
     let work = if stored.events.is_some() { events::finish } else { replica::finish };
     work(redis, &mut target, options, &stored).map_err(explain)
 }
 
 fn explain(stop: Stop) -> String {
     match stop {
-        Stop::Failed(why) | Stop::Refused(why) | Stop::NoReplication(why) => why,
+        Stop::Failed(why) | Stop::Refused { why, .. } | Stop::NoReplication(why) => why,
         Stop::Superseded(_) => "another kvclient has taken over this move".to_owned(),
     }
 }

@@ -6,6 +6,9 @@ pub(super) const START_OVER: &str = "--follow --start-over deletes all keys in t
 /// Advice for a source that cannot be followed.
 pub(super) const BY_FILE: &str = "stop the writers, get a dump.rdb from the Redis or its provider, and run `kvclient import dump.rdb`";
 
+/// Advice for a replica's move that a key or a command has stopped.
+pub(super) const BY_EVENTS: &str = "If that cannot be mended in Ringcask, --follow --by-events continues the move with the keys that are copied";
+
 /// The flags of `import --follow` and `--finish`.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
@@ -13,6 +16,10 @@ pub struct Options {
     pub start_over: bool,
     /// A source that has restarted or been replaced has all data.
     pub trust_source: bool,
+    /// Only warn of the losses that are foreseen.
+    pub accept_risks: bool,
+    /// Follow by keyspace events, also where a replica has begun the move.
+    pub by_events: bool,
     /// Finish with the keys that Ringcask has.
     pub without_source: bool,
 }

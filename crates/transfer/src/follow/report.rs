@@ -33,9 +33,21 @@ impl Report {
     /// Shows the lag if it has changed, and the last line is old enough.
     pub(super) fn show_lag(&mut self, lag: String) {
         if lag != self.lag && self.shown_at.is_none_or(|at| at.elapsed() >= REPORT_PAUSE) {
-            say(&format!("lag: {lag}"));
-            self.lag = lag;
-            self.shown_at = Some(Instant::now());
+            self.say_lag(lag);
         }
+    }
+
+    /// Says why the lag is not known. This line never waits, because the next chance may be far.
+    pub(super) fn show_unknown_lag(&mut self, reason: &str) {
+        let lag = format!("not known, because {reason}");
+        if lag != self.lag {
+            self.say_lag(lag);
+        }
+    }
+
+    fn say_lag(&mut self, lag: String) {
+        say(&format!("lag: {lag}"));
+        self.lag = lag;
+        self.shown_at = Some(Instant::now());
     }
 }

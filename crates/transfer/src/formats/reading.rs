@@ -7,6 +7,7 @@ use encoding_rs::Encoding;
 use protocol::Limits;
 
 use super::format::Format;
+use crate::connections::clock::Clock;
 use crate::connections::redis_address::RedisOptions;
 
 /// The options of `import` about the form of a file.
@@ -63,6 +64,8 @@ pub struct Reading {
     pub timeout: Duration,
     /// The longest key and value.
     pub limits: Limits,
+    /// The target's clock, to which a running Redis's deadlines are translated.
+    pub clock: Clock,
     /// Ends the wait for input.
     pub interrupt: Interrupt,
 }

@@ -27,6 +27,11 @@ impl End {
         Self(u64::try_from(now.saturating_add(ttl).as_millis()).unwrap_or(u64::MAX))
     }
 
+    /// Returns it as the argument of `PEXPIREAT` or `PXAT`, which is positive and has 63 bits.
+    pub(crate) fn to_word(self) -> Vec<u8> {
+        self.0.clamp(1, i64::MAX.unsigned_abs()).to_string().into_bytes()
+    }
+
     /// Returns how long the value has left, or `None` if it has ended.
     pub(crate) fn time_left(self) -> Option<Duration> {
         self.0

@@ -21,6 +21,8 @@ pub(crate) struct HeldKey {
     limits: Limits,
     stream: StreamRules,
     flaw: Option<String>,
+    /// The bytes of all rows that were given to it.
+    len: usize,
 }
 
 /// The rows of one part.
@@ -37,7 +39,7 @@ impl HeldKey {
     pub(crate) fn new(database: u8, key: Vec<u8>, end: Option<End>, limits: Limits) -> Self {
         let flaw = check_lengths(&key, 0, limits).err();
         let next = Piece::new(database, key, end, Part::String);
-        Self { next, parts: BTreeMap::new(), limits, stream: StreamRules::default(), flaw }
+        Self { next, parts: BTreeMap::new(), limits, stream: StreamRules::default(), flaw, len: 0 }
     }
 
     /// Adds the rows of a piece. Its expiry, if it has one, becomes that of the key.
@@ -49,6 +51,7 @@ impl HeldKey {
     }
 
     pub(crate) fn add_row(&mut self, part: Part, row: Row) -> io::Result<()> {
+        self.len += len_of(&row);
         if self.flaw.is_some() {
             return Ok(());
         }
@@ -78,6 +81,10 @@ impl HeldKey {
         let piece = Piece { part, rows, is_last: self.is_empty(), ..self.next.clone() };
         self.next.number += 1;
         Ok(Some(piece))
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.len
     }
 
     pub(crate) fn is_empty(&self) -> bool {

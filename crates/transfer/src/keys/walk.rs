@@ -20,6 +20,9 @@ use crate::connections::redis_connection::{error_of, refused};
 /// How many elements are asked for while their length is not known.
 const COUNT_FIRST: usize = 100;
 
+/// By what factor that number may grow with each reply. One short element says little of the next.
+const COUNT_GROWTH_MAX: usize = 10;
+
 /// The errors for a key or a group that was deleted or replaced meanwhile.
 const GONE: [&str; 3] = ["WRONGTYPE", "NOGROUP", "ERR no such key"];
 
@@ -106,6 +109,15 @@ impl Walk {
     /// are then of no use.
     pub(crate) fn include_ranks(&mut self) {
         self.steps.extend((self.next.part == Part::SortedSet).then(|| Step::of(Part::List)));
+    }
+
+    /// Makes it ask for one element at first, because a hundred may be very long.
+    pub(crate) fn begin_slowly(&mut self) {
+        self.count = 1;
+    }
+
+    pub(crate) fn key(&self) -> &[u8] {
+        &self.next.key
     }
 
     /// Says that no field has a deadline, which saves the requests for them.
@@ -219,7 +231,8 @@ impl Walk {
         }
         if at.is_some() {
             let mean_len = rows.iter().map(len_of).sum::<usize>().div_ceil(rows.len()).max(1);
-            self.count = (LEN_GOAL / mean_len).clamp(1, ROW_COUNT_MAX);
+            let count_max = ROW_COUNT_MAX.min(COUNT_GROWTH_MAX * self.count);
+            self.count = (LEN_GOAL / mean_len).clamp(1, count_max);
         }
         let pieces = Piece { part, rows, ..self.next.clone() }.split();
         self.next.number += pieces.len() as u64;

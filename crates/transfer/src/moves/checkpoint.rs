@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::event_move::EventMove;
 use crate::connections::redis_connection::RedisConnection;
 use crate::connections::redis_databases::DatabaseMap;
+use crate::keys::skew::Skew;
 
 /// The checkpoint's key.
 pub(crate) const KEY: &[u8] = b"ringcask:follow";
@@ -46,6 +47,9 @@ pub(crate) struct Checkpoint {
     pub(crate) databases: DatabaseMap,
     /// Whether the finishing step must read the fields of hashes.
     pub(crate) has_field_deadlines: bool,
+    /// From the Redis's clock to Ringcask's, for a replica's shifted deadlines.
+    #[serde(default, skip_serializing_if = "Skew::is_zero")]
+    pub(crate) skew: Skew,
     /// What a move by keyspace events remembers. A replica's move has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) events: Option<Box<EventMove>>,

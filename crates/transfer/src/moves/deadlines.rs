@@ -9,6 +9,9 @@
 //!
 //! This keeps their order, which `GT` and `LT` need. Shifting back twice does no harm.
 
+use crate::keys::entry::End;
+use crate::keys::skew::Skew;
+
 /// The largest shift whose results are valid for the field of a hash, which has 46 bits for them.
 const SHIFT_MS: u64 = 1 << 45;
 
@@ -21,9 +24,11 @@ pub(crate) fn shift(at_ms: u64) -> Result<u64, String> {
     }
 }
 
-/// Returns the real deadline, if the stored one is shifted.
-pub(crate) fn shift_back(stored_ms: u64) -> Option<u64> {
-    stored_ms.checked_sub(SHIFT_MS).filter(|at_ms| *at_ms < SHIFT_MS)
+/// Returns the real deadline, if the stored one is shifted. `skew` leads from the Redis's clock, by
+/// which shifted deadlines go, to Ringcask's.
+pub(crate) fn shift_back(stored_ms: u64, skew: Skew) -> Option<u64> {
+    let at_ms = stored_ms.checked_sub(SHIFT_MS).filter(|at_ms| *at_ms < SHIFT_MS)?;
+    Some(skew.apply(End(at_ms)).0.min(SHIFT_MS - 1))
 }
 
 #[cfg(test)]
@@ -35,8 +40,8 @@ mod tests {
         for at_ms in [0, SHIFT_MS - 1, 2 * SHIFT_MS, u64::MAX] {
             let stored_ms = shift(at_ms).unwrap();
             assert!(stored_ms >= SHIFT_MS);
-            assert_eq!(shift_back(stored_ms).unwrap_or(stored_ms), at_ms);
-            assert_eq!(shift_back(at_ms), None);
+            assert_eq!(shift_back(stored_ms, Skew::default()).unwrap_or(stored_ms), at_ms);
+            assert_eq!(shift_back(at_ms, Skew::default()), None);
         }
         assert!(shift(SHIFT_MS).is_err() && shift(2 * SHIFT_MS - 1).is_err());
     }

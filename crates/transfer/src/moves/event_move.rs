@@ -6,6 +6,21 @@ use serde::{Deserialize, Serialize};
 
 use super::mutants::is_planted;
 
+/// Stands for a lost primary that had no id, so that nothing can prove its data to be there.
+const NO_ID: &str = "";
+
+/// What a source shows of itself.
+#[derive(Debug, Default)]
+pub(crate) struct Sighting {
+    /// The ids of its primaries, or none if any does not tell.
+    pub(crate) ids: BTreeSet<String>,
+    /// The ids of earlier primaries whose data they are proven to have, as after a planned failover.
+    pub(crate) inherited_ids: BTreeSet<String>,
+    /// Whether it lacks most keys of the target. For a source without ids, that is the only sign of
+    /// a restart.
+    pub(crate) has_shrunk: bool,
+}
+
 /// The part of a checkpoint that only a move by events has.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EventMove {
@@ -14,6 +29,9 @@ pub(crate) struct EventMove {
     /// Whether the source has restarted or been replaced, and the user has not vouched for it. A key
     /// that it lacks may then be lost, and one that it has may be old, or new and short.
     pub(crate) is_in_doubt: bool,
+    /// The ids of the primaries whose loss has caused the doubt.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) lost_ids: BTreeSet<String>,
     /// The target's databases that the move has written to. Keys of the others are not its own.
     pub(crate) filled: BTreeSet<u8>,
     /// The database and the staging key of a large key that is being built.
@@ -23,18 +41,27 @@ pub(crate) struct EventMove {
 }
 
 impl EventMove {
-    /// Returns whether the source may not be the one that was last seen. A new primary beside the
-    /// old ones has got its keys from them.
-    pub(crate) fn is_replaced_by(&self, source_ids: &BTreeSet<String>) -> bool {
-        (source_ids.is_empty() || !self.source_ids.is_subset(source_ids))
-            && !is_planted("a restarted source is trusted")
+    /// Returns the earlier primaries that are not among these, and of whose data nothing is proven. A
+    /// new primary beside the old ones has got its keys from them.
+    pub(crate) fn missing_ids(&self, ids: &BTreeSet<String>) -> BTreeSet<String> {
+        self.source_ids.difference(ids).chain(&self.lost_ids).cloned().collect()
     }
 
-    /// Notes the source as it is now. A doubt ends only by the user's word.
-    pub(crate) fn meet(&mut self, source_ids: BTreeSet<String>, is_vouched_for: bool) {
-        self.is_in_doubt =
-            (self.is_in_doubt || self.is_replaced_by(&source_ids)) && !is_vouched_for;
-        self.source_ids = source_ids;
+    /// Notes the source as it is now. A doubt ends by the user's word, or by a proof for each lost primary.
+    pub(crate) fn meet(&mut self, sighting: Sighting, is_vouched_for: bool) {
+        let Sighting { ids, inherited_ids, has_shrunk } = sighting;
+        let mut lost_ids = &self.missing_ids(&ids) - &inherited_ids;
+        let is_another = self.source_ids.is_empty() && (!ids.is_empty() || has_shrunk);
+        // Version 0.1.14 stores a doubt without its cause.
+        if is_another || self.is_in_doubt && self.lost_ids.is_empty() {
+            lost_ids.insert(NO_ID.to_owned());
+        }
+        if is_vouched_for || is_planted("a restarted source is trusted") {
+            lost_ids.clear();
+        }
+        self.is_in_doubt = !lost_ids.is_empty();
+        self.lost_ids = lost_ids;
+        self.source_ids = ids;
     }
 }
 
@@ -46,22 +73,41 @@ mod tests {
         letters.chars().map(String::from).collect()
     }
 
+    fn sighting(present: &str, inherited: &str) -> Sighting {
+        Sighting { ids: ids(present), inherited_ids: ids(inherited), has_shrunk: false }
+    }
+
     #[test]
     fn a_replaced_primary_is_in_doubt_until_the_user_vouches_for_it() {
-        for (before, after, is_in_doubt) in [
-            ("a", "a", false),
-            ("ab", "abc", false),
-            ("a", "b", true),
-            ("abc", "abd", true),
-            ("", "", true),
+        for (before, after, has_shrunk, is_in_doubt) in [
+            ("a", "a", true, false),
+            ("ab", "abc", false, false),
+            ("a", "b", false, true),
+            ("abc", "abd", false, true),
+            ("", "", false, false),
+            ("", "", true, true),
+            ("", "a", false, true),
+            ("a", "", false, true),
         ] {
             let mut state = EventMove { source_ids: ids(before), ..EventMove::default() };
             for _ in 0..2 {
-                state.meet(ids(after), false);
+                state.meet(Sighting { has_shrunk, ..sighting(after, "") }, false);
                 assert_eq!(state.is_in_doubt, is_in_doubt, "{before} to {after}");
             }
-            state.meet(ids(after), true);
+            state.meet(sighting(after, ""), true);
             assert!(!state.is_in_doubt);
         }
+    }
+
+    #[test]
+    fn a_doubt_ends_when_the_data_of_every_lost_primary_is_proven_to_be_there() {
+        let mut state = EventMove { source_ids: ids("ab"), ..EventMove::default() };
+        for (inherited, is_in_doubt) in [("", true), ("a", true), ("", true), ("b", false)] {
+            state.meet(sighting("cd", inherited), false);
+            assert_eq!(state.is_in_doubt, is_in_doubt, "{inherited}");
+        }
+        state.is_in_doubt = true;
+        state.meet(sighting("ce", "d"), false);
+        assert!(state.is_in_doubt, "a doubt without a cause has no proof");
     }
 }

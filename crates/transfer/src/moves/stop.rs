@@ -8,8 +8,11 @@ use super::checkpoint::Checkpoint;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
     Failed(String),
-    /// Ringcask has refused a command, and changed nothing.
-    Refused(String),
+    /// Ringcask has refused a unit, and changed nothing. The key is that of the unit, if it has one.
+    Refused {
+        why: String,
+        key: Option<(u8, Vec<u8>)>,
+    },
     /// The source cannot be followed as a replica, for this reason.
     NoReplication(String),
     /// Another process has changed the checkpoint to this.

@@ -10,6 +10,7 @@ use resp::Reply;
 use crate::connections::redis_connection::{RedisConnection, error_of};
 use crate::keys::entry::{End, Found};
 use crate::keys::piece::Part;
+use crate::keys::skew::Skew;
 use terminal::show;
 
 use super::checkpoint::{Checkpoint, KEY, Phase};
@@ -90,15 +91,15 @@ impl Unfinished {
     /// Returns a key as it will be after its move: with real deadlines, unless it is a checkpoint.
     pub fn as_finished(&mut self, mut found: Found) -> Found {
         let Some((database, key)) = found.key() else { return found };
-        match self.owner_of(database).map(Checkpoint::has_shifted_deadlines) {
+        match self.owner_of(database).map(|it| (it.has_shifted_deadlines(), it.skew)) {
             None => self.count_shifted(&mut found),
             Some(_) if key == KEY => return Found::Nothing,
-            Some(true) => {
+            Some((true, skew)) => {
                 change_deadlines(&mut found, |stored_ms| {
-                    shift_back(stored_ms).unwrap_or(stored_ms)
+                    shift_back(stored_ms, skew).unwrap_or(stored_ms)
                 });
             }
-            Some(false) => {}
+            Some((false, _)) => {}
         }
         found
     }
@@ -128,7 +129,7 @@ impl Unfinished {
     /// Counts the deadlines of a key that look shifted.
     pub fn count_shifted(&mut self, found: &mut Found) {
         change_deadlines(found, |stored_ms| {
-            self.shifted_count += u64::from(shift_back(stored_ms).is_some());
+            self.shifted_count += u64::from(shift_back(stored_ms, Skew::default()).is_some());
             stored_ms
         });
     }

@@ -5,6 +5,7 @@
 //! | `files/` | text, tables, and dumps of Redis |
 //! | `redis_keys`, `redis_values` | a running Redis, or a Ringcask server, key by key |
 //! | `redis_dumps` | the same, each key as it is at one moment |
+//! | `redis_flights`, `redis_times` | for both: how many keys are requested at once, and whose clock counts |
 //! | `cluster/` | a cluster at one moment, or its backup |
 //!
 //! **Owns** the file or connection that is being read.
@@ -15,6 +16,8 @@ pub mod cluster;
 pub(crate) mod files;
 pub mod open;
 pub(crate) mod redis_dumps;
+mod redis_flights;
 pub mod redis_keys;
+pub(crate) mod redis_times;
 pub mod redis_values;
 pub mod source;

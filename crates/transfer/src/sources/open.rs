@@ -23,7 +23,8 @@ pub fn open(path: &Path, reading: Reading) -> io::Result<Opened> {
     }
     match Redis::parse(path, &reading.redis, reading.timeout) {
         Ok(redis) => {
-            let (source, count) = RedisKeys::open(&redis, reading.limits.value_len_max)?;
+            let (source, count) =
+                RedisKeys::open(&redis, reading.limits.value_len_max, reading.clock)?;
             Ok(Ok((Box::new(source), Amount::Keys(count))))
         }
         Err(why) => Ok(Err(why)),

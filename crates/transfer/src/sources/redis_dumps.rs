@@ -1,87 +1,91 @@
 //! Reads keys with `DUMP`, which returns each as it is at one moment, however busy it is.
 //!
-//! The requests for many keys are sent together, as long as their replies are expected to be short.
+//! A Redis serves nobody during a `DUMP`. So a key that is too large for one, or whose `DUMP` has been
+//! slow before, is left to other commands (R112).
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use protocol::Limits;
 use rdb::PayloadReader;
 use resp::Reply;
 
 use super::files::rdb_source::row_of;
-use super::redis_values::{REPLIES_LEN_MAX, REQUESTS_LEN_MAX};
-use crate::connections::redis_connection::{RedisConnection, error_of, integer, refused};
+use super::redis_values::ValueReader;
+use crate::connections::redis_connection::{error_of, integer, refused};
 use crate::keys::entry::End;
 use crate::keys::held_key::HeldKey;
 
 /// The reply of `PTTL` for a key that does not exist.
 const NO_KEY: i64 = -2;
 
+/// The shortest timeout of a `DUMP`. Giving up does not stop it, and only wastes the source's work.
+const TIMEOUT_MIN: Duration = Duration::from_secs(60);
+
 /// What `DUMP` has shown of a key.
 pub(crate) enum Dumped {
     Missing,
     Whole(Box<HeldKey>),
-    /// The server refuses `DUMP` for this key, or the encoding is unknown. Other commands may work.
+    /// The key is too large, the server refuses `DUMP` for it, or the encoding is unknown. Other
+    /// commands may work.
     Unreadable,
+}
+
+/// Where the keys go.
+#[derive(Clone, Copy)]
+pub(crate) struct Destination {
+    pub(crate) database: u8,
+    pub(crate) limits: Limits,
 }
 
 /// Reads some keys of the selected database.
 pub(crate) struct DumpReader<'c> {
-    connection: &'c mut RedisConnection,
-    /// Whether the server tells deadlines. Otherwise times to live count from this machine's clock.
-    has_own_clock: bool,
-    /// The database that the pieces get, and its limits.
-    database: u8,
-    limits: Limits,
+    server: &'c mut ValueReader,
+    destination: Destination,
+    /// The keys of each flight that has outlasted the connection's timeout. One reply cannot tell
+    /// which of them was slow, because Redis executes all before it answers.
+    slow_keys: &'c mut HashSet<Vec<u8>>,
     unasked: VecDeque<Vec<u8>>,
     asked: VecDeque<Vec<u8>>,
-    /// The longest payload of the last keys that were asked for.
-    longest_len: usize,
+    /// The keys of the present flight that are not asked for.
+    spared: Vec<Vec<u8>>,
 }
 
 impl<'c> DumpReader<'c> {
     pub(crate) fn new(
-        connection: &'c mut RedisConnection,
-        has_own_clock: bool,
-        database: u8,
-        limits: Limits,
+        server: &'c mut ValueReader,
+        destination: Destination,
+        slow_keys: &'c mut HashSet<Vec<u8>>,
         keys: Vec<Vec<u8>>,
     ) -> Self {
-        Self {
-            connection,
-            has_own_clock,
-            database,
-            limits,
-            unasked: keys.into(),
-            asked: VecDeque::new(),
-            // At first, a few keys show how long the payloads are.
-            longest_len: REPLIES_LEN_MAX / 16,
-        }
+        let unasked = keys.into();
+        Self { server, destination, slow_keys, unasked, asked: VecDeque::new(), spared: Vec::new() }
     }
 
     /// Returns the next key. After an error the connection is of no use.
     pub(crate) fn next(&mut self) -> io::Result<Option<(Vec<u8>, Dumped)>> {
-        if self.asked.is_empty() && !self.unasked.is_empty() {
+        if self.asked.is_empty() && self.spared.is_empty() {
             self.ask()?;
         }
-        let Some(key) = self.asked.pop_front() else { return Ok(None) };
-        let payload = self.connection.reply(|reply| match reply {
-            Reply::Bulk(payload) => Ok(Some(payload.to_vec())),
-            Reply::Null => Ok(None),
-            _ => Err(()),
-        })?;
+        if let Some(key) = self.spared.pop() {
+            return Ok(Some((key, Dumped::Unreadable)));
+        }
+        if self.asked.is_empty() {
+            return Ok(None);
+        }
+        let payload = self.read_payload()?;
+        let key = self.asked.pop_front().unwrap_or_default();
         // An error that concerns the whole server or the key's slot comes here too.
         let time_ms = self
+            .server
             .connection
             .reply(|reply| integer(reply).ok_or_else(|| refused(error_of(reply))))??;
         let dumped = match payload {
             _ if time_ms == NO_KEY => Dumped::Missing,
             Ok(None) => Dumped::Missing,
             Ok(Some(payload)) => {
-                self.longest_len = self.longest_len.max(payload.len());
-                self.hold(&key, &payload, self.end_of(time_ms))?
+                self.hold(&key, &payload, self.server.times.end_of(time_ms, Duration::ZERO))?
             }
             Err(()) => Dumped::Unreadable,
         };
@@ -89,26 +93,39 @@ impl<'c> DumpReader<'c> {
     }
 
     fn ask(&mut self) -> io::Result<()> {
-        let count_max = REPLIES_LEN_MAX.div_ceil(std::mem::take(&mut self.longest_len).max(1));
-        let end_command: &[u8] = if self.has_own_clock { b"PEXPIRETIME" } else { b"PTTL" };
-        while let Some(key) = self.unasked.pop_front() {
-            self.connection.add(&[b"DUMP", &key]);
-            let len = self.connection.add(&[end_command, &key]);
-            self.asked.push_back(key);
-            if len >= REQUESTS_LEN_MAX || self.asked.len() >= count_max {
-                break;
-            }
+        let ValueReader { connection, flights, times, .. } = &mut *self.server;
+        if self.unasked.is_empty() && !flights.has_keys() {
+            return Ok(());
         }
-        self.connection.send()
+        for (key, len) in flights.next(connection, &mut self.unasked)? {
+            if len > flights.dump_len_max() || self.slow_keys.contains(&key) {
+                self.spared.push(key);
+                continue;
+            }
+            connection.add(&[b"DUMP", &key]);
+            connection.add(&[times.command(), &key]);
+            self.asked.push_back(key);
+        }
+        connection.send()
     }
 
-    fn end_of(&self, time_ms: i64) -> Option<End> {
-        let time_ms = u64::try_from(time_ms).ok()?;
-        Some(if self.has_own_clock {
-            End(time_ms)
-        } else {
-            End::after(Duration::from_millis(time_ms))
-        })
+    /// Waits for the reply to the next `DUMP`: a payload, none for a missing key, or a refusal.
+    fn read_payload(&mut self) -> io::Result<Result<Option<Vec<u8>>, ()>> {
+        let begun_at = Instant::now();
+        loop {
+            let read = self.server.connection.reply(|reply| match reply {
+                Reply::Bulk(payload) => Ok(Some(payload.to_vec())),
+                Reply::Null => Ok(None),
+                _ => Err(()),
+            });
+            if !read.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::TimedOut) {
+                return read;
+            }
+            self.slow_keys.extend(self.asked.iter().cloned());
+            if begun_at.elapsed() >= TIMEOUT_MIN {
+                return read;
+            }
+        }
     }
 
     fn hold(&self, key: &[u8], payload: &[u8], end: Option<End>) -> io::Result<Dumped> {
@@ -116,11 +133,13 @@ impl<'c> DumpReader<'c> {
             return Ok(Dumped::Unreadable);
         };
         let kind = reader.kind();
-        let mut held = HeldKey::new(self.database, key.to_vec(), end, self.limits);
+        let Destination { database, limits } = self.destination;
+        let mut held = HeldKey::new(database, key.to_vec(), end, limits);
         loop {
             match reader.next_element() {
                 Ok(Some(element)) => {
-                    if let Some((part, row)) = row_of(kind, element) {
+                    if let Some((part, mut row)) = row_of(kind, element) {
+                        self.server.times.server_skew.apply_to_row(part, &mut row);
                         held.add_row(part, row)?;
                     }
                 }

@@ -13,17 +13,22 @@ use std::time::Duration;
 
 use resp::Reply;
 
-use super::redis_values::{Held, REQUESTS_LEN_MAX, ValueReader};
+use super::redis_flights::REQUESTS_LEN_MAX;
+use super::redis_times::Times;
+use super::redis_values::{Held, ValueReader};
 use super::source::Source;
+use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::{RedisConnection, error_of, prefix_pattern, refused};
 use crate::connections::redis_databases::Survey;
-use crate::keys::entry::{End, Entry, Found, Place};
-use crate::keys::piece::{Part, Piece, Tally};
+use crate::keys::entry::{Entry, Found, Place};
+use crate::keys::piece::{Part, Piece, Tally, shown_key};
 use crate::keys::walk::Walk;
 
 /// The most collections that are read at the same time. Each holds the elements of two replies.
 const WALK_COUNT_MAX: usize = 16;
+
+const NO_SUCH_TYPE: &str = "Ringcask has no such type";
 
 /// What is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,13 +53,16 @@ pub struct RedisKeys {
     /// Where the next `SCAN` of the database begins, or `None` after the last.
     cursor: Option<Vec<u8>>,
     keys: VecDeque<Vec<u8>>,
-    walks: VecDeque<Walk>,
+    /// Each with the size of its key.
+    walks: VecDeque<(Walk, usize)>,
     place: Place,
     position: u64,
     /// The keys whose contents are not read.
     others: Tally,
     libraries: Vec<Vec<u8>>,
     left_out: Vec<String>,
+    /// The keys of demands that could not be read, and why. `None` for a scan, which names few of them.
+    unread: Option<Vec<(Vec<u8>, String)>>,
     notes: Vec<String>,
 }
 
@@ -76,12 +84,13 @@ impl RedisKeys {
             others,
             libraries: Vec::new(),
             left_out,
+            unread: None,
             notes,
         }
     }
 
-    /// Connects to a Redis. Also returns how many keys will be read.
-    pub fn open(redis: &Redis, value_len_max: usize) -> io::Result<(Self, u64)> {
+    /// Connects to a Redis. Also returns how many keys will be read. Deadlines are those of the clock `target`.
+    pub fn open(redis: &Redis, value_len_max: usize, target: Clock) -> io::Result<(Self, u64)> {
         let mut connection = redis.connect()?;
         let Survey {
             key_counts,
@@ -97,9 +106,7 @@ impl RedisKeys {
         if is_cluster_node {
             notes.push("this is one node of a Redis Cluster; import each of its primaries".into());
         }
-        // One byte more than is allowed shows that a value is too long.
-        let values =
-            ValueReader::new(connection, false, value_len_max.to_string()).without_transactions();
+        let values = ValueReader::of_source(connection, target)?.up_to(value_len_max);
         let mut databases = redis.databases.pairs();
         databases.retain(|(number, _)| key_counts.get(number).is_some_and(|count| *count > 0));
         let keys = Self {
@@ -112,14 +119,19 @@ impl RedisKeys {
         Ok((keys, key_counts.values().sum()))
     }
 
-    /// Returns a reader that scans nothing, and reads the keys of each [`demand`](Self::demand).
-    pub(crate) fn on_demand(mut connection: RedisConnection) -> Self {
-        // Redis has this command since 7.0. A node of a cluster redirects only a known command.
-        let asked = connection.call(&[b"PEXPIRETIME", b"-"], |_| Some(()));
-        let has_own_clock = asked.err().is_none_or(|error| error.to_string().starts_with("MOVED "));
-        let values =
-            ValueReader::new(connection, has_own_clock, "-1".to_owned()).without_transactions();
-        Self::new(values, Wanted::All, b"", usize::MAX)
+    /// Returns a reader that scans nothing, and reads the keys of each [`demand`](Self::demand). Their
+    /// deadlines are those of the clock `target`.
+    pub(crate) fn of_source(connection: RedisConnection, target: Clock) -> io::Result<Self> {
+        Ok(Self::on_demand(ValueReader::of_source(connection, target)?))
+    }
+
+    /// Returns such a reader for the target itself.
+    pub(crate) fn of_target(connection: RedisConnection) -> Self {
+        Self::on_demand(ValueReader::of_own(connection).without_transactions())
+    }
+
+    fn on_demand(values: ValueReader) -> Self {
+        Self { unread: Some(Vec::new()), ..Self::new(values, Wanted::All, b"", usize::MAX) }
     }
 
     /// Makes it read these keys next. The earlier ones must have been read to their end.
@@ -133,9 +145,23 @@ impl RedisKeys {
         self.connection().select(database)
     }
 
-    /// Returns whether the server tells deadlines, and not only times to live.
-    pub(crate) fn has_own_clock(&self) -> bool {
-        self.values.has_own_clock
+    /// Removes and returns the demanded keys that could not be read whole, each with a line that says why.
+    pub(crate) fn take_unread(&mut self) -> Vec<(Vec<u8>, String)> {
+        self.unread.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
+    /// Continues the work of an earlier connection to the same server.
+    pub(crate) fn succeed(&mut self, earlier: &Self) {
+        self.values.flights.succeed(&earlier.values.flights);
+    }
+
+    pub(crate) fn times(&self) -> Times {
+        self.values.times
+    }
+
+    /// Returns its reader of values, which others may use between demands.
+    pub(crate) fn values(&mut self) -> &mut ValueReader {
+        &mut self.values
     }
 
     /// Returns its connection, which others may use between demands.
@@ -150,10 +176,22 @@ impl RedisKeys {
         prefix: &[u8],
     ) -> io::Result<Self> {
         let sizes = connection.key_counts()?;
-        let values = ValueReader::new(connection, true, "-1".to_owned());
+        let values = ValueReader::of_own(connection);
         let mut keys = Self::new(values, wanted, prefix, usize::MAX);
         keys.plan(&sizes);
         Ok(keys)
+    }
+
+    /// Returns the keys of a Ringcask server that are in these databases and begin with `prefix`.
+    pub fn of_own_databases(
+        connection: RedisConnection,
+        databases: &[u8],
+        wanted: Wanted,
+        prefix: &[u8],
+    ) -> Self {
+        let values = ValueReader::of_own(connection);
+        let databases = databases.iter().map(|number| (u32::from(*number), *number)).collect();
+        Self { databases, ..Self::new(values, wanted, prefix, usize::MAX) }
     }
 
     /// Numbers the databases from 0, and chooses those that have keys.
@@ -165,7 +203,7 @@ impl RedisKeys {
     /// Takes one step towards the next values: asks for them, scans, or selects the next database.
     /// Returns `false` after the last.
     fn advance(&mut self) -> io::Result<bool> {
-        if !self.keys.is_empty() {
+        if !self.keys.is_empty() || self.values.flights.has_keys() {
             self.values.ask(&mut self.keys)?;
         } else if let Some(cursor) = self.cursor.take() {
             let (next, keys) = self.values.connection.scan(&cursor, &self.pattern)?;
@@ -209,11 +247,18 @@ impl RedisKeys {
         Ok(())
     }
 
-    /// Executes a request for each of the first collections that needs one.
+    /// Executes a request for each of the first collections that needs one, as far as they fit a flight.
     fn ask_walks(&mut self) -> io::Result<()> {
-        let (connection, mut asked) = (&mut self.values.connection, Vec::new());
-        for walk in self.walks.iter_mut().take(WALK_COUNT_MAX) {
+        let ValueReader { connection, flights, times, .. } = &mut self.values;
+        flights.pace(connection)?;
+        let mut asked = Vec::new();
+        let mut replies_len = 0_usize;
+        for (walk, len) in self.walks.iter_mut().take(WALK_COUNT_MAX) {
             let Some(words) = walk.request() else { continue };
+            replies_len = replies_len.saturating_add(*len);
+            if replies_len > flights.len_max() && !asked.is_empty() {
+                break;
+            }
             asked.push(walk);
             if connection.add(&words.iter().map(Vec::as_slice).collect::<Vec<_>>())
                 >= REQUESTS_LEN_MAX
@@ -223,7 +268,7 @@ impl RedisKeys {
         }
         connection.send()?;
         let take =
-            |walk: &mut Walk| connection.reply(|it| walk.take(it, End::after(Duration::ZERO)));
+            |walk: &mut Walk| connection.reply(|it| walk.take(it, times.after(Duration::ZERO)));
         asked.into_iter().try_for_each(take)
     }
 
@@ -245,14 +290,41 @@ impl RedisKeys {
                 rows: vec![vec![value]],
                 ..Piece::new(database, key, end, Part::String)
             }),
-            Held::Other(name, end) => {
-                match Walk::new(database, &key, &name, end) {
-                    Some(walk) => self.walks.push_back(walk),
-                    None => self.others.add(&name, database, &key),
+            Held::Other { type_name, end, len } => {
+                match Walk::new(database, &key, &type_name, end) {
+                    Some(walk) => self.add_walk(walk, len),
+                    None => self.note_other_type(key, &type_name),
                 }
                 return None;
             }
         })
+    }
+
+    fn add_walk(&mut self, mut walk: Walk, len: usize) {
+        if len > self.values.flights.len_max() {
+            walk.begin_slowly();
+        }
+        self.walks.push_back((walk, len));
+    }
+
+    fn note_other_type(&mut self, key: Vec<u8>, type_name: &str) {
+        match &mut self.unread {
+            Some(unread) => {
+                let shown = shown_key(self.database, &key);
+                unread.push((key, format!("key {shown} of type {type_name}; {NO_SUCH_TYPE}")));
+            }
+            None => self.others.add(type_name, self.database, &key),
+        }
+    }
+
+    /// Returns a piece with the deadlines of its fields on the target's clock.
+    fn found_piece(&mut self, mut piece: Piece) -> Found {
+        if piece.part == Part::Hash {
+            let skew = self.values.times.server_skew;
+            piece.rows.iter_mut().for_each(|row| skew.apply_to_row(Part::Hash, row));
+        }
+        self.place = Place::Key(piece.database, piece.key.clone());
+        Found::Piece(piece)
     }
 }
 
@@ -267,13 +339,13 @@ impl Source for RedisKeys {
                 continue;
             }
             match self.walks.front_mut() {
-                Some(walk) if walk.request().is_some() => self.ask_walks()?,
-                Some(walk) => match walk.pop() {
-                    Some(Ok(piece)) => {
-                        self.place = Place::Key(piece.database, piece.key.clone());
-                        return Ok(Found::Piece(piece));
-                    }
-                    Some(Err(why)) => self.left_out.push(why),
+                Some((walk, _)) if walk.request().is_some() => self.ask_walks()?,
+                Some((walk, _)) => match walk.pop() {
+                    Some(Ok(piece)) => return Ok(self.found_piece(piece)),
+                    Some(Err(why)) => match &mut self.unread {
+                        Some(unread) => unread.push((walk.key().to_vec(), why)),
+                        None => self.left_out.push(why),
+                    },
                     None => drop(self.walks.pop_front()),
                 },
                 None => match self.advance()? {
@@ -299,9 +371,9 @@ impl Source for RedisKeys {
     }
 
     fn left_out(&self) -> Vec<String> {
-        let why =
-            if let Wanted::Types(why) = self.wanted { why } else { "Ringcask has no such type" };
-        [self.others.lines(why), self.left_out.clone()].concat()
+        let why = if let Wanted::Types(why) = self.wanted { why } else { NO_SUCH_TYPE };
+        let unread = self.unread.iter().flatten().map(|(_, why)| why.clone()).collect();
+        [self.others.lines(why), self.left_out.clone(), unread].concat()
     }
 
     fn notes(&self) -> Vec<String> {

@@ -47,12 +47,14 @@ pub(crate) struct Unit {
     pub(crate) commands: Vec<Command>,
     /// Where it ends, if it comes from the replication stream.
     pub(crate) end: Option<Position>,
+    /// The database and the key, if it copies one that a move can go on without.
+    pub(crate) key: Option<(u8, Vec<u8>)>,
 }
 
 impl Unit {
     /// Returns the unit of one command.
     pub(crate) fn of(database: u8, words: &[&[u8]]) -> Self {
-        Self { commands: vec![Command::new(database, words)], end: None }
+        Self { commands: vec![Command::new(database, words)], ..Self::default() }
     }
 }
 

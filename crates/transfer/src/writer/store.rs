@@ -10,12 +10,14 @@
 //!
 //! Strings of database 0 go through the client's pipeline, and all other keys as pieces through a [`PieceWriter`]. The last of
 //! several lines for one key counts, so the pipeline is emptied before a batch of pieces is sent, and a string waits for a batch
-//! that has its key. The strings of a backup join the pieces around them, with which they share a transaction.
+//! that has its key. The strings of a backup join the pieces around them, with which they share a transaction. Those that
+//! expire always travel as pieces, which have deadlines, unless they come from a text.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::path::Path;
+use std::time::Duration;
 
 use client::{
     Answer, Client, Condition, Error, Interrupt, Limits, Outcome, Pipeline, PutOptions, Stored,
@@ -31,10 +33,13 @@ use super::kept_keys::KeptKeys;
 use super::libraries;
 use super::link::Link;
 use super::pieces::{self, Existing, PieceWriter, Written};
+use crate::connections::clock::Clock;
 use crate::connections::redis_address::shown;
-use crate::keys::entry::{Entry, Found, Place};
+use crate::keys::entry::{End, Entry, Found, Place};
 use crate::keys::piece::{Piece, Tally};
+use crate::keys::skew::Skew;
 use crate::moves::unfinished::Unfinished;
+use crate::preflight::forecast::Forecast;
 use crate::sources::source::Amount;
 use crate::sources::source::Source;
 
@@ -49,6 +54,9 @@ pub struct Rules {
     /// Whether the server knows collections and databases. Otherwise their keys are only counted.
     pub has_pieces: bool,
     pub existing: Existing,
+    /// The server's clock, which decides whether a deadline is over.
+    pub clock: Clock,
+    pub forecast: Forecast,
 }
 
 /// Stores the entries of `source`. `path` names the source in messages.
@@ -57,7 +65,7 @@ pub fn store(
     source: Box<dyn Source>,
     amount: Amount,
     path: &Path,
-    Rules { moves, from, keep_going, has_pieces, existing }: Rules,
+    Rules { moves, from, keep_going, has_pieces, existing, clock, forecast }: Rules,
 ) -> io::Result<Status> {
     let mut link = Link::beside(client);
     // Pieces are repeated for as long as the client repeats a string.
@@ -93,6 +101,8 @@ pub fn store(
         existing,
         kept: KeptKeys::default(),
         moves,
+        forecast,
+        skew: Skew::between(clock, Clock::LOCAL),
         from,
         interrupt,
         places: VecDeque::new(),
@@ -141,6 +151,9 @@ struct Import<'c> {
     existing: Existing,
     kept: KeptKeys,
     moves: Unfinished,
+    forecast: Forecast,
+    /// From the server's clock to this machine's.
+    skew: Skew,
     from: u64,
     interrupt: Interrupt,
     /// Where the requests that wait for answers were found, and their keys if they may be kept.
@@ -175,6 +188,9 @@ impl Import<'_> {
             };
             let place = self.source.place();
             let is_skipped = place.is_before(self.from);
+            if !is_skipped {
+                self.foresee(&found);
+            }
             let refusal = found.key().and_then(|(database, _)| self.moves.refusal(database));
             match refusal.filter(|_| !is_skipped).map_or(found, Found::Hopeless) {
                 Found::Hopeless(why) => {
@@ -183,7 +199,9 @@ impl Import<'_> {
                 }
                 _ if is_skipped => {}
                 Found::Entry(entry)
-                    if self.is_for_redis_only(&place, &entry.key) || self.joins_batch(&place) =>
+                    if self.is_for_redis_only(&place, &entry.key)
+                        || self.needs_deadline(&place, &entry)
+                        || self.joins_batch(&place) =>
                 {
                     self.send_piece(&place, entry.into());
                 }
@@ -201,6 +219,24 @@ impl Import<'_> {
         }
         self.flush();
         read
+    }
+
+    fn foresee(&mut self, found: &Found) {
+        for warning in self.forecast.add(found) {
+            self.progress.suspend(|| complain(&warning));
+        }
+    }
+
+    /// Returns how long a value has left by the server's clock, or `None` if it has expired.
+    fn time_left(&self, end: End) -> Option<Duration> {
+        self.skew.apply(end).time_left()
+    }
+
+    /// Returns whether an entry is sent as a piece, because the line protocol takes only times to
+    /// live. These grow while they wait, and overflow near the latest deadline. Those of a text
+    /// end with the year 9999, and its user or its server may have only the line protocol.
+    fn needs_deadline(&self, place: &Place, entry: &Entry) -> bool {
+        self.writer.is_some() && entry.end.is_some() && !matches!(place, Place::Line(..))
     }
 
     /// Returns whether the line protocol may refuse a key that Redis's takes. In a line of text an
@@ -228,7 +264,7 @@ impl Import<'_> {
         if self.has_ended {
             return;
         }
-        let ttl = entry.end.map(|end| end.time_left());
+        let ttl = entry.end.map(|end| self.time_left(end));
         if ttl == Some(None) {
             self.counts.expired += 1;
             return;
@@ -250,7 +286,7 @@ impl Import<'_> {
     /// Adds a piece to the batch, unless its key is left out.
     fn send_piece(&mut self, place: &Place, piece: Piece) {
         if piece.number == 1 {
-            let is_over = piece.end.is_some_and(|end| end.time_left().is_none());
+            let is_over = piece.end.is_some_and(|end| self.time_left(end).is_none());
             self.counts.expired += u64::from(is_over);
             self.is_key_dropped = is_over || self.writer.is_none();
             if self.is_key_dropped && !is_over {

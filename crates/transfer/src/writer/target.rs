@@ -12,6 +12,7 @@ use std::{io, mem};
 use client::Client;
 use resp::Reply;
 
+use crate::connections::clock::Clock;
 use crate::connections::redis_connection::{RedisConnection, error_of, is_transient};
 use crate::connections::redis_databases::DatabaseMap;
 use crate::connections::server_info;
@@ -40,6 +41,7 @@ enum Outcome {
 /// The servers that get the keys.
 pub(crate) struct Target {
     pub(crate) link: Link,
+    pub(crate) clock: Clock,
     /// The checkpoint's database.
     home: u8,
     /// The checkpoint that was last read or written.
@@ -56,6 +58,7 @@ impl Target {
         link.config.timeout = link.config.timeout.max(TIMEOUT_MIN);
         let mut target = Self {
             link,
+            clock: Clock::beside(client),
             home: checkpoint::home(databases),
             checkpoint: None,
             batches: Batches::default(),
@@ -149,8 +152,9 @@ impl Target {
                 batches.pop();
                 continue;
             };
+            let key = units.first().and_then(|unit| unit.key.clone());
             if !batches.halve() {
-                return Err(Stop::Refused(why));
+                return Err(Stop::Refused { why, key });
             }
         }
         Ok(())

@@ -3,7 +3,7 @@
 //! A key waits only once, however many events name it. After a copy it *rests* for a time that grows
 //! with its length, so that a busy queue of 100 MB does not take all of the source's time.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 /// The bytes of one key that are copied in a second, at most.
@@ -11,6 +11,9 @@ const LEN_PER_SECOND: f64 = 1_000_000.0;
 
 /// A shorter rest would be over before the next round, and is not worth remembering.
 const REST_MIN: Duration = Duration::from_millis(20);
+
+/// The shortest rest of a key that could not be copied. Each try may cost a whole round.
+const STUCK_REST_MIN: Duration = Duration::from_secs(1);
 
 /// A key, with its database at the source.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -37,6 +40,8 @@ pub(super) struct Backlog {
     waiting: Round,
     /// When the rest of each large key ends.
     resting: HashMap<SourceKey, Instant>,
+    /// The keys that could not be copied. Each gets another try when it is named again.
+    stuck: HashSet<SourceKey>,
 }
 
 impl Backlog {
@@ -45,9 +50,9 @@ impl Backlog {
         *known = cause.max(*known);
     }
 
-    /// Returns how many keys wait, also those that rest.
+    /// Returns how many keys wait, also those that rest or are stuck.
     pub(super) fn key_count(&self) -> usize {
-        self.waiting.len()
+        self.waiting.len() + self.stuck.iter().filter(|key| !self.waiting.contains_key(key)).count()
     }
 
     /// Removes and returns all waiting keys that do not rest. A change from now on adds its key again.
@@ -66,13 +71,35 @@ impl Backlog {
         }
     }
 
-    /// Notes that a key of `len` bytes was copied.
+    pub(super) fn stuck_count(&self) -> usize {
+        self.stuck.len()
+    }
+
+    /// Sets a key aside that cannot be copied, after `len` bytes of it were read. Returns whether it
+    /// was not stuck before.
+    pub(super) fn note_stuck(&mut self, key: SourceKey, len: usize, now: Instant) -> bool {
+        self.waiting.remove(&key);
+        self.resting.insert(key.clone(), now + rest_after(len).max(STUCK_REST_MIN));
+        self.stuck.insert(key)
+    }
+
+    /// Gives all stuck keys another try, because their events may be missing.
+    pub(super) fn retry_stuck(&mut self) {
+        self.waiting.extend(self.stuck.iter().map(|key| (key.clone(), Cause::Change)));
+    }
+
+    /// Notes that a key of `len` bytes was copied, or is gone.
     pub(super) fn note_copied(&mut self, key: SourceKey, len: usize, now: Instant) {
-        let rest = Duration::from_secs_f64(len as f64 / LEN_PER_SECOND);
+        self.stuck.remove(&key);
+        let rest = rest_after(len);
         if rest >= REST_MIN {
             self.resting.insert(key, now + rest);
         }
     }
+}
+
+fn rest_after(len: usize) -> Duration {
+    Duration::from_secs_f64(len as f64 / LEN_PER_SECOND)
 }
 
 #[cfg(test)]

@@ -9,22 +9,22 @@ use terminal::{progress, show};
 
 use super::backlog::{Cause, Round, SourceKey};
 use super::copier::{self, state_of};
-use super::fault::{Fault, check_all_read};
+use super::fault::{Fault, passing_cause};
 use super::origin::{Origin, Page};
 use crate::compare::summary::{Summary, difference, summarize};
+use crate::connections::redis_connection::integer;
 use crate::connections::redis_databases::DatabaseMap;
 use crate::keys::entry::End;
 use crate::keys::piece::shown_key;
 use crate::moves::stop::Stop;
 use crate::sources::redis_keys::RedisKeys;
-use crate::sources::source::Source as _;
 use crate::writer::target::Target;
-
-/// By how much deadlines may differ if the source tells only times to live, as before Redis 7.0.
-const TTL_TOLERANCE: Duration = Duration::from_secs(1);
 
 /// A key that expires so soon may be gone on one side only, because clocks differ.
 const EXPIRING_SOON: Duration = Duration::from_secs(5);
+
+/// The reply of `PTTL` for a key that does not expire.
+const NO_TTL: i64 = -1;
 
 /// So many keys that differ are copied together.
 const ROUND_COUNT: usize = 20_000;
@@ -43,6 +43,8 @@ struct Summaries {
     source: HashMap<Vec<u8>, Summary>,
     target: HashMap<Vec<u8>, Summary>,
     tolerance: Duration,
+    /// A key that expires before this time may be gone on one side only.
+    soon: End,
 }
 
 impl Summaries {
@@ -56,8 +58,7 @@ impl Summaries {
     /// Returns whether a key differs, and expiry does not explain that.
     fn differ_for_good(&self, name: &[u8]) -> bool {
         let either = self.source.get(name).or(self.target.get(name));
-        self.differ(name)
-            && either.is_some_and(|summary| !summary.has_deadline_before(End::after(EXPIRING_SOON)))
+        self.differ(name) && either.is_some_and(|summary| !summary.has_deadline_before(self.soon))
     }
 }
 
@@ -69,12 +70,12 @@ pub(super) struct Comparison<'o> {
 }
 
 impl Comparison<'_> {
-    /// Visits the keys that only the target has, each with its database there. Only databases that
-    /// the move has written to count.
+    /// Visits the keys that only the target has, some at a time, with their database there. Only
+    /// databases that the move has written to count.
     pub(super) fn visit_extra_keys(
         &mut self,
         target: &mut Target,
-        mut visit: impl FnMut(&mut Target, u8, &[u8]) -> Result<(), Stop>,
+        mut visit: impl FnMut(&mut Target, u8, Vec<Vec<u8>>) -> Result<(), Stop>,
     ) -> Result<(), Stop> {
         let filled = state_of(target).filled;
         for (source_database, database) in self.databases.pairs() {
@@ -84,7 +85,7 @@ impl Comparison<'_> {
             target.scan(database, |target, names| {
                 let missing = self.origin.missing(source_database, names);
                 let missing = missing.map_err(|error| format!("the source: {error}"))?;
-                missing.iter().try_for_each(|name| visit(target, database, name))
+                visit(target, database, missing)
             })?;
         }
         Ok(())
@@ -104,11 +105,30 @@ impl Comparison<'_> {
                 return Err(complaint(&shown_key(database, name)).into());
             }
         }
+        Ok(self.check_none_extra(target, complaint)?)
+    }
+
+    /// Changes nothing, and fails at the first key that only the target has, and that is not about to
+    /// expire there. `complaint` gets its name.
+    pub(super) fn check_none_extra(
+        &mut self,
+        target: &mut Target,
+        complaint: impl Fn(&str) -> String,
+    ) -> Result<(), Stop> {
         let staging = state_of(target).staging;
-        Ok(self.visit_extra_keys(target, |_, database, name| {
-            let is_staging = staging.as_ref().is_some_and(|(_, staging)| staging == name);
-            if is_staging { Ok(()) } else { Err(complaint(&shown_key(database, name)).into()) }
-        })?)
+        self.visit_extra_keys(target, |target, database, mut names| {
+            names.retain(|name| staging.as_ref().is_none_or(|(_, staging)| staging != name));
+            let ttls_ms =
+                target.retry(|it| it.ask_each(database.into(), b"PTTL", &names, integer))?;
+            let is_lasting = |ttl_ms: i64| {
+                ttl_ms == NO_TTL
+                    || ttl_ms.try_into().is_ok_and(|ms| Duration::from_millis(ms) > EXPIRING_SOON)
+            };
+            match names.iter().zip(ttls_ms).find(|(_, ttl_ms)| is_lasting(*ttl_ms)) {
+                Some((name, _)) => Err(complaint(&shown_key(database, name)).into()),
+                None => Ok(()),
+            }
+        })
     }
 
     /// Copies each key of the source that differs in the target.
@@ -150,7 +170,7 @@ impl Comparison<'_> {
 
     /// Copies and empties a round. Returns the number of its keys.
     fn copy(&mut self, target: &mut Target, round: &mut Round) -> Result<usize, Fault> {
-        copier::copy_round(self.origin, target, round, &mut |_, _| {})?;
+        copier::copy_all(self.origin, target, round)?;
         Ok(std::mem::take(round).len())
     }
 
@@ -166,7 +186,7 @@ impl Comparison<'_> {
             for name in page.names {
                 let key = SourceKey { database: page.database, name };
                 let is_lasting =
-                    mended.witnesses.get(&key).is_some_and(|end| *end > End::after(EXPIRING_SOON));
+                    mended.witnesses.get(&key).is_some_and(|end| *end > summaries.soon);
                 // The target may lack it too by now, because it was deleted as an extra key.
                 let has_vanished = is_lasting && !summaries.source.contains_key(&key.name);
                 if has_vanished || summaries.differ_for_good(&key.name) {
@@ -193,10 +213,19 @@ impl Comparison<'_> {
             (source, target.join().unwrap_or_else(|panic| resume_unwind(panic)))
         });
         let source = source?;
-        check_all_read(primary.keys.left_out())?;
+        if let Some((_, why)) = primary.keys.take_unread().pop() {
+            return Err(
+                passing_cause(&why).map_or(format!("cannot copy {why}").into(), Fault::Source)
+            );
+        }
         let target =
             target.map_err(|error| format!("Ringcask: {error}; it is safe to run this again"))?;
-        let tolerance = if primary.keys.has_own_clock() { Duration::ZERO } else { TTL_TOLERANCE };
-        Ok(Summaries { source, target, tolerance })
+        let times = primary.keys.times();
+        Ok(Summaries {
+            source,
+            target,
+            tolerance: times.tolerance(),
+            soon: times.after(EXPIRING_SOON),
+        })
     }
 }

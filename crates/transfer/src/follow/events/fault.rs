@@ -4,11 +4,13 @@
 use std::io;
 
 use crate::connections::redis_connection::is_transient;
+use crate::connections::redis_databases::CLUSTER_REPLICA;
 use crate::moves::stop::Stop;
 
 /// How errors begin while a Redis Cluster moves a slot or fails over. The last is for a key that has
 /// changed its type between two requests.
-const PASSING: [&str; 5] = ["MOVED ", "ASK ", "CLUSTERDOWN", "MASTERDOWN", "WRONGTYPE"];
+const PASSING: [&str; 6] =
+    ["MOVED ", "ASK ", "CLUSTERDOWN", "MASTERDOWN", CLUSTER_REPLICA, "WRONGTYPE"];
 
 /// Why a step has failed.
 #[derive(Debug)]
@@ -40,12 +42,8 @@ pub(super) fn is_passing(error: &io::Error) -> bool {
     is_transient(error) || PASSING.iter().any(|start| error.to_string().starts_with(start))
 }
 
-/// Returns the first reason why a reader has left out a key, as a fault.
-pub(super) fn check_all_read(left_out: Vec<String>) -> Result<(), Fault> {
-    let Some(line) = left_out.into_iter().next() else { return Ok(()) };
-    let cause = line.rsplit_once("cannot be read whole: ").map(|(_, why)| io::Error::other(why));
-    Err(match cause.filter(is_passing) {
-        Some(error) => Fault::Source(error),
-        None => format!("cannot copy {line}").into(),
-    })
+/// Returns the error of the source if a reader's reason to leave out a key may be over at the next try.
+pub(super) fn passing_cause(line: &str) -> Option<io::Error> {
+    let (_, why) = line.rsplit_once("cannot be read whole: ")?;
+    Some(io::Error::other(why)).filter(is_passing)
 }

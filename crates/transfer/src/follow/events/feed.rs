@@ -9,7 +9,8 @@ use std::{io, thread};
 
 use super::backlog::SourceKey;
 use super::origin::Origin;
-use super::subscription::Subscription;
+use super::subscription::{Subscription, read_prefix};
+use crate::connections::redis_connection::RedisConnection;
 use crate::moves::checkpoint::KEY;
 
 /// The most memory for keys that wait. Beyond it the subscription counts as lost, and a scan finds them.
@@ -23,8 +24,8 @@ const KEY_OVERHEAD_LEN: usize = 64;
 struct Inbox {
     keys: HashSet<SourceKey>,
     memory_len: usize,
-    /// Whether an event of a client's write has come. Many a Redis announces only expiry.
-    has_write: bool,
+    /// The indexes of the primaries that have announced a client's write. Many a Redis announces only expiry.
+    writing: HashSet<usize>,
     /// Why events may be missing.
     loss: Option<io::Error>,
 }
@@ -45,19 +46,19 @@ impl Inbox {
 /// The subscriptions at all primaries. Their threads end soon after it is dropped.
 pub(super) struct Feed {
     inbox: Arc<Mutex<Inbox>>,
-    /// Whether events are known to be on: the source has said so, or has announced a write.
-    pub(super) is_confirmed: bool,
+    /// For each primary that has told its setting, how its channels begin.
+    prefixes: Vec<Option<&'static str>>,
 }
 
 impl Feed {
     pub(super) fn start(origin: &Origin) -> io::Result<Self> {
-        let mut feed = Self { inbox: Arc::default(), is_confirmed: true };
-        for primary in &origin.primaries {
+        let mut feed = Self { inbox: Arc::default(), prefixes: Vec::new() };
+        for (index, primary) in origin.primaries.iter().enumerate() {
             let subscription = Subscription::open(primary)?;
-            feed.is_confirmed &= subscription.is_confirmed;
+            feed.prefixes.push(subscription.confirmed_prefix);
             let inbox = Arc::downgrade(&feed.inbox);
             thread::Builder::new().name("events".to_owned()).spawn(move || {
-                let loss = collect(subscription, &inbox).err();
+                let loss = collect(subscription, index, &inbox).err();
                 if let Some(inbox) = inbox.upgrade() {
                     lock(&inbox).loss = loss;
                 }
@@ -66,11 +67,34 @@ impl Feed {
         Ok(feed)
     }
 
+    /// Returns whether a primary's events are known to be on: it has said so, or has announced a write.
+    pub(super) fn is_confirmed(&self, index: usize) -> bool {
+        self.prefixes.get(index).is_some_and(Option::is_some)
+            || lock(&self.inbox).writing.contains(&index)
+    }
+
+    pub(super) fn are_all_confirmed(&self) -> bool {
+        (0..self.prefixes.len()).all(|index| self.is_confirmed(index))
+    }
+
+    /// Reads a primary's setting again. If its events no longer reach the subscription, that is lost.
+    pub(super) fn check_setting(
+        &self,
+        index: usize,
+        connection: &mut RedisConnection,
+    ) -> io::Result<()> {
+        let Some(Some(prefix)) = self.prefixes.get(index) else { return Ok(()) };
+        if read_prefix(connection)?.is_some_and(|present| present != *prefix) {
+            let why = "notify-keyspace-events has changed";
+            lock(&self.inbox).loss = Some(io::Error::new(io::ErrorKind::ConnectionAborted, why));
+        }
+        Ok(())
+    }
+
     /// Removes and returns the keys that have been named.
-    pub(super) fn take(&mut self) -> HashSet<SourceKey> {
+    pub(super) fn take(&self) -> HashSet<SourceKey> {
         let mut inbox = lock(&self.inbox);
         inbox.memory_len = 0;
-        self.is_confirmed |= inbox.has_write;
         std::mem::take(&mut inbox.keys)
     }
 
@@ -81,13 +105,19 @@ impl Feed {
     }
 }
 
-fn collect(mut subscription: Subscription, inbox: &Weak<Mutex<Inbox>>) -> io::Result<()> {
+fn collect(
+    mut subscription: Subscription,
+    index: usize,
+    inbox: &Weak<Mutex<Inbox>>,
+) -> io::Result<()> {
     loop {
         let event = subscription.next()?;
         let Some(inbox) = inbox.upgrade() else { return Ok(()) };
         if let Some(event) = event {
             let mut inbox = lock(&inbox);
-            inbox.has_write |= !matches!(&event.name[..], b"expired" | b"hexpired" | b"evicted");
+            if !matches!(&event.name[..], b"expired" | b"hexpired" | b"evicted") {
+                inbox.writing.insert(index);
+            }
             inbox.add(event.key)?;
         }
     }

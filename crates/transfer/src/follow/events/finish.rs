@@ -10,7 +10,8 @@ use super::comparison::Comparison;
 use super::copier::{self, state_of};
 use super::fault::Fault;
 use super::origin::Origin;
-use super::sides::{self, IF_REPLACED};
+use super::sides;
+use super::trust::{self, IF_REPLACED};
 use super::watch::Watch;
 use crate::connections::redis_address::Redis;
 use crate::follow::beginning;
@@ -45,7 +46,7 @@ pub(in crate::follow) fn finish(
         Fault::Source(error) => Stop::Failed(format!(
             "not finished: the source: {error}. Run --finish again, with --without-source if the source is lost"
         )),
-        Fault::Stop(Stop::Failed(why) | Stop::Refused(why)) => format!("not finished: {why}").into(),
+        Fault::Stop(Stop::Failed(why) | Stop::Refused { why, .. }) => format!("not finished: {why}").into(),
         Fault::Stop(stop) => stop,
     })?;
     target.replace(None)?;
@@ -56,7 +57,7 @@ pub(in crate::follow) fn finish(
 /// Does all but delete the checkpoint. Returns what it has done, for the user.
 fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<String, Fault> {
     // All that can refuse the step comes first, while the follower still runs.
-    let mut origin = Origin::open(redis)?;
+    let mut origin = Origin::open(redis, target.clock)?;
     let is_same_store = sides::check(redis, &origin, target)?;
     if !is_same_store {
         sides::note_other_databases(&origin);
@@ -65,21 +66,16 @@ fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<S
     say(&format!("comparing {keys} on both sides; the pause grows with the data"));
     check_real_deadlines(redis, &mut origin)?;
     let mut watch = Watch::begin(&mut origin)?;
-    let target_keys = RedisKeys::on_demand(target.link.connect().map_err(Stop::from)?);
+    let target_keys = RedisKeys::of_target(target.link.connect().map_err(Stop::from)?);
     let mut comparison =
         Comparison { origin: &mut origin, databases: &redis.databases, target_keys };
-    check_trust(&mut comparison, target, options)?;
+    let may_delete = check_trust(&mut comparison, target, options)?;
 
     // Stop the follower, and mend all differences.
     target.take_over(|checkpoint| checkpoint.phase = Phase::Finishing)?;
     copier::remove_staging(target)?;
     let mended = comparison.mend_all(target)?;
-    let mut deleted_count = 0_u64;
-    comparison.visit_extra_keys(target, |target, database, name| {
-        deleted_count += 1;
-        target.push(Unit::of(database, &[b"DEL", name])).map(drop)
-    })?;
-    target.flush()?;
+    let deleted_count = if may_delete { delete_extra_keys(&mut comparison, target)? } else { 0 };
     if !is_same_store {
         for name in copier::copy_libraries(comparison.origin, target)? {
             target.change_functions(&[b"FUNCTION".into(), b"DELETE".into(), name.into()])?;
@@ -88,7 +84,7 @@ fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<S
 
     // Check that nothing has changed meanwhile, with or without an event.
     let evicted = watch.end(comparison.origin)?;
-    copier::copy_round(comparison.origin, target, &evicted, &mut |_, _| {})?;
+    copier::copy_all(comparison.origin, target, &evicted)?;
     comparison.check_witnesses(&mended, &evicted)?;
     if let Some(change) = comparison.origin.reopen(redis)?.change_since(comparison.origin) {
         return Err(format!("a client still changes the source ({change})").into());
@@ -103,6 +99,17 @@ fn make_equal(redis: &Redis, target: &mut Target, options: &Options) -> Result<S
         show::count(mended.copied_count, "key"),
         show::number(deleted_count)
     ))
+}
+
+/// Deletes the keys that the source lacks, and returns their number.
+fn delete_extra_keys(comparison: &mut Comparison<'_>, target: &mut Target) -> Result<usize, Stop> {
+    let mut count = 0;
+    comparison.visit_extra_keys(target, |target, database, names| {
+        count += names.len();
+        names.iter().try_for_each(|name| target.push(Unit::of(database, &[b"DEL", name])).map(drop))
+    })?;
+    target.flush()?;
+    Ok(count)
 }
 
 /// Refuses a source that is itself the target of a replica's move, whose deadlines are shifted.
@@ -122,11 +129,12 @@ fn check_real_deadlines(redis: &Redis, origin: &mut Origin) -> Result<(), Fault>
 }
 
 /// Refuses to delete or overwrite what a source that was replaced may only have lost (R86).
+/// Returns whether keys may be deleted.
 fn check_trust(
     comparison: &mut Comparison<'_>,
     target: &mut Target,
     options: &Options,
-) -> Result<(), Fault> {
+) -> Result<bool, Fault> {
     // The follower may have noted more since the checkpoint was read.
     let newest = target.read_checkpoint()?;
     if newest
@@ -137,19 +145,25 @@ fn check_trust(
     }
     target.checkpoint = newest;
     let mut state = state_of(target);
-    state.meet(comparison.origin.ids(), options.trust_source);
-    if !state.is_in_doubt {
-        return Ok(());
+    state.meet(trust::sighting(comparison.origin, &state)?, options.trust_source);
+    let is_recognized = !state.source_ids.is_empty();
+    if options.trust_source || is_recognized && !state.is_in_doubt {
+        return Ok(true);
     }
-    let refusal = |what: &str| {
-        format!("the source has restarted or been replaced, and {what}. {IF_REPLACED}")
-    };
+    let doubt =
+        if state.is_in_doubt { "has restarted or been replaced" } else { "cannot be recognized" };
+    let refusal = |what: &str| format!("the source {doubt}, and {what}. {IF_REPLACED}");
     let kept: Vec<String> =
         comparison.origin.libraries().into_iter().map(rdb::library_name).collect();
     if let Some(name) = state.libraries.iter().find(|name| !kept.contains(name)) {
         return Err(refusal(&format!("lacks the library {name}")).into());
     }
-    comparison.check_equal(target, |key| refusal(&format!("differs in the key {key}")))
+    if state.is_in_doubt {
+        comparison.check_equal(target, |key| refusal(&format!("differs in the key {key}")))?;
+    } else {
+        comparison.check_none_extra(target, |key| refusal(&format!("lacks the key {key}")))?;
+    }
+    Ok(false)
 }
 
 /// Names the databases that a client or another move has filled, and that the source has not used.

@@ -1,11 +1,15 @@
-//! `import --follow` by events: subscribes, scans, and copies each key again that an event names.
+//! `import --follow` by events: scans, and copies each key again that an event names.
 //!
 //! ```text
 //!   subscribe ──▶ scan, beside the events ──▶ events alone
 //!       ▲                                          │
 //!       └──── a subscription is lost, or the primaries change
 //! ```
+//!
+//! No event tells of a failover, of slots that move, or of events that are switched off. So the follower
+//! also *inspects* the source every second, and shows a lag only while it knows of no gap (R111).
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -13,20 +17,17 @@ use terminal::exit_status::complain;
 use terminal::show;
 
 use super::backlog::{Backlog, Cause, Round, SourceKey};
-use super::copier::{self, state_of, update_state};
+use super::copier::{self, Copied, state_of, update_state};
 use super::fault::{Fault, is_passing};
 use super::feed::Feed;
 use super::origin::{Origin, Scan};
-use super::sides::{self, IF_REPLACED};
 use super::subscription::SWITCH_ON;
+use super::trust::{self, IF_REPLACED};
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::integer;
 use crate::connections::retries::Retries;
-use crate::follow::beginning;
-use crate::follow::options::{BY_FILE, Options};
 use crate::follow::report::{IDLE_PAUSE, Report, say};
-use crate::moves::checkpoint::{Checkpoint, Phase};
-use crate::moves::event_move::EventMove;
+use crate::moves::checkpoint::Phase;
 use crate::moves::mutants::is_planted;
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
@@ -37,101 +38,79 @@ const SCANNED_COUNT: usize = 20_000;
 /// The pause between two rounds after the scan, in which the events of a busy key add up.
 const ROUND_PAUSE: Duration = Duration::from_millis(20);
 
-/// How often in a row the target may refuse a round. A key that was read in pieces while it changed
-/// may be invalid once.
-const REFUSAL_COUNT_MAX: usize = 3;
+/// The most keys that a move goes on without. More have a common cause, such as a permission.
+const STUCK_COUNT_MAX: usize = 100;
 
-/// How often a source without any event so far is asked whether it has taken writes.
-const DOUBT_EVERY: Duration = Duration::from_secs(2);
+/// How often the source is inspected. This also keeps a provider from closing idle connections.
+const INSPECT_EVERY: Duration = Duration::from_secs(1);
 
-/// Follows the source until the move is finished. `reason` says why it is not followed as a replica.
-pub(in crate::follow) fn follow(
-    redis: &Redis,
-    target: &mut Target,
-    options: &Options,
-    reason: &str,
-) -> Result<(), Stop> {
-    let origin = Origin::open(redis)?;
-    let is_same_store = sides::check(redis, &origin, target)?;
-    let has_begun =
-        !options.start_over && target.checkpoint.as_ref().is_some_and(|it| it.events.is_some());
-    if !has_begun {
-        beginning::check(redis, target, options)?;
-    }
-    let feed = Feed::start(&origin).map_err(|error| {
-        format!("{reason}, and its keyspace events cannot be followed: {error}. Or move by file: {BY_FILE}")
-    })?;
-    say(&format!("following by keyspace events, because {reason}"));
-    if !feed.is_confirmed {
-        complain(&format!(
-            "note: the source does not tell whether events are on. If not, {SWITCH_ON}"
-        ));
-    }
-    if !is_same_store {
-        sides::note_other_databases(&origin);
-    }
-
-    if has_begun {
-        // The last batch of a follower that was killed may still be on its way.
-        target.take_over(|_| {})?;
-    } else {
-        let events = EventMove { source_ids: origin.ids(), ..EventMove::default() };
-        let first = Checkpoint {
-            databases: redis.databases.clone(),
-            events: Some(Box::new(events)),
-            ..Checkpoint::default()
-        };
-        beginning::begin(redis, target, options, &first)?;
-    }
-    let mut follower = Follower {
-        redis,
-        target,
-        scan: Some(origin.begin_scan()),
-        origin,
-        feed,
-        backlog: Backlog::default(),
-        is_same_store,
-        report: Report::default(),
-        looked_at: Instant::now(),
-        doubted_at: Some(Instant::now()),
-    };
-    if has_begun {
-        follower.meet_source(options.trust_source)?;
-    }
-    follower.run()
+/// What is known of primaries that do not tell whether their events are on, and have sent none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Silence {
+    /// There are none, or they have taken no write.
+    Harmless,
+    /// They do not tell whether they have.
+    Unexplained,
+    /// They have taken writes.
+    Lossy,
 }
 
 /// A running follower.
-struct Follower<'a> {
+pub(super) struct Follower<'a> {
     redis: &'a Redis,
     target: &'a mut Target,
     origin: Origin,
     feed: Feed,
     /// `None` when all keys have been found since the feed began.
     scan: Option<Scan>,
+    /// Whether the end of a scan has yet to be announced. That waits for keys that are stuck.
+    is_catching_up: bool,
     backlog: Backlog,
+    silence: Silence,
     /// Whether source and target are one cluster, and so have the same libraries.
     is_same_store: bool,
     report: Report,
     /// When the stored checkpoint was last read.
     looked_at: Instant,
-    /// When the source was last asked for writes without events. `None` after the warning.
-    doubted_at: Option<Instant>,
+    inspected_at: Option<Instant>,
 }
 
-impl Follower<'_> {
-    fn run(&mut self) -> Result<(), Stop> {
+impl<'a> Follower<'a> {
+    pub(super) fn new(
+        redis: &'a Redis,
+        target: &'a mut Target,
+        origin: Origin,
+        feed: Feed,
+        is_same_store: bool,
+    ) -> Self {
+        Self {
+            redis,
+            target,
+            scan: Some(origin.begin_scan()),
+            is_catching_up: false,
+            origin,
+            feed,
+            backlog: Backlog::default(),
+            silence: Silence::Harmless,
+            is_same_store,
+            report: Report::default(),
+            looked_at: Instant::now(),
+            inspected_at: None,
+        }
+    }
+
+    /// Follows until something stops it. `is_vouched_for` holds for the source as it is now.
+    pub(super) fn run(&mut self, is_vouched_for: bool) -> Result<(), Stop> {
         let mut retries = Retries::FOR_REDIS;
-        let mut refusal_count = 0;
-        let mut outcome = self.step();
+        let mut outcome = self.begin(is_vouched_for);
         loop {
             outcome = match outcome {
                 Ok(()) => {
                     retries = Retries::FOR_REDIS;
-                    refusal_count = 0;
                     self.step()
                 }
                 Err(Fault::Source(error)) => {
+                    self.report.show_unknown_lag("the source cannot be read");
                     if retries == Retries::FOR_REDIS && is_passing(&error) {
                         complain(&format!("the source: {error}; connecting again"));
                     }
@@ -144,8 +123,11 @@ impl Follower<'_> {
                     self.look_at_checkpoint()?;
                     self.reconnect().and_then(|()| self.step())
                 }
-                Err(Fault::Stop(Stop::Refused(_))) if refusal_count + 1 < REFUSAL_COUNT_MAX => {
-                    refusal_count += 1;
+                Err(Fault::Stop(Stop::Refused { why, key: Some((database, name)) })) => {
+                    let key =
+                        SourceKey { database: self.redis.databases.source_of(database), name };
+                    self.note(Copied { key, len: 0, flaw: Some(why) })?;
+                    // The round has ended amid the source's replies.
                     self.reconnect().and_then(|()| self.step())
                 }
                 Err(Fault::Stop(stop)) => return Err(stop),
@@ -153,8 +135,21 @@ impl Follower<'_> {
         }
     }
 
+    fn begin(&mut self, is_vouched_for: bool) -> Result<(), Fault> {
+        copier::remove_staging(self.target)?;
+        let was_in_doubt = state_of(self.target).is_in_doubt;
+        self.meet_source(BTreeSet::new(), is_vouched_for)?;
+        if was_in_doubt && state_of(self.target).is_in_doubt {
+            warn_of_doubt();
+        }
+        Ok(())
+    }
+
     /// Copies one round of keys.
     fn step(&mut self) -> Result<(), Fault> {
+        if self.inspected_at.is_none_or(|at| at.elapsed() >= INSPECT_EVERY) {
+            self.inspect()?;
+        }
         if let Some(error) = self.feed.loss() {
             return Err(error.into());
         }
@@ -162,19 +157,22 @@ impl Follower<'_> {
         let is_scan_ending = self.scan.is_some() && self.continue_scan()?;
         self.take_events();
         let mut round = self.backlog.take_round(Instant::now());
-        if let Err(fault) = self.copy(&mut round) {
-            self.backlog.put_back(round);
-            return Err(fault);
+        match self.copy(&mut round) {
+            Ok(all) => all.into_iter().try_for_each(|copied| self.note(copied))?,
+            Err(fault) => {
+                self.backlog.put_back(round);
+                return Err(fault);
+            }
         }
 
         // Report, and pause unless the scan has more.
         if is_scan_ending {
-            self.end_scan()?;
+            self.end_scan();
         }
         if self.scan.is_none() {
+            self.catch_up()?;
             self.take_events();
-            self.report.show_lag(show::count(self.backlog.key_count(), "key"));
-            self.warn_of_missing_events()?;
+            self.show_lag();
             thread::sleep(ROUND_PAUSE);
         }
         if self.looked_at.elapsed() >= IDLE_PAUSE {
@@ -203,18 +201,36 @@ impl Follower<'_> {
         Ok(false)
     }
 
-    fn copy(&mut self, round: &mut Round) -> Result<(), Fault> {
+    fn copy(&mut self, round: &mut Round) -> Result<Vec<Copied>, Fault> {
         if state_of(self.target).is_in_doubt {
             self.keep_only_new_keys(round)?;
         }
-        let backlog = &mut self.backlog;
-        let mut note_copied = |key, len| backlog.note_copied(key, len, Instant::now());
-        copier::copy_round(&mut self.origin, self.target, round, &mut note_copied)
+        copier::copy_round(&mut self.origin, self.target, round)
+    }
+
+    /// Lets a key rest, or sets it aside if it could not be copied.
+    fn note(&mut self, Copied { key, len, flaw }: Copied) -> Result<(), Stop> {
+        let Some(why) = flaw else {
+            self.backlog.note_copied(key, len, Instant::now());
+            return Ok(());
+        };
+        if self.backlog.note_stuck(key, len, Instant::now()) {
+            if self.backlog.stuck_count() > STUCK_COUNT_MAX {
+                return Err(format!(
+                    "{why}. Over {STUCK_COUNT_MAX} keys cannot be copied; mend the cause, and run this again"
+                ).into());
+            }
+            complain(&format!(
+                "warning: {why}. The move goes on; change or delete the key at the source"
+            ));
+        }
+        Ok(())
     }
 
     /// Removes the keys that the target has from a round, because it may have their only copy (R86).
     fn keep_only_new_keys(&mut self, round: &mut Round) -> Result<(), Fault> {
-        for page in self.origin.pages_of(round.keys())? {
+        let key_len_max = self.target.link.config.limits.key_len_max;
+        for page in self.origin.pages_of(round.keys().filter(|it| it.name.len() <= key_len_max))? {
             let Some(database) = self.redis.databases.target_of(page.database)? else { continue };
             let counts = self
                 .target
@@ -226,13 +242,30 @@ impl Follower<'_> {
         Ok(())
     }
 
-    fn end_scan(&mut self) -> Result<(), Stop> {
+    fn scan_again(&mut self) {
+        if !is_planted("no scan after a lost subscription") {
+            self.scan = Some(self.origin.begin_scan());
+        }
+        self.backlog.retry_stuck();
+        say("events may be missing; scanning again");
+        self.report.show_unknown_lag("the source is being scanned");
+    }
+
+    fn end_scan(&mut self) {
         self.scan = None;
         // Such a source may lack keys that the first scan had not reached, so the copy stays incomplete.
-        if state_of(self.target).is_in_doubt {
+        self.is_catching_up = !state_of(self.target).is_in_doubt;
+        if !self.is_catching_up {
             say("scanned for new keys; waiting for --trust-source or --without-source");
+        }
+    }
+
+    /// Completes the copy after a scan, once no key is stuck.
+    fn catch_up(&mut self) -> Result<(), Stop> {
+        if !self.is_catching_up || self.backlog.stuck_count() > 0 {
             return Ok(());
         }
+        self.is_catching_up = false;
         if !self.is_same_store {
             copier::copy_libraries(&self.origin, self.target)?;
         }
@@ -247,27 +280,82 @@ impl Follower<'_> {
         Ok(())
     }
 
-    /// Warns once if the source takes writes, and has never sent an event.
-    fn warn_of_missing_events(&mut self) -> io::Result<()> {
-        if self.feed.is_confirmed || self.doubted_at.is_none_or(|at| at.elapsed() < DOUBT_EVERY) {
-            return Ok(());
+    fn show_lag(&mut self) {
+        if let Some(reason) = self.reason_for_unknown_lag() {
+            return self.report.show_unknown_lag(reason);
         }
-        self.doubted_at = Some(Instant::now());
-        let mut has_changed = false;
-        for primary in &mut self.origin.primaries {
+        let stuck_count = self.backlog.stuck_count();
+        let keys = show::count(self.backlog.key_count(), "key");
+        self.report.show_lag(match stuck_count {
+            0 => keys,
+            _ => format!("{keys}, of which {stuck_count} cannot be copied"),
+        });
+    }
+
+    fn reason_for_unknown_lag(&self) -> Option<&'static str> {
+        if state_of(self.target).is_in_doubt {
+            return Some(
+                "the source may have lost data, and only new keys are copied; see --trust-source",
+            );
+        }
+        if self.origin.primaries.iter().any(|primary| primary.info.is_replica()) {
+            return Some("the source is a replica now; name its primary");
+        }
+        match self.silence {
+            Silence::Harmless => None,
+            Silence::Unexplained => Some("the source has not shown that it sends events"),
+            Silence::Lossy => Some("the source takes writes but sends no events"),
+        }
+    }
+
+    /// Looks for the changes of the source that have no event.
+    fn inspect(&mut self) -> Result<(), Fault> {
+        self.inspected_at = Some(Instant::now());
+        let mut has_changed = self.origin.has_moved_slots()?;
+        let mut silent = Vec::new();
+        for (index, primary) in self.origin.primaries.iter_mut().enumerate() {
+            self.feed.check_setting(index, primary.keys.connection())?;
             let info = primary.keys.connection().info()?;
-            has_changed |= info.has_changed_since(&primary.info) == Some(true);
+            has_changed |= info.store_id() != primary.info.store_id()
+                || info.is_replica() != primary.info.is_replica();
+            if !self.feed.is_confirmed(index) {
+                silent.push((index, info.has_changed_since(&primary.info)));
+            }
         }
-        // The event of a write that was just counted may be on its way.
-        thread::sleep(ROUND_PAUSE);
-        self.take_events();
-        if has_changed && !self.feed.is_confirmed {
-            self.doubted_at = None;
-            complain(&format!(
-                "warning: the source takes writes but sends no events, so only --finish will copy them; {SWITCH_ON}, and run this again"
-            ));
+        if has_changed {
+            return self.reconnect();
+        }
+        self.note_silence(silent);
+        // The old primary of a planned failover may give its proof late.
+        if state_of(self.target).is_in_doubt {
+            self.meet_source(BTreeSet::new(), false)?;
         }
         Ok(())
+    }
+
+    /// Takes the primaries whose events are not known to be on, each with whether it has taken writes.
+    fn note_silence(&mut self, mut silent: Vec<(usize, Option<bool>)>) {
+        if self.silence != Silence::Lossy && silent.iter().any(|(_, it)| *it == Some(true)) {
+            // The event of a write that was just counted may be on its way.
+            thread::sleep(ROUND_PAUSE);
+            silent.retain(|(index, _)| !self.feed.is_confirmed(*index));
+        }
+        let of_primary = |(_, has_changed): &(usize, Option<bool>)| match has_changed {
+            Some(false) => Silence::Harmless,
+            None => Silence::Unexplained,
+            Some(true) => Silence::Lossy,
+        };
+        let silence = silent.iter().map(of_primary).max().unwrap_or(Silence::Harmless);
+        match (self.silence, silence) {
+            // Events have been switched on.
+            (Silence::Lossy, _) if silent.is_empty() => self.scan_again(),
+            (Silence::Lossy, _) => return,
+            (_, Silence::Lossy) => complain(&format!(
+                "warning: the source takes writes but sends no events, so only --finish will copy them; {SWITCH_ON}"
+            )),
+            _ => {}
+        }
+        self.silence = silence;
     }
 
     /// Stops the follower if another process has changed the checkpoint.
@@ -277,45 +365,67 @@ impl Follower<'_> {
         if stored == self.target.checkpoint { Ok(()) } else { Err(Stop::Superseded(stored)) }
     }
 
-    /// Connects again after a failure, and begins a new scan if events may be missing.
+    /// Connects again after a failure or a change, and begins a new scan if events may be missing.
     fn reconnect(&mut self) -> Result<(), Fault> {
         let origin = self.origin.reopen(self.redis)?;
-        let servers = |origin: &Origin| -> Vec<String> {
-            origin.primaries.iter().map(|primary| primary.redis.server().to_owned()).collect()
+        let has_same_primaries = origin.primaries.len() == self.origin.primaries.len()
+            && origin.primaries.iter().all(|it| self.origin.primary_at(&it.redis).is_some());
+        let is_feed_whole = has_same_primaries && self.feed.loss().is_none();
+        // A slot may have moved from a primary that the scan has yet to reach to one that it has passed.
+        let is_scan_whole = self.scan.is_none() || origin.layout() == self.origin.layout();
+        // The last inspection was a moment ago only if the subscriptions have lasted.
+        let unchanged_ids = match self.feed.loss() {
+            None => trust::unchanged_ids(&self.origin, &origin),
+            Some(_) => BTreeSet::new(),
         };
-        let is_replaced = state_of(self.target).is_replaced_by(&origin.ids());
-        let has_gap =
-            is_replaced || self.feed.loss().is_some() || servers(&origin) != servers(&self.origin);
-        if has_gap {
+        if !is_feed_whole {
             let feed = Feed::start(&origin)?;
             self.take_events();
             self.feed = feed;
-            if !is_planted("no scan after a lost subscription") {
-                self.scan = Some(origin.begin_scan());
-            }
-            say("events may be missing; scanning again");
-        }
-        // The keys that wait were named by another source. This one may only have lost them.
-        if is_replaced {
-            self.backlog = Backlog::default();
+            self.inspected_at = None;
         }
         self.origin = origin;
-        Ok(self.meet_source(false)?)
+        if !is_feed_whole || !is_scan_whole {
+            self.scan_again();
+        }
+        copier::remove_staging(self.target)?;
+        self.meet_source(unchanged_ids, false)
     }
 
-    /// Stores whether the source can be trusted, and tells the user if not.
-    fn meet_source(&mut self, is_vouched_for: bool) -> Result<(), Stop> {
-        copier::remove_staging(self.target)?;
-        let mut state = state_of(self.target);
-        state.meet(self.origin.ids(), is_vouched_for);
-        if state != state_of(self.target) {
+    /// Stores whether the source can be trusted, and tells the user of a change. `unchanged_ids` are
+    /// earlier ids of its primaries.
+    fn meet_source(
+        &mut self,
+        unchanged_ids: BTreeSet<String>,
+        is_vouched_for: bool,
+    ) -> Result<(), Fault> {
+        let before = state_of(self.target);
+        let mut sighting = trust::sighting(&mut self.origin, &before)?;
+        sighting.inherited_ids.extend(unchanged_ids);
+        sighting.has_shrunk =
+            sighting.ids.is_empty() && trust::has_shrunk(&self.origin, self.target)?;
+        let mut state = before.clone();
+        state.meet(sighting, is_vouched_for);
+        if state != before {
             update_state(self.target, |stored| stored.clone_from(&state))?;
         }
-        if state.is_in_doubt {
-            complain(&format!(
-                "warning: the source has restarted or been replaced. Ringcask may have the only copy, so only new keys are copied. {IF_REPLACED}"
-            ));
+        if state.is_in_doubt == before.is_in_doubt {
+            return Ok(());
         }
+        if state.is_in_doubt {
+            warn_of_doubt();
+            // The keys that wait were named by another source. This one may only have lost them.
+            self.backlog = Backlog::default();
+        } else {
+            say("the source has all data, so all keys are copied again");
+        }
+        self.scan = Some(self.origin.begin_scan());
         Ok(())
     }
+}
+
+fn warn_of_doubt() {
+    complain(&format!(
+        "warning: the source has restarted or been replaced. Ringcask may have the only copy, so only new keys are copied. {IF_REPLACED}"
+    ));
 }

@@ -10,7 +10,7 @@
 //!
 //! **Owns** the connections to the source's primaries, and the keys that wait to be copied.
 //!
-//! **May call** the files of `follow/`.
+//! **May call** the files of `follow/`, and `replica/` to take its move over.
 
 mod backlog;
 mod comparison;
@@ -19,10 +19,13 @@ mod fault;
 mod feed;
 mod finish;
 mod follower;
+mod key_writer;
 mod origin;
 mod sides;
+mod start;
 mod subscription;
+mod trust;
 mod watch;
 
 pub(super) use finish::finish;
-pub(super) use follower::follow;
+pub(super) use start::follow;

@@ -1,14 +1,14 @@
 //! The primaries of a source: one server, or those of a Redis Cluster with their hash slots.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::io;
 use std::ops::RangeInclusive;
 
-use resp::Reply;
-
 use super::backlog::SourceKey;
+use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
-use crate::connections::redis_connection::{RedisConnection, integer};
+use crate::connections::redis_cluster::{Shard, read_shards, shards_of};
+use crate::connections::redis_connection::integer;
 use crate::connections::redis_databases::Survey;
 use crate::connections::redis_info::Info;
 use crate::moves::checkpoint::KEY;
@@ -21,15 +21,18 @@ pub(super) struct Primary {
     /// What it said when the connection was made.
     pub(super) info: Info,
     pub(super) survey: Survey,
+    /// The keys that are no longer read with `DUMP`, because that took too long.
+    pub(super) slow_keys: HashSet<Vec<u8>>,
     hash_slots: Vec<RangeInclusive<u16>>,
 }
 
 impl Primary {
-    fn open(redis: Redis, hash_slots: Vec<RangeInclusive<u16>>) -> io::Result<Self> {
+    fn open(Shard { primary: redis, hash_slots, .. }: Shard, clock: Clock) -> io::Result<Self> {
         let mut connection = redis.connect()?;
         let info = connection.info()?;
         let survey = Survey::of(&mut connection, &redis.databases)?;
-        Ok(Self { redis, keys: RedisKeys::on_demand(connection), info, survey, hash_slots })
+        let keys = RedisKeys::of_source(connection, clock)?;
+        Ok(Self { redis, keys, info, survey, slow_keys: HashSet::new(), hash_slots })
     }
 }
 
@@ -37,6 +40,8 @@ impl Primary {
 pub(super) struct Origin {
     /// In the order of their addresses.
     pub(super) primaries: Vec<Primary>,
+    /// The target's clock, by which all deadlines go.
+    clock: Clock,
 }
 
 /// How far a scan of all primaries and databases has come.
@@ -56,25 +61,46 @@ pub(super) struct Page {
 
 impl Origin {
     /// Connects to the source that `redis` is, or is a node of.
-    pub(super) fn open(redis: &Redis) -> io::Result<Self> {
-        let mut connection = redis.connect()?;
-        if !connection.info()?.is_redis_cluster() {
-            return Ok(Self { primaries: vec![Primary::open(redis.clone(), vec![0..=u16::MAX])?] });
-        }
-        let nodes = hash_slots_of(&mut connection)?.into_iter();
-        let open =
-            |((host, port), slots): (Endpoint, _)| Primary::open(redis.at(&host, port), slots);
-        let primaries: Vec<Primary> = nodes.map(open).collect::<io::Result<_>>()?;
-        if primaries.is_empty() {
-            return Err(io::Error::other("CLUSTERDOWN no node has hash slots"));
-        }
-        Ok(Self { primaries })
+    pub(super) fn open(redis: &Redis, clock: Clock) -> io::Result<Self> {
+        let primaries = shards_of(redis)?.into_iter().map(|shard| Primary::open(shard, clock));
+        Ok(Self { primaries: primaries.collect::<io::Result<_>>()?, clock })
     }
 
     /// Connects again. If the node that the user has named is gone, another one knows the cluster.
     pub(super) fn reopen(&self, redis: &Redis) -> io::Result<Self> {
+        let open = |node| Self::open(node, self.clock);
         let others = self.primaries.iter().filter(|it| it.redis.server() != redis.server());
-        others.fold(Self::open(redis), |opened, other| opened.or_else(|_| Self::open(&other.redis)))
+        let mut origin =
+            others.fold(open(redis), |opened, it| opened.or_else(|_| open(&it.redis)))?;
+        for primary in &mut origin.primaries {
+            if let Some(earlier) = self.primary_at(&primary.redis) {
+                primary.slow_keys.clone_from(&earlier.slow_keys);
+                primary.keys.succeed(&earlier.keys);
+            }
+        }
+        Ok(origin)
+    }
+
+    pub(super) fn primary_at(&self, redis: &Redis) -> Option<&Primary> {
+        self.primaries.iter().find(|it| it.redis.server() == redis.server())
+    }
+
+    /// Returns the address and the hash slots of each primary.
+    pub(super) fn layout(&self) -> Vec<(&str, &[RangeInclusive<u16>])> {
+        self.primaries.iter().map(|it| (it.redis.server(), it.hash_slots.as_slice())).collect()
+    }
+
+    /// Asks a Redis Cluster for its shards as they are now. Another source has none to tell.
+    pub(super) fn read_shards(&mut self) -> io::Result<Option<Vec<Shard>>> {
+        let node = self.primaries.first_mut().filter(|it| it.info.is_redis_cluster());
+        node.map(|it| read_shards(&it.redis, it.keys.connection())).transpose()
+    }
+
+    /// Returns whether any hash slot has another primary by now. No event tells of that.
+    pub(super) fn has_moved_slots(&mut self) -> io::Result<bool> {
+        let Some(shards) = self.read_shards()? else { return Ok(false) };
+        let layout = shards.iter().map(|it| (it.primary.server(), it.hash_slots.as_slice()));
+        Ok(!layout.eq(self.layout()))
     }
 
     /// Returns the ids of its primaries, or none if any does not tell.
@@ -92,6 +118,9 @@ impl Origin {
     pub(super) fn change_since(&self, before: &Self) -> Option<String> {
         if self.ids() != before.ids() {
             return Some("it has been replaced".to_owned());
+        }
+        if self.layout() != before.layout() {
+            return Some("its hash slots have moved".to_owned());
         }
         if self.libraries() != before.libraries() {
             return Some("its functions".to_owned());
@@ -192,29 +221,4 @@ impl Origin {
         names.retain(|name| name != KEY);
         Ok(Some(Page { primary_index, database, names }))
     }
-}
-
-/// The host and the port of a node.
-type Endpoint = (String, u16);
-
-/// Returns the hash slots of each primary of a Redis Cluster.
-fn hash_slots_of(
-    connection: &mut RedisConnection,
-) -> io::Result<BTreeMap<Endpoint, Vec<RangeInclusive<u16>>>> {
-    connection.call(&[b"CLUSTER", b"SLOTS"], |reply| {
-        let Reply::Array(ranges) = reply else { return None };
-        let number = |reply: &Reply<'_>| u16::try_from(integer(reply)?).ok();
-        let mut nodes = BTreeMap::<Endpoint, Vec<_>>::new();
-        for range in ranges {
-            let Reply::Array(range) = range else { return None };
-            let [first, last, Reply::Array(primary), ..] = range.as_slice() else { return None };
-            let host = match primary.first()? {
-                Reply::Bulk(host) => String::from_utf8_lossy(host).into_owned(),
-                _ => String::new(),
-            };
-            let endpoint = (host, number(primary.get(1)?)?);
-            nodes.entry(endpoint).or_default().push(number(first)?..=number(last)?);
-        }
-        Some(nodes)
-    })
 }

@@ -8,10 +8,6 @@ use crate::connections::redis_connection::RedisConnection;
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
 
-/// What the user can do about a source that may have lost data. The way that deletes nothing comes
-/// first (R86).
-pub(super) const IF_REPLACED: &str = "--finish --without-source keeps Ringcask's keys and ends the move. If the source has all data, add --trust-source";
-
 /// Refuses a source of which some keys cannot be copied. Returns whether it is the target's own cluster.
 pub(super) fn check(redis: &Redis, origin: &Origin, target: &mut Target) -> Result<bool, Stop> {
     let target_info = target.retry(RedisConnection::info)?;

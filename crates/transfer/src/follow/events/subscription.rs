@@ -10,11 +10,11 @@ use resp::Reply;
 
 use super::backlog::SourceKey;
 use super::origin::Primary;
-use crate::connections::redis_connection::{RedisConnection, error_of, is_transient, refused};
+use crate::connections::redis_connection::{RedisConnection, error_of, refused, unless_refused};
 
-/// What the user must do if events are off.
+/// What the user must do if events are off, and the setting is not known.
 pub(super) const SWITCH_ON: &str =
-    "set notify-keyspace-events to EA at the source, with CONFIG SET or in the provider's settings";
+    "add EA to notify-keyspace-events at the source, with CONFIG SET or in the provider's settings";
 
 /// The classes of events for writes. The letter `A` stands for all of them.
 const CLASSES: &str = "g$lshzxet";
@@ -45,8 +45,8 @@ enum Message {
 /// The connection.
 pub(super) struct Subscription {
     connection: RedisConnection,
-    /// Whether the source has said that events are on.
-    pub(super) is_confirmed: bool,
+    /// How its channels begin, if the source has said that events are on.
+    pub(super) confirmed_prefix: Option<&'static str>,
     heard_at: Instant,
 }
 
@@ -54,13 +54,8 @@ impl Subscription {
     /// Subscribes. Each change from the return on has its event.
     pub(super) fn open(primary: &Primary) -> io::Result<Self> {
         let mut connection = primary.redis.connect()?;
-        let setting = read_setting(&mut connection)?;
-        let prefixes = match &setting {
-            Some(letters) => vec![prefix_for(letters).ok_or_else(|| {
-                io::Error::other(format!("notify-keyspace-events is {letters:?}; {SWITCH_ON}"))
-            })?],
-            None => vec![BY_KEY, BY_EVENT],
-        };
+        let confirmed_prefix = read_prefix(&mut connection)?;
+        let prefixes = confirmed_prefix.map_or(vec![BY_KEY, BY_EVENT], |prefix| vec![prefix]);
         let mut patterns = Vec::new();
         for (database, _) in primary.redis.databases.pairs() {
             patterns.extend(prefixes.iter().map(|prefix| format!("{prefix}{database}__:*")));
@@ -70,7 +65,7 @@ impl Subscription {
         words.extend(patterns.iter().map(String::as_bytes));
         connection.call(&words, |_| Some(()))?;
         connection.set_timeout(PING_EVERY)?;
-        Ok(Self { connection, is_confirmed: setting.is_some(), heard_at: Instant::now() })
+        Ok(Self { connection, confirmed_prefix, heard_at: Instant::now() })
     }
 
     /// Returns the next event, or `None` after a second without one.
@@ -117,6 +112,19 @@ impl Subscription {
     }
 }
 
+/// Returns how the channels begin that have all writes, unless the source keeps its setting to itself.
+/// Fails if none have.
+pub(super) fn read_prefix(connection: &mut RedisConnection) -> io::Result<Option<&'static str>> {
+    let Some(letters) = read_setting(connection)? else { return Ok(None) };
+    prefix_for(&letters).map(Some).ok_or_else(|| {
+        // Other applications may depend on the letters that are there.
+        let added: String = "EA".chars().filter(|letter| !letters.contains(*letter)).collect();
+        io::Error::other(format!(
+            "notify-keyspace-events is {letters:?}; set notify-keyspace-events to {letters}{added} at the source, with CONFIG SET or in the provider's settings"
+        ))
+    })
+}
+
 /// Returns the value of `notify-keyspace-events`, unless the source keeps it to itself.
 fn read_setting(connection: &mut RedisConnection) -> io::Result<Option<String>> {
     let words: [&[u8]; 3] = [b"CONFIG", b"GET", b"notify-keyspace-events"];
@@ -127,10 +135,7 @@ fn read_setting(connection: &mut RedisConnection) -> io::Result<Option<String>> 
         },
         _ => None,
     });
-    match read {
-        Err(error) if is_transient(&error) => Err(error),
-        read => Ok(read.ok()),
-    }
+    unless_refused(read)
 }
 
 /// Returns how the channels begin that have all writes with this setting, if any do.

@@ -1,6 +1,12 @@
 //! Notices a client that writes to the source while a move is being finished.
+//!
+//! Redis drops a subscriber that does not read, and many keys may expire during a comparison. So a
+//! thread for each primary reads all the time.
 
 use std::collections::HashSet;
+use std::panic::resume_unwind;
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::thread::JoinHandle;
 use std::time::Duration;
 use std::{io, thread};
 
@@ -15,17 +21,72 @@ use super::subscription::{Event, Subscription};
 /// outlasts the delay of Ringcask's events.
 const QUIET_TIME: Duration = Duration::from_millis(100);
 
-/// The events of all primaries since the finishing step began.
-pub(super) struct Watch {
-    subscriptions: Vec<Subscription>,
-    /// Whether events are known to be on.
-    is_confirmed: bool,
-    /// Whether neither events nor the count of changes can rule a write out.
-    pub(super) may_have_missed_write: bool,
+/// The pause of a thread that has read all events. Those of so short a time fit the sockets.
+const READ_PAUSE: Duration = Duration::from_millis(10);
+
+/// What the events of one primary have shown.
+#[derive(Default)]
+struct Seen {
+    /// The first event that only a client can have caused.
+    first_write: Option<String>,
     /// The keys that the source has evicted by itself.
     evicted: Round,
     /// The hashes in which a field has expired. After its last field, a hash is deleted.
     thinned: HashSet<SourceKey>,
+    /// Whether the subscription was lost.
+    has_gap: bool,
+}
+
+impl Seen {
+    fn note(&mut self, Event { key, name }: Event) {
+        match name.as_slice() {
+            // The target has the same deadlines.
+            b"expired" => {}
+            b"hexpired" => drop(self.thinned.insert(key)),
+            b"del" if self.thinned.contains(&key) => {}
+            b"evicted" => drop(self.evicted.insert(key, Cause::Change)),
+            _ if self.first_write.is_some() => {}
+            _ => {
+                self.first_write = Some(format!("{} {}", name.escape_ascii(), show::key(&key.name)))
+            }
+        }
+    }
+}
+
+/// The thread that reads the events of one primary.
+struct Reader {
+    stop: Sender<()>,
+    thread: JoinHandle<Seen>,
+}
+
+impl Reader {
+    fn start(mut subscription: Subscription, mut seen: Seen) -> io::Result<Self> {
+        let (stop, stopped) = channel();
+        let thread = thread::Builder::new().name("watch".to_owned()).spawn(move || {
+            let mut is_last = false;
+            while !is_last && !seen.has_gap {
+                is_last = stopped.recv_timeout(READ_PAUSE) != Err(RecvTimeoutError::Timeout);
+                seen.has_gap = subscription.drain(|event| seen.note(event)).is_err();
+            }
+            seen
+        })?;
+        Ok(Self { stop, thread })
+    }
+
+    /// Returns what all events up to now have shown.
+    fn end(self) -> Seen {
+        drop(self.stop);
+        self.thread.join().unwrap_or_else(|panic| resume_unwind(panic))
+    }
+}
+
+/// The events of all primaries since the finishing step began.
+pub(super) struct Watch {
+    readers: Vec<Reader>,
+    /// Whether events are known to be on, and none is lost.
+    is_complete: bool,
+    /// Whether neither events nor the count of changes can rule a write out.
+    pub(super) may_have_missed_write: bool,
 }
 
 impl Watch {
@@ -38,57 +99,50 @@ impl Watch {
         for subscription in &mut subscriptions {
             subscription.drain(drop)?;
         }
-        let is_confirmed = subscriptions.iter().all(|subscription| subscription.is_confirmed);
-        let mut watch = Self {
-            subscriptions,
-            is_confirmed,
-            may_have_missed_write: false,
-            evicted: Round::new(),
-            thinned: HashSet::new(),
-        };
-        watch.check(origin)?;
+        let is_complete = subscriptions.iter().all(|it| it.confirmed_prefix.is_some());
+        let mut watch = Self { readers: Vec::new(), is_complete, may_have_missed_write: false };
+        thread::sleep(QUIET_TIME);
+        for mut subscription in subscriptions {
+            let mut seen = Seen::default();
+            subscription.drain(|event| seen.note(event))?;
+            check_no_write(seen.first_write.take())?;
+            watch.readers.push(Reader::start(subscription, seen)?);
+        }
+        watch.check_counts(origin)?;
         Ok(watch)
     }
 
     /// Fails if a client has written. Returns the keys that the source has evicted meanwhile.
     pub(super) fn end(&mut self, origin: &mut Origin) -> Result<Round, Fault> {
-        self.check(origin)?;
-        Ok(std::mem::take(&mut self.evicted))
+        thread::sleep(QUIET_TIME);
+        let mut evicted = Round::new();
+        for mut seen in std::mem::take(&mut self.readers).into_iter().map(Reader::end) {
+            check_no_write(seen.first_write)?;
+            evicted.append(&mut seen.evicted);
+            self.is_complete &= !seen.has_gap;
+        }
+        self.check_counts(origin)?;
+        Ok(evicted)
     }
 
-    fn check(&mut self, origin: &mut Origin) -> Result<(), Fault> {
-        thread::sleep(QUIET_TIME);
-        let mut first_write = None;
-        for mut subscription in std::mem::take(&mut self.subscriptions) {
-            subscription.drain(|event| first_write = first_write.take().or(self.note(event)))?;
-            self.subscriptions.push(subscription);
+    /// If events may be missing, the count of changes tells. It includes all other databases.
+    fn check_counts(&mut self, origin: &mut Origin) -> Result<(), Fault> {
+        if self.is_complete {
+            return Ok(());
         }
-        // If events may be off, the count of changes tells. It includes all other databases.
-        for primary in origin.primaries.iter_mut().filter(|_| !self.is_confirmed) {
+        for primary in &mut origin.primaries {
             match primary.keys.connection().info()?.has_changed_since(&primary.info) {
                 Some(false) => {}
                 Some(true) if primary.survey.unchosen.is_empty() => {
-                    first_write.get_or_insert_with(|| "its count of changes has risen".to_owned());
+                    check_no_write(Some("its count of changes has risen".to_owned()))?;
                 }
                 Some(true) | None => self.may_have_missed_write = true,
             }
         }
-        match first_write {
-            Some(write) => Err(format!("a client still writes to the source ({write})").into()),
-            None => Ok(()),
-        }
+        Ok(())
     }
+}
 
-    /// Notes an event. Names it if only a client can have caused it.
-    fn note(&mut self, Event { key, name }: Event) -> Option<String> {
-        match name.as_slice() {
-            // The target has the same deadlines.
-            b"expired" => {}
-            b"hexpired" => drop(self.thinned.insert(key)),
-            b"del" if self.thinned.contains(&key) => {}
-            b"evicted" => drop(self.evicted.insert(key, Cause::Change)),
-            _ => return Some(format!("{} {}", name.escape_ascii(), show::key(&key.name))),
-        }
-        None
-    }
+fn check_no_write(write: Option<String>) -> Result<(), Fault> {
+    write.map_or(Ok(()), |it| Err(format!("a client still writes to the source ({it})").into()))
 }

@@ -8,9 +8,11 @@ use std::{io, thread};
 
 use resp::Reply;
 
+use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::integer;
 use crate::keys::entry::{End, Found};
+use crate::keys::skew::Skew;
 use crate::sources::redis_keys::RedisKeys;
 use crate::sources::source::Source as _;
 use terminal::exit_status::complain;
@@ -58,7 +60,12 @@ pub(in crate::follow) fn finish(
             _ => Watch::open(redis, stored).inspect_err(|_| complain(&NOT_WATCHED)).ok(),
         };
     }
-    target.take_over(|checkpoint| checkpoint.phase = Phase::Finishing)?;
+    let clock = watch.as_ref().and_then(|watch| watch.clock);
+    let skew = clock.map_or(stored.skew, |clock| Skew::between(clock, target.clock));
+    target.take_over(|checkpoint| {
+        checkpoint.phase = Phase::Finishing;
+        checkpoint.skew = skew;
+    })?;
     let count = restore_deadlines(redis, target, watch.as_mut())?;
     target.replace(None)?;
     say(&format!(
@@ -83,6 +90,13 @@ fn end_first_copy(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
         "ended the move and restored {}, but its first copy was not complete, so keys may be missing or cut short; `kvclient compare` names them",
         show::count(count, "expiry time")
     ).into())
+}
+
+/// Prepares a move to continue by events, which store real deadlines. From the first step on it counts
+/// as an incomplete copy, so that no replica continues it.
+pub(in crate::follow) fn abandon_stream(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
+    target.take_over(|checkpoint| checkpoint.phase = Phase::Copying)?;
+    restore_deadlines(redis, target, None).map(drop)
 }
 
 /// Names the databases that stay behind. A Redis that cannot tell fails the next step.
@@ -142,6 +156,8 @@ fn restore_deadlines(
     watch: Option<&mut Watch>,
 ) -> Result<u64, Stop> {
     let has_fields = target.checkpoint.as_ref().is_some_and(|stored| stored.has_field_deadlines);
+    let skew = target.checkpoint.as_ref().map(|stored| stored.skew).unwrap_or_default();
+    let local_skew = Skew::between(Clock::LOCAL, target.clock);
     let mut old_redis = match watch {
         Some(watch) if watch.has_relative_times => Some((redis.connect().map_err(lost)?, watch)),
         _ => None,
@@ -151,15 +167,15 @@ fn restore_deadlines(
     for (source, database) in redis.databases.pairs() {
         target.scan(database, |target, keys| {
             if has_fields {
-                count += restore_fields(target, database, &keys)?;
+                count += restore_fields(target, database, &keys, skew)?;
             }
-            let mut expiring = Expiring::among(target, database, &keys)?;
+            let mut expiring = Expiring::among(target, database, &keys, skew)?;
             if let Some((connection, watch)) = &mut old_redis {
                 let ttls = connection.ask_each(source, b"PTTL", &expiring.keys, integer);
                 let ttls = ttls.map_err(lost)?;
                 // A missing key has expired only if nobody has flushed or restarted the Redis.
                 let have_expired = ttls.contains(&NO_KEY) && watch.client_write(redis)?.is_none();
-                expiring.shorten(&ttls, have_expired);
+                expiring.shorten(&ttls, have_expired, local_skew.apply(End::after(Duration::ZERO)));
             }
             for (key, at_ms) in expiring.keys.iter().zip(expiring.deadlines_ms) {
                 let at = at_ms.to_string();
@@ -187,11 +203,16 @@ struct Expiring {
 }
 
 impl Expiring {
-    fn among(target: &mut Target, database: u8, keys: &[Vec<u8>]) -> Result<Self, Stop> {
+    fn among(
+        target: &mut Target,
+        database: u8,
+        keys: &[Vec<u8>],
+        skew: Skew,
+    ) -> Result<Self, Stop> {
         let all = target.retry(|it| it.ask_each(database.into(), b"PEXPIRETIME", keys, integer))?;
         let mut expiring = Self::default();
         for (key, stored_ms) in keys.iter().zip(all) {
-            if let Some(at_ms) = u64::try_from(stored_ms).ok().and_then(shift_back) {
+            if let Some(at_ms) = u64::try_from(stored_ms).ok().and_then(|ms| shift_back(ms, skew)) {
                 expiring.keys.push(key.clone());
                 expiring.deadlines_ms.push(at_ms);
             }
@@ -201,8 +222,7 @@ impl Expiring {
 
     /// Takes the Redis's replies to `PTTL`, and whether the keys that it lacks `have_expired`. Both
     /// deadlines of a key can only be late, so the earlier one counts.
-    fn shorten(&mut self, ttls_ms: &[i64], have_expired: bool) {
-        let End(now_ms) = End::after(Duration::ZERO);
+    fn shorten(&mut self, ttls_ms: &[i64], have_expired: bool, End(now_ms): End) {
         for (at_ms, &ttl_ms) in self.deadlines_ms.iter_mut().zip(ttls_ms) {
             if ttl_ms >= 0 || ttl_ms == NO_KEY && have_expired {
                 *at_ms = now_ms.saturating_add_signed(ttl_ms).min(*at_ms);
@@ -212,11 +232,16 @@ impl Expiring {
 }
 
 /// Shifts back the deadlines of fields in the hashes among `keys`, and returns their number.
-fn restore_fields(target: &mut Target, database: u8, keys: &[Vec<u8>]) -> Result<u64, Stop> {
+fn restore_fields(
+    target: &mut Target,
+    database: u8,
+    keys: &[Vec<u8>],
+    skew: Skew,
+) -> Result<u64, Stop> {
     let is_hash = |reply: &Reply<'_>| Some(*reply == Reply::Simple(b"hash"));
     let are_hashes = target.retry(|it| it.ask_each(database.into(), b"TYPE", keys, is_hash))?;
     let hashes = keys.iter().zip(are_hashes).filter(|(_, is_hash)| *is_hash);
-    let mut reader = RedisKeys::on_demand(target.link.connect()?);
+    let mut reader = RedisKeys::of_target(target.link.connect()?);
     reader.demand(database.into(), hashes.map(|(key, _)| key.clone()))?;
     let mut count = 0;
     loop {
@@ -227,7 +252,9 @@ fn restore_fields(target: &mut Target, database: u8, keys: &[Vec<u8>]) -> Result
         };
         for row in &piece.rows {
             let [field, _, stored_ms] = row.as_slice() else { continue };
-            let Some(at_ms) = number(stored_ms).ok().and_then(shift_back) else { continue };
+            let Some(at_ms) = number(stored_ms).ok().and_then(|ms| shift_back(ms, skew)) else {
+                continue;
+            };
             let at = at_ms.to_string();
             target.push(Unit::of(
                 database,

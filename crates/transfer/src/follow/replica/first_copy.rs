@@ -10,6 +10,7 @@ use std::time::Duration;
 use crate::connections::redis_address::Redis;
 use crate::keys::entry::{End, Found};
 use crate::keys::piece::Piece;
+use crate::keys::skew::Skew;
 use crate::sources::files::rdb_source::RdbSource;
 use crate::sources::source::Source;
 use crate::writer::libraries;
@@ -39,6 +40,7 @@ pub(super) fn run(redis: &Redis, target: &mut Target, options: &Options) -> Resu
         // A primary selects a database before its first write.
         position: Position { offset: link.offset, database: 0 },
         databases: redis.databases.clone(),
+        skew: link.clock.map(|clock| Skew::between(clock, target.clock)).unwrap_or_default(),
         ..Checkpoint::default()
     };
     let (snapshot, len) = link.snapshot().map_err(|error| {

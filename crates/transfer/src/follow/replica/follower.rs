@@ -55,15 +55,17 @@ fn apply(stream: &mut Stream, target: &mut Target, goal_offset: u64) -> Result<(
         state.applied_offset = offset;
         let lag = state.received_offset.max(goal_offset).saturating_sub(offset);
         let lag = state.is_connected.then_some(lag);
+        let is_to_replica = state.is_to_replica;
         drop(state);
         adopt_id(stream, target)?;
         if is_drained && lag.is_some() && offset >= goal_offset {
             report.catch_up();
         }
-        report.show_lag(match lag {
-            Some(len) => show::count(len, "byte"),
-            None => "not known, because the Redis is not connected".to_owned(),
-        });
+        match lag {
+            None => report.show_unknown_lag("the Redis is not connected"),
+            Some(_) if is_to_replica => report.show_unknown_lag("the Redis is a replica now"),
+            Some(len) => report.show_lag(show::count(len, "byte")),
+        }
     }
 }
 
@@ -89,7 +91,7 @@ fn collect(stream: &mut Stream, target: &mut Target) -> Result<bool, Stop> {
         for words in &change.functions {
             target.change_functions(words)?;
         }
-        if target.push(Unit { commands: change.commands, end: Some(change.end) })? {
+        if target.push(Unit { commands: change.commands, end: Some(change.end), key: None })? {
             return Ok(false);
         }
         if !change.functions.is_empty() {

@@ -16,6 +16,7 @@ use std::time::Duration;
 use resp::write_request;
 use tls::Socket;
 
+use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::is_transient;
 use crate::connections::redis_info::Info;
@@ -47,12 +48,22 @@ pub(super) struct Link {
     pub(super) offset: u64,
     /// What the Redis said just before `PSYNC`.
     info: Info,
+    /// The Redis's clock, if it tells.
+    pub(super) clock: Option<Clock>,
+}
+
+/// A connection on which `PSYNC` has been answered.
+struct Handshake {
+    reader: BufReader<Socket>,
+    reply: String,
+    info: Info,
+    clock: Option<Clock>,
 }
 
 impl Link {
     /// Asks for a snapshot, and the changes after it.
     pub(super) fn begin(redis: &Redis) -> Result<Self, Stop> {
-        let (reader, reply, info) = handshake(redis, "?", "-1")?;
+        let Handshake { reader, reply, info, clock } = handshake(redis, "?", "-1")?;
         if let Some(error) = error_in(&reply) {
             return Err(if is_transient(&error) {
                 error.into()
@@ -62,14 +73,21 @@ impl Link {
         }
         let parsed = reply.strip_prefix("+FULLRESYNC ").and_then(|rest| {
             let (id, offset) = rest.split_once(' ')?;
-            Some(Self { reader, replication_id: id.to_owned(), offset: offset.parse().ok()?, info })
+            Some(Self {
+                reader,
+                replication_id: id.to_owned(),
+                offset: offset.parse().ok()?,
+                info,
+                clock,
+            })
         });
         parsed.ok_or_else(|| unexpected(&reply).into())
     }
 
     /// Asks for the changes after `offset`.
     pub(super) fn resume(redis: &Redis, id: &str, offset: u64) -> io::Result<Self> {
-        let (reader, reply, info) = handshake(redis, id, &offset.saturating_add(1).to_string())?;
+        let Handshake { reader, reply, info, clock } =
+            handshake(redis, id, &offset.saturating_add(1).to_string())?;
         if let Some(error) = error_in(&reply) {
             return Err(refusal("PSYNC", error));
         }
@@ -80,7 +98,7 @@ impl Link {
             Some(("+FULLRESYNC", _)) => return Err(backlog_gone(&info, id)),
             _ => return Err(unexpected(&reply)),
         };
-        Ok(Self { reader, replication_id: id.to_owned(), offset, info })
+        Ok(Self { reader, replication_id: id.to_owned(), offset, info, clock })
     }
 
     /// Returns whether the Redis replicates times to live instead of deadlines, as before 7.0.
@@ -186,14 +204,10 @@ pub(super) fn offset_of(redis: &Redis) -> Result<u64, Stop> {
     Err(Stop::NoReplication(reason.to_owned()))
 }
 
-/// Returns the connection, and the replies to `PSYNC` and `INFO`.
-fn handshake(
-    redis: &Redis,
-    id: &str,
-    offset: &str,
-) -> io::Result<(BufReader<Socket>, String, Info)> {
+fn handshake(redis: &Redis, id: &str, offset: &str) -> io::Result<Handshake> {
     let mut connection = redis.connect()?;
     let info = connection.info().map_err(|error| refusal("INFO", error))?;
+    let clock = Clock::of(&mut connection)?;
     let socket = connection.into_socket();
     socket.tcp().set_read_timeout(Some(SILENCE_MAX.max(redis.timeout)))?;
     let mut reader = BufReader::with_capacity(READ_LEN, socket);
@@ -215,7 +229,7 @@ fn handshake(
             _ => ask(&[&psync])?,
         };
     }
-    Ok((reader, reply, info))
+    Ok(Handshake { reader, reply, info, clock })
 }
 
 fn error_in(reply: &str) -> Option<io::Error> {

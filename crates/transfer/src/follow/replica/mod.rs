@@ -21,5 +21,5 @@ mod translate;
 mod units;
 mod watch;
 
-pub(super) use finish::finish;
+pub(super) use finish::{abandon_stream, finish};
 pub(super) use follower::follow;

@@ -13,9 +13,11 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::is_transient;
 use crate::keys::entry::End;
+use crate::keys::skew::Skew;
 use terminal::exit_status::complain;
 
 use super::link::{Link, READ_LEN, SILENCE_MAX};
@@ -37,6 +39,8 @@ pub(super) struct State {
     /// What the Redis is told.
     pub(super) applied_offset: u64,
     pub(super) is_connected: bool,
+    /// Whether the Redis has become a replica, whose own lag nobody sees.
+    pub(super) is_to_replica: bool,
     /// Why no more will come.
     failure: Option<io::Error>,
 }
@@ -53,6 +57,8 @@ pub(super) struct Stream {
     shared: Arc<Shared>,
     units: Units,
     buffer: Vec<u8>,
+    /// From this machine's clock to the Redis's, by which all deadlines go until the move is finished.
+    local_skew: Skew,
     /// The id of a history that has all changes that were returned.
     pub(super) replication_id: String,
 }
@@ -67,10 +73,12 @@ impl Stream {
             received_offset: link.offset,
             applied_offset: 0,
             is_connected: true,
+            is_to_replica: link.is_to_replica(),
             failure: None,
         };
         let shared = Arc::new(Shared { state: Mutex::new(state), arrival: Condvar::new() });
         let replication_id = link.replication_id.clone();
+        let local_skew = Skew::between(Clock::LOCAL, link.clock.unwrap_or(Clock::LOCAL));
         let receiver = Arc::clone(&shared);
         let redis = redis.clone();
         thread::Builder::new().name("receiver".to_owned()).spawn(move || {
@@ -78,7 +86,7 @@ impl Stream {
             receiver.lock().failure = failure;
             receiver.arrival.notify_one();
         })?;
-        Ok(Self { shared, units, buffer: Vec::new(), replication_id })
+        Ok(Self { shared, units, buffer: Vec::new(), local_skew, replication_id })
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
@@ -100,7 +108,7 @@ impl Stream {
                 return state.failure.take().map_or(Ok(None), |error| Err(error.into()));
             }
             let received_at = pop_record(&mut state.spool, &mut self.buffer)?;
-            self.units.feed(&self.buffer, received_at);
+            self.units.feed(&self.buffer, self.local_skew.apply(received_at));
         }
     }
 }
@@ -131,6 +139,7 @@ impl Shared {
             let mut state = self.lock();
             state.replication_id.clone_from(&link.replication_id);
             state.is_connected = true;
+            state.is_to_replica = link.is_to_replica();
         }
     }
 

@@ -1,6 +1,7 @@
 //! Reads the replication stream beside the follower, to see what that must still apply, and whether
 //! a client writes to the Redis.
 
+use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
 
 use super::link::{self, Link, SILENCE_MAX};
@@ -15,6 +16,8 @@ pub(super) struct Watch {
     offset: u64,
     /// Whether the Redis replicates times to live instead of deadlines.
     pub(super) has_relative_times: bool,
+    /// The Redis's clock, if it tells.
+    pub(super) clock: Option<Clock>,
     first_write: Option<String>,
 }
 
@@ -24,8 +27,9 @@ impl Watch {
         let offset = stored.position.offset;
         let link = Link::resume(redis, &stored.replication_id, offset)?;
         let has_relative_times = link.has_relative_times();
+        let clock = link.clock;
         let stream = Stream::start(redis, link, stored.position.database)?;
-        Ok(Self { stream, offset, has_relative_times, first_write: None })
+        Ok(Self { stream, offset, has_relative_times, clock, first_write: None })
     }
 
     /// Visits the changes that the Redis has made up to now.

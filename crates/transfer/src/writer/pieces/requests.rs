@@ -10,6 +10,7 @@ use super::Written;
 use super::batch::Write;
 use crate::connections::redis_connection::{RedisConnection, error_of, refused};
 use crate::keys::command_len::{command_len_goal, encoded_len, split};
+use crate::keys::entry::End;
 use crate::keys::piece::Part;
 use crate::writer::link::final_refusal;
 use crate::writer::transaction::Transaction;
@@ -62,13 +63,14 @@ impl Write {
         for (index, (part, rows)) in parts.iter().enumerate() {
             let is_first = self.is_first && index == 0;
             let is_last = self.is_last && index + 1 == parts.len();
-            let end = if is_last { self.end } else { None };
-            // If the time has run out since the first piece, the key is gone after a millisecond.
-            let ttl = end.map(|end| end.time_left().unwrap_or_default());
-            write_commands((key, *part, rows), (is_first, ttl), &mut |words| {
-                if !matches!(words, [b"MULTI" | b"EXEC"]) {
-                    add(words);
-                }
+            let deadline = self.end.filter(|_| is_last).map(End::to_word);
+            write_commands((key, *part, rows), (is_first, None), &mut |words| match (
+                words, &deadline,
+            ) {
+                ([b"SET", ..], Some(at)) => add(&[words, &[b"PXAT", at]].concat()),
+                ([b"EXEC"], Some(at)) => add(&[b"PEXPIREAT", key, at]),
+                ([b"MULTI" | b"EXEC"], _) => {}
+                _ => add(words),
             });
         }
     }

@@ -1,0 +1,44 @@
+//! Asks a server how large its keys are, without reading them.
+
+use std::io;
+
+use resp::Reply;
+
+use super::redis_connection::{RedisConnection, knows};
+
+/// The command with which a server tells sizes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Gauge {
+    /// `MEMORY USAGE`, which estimates a collection by five of its elements.
+    MemoryUsage,
+    /// `STRLEN`, where a provider has removed `MEMORY`. The sizes of collections stay unknown.
+    StringLength,
+}
+
+impl Gauge {
+    pub(crate) fn of(connection: &mut RedisConnection) -> Self {
+        let is_known = knows(connection, &[b"MEMORY", b"USAGE", b"-"]);
+        if is_known { Self::MemoryUsage } else { Self::StringLength }
+    }
+
+    /// Returns the bytes of each key of the selected database, if known. A missing key has none.
+    pub(crate) fn measure(
+        self,
+        connection: &mut RedisConnection,
+        keys: &[Vec<u8>],
+    ) -> io::Result<Vec<Option<usize>>> {
+        for key in keys {
+            match self {
+                Self::MemoryUsage => connection.add(&[b"MEMORY", b"USAGE", key]),
+                Self::StringLength => connection.add(&[b"STRLEN", key]),
+            };
+        }
+        connection.send()?;
+        let len = |reply: &Reply<'_>| match reply {
+            Reply::Integer(len) => usize::try_from(*len).ok(),
+            Reply::Null => Some(0),
+            _ => None,
+        };
+        keys.iter().map(|_| connection.reply(len)).collect()
+    }
+}

@@ -1,0 +1,92 @@
+//! Starts `import --follow` by events: for a new move, one that has begun, or one that a replica has begun.
+
+use terminal::exit_status::complain;
+
+use super::feed::Feed;
+use super::follower::Follower;
+use super::origin::Origin;
+use super::sides;
+use super::subscription::SWITCH_ON;
+use super::trust::UNRECOGNIZABLE;
+use crate::connections::redis_address::Redis;
+use crate::follow::options::{BY_FILE, Options};
+use crate::follow::report::say;
+use crate::follow::{beginning, replica};
+use crate::moves::checkpoint::{Checkpoint, Phase};
+use crate::moves::event_move::EventMove;
+use crate::moves::stop::Stop;
+use crate::writer::target::Target;
+
+/// Follows the source until the move is finished. `reason` says why it is not followed as a replica.
+pub(in crate::follow) fn follow(
+    redis: &Redis,
+    target: &mut Target,
+    options: &Options,
+    reason: &str,
+) -> Result<(), Stop> {
+    let origin = Origin::open(redis, target.clock)?;
+    let is_same_store = sides::check(redis, &origin, target)?;
+    let is_continued =
+        |it: &Checkpoint| !options.start_over && (it.events.is_some() || options.by_events);
+    let continued = target.checkpoint.clone().filter(is_continued);
+    if continued.is_none() {
+        beginning::check(redis, target, options)?;
+    }
+    let feed = Feed::start(&origin).map_err(|error| {
+        format!("{reason}, and its keyspace events cannot be followed: {error}. Or move by file: {BY_FILE}")
+    })?;
+    say(&format!("following by keyspace events, because {reason}"));
+    if !feed.are_all_confirmed() {
+        complain(&format!(
+            "note: the source does not tell whether events are on. If not, {SWITCH_ON}"
+        ));
+    }
+    if origin.ids().is_empty() {
+        complain(&UNRECOGNIZABLE);
+    }
+    if !is_same_store {
+        sides::note_other_databases(&origin);
+    }
+
+    match continued {
+        None => {
+            let events = EventMove { source_ids: origin.ids(), ..EventMove::default() };
+            let first = Checkpoint {
+                databases: redis.databases.clone(),
+                events: Some(Box::new(events)),
+                ..Checkpoint::default()
+            };
+            beginning::begin(redis, target, options, &first)?;
+        }
+        Some(stored) if stored.events.is_none() => {
+            take_over_from_replica(redis, &origin, target, &stored.replication_id)?;
+        }
+        // The last batch of a follower that was killed, or of a finishing step, may still be on its way.
+        Some(_) => target.take_over(|checkpoint| {
+            if checkpoint.phase == Phase::Finishing {
+                checkpoint.phase = Phase::Following;
+            }
+        })?,
+    }
+    Follower::new(redis, target, origin, feed, is_same_store).run(options.trust_source)
+}
+
+/// Makes a replica's move one by events, whose first scan then replaces all keys.
+fn take_over_from_replica(
+    redis: &Redis,
+    origin: &Origin,
+    target: &mut Target,
+    replication_id: &str,
+) -> Result<(), Stop> {
+    replica::abandon_stream(redis, target)?;
+    let has_history =
+        origin.primaries.iter().all(|it| it.info.field("master_replid") == Some(replication_id));
+    let mut events =
+        EventMove { source_ids: origin.ids(), is_in_doubt: !has_history, ..EventMove::default() };
+    for database in redis.databases.targets() {
+        if beginning::has_keys(target, &redis.databases, database)? {
+            events.filled.insert(database);
+        }
+    }
+    target.update(|checkpoint| checkpoint.events = Some(Box::new(events.clone())))
+}

@@ -1,0 +1,87 @@
+//! Translates points in time from one clock to another, so that a key keeps the time that it has left.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::entry::End;
+use super::piece::{Part, Row};
+use crate::connections::clock::Clock;
+
+/// Clocks that differ by no more count as equal, as those of one cluster do (R29). So deadlines
+/// stay exact wherever NTP runs.
+const TOLERANCE_MS: u64 = 1000;
+
+/// A deadline from here on, the year 3084, stands for "never". It is not changed, so it cannot
+/// overflow.
+const NEVER_MS: u64 = 1 << 45;
+
+/// By how many milliseconds one clock is ahead of another.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Skew(i64);
+
+impl Skew {
+    /// Returns what must be added to a time of the clock `from`, to get that of the clock `to`.
+    pub(crate) fn between(from: Clock, to: Clock) -> Self {
+        let ahead_ms = to.ahead_ms.saturating_sub(from.ahead_ms);
+        let is_noise = ahead_ms.unsigned_abs() <= TOLERANCE_MS + from.error_ms + to.error_ms;
+        Self(if is_noise { 0 } else { ahead_ms })
+    }
+
+    pub(crate) fn is_zero(&self) -> bool {
+        self.0 == 0
+    }
+
+    pub(crate) fn apply(self, End(at_ms): End) -> End {
+        End(if at_ms < NEVER_MS { at_ms.saturating_add_signed(self.0) } else { at_ms })
+    }
+
+    /// Translates the deadline of a hash's field, or the time of delivery of a pending entry.
+    pub(crate) fn apply_to_row(self, part: Part, row: &mut Row) {
+        let word = match part {
+            _ if self.is_zero() => None,
+            Part::Hash => row.get_mut(2),
+            Part::Pending => row.get_mut(3),
+            _ => None,
+        };
+        let Some(word) = word else { return };
+        if let Some(at_ms) = str::from_utf8(word).ok().and_then(|text| text.parse().ok()) {
+            *word = self.apply(End(at_ms)).0.to_string().into();
+        }
+    }
+}
+
+impl fmt::Display for Skew {
+    /// Says how the first clock differs from the second, as in `120 s behind`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let seconds = self.0.unsigned_abs().saturating_add(500) / 1000;
+        write!(f, "{seconds} s {}", if self.0 > 0 { "behind" } else { "ahead of" })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clocks_count_as_equal_within_the_tolerance_and_the_error_of_their_readings() {
+        for (ahead_ms, error_ms, skew_ms) in
+            [(1000, 0, 0), (1001, 0, -1001), (-1001, 0, 1001), (1500, 500, 0), (1501, 500, -1501)]
+        {
+            assert_eq!(Skew::between(Clock { ahead_ms, error_ms }, Clock::LOCAL), Skew(skew_ms));
+        }
+    }
+
+    #[test]
+    fn a_far_deadline_stays_and_no_deadline_overflows() {
+        let latest_ms = i64::MAX.unsigned_abs();
+        for (skew_ms, at_ms, expected_ms) in [
+            (7, NEVER_MS - 1, NEVER_MS + 6),
+            (7, NEVER_MS, NEVER_MS),
+            (7, latest_ms, latest_ms),
+            (-7, 5, 0),
+        ] {
+            assert_eq!(Skew(skew_ms).apply(End(at_ms)), End(expected_ms));
+        }
+    }
+}

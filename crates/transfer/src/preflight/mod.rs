@@ -1,0 +1,86 @@
+//! Compares a source and a target before keys move, and names the losses that it can foresee (R113).
+//!
+//! ```text
+//!   source_facts ──┐
+//!                  ├──▶ risks ──▶ a refusal, or warnings
+//!   target_facts ──┤
+//!                  └──▶ forecast ──▶ warnings, while an import or a restore runs
+//! ```
+//!
+//! **Owns** the facts of both sides. It changes nothing on either.
+//!
+//! **May call** `connections/` and `keys/`.
+
+pub mod forecast;
+mod policy;
+mod risks;
+mod source_facts;
+mod target_facts;
+
+use std::io;
+
+use client::Client;
+use terminal::exit_status::complain;
+
+use crate::connections::clock::Clock;
+use crate::connections::redis_address::Redis;
+use crate::connections::redis_cluster::shards_of;
+use risks::Risks;
+use source_facts::SourceFacts;
+use target_facts::TargetFacts;
+
+/// Compares both sides before a move copies keys.
+pub(crate) fn before_copy(client: &mut Client, redis: &Redis) -> io::Result<Risks> {
+    let primaries = primaries_of(redis)?;
+    let mut source = SourceFacts::read(&primaries)?;
+    let mut target = TargetFacts::read(client);
+    source.estimate_sizes(&primaries)?;
+    target.read_servers(client);
+    let mut risks = Risks::default();
+    risks.compare_policies(&source, &target);
+    risks.compare_limits(&source, &target);
+    risks.compare_servers(&source, &target);
+    risks.compare_clocks(&source, Clock::beside(client));
+    Ok(risks)
+}
+
+/// Compares both sides again when the target has the keys, and its policies are about to apply.
+pub(crate) fn before_finish(client: &mut Client, redis: &Redis) -> io::Result<Risks> {
+    let source = SourceFacts::read(&primaries_of(redis)?)?;
+    let target = TargetFacts::read(client);
+    let mut risks = Risks::default();
+    risks.compare_policies(&source, &target);
+    risks.compare_limits(&source, &target);
+    Ok(risks)
+}
+
+/// Warns of what may happen to the keys of an import by scanning. Its [`forecast`] watches the limits.
+pub fn warn_before_scan(client: &mut Client, redis: &Redis) {
+    // The import explains why a Redis cannot be read.
+    let Ok(source) = SourceFacts::read(std::slice::from_ref(redis)) else { return };
+    let mut risks = Risks::default();
+    risks.compare_policies(&source, &TargetFacts::read(client));
+    risks.compare_clocks(&source, Clock::beside(client));
+    risks.warn();
+}
+
+fn primaries_of(redis: &Redis) -> io::Result<Vec<Redis>> {
+    Ok(shards_of(redis)?.into_iter().map(|shard| shard.primary).collect())
+}
+
+impl Risks {
+    /// Prints all of them. Fails if any is a loss, unless losses `are_accepted`.
+    pub(crate) fn report(self, are_accepted: bool) -> Result<(), String> {
+        if are_accepted || self.losses.is_empty() {
+            self.warn();
+            return Ok(());
+        }
+        self.remarks.iter().chain(&self.losses).for_each(|line| complain(line));
+        Err("nothing was changed. Mend this and run the command again, or add --accept-risks to both --follow and --finish".to_owned())
+    }
+
+    fn warn(self) {
+        self.remarks.iter().for_each(|line| complain(line));
+        self.losses.iter().for_each(|loss| complain(&format!("warning: {loss}")));
+    }
+}

@@ -1,0 +1,252 @@
+//! Decides what a move would lose, and which command prevents that. It has no I/O.
+
+use std::collections::BTreeSet;
+
+use indicatif::HumanBytes;
+
+use super::policy::Policy;
+use super::source_facts::{SourceDatabase, SourceFacts, scale};
+use super::target_facts::{Pool, TargetFacts};
+use crate::connections::clock::Clock;
+use crate::keys::skew::Skew;
+
+/// The memory of a key at a server, besides its name.
+const KEY_MEMORY_LEN: u64 = 35;
+
+/// A limit that is advised has this part to spare, because sizes are estimates and data grows.
+const SPARE_PART: u64 = 4;
+
+/// What a comparison has found.
+#[derive(Debug, Default)]
+pub(crate) struct Risks {
+    /// Keys that would be evicted, and writes that would be refused, each with its remedy.
+    pub(super) losses: Vec<String>,
+    /// Warnings of what cannot be learnt or is not certain, and notes.
+    pub(super) remarks: Vec<String>,
+}
+
+impl Risks {
+    fn add_warning(&mut self, text: &str) {
+        self.remarks.push(format!("warning: {text}"));
+    }
+
+    /// Finds the databases that would evict more than at the source, or can no longer evict.
+    pub(super) fn compare_policies(&mut self, source: &SourceFacts, target: &TargetFacts) {
+        for (&database, SourceDatabase { policy, .. }) in &source.databases {
+            let Some(pool) = target.pool_of(database) else {
+                self.add_warning(&format!(
+                    "Ringcask does not tell the policy and the limit of database {database}; check them with `kvclient cache`"
+                ));
+                continue;
+            };
+            let Some(policy) = policy else {
+                self.remarks.extend(unknown_policy_warning(database, pool));
+                continue;
+            };
+            let own = &pool.policy;
+            let remedy = policy_command(database, policy.nearest());
+            if own.reach() > policy.reach() {
+                self.losses.push(format!(
+                    "database {database} of Ringcask has the policy {own}, so it would evict keys that the source keeps with {policy}; {remedy} prevents that"
+                ));
+            } else if source.has_evicted && own.reach() < policy.reach() {
+                let text = format!(
+                    "the source makes room with {policy}, but database {database} of Ringcask has the policy {own}, so it would refuse writes when it is full; {remedy} prevents that"
+                );
+                // Without a limit, the disks may well have room for all that the source evicts.
+                if pool.len_max.is_some() {
+                    self.losses.push(text)
+                } else {
+                    self.add_warning(&text)
+                }
+            }
+        }
+    }
+
+    /// Finds the limits of data that the copy would exceed.
+    pub(super) fn compare_limits(&mut self, source: &SourceFacts, target: &TargetFacts) {
+        for pool in &target.pools {
+            let Some(len_max) = pool.len_max else { continue };
+            let is_filled = |(number, it): &(&u8, &SourceDatabase)| {
+                pool.databases.contains(number) && it.key_count > 0
+            };
+            let filled: Vec<_> = source.databases.iter().filter(is_filled).collect();
+            let Some((first, _)) = filled.first() else { continue };
+            let missing =
+                filled.iter().map(|(number, it)| missing_part(it.len, **number, it, target));
+            let len = pool.len.unwrap_or(0).saturating_add(missing.sum());
+            if len > len_max {
+                let remedy = |(number, it): &(&u8, &SourceDatabase)| {
+                    let policies = [&pool.policy].into_iter().chain(&it.policy);
+                    let safest = policies.min_by_key(|it| it.reach()).unwrap_or(&pool.policy);
+                    limit_command(**number, len, safest)
+                };
+                let remedies: Vec<String> = filled.iter().map(remedy).collect();
+                self.losses.push(format!(
+                    "with the copy, about {} count for the limit of {} of database {first}, so {}; {} prevents that",
+                    HumanBytes(len),
+                    HumanBytes(len_max),
+                    consequence(pool),
+                    remedies.join(" and ")
+                ));
+            } else if pool.len.is_none() || filled.iter().any(|(_, it)| it.has_unknown_sizes) {
+                self.add_warning(&format!(
+                    "not all sizes are known, so the copy may not fit the limit of {} of database {first}; watch `kvclient cache`",
+                    HumanBytes(len_max)
+                ));
+            }
+        }
+    }
+
+    /// Finds a server whose memory or disk is too small for its share of the copy.
+    pub(super) fn compare_servers(&mut self, source: &SourceFacts, target: &TargetFacts) {
+        let total = |len_of: fn(&SourceDatabase) -> u64| -> u64 {
+            let all = source.databases.iter();
+            all.map(|(number, it)| missing_part(len_of(it), *number, it, target)).sum()
+        };
+        let memory_len = total(|it| it.key_count * KEY_MEMORY_LEN + it.names_len);
+        let disk_len = total(|it| it.len);
+        let shortages = target.servers.iter().flat_map(|server| {
+            [
+                (server, memory_len, server.key_memory_free_len, "memory for keys", "--max-memory"),
+                (server, disk_len, server.disk_free_len, "disk", "disk"),
+            ]
+        });
+        for (server, total_len, free_len, what, remedy) in shortages {
+            let len = scale(total_len, server.slot_count, hashring::SLOT_COUNT.into());
+            if let Some(free_len) = free_len.filter(|free_len| len > *free_len) {
+                return self.losses.push(format!(
+                    "the copy needs about {} of {what} at {}, which has {} left, so writes to all databases would be refused; give the servers more {remedy}, or start further ones with `kvserver --bootstrap`",
+                    HumanBytes(len),
+                    server.address,
+                    HumanBytes(free_len)
+                ));
+            }
+        }
+    }
+
+    /// Notes clocks that differ. That loses nothing, because deadlines are translated.
+    pub(super) fn compare_clocks(&mut self, source: &SourceFacts, target: Clock) {
+        let skews = source.clocks.iter().flatten().map(|clock| Skew::between(*clock, target));
+        let shown: BTreeSet<String> =
+            skews.filter(|skew| !skew.is_zero()).map(|skew| skew.to_string()).collect();
+        for skew in shown {
+            self.remarks.push(format!(
+                "note: the source's clock is {skew} Ringcask's. Keys keep the time that they have left; times inside values and ids of streams are not changed"
+            ));
+        }
+        if source.clocks.contains(&None) {
+            self.add_warning(
+                "the source does not tell its time, so keys or fields may expire early if its clock is behind Ringcask's; allow its user TIME",
+            );
+        }
+    }
+}
+
+/// Returns the part of `len` that belongs to keys which the target does not have yet.
+fn missing_part(len: u64, number: u8, database: &SourceDatabase, target: &TargetFacts) -> u64 {
+    let copied_count = target.key_counts.get(&number).copied().unwrap_or(0);
+    scale(len, database.key_count.saturating_sub(copied_count), database.key_count)
+}
+
+/// Returns the warning for a database that may evict keys of which nobody knows whether they may go.
+pub(super) fn unknown_policy_warning(database: u8, pool: &Pool) -> Option<String> {
+    pool.policy.evicts().then(|| {
+        format!(
+            "warning: database {database} of Ringcask has the policy {}, so it may evict these keys. Unless they are a cache, run {}",
+            pool.policy,
+            policy_command(database, "noeviction")
+        )
+    })
+}
+
+/// Says what happens above a pool's limit.
+pub(super) fn consequence(pool: &Pool) -> String {
+    let what =
+        if pool.policy.evicts() { "keys would be evicted" } else { "writes would be refused" };
+    let scope = if pool.databases.len() > 1 { " in all databases that share it" } else { "" };
+    format!("{what}{scope}")
+}
+
+fn policy_command(database: u8, policy: &str) -> String {
+    format!("`kvclient cache --database {database} --policy {policy}`")
+}
+
+/// Returns the command that gives a database a limit of its own, with room for `len` bytes.
+pub(super) fn limit_command(database: u8, len: u64, policy: &Policy) -> String {
+    let mebibytes = len.saturating_add(len / SPARE_PART).div_ceil(1 << 20);
+    let policy = policy.nearest();
+    format!("`kvclient cache --database {database} --maxmemory {mebibytes}MiB --policy {policy}`")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::preflight::target_facts::ServerSpace;
+
+    fn source(policy: Option<&str>, len: u64) -> SourceFacts {
+        let policy = policy.map(|name| Policy(name.to_owned()));
+        let database = SourceDatabase { policy, key_count: 10, len, ..SourceDatabase::default() };
+        SourceFacts { databases: [(2, database)].into(), ..SourceFacts::default() }
+    }
+
+    fn target(policy: &str, len_max: Option<u64>, len: u64) -> TargetFacts {
+        let policy = Policy(policy.to_owned());
+        let pool = Pool { databases: vec![1, 2], policy, len_max, len: Some(len) };
+        TargetFacts { pools: vec![pool], ..TargetFacts::default() }
+    }
+
+    #[test]
+    fn a_policy_is_a_loss_if_it_evicts_more_or_refuses_what_the_source_has_evicted_r113() {
+        for (theirs, has_evicted, ours, len_max, counts, remedy) in [
+            (Some("noeviction"), false, "volatile-ttl", None, (1, 0), "--policy noeviction`"),
+            (Some("volatile-lrm"), false, "allkeys-lfu", None, (1, 0), "--policy volatile-lru`"),
+            (Some("allkeys-lru"), true, "allkeys-lfu", Some(9), (0, 0), ""),
+            (Some("allkeys-lru"), false, "noeviction", Some(9), (0, 0), ""),
+            (Some("allkeys-lfu"), true, "noeviction", Some(9), (1, 0), "--policy allkeys-lfu`"),
+            (Some("allkeys-lfu"), true, "noeviction", None, (0, 1), "--policy allkeys-lfu`"),
+            (None, false, "allkeys-lru", None, (0, 1), "--policy noeviction`"),
+            (None, false, "noeviction", None, (0, 0), ""),
+        ] {
+            let mut risks = Risks::default();
+            let source = SourceFacts { has_evicted, ..source(theirs, 0) };
+            risks.compare_policies(&source, &target(ours, len_max, 0));
+            assert_eq!((risks.losses.len(), risks.remarks.len()), counts, "{theirs:?} to {ours}");
+            assert!(format!("{risks:?}").contains(remedy), "{risks:?}");
+        }
+    }
+
+    #[test]
+    fn a_copy_fits_up_to_the_limit_and_keys_that_are_there_count_once_r113() {
+        for (len, copied_count, fits) in
+            [(40, 0, true), (41, 0, false), (80, 5, true), (82, 5, false)]
+        {
+            let mut target = target("allkeys-lru", Some(100), 60);
+            target.key_counts.insert(2, copied_count);
+            let mut risks = Risks::default();
+            risks.compare_limits(&source(Some("noeviction"), len), &target);
+            assert_eq!(risks.losses.is_empty(), fits, "{len}");
+            let remedy = "--database 2 --maxmemory 1MiB --policy noeviction`";
+            assert!(risks.losses.iter().all(|loss| loss.contains(remedy)), "{risks:?}");
+        }
+    }
+
+    #[test]
+    fn a_server_needs_space_for_the_share_of_its_slots_r113() {
+        for (memory_len, disk_len, said) in
+            [(175, 500, None), (174, 500, Some("memory for keys")), (175, 499, Some("of disk"))]
+        {
+            let server = ServerSpace {
+                address: String::new(),
+                slot_count: u64::from(hashring::SLOT_COUNT) / 2,
+                key_memory_free_len: Some(memory_len),
+                disk_free_len: Some(disk_len),
+            };
+            let target = TargetFacts { servers: vec![server], ..TargetFacts::default() };
+            let mut risks = Risks::default();
+            risks.compare_servers(&source(None, 1000), &target);
+            assert_eq!(risks.losses.len(), usize::from(said.is_some()));
+            assert!(format!("{risks:?}").contains(said.unwrap_or_default()));
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Reads what a running source has, and how it treats its keys.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use super::policy::Policy;
+use crate::connections::clock::Clock;
+use crate::connections::key_sizes::Gauge;
+use crate::connections::redis_address::Redis;
+use crate::connections::redis_connection::{RedisConnection, unless_refused};
+use crate::connections::redis_info::Info;
+
+/// The most keys of a database that are measured at each primary. The others count as their mean.
+const SAMPLE_COUNT_MAX: u64 = 100_000;
+
+/// The bytes that Ringcask counts for a record besides its key and its value. Redis's `MEMORY USAGE`
+/// includes about as many.
+pub(super) const RECORD_OVERHEAD_LEN: u64 = 30;
+
+/// A database of the source, at all primaries together.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SourceDatabase {
+    pub(super) policy: Option<Policy>,
+    pub(super) key_count: u64,
+    /// About how many bytes its keys will count in Ringcask, and how many of these are names. Both
+    /// are 0 until they are estimated.
+    pub(super) len: u64,
+    pub(super) names_len: u64,
+    /// Whether `len` lacks keys whose size the source does not tell.
+    pub(super) has_unknown_sizes: bool,
+}
+
+/// A source.
+#[derive(Debug, Default)]
+pub(super) struct SourceFacts {
+    /// The databases that have keys or are named, by their numbers in the target.
+    pub(super) databases: BTreeMap<u8, SourceDatabase>,
+    /// Whether it is a Redis that has evicted keys, and so depends on that.
+    pub(super) has_evicted: bool,
+    /// The clock of each primary that tells it.
+    pub(super) clocks: Vec<Option<Clock>>,
+}
+
+impl SourceFacts {
+    pub(super) fn read(primaries: &[Redis]) -> io::Result<Self> {
+        let mut facts = Self::default();
+        for redis in primaries {
+            let mut connection = redis.connect()?;
+            facts.clocks.push(Clock::of(&mut connection)?);
+            for (target, key_count) in used_databases(redis, &mut connection)? {
+                facts.add(redis, &mut connection, target, key_count)?;
+            }
+        }
+        Ok(facts)
+    }
+
+    fn add(
+        &mut self,
+        redis: &Redis,
+        connection: &mut RedisConnection,
+        target: u8,
+        key_count: u64,
+    ) -> io::Result<()> {
+        // Ringcask's `INFO` has the policy of the selected database.
+        connection.select(redis.databases.source_of(target))?;
+        let info = unless_refused(connection.info())?.unwrap_or(Info(String::new()));
+        // Ringcask counts the evictions of all its databases together.
+        self.has_evicted |= !info.is_ringcask() && info.number("evicted_keys") > Some(0);
+        let database = self.databases.entry(target).or_default();
+        database.key_count += key_count;
+        let policy = info.field("maxmemory_policy").map(|name| Policy(name.to_owned()));
+        database.policy =
+            database.policy.take().into_iter().chain(policy).min_by_key(Policy::reach);
+        Ok(())
+    }
+
+    /// Measures the keys, or a sample of them.
+    pub(super) fn estimate_sizes(&mut self, primaries: &[Redis]) -> io::Result<()> {
+        for redis in primaries {
+            let mut connection = redis.connect()?;
+            let is_ringcask = unless_refused(connection.info())?.is_some_and(|it| it.is_ringcask());
+            for (target, key_count) in used_databases(redis, &mut connection)? {
+                let database = self.databases.entry(target).or_default();
+                connection.select(redis.databases.source_of(target))?;
+                let Some(sample) = unless_refused(Sample::take(&mut connection))? else {
+                    database.has_unknown_sizes = true;
+                    continue;
+                };
+                let of_all = |len| scale(len, key_count, sample.key_count);
+                database.len += of_all(sample.len);
+                database.len += if is_ringcask { key_count * RECORD_OVERHEAD_LEN } else { 0 };
+                database.names_len += of_all(sample.names_len);
+                database.has_unknown_sizes |= sample.has_unknown_sizes;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns `len * numerator / denominator`, or 0 for a denominator of 0.
+pub(super) fn scale(len: u64, numerator: u64, denominator: u64) -> u64 {
+    let scaled = (u128::from(len) * u128::from(numerator)).checked_div(denominator.into());
+    scaled.unwrap_or(0).try_into().unwrap_or(u64::MAX)
+}
+
+/// Returns the target's number and the count of keys for each database that the application is known
+/// to use. A queue may be empty just now, so that includes those that the user names.
+fn used_databases(redis: &Redis, connection: &mut RedisConnection) -> io::Result<Vec<(u8, u64)>> {
+    let mut used = Vec::new();
+    for (source, target) in redis.databases.pairs() {
+        if unless_refused(connection.select(source))?.is_some() {
+            used.push((target, connection.key_count()?));
+        }
+    }
+    if !redis.databases.is_chosen() {
+        let is_empty = used.iter().all(|(_, key_count)| *key_count == 0);
+        used.retain(|(target, key_count)| *key_count > 0 || is_empty && *target == 0);
+    }
+    Ok(used)
+}
+
+/// The first keys that a scan finds.
+#[derive(Default)]
+struct Sample {
+    key_count: u64,
+    len: u64,
+    names_len: u64,
+    has_unknown_sizes: bool,
+}
+
+impl Sample {
+    fn take(connection: &mut RedisConnection) -> io::Result<Self> {
+        let gauge = Gauge::of(connection);
+        let mut sample = Self::default();
+        let mut next = Some(b"0".to_vec());
+        while let Some(cursor) = next.filter(|_| sample.key_count < SAMPLE_COUNT_MAX) {
+            let keys;
+            (next, keys) = connection.scan(&cursor, b"*")?;
+            for (key, len) in keys.iter().zip(gauge.measure(connection, &keys)?) {
+                sample.key_count += 1;
+                sample.len += len.unwrap_or(0) as u64;
+                sample.names_len += key.len() as u64;
+                sample.has_unknown_sizes |= len.is_none();
+                if gauge == Gauge::StringLength {
+                    sample.len += key.len() as u64 + RECORD_OVERHEAD_LEN;
+                }
+            }
+        }
+        Ok(sample)
+    }
+}

@@ -1,0 +1,153 @@
+//! Reads the target's policies and limits, and the free space of its servers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use std::{io, thread};
+
+use client::{Client, Config};
+use names::DATABASE_COUNT;
+use resp::Reply;
+
+use super::policy::Policy;
+use crate::connections::redis_connection::{RedisConnection, integer, unless_refused};
+use crate::connections::server_info::figure;
+
+/// Servers measure their data within some rounds of 0.1 s after a first limit is set.
+const MEASURING_PAUSE: Duration = Duration::from_millis(100);
+const MEASURING_TRY_COUNT_MAX: usize = 20;
+
+/// So many servers are asked for their free space. Those of a larger cluster are much alike.
+const SERVER_COUNT_MAX: usize = 16;
+
+/// Databases that share a limit and a policy.
+#[derive(Clone, Debug)]
+pub(super) struct Pool {
+    pub(super) databases: Vec<u8>,
+    pub(super) policy: Policy,
+    /// The limit, if there is one.
+    pub(super) len_max: Option<u64>,
+    /// The bytes that count for the limit, if the servers have measured them.
+    pub(super) len: Option<u64>,
+}
+
+/// What one server has left.
+#[derive(Clone, Debug)]
+pub(super) struct ServerSpace {
+    pub(super) address: String,
+    /// Of how many slots it has a copy.
+    pub(super) slot_count: u64,
+    pub(super) key_memory_free_len: Option<u64>,
+    pub(super) disk_free_len: Option<u64>,
+}
+
+/// A target.
+#[derive(Debug, Default)]
+pub(super) struct TargetFacts {
+    /// A database is in none if the target does not tell.
+    pub(super) pools: Vec<Pool>,
+    /// The keys that each database has already.
+    pub(super) key_counts: BTreeMap<u8, u64>,
+    pub(super) servers: Vec<ServerSpace>,
+}
+
+impl TargetFacts {
+    /// Reads as much as the user may, except the space of the servers.
+    pub(super) fn read(client: &mut Client) -> Self {
+        let read = RedisConnection::beside(client).and_then(|mut connection| {
+            let key_counts = connection.info()?.key_counts().collect::<Vec<_>>();
+            let key_counts = key_counts.into_iter();
+            let key_counts =
+                key_counts.filter_map(|(it, count)| Some((it.try_into().ok()?, count)));
+            let pools = read_pools(&mut connection)?;
+            Ok(Self { pools, key_counts: key_counts.collect(), servers: Vec::new() })
+        });
+        read.unwrap_or_default()
+    }
+
+    pub(super) fn pool_of(&self, database: u8) -> Option<&Pool> {
+        self.pools.iter().find(|pool| pool.databases.contains(&database))
+    }
+
+    /// Asks the servers for their free space, and leaves out those that do not answer.
+    pub(super) fn read_servers(&mut self, client: &mut Client) {
+        let own = client.server().unwrap_or_default().to_owned();
+        let mut addresses = BTreeSet::from([own]);
+        if client.ecs().is_ok() {
+            let ranges = client.keyrange_read().unwrap_or_default();
+            addresses.extend(ranges.iter().map(|range| range.server.to_string()));
+        }
+        let config = Config { timeout: client.config().attempt_timeout, ..client.config().clone() };
+        let read = |address: String| {
+            let info = Client::new(vec![address.clone()], config.clone()).info().ok()?;
+            let number = |name| figure::<u64>(&info, name);
+            let roles = number("slots_primary").zip(number("slots_backup"));
+            let memory = number("key_memory_max_bytes").zip(number("key_memory_bytes"));
+            Some(ServerSpace {
+                address,
+                slot_count: roles.map_or(hashring::SLOT_COUNT.into(), |(one, other)| one + other),
+                key_memory_free_len: memory.map(|(len_max, len)| len_max.saturating_sub(len)),
+                disk_free_len: number("disk_free_bytes"),
+            })
+        };
+        self.servers = addresses.into_iter().take(SERVER_COUNT_MAX).filter_map(read).collect();
+    }
+}
+
+fn read_pools(connection: &mut RedisConnection) -> io::Result<Vec<Pool>> {
+    let is_unmeasured = |pool: &Pool| pool.len_max.is_some() && pool.len.is_none();
+    let mut try_count = 0;
+    loop {
+        let Some(pools) = unless_refused(connection.call(&[b"CACHE", b"STATUS"], pools_in))? else {
+            return read_pools_from_info(connection);
+        };
+        try_count += 1;
+        if try_count == MEASURING_TRY_COUNT_MAX || !pools.iter().any(is_unmeasured) {
+            return Ok(pools);
+        }
+        thread::sleep(MEASURING_PAUSE);
+    }
+}
+
+/// Parses the reply to `CACHE STATUS`, in which the pool of all other databases comes last.
+fn pools_in(reply: &Reply<'_>) -> Option<Vec<Pool>> {
+    let unsigned = |reply: &Reply<'_>| u64::try_from(integer(reply)?).ok();
+    let Reply::Array(items) = reply else { return None };
+    let Reply::Array(rows) = items.get(2)? else { return None };
+    let mut others: Vec<u8> = (0..DATABASE_COUNT).collect();
+    let mut pools = Vec::new();
+    for row in rows {
+        let Reply::Array(row) = row else { return None };
+        let [database, len_max, Reply::Bulk(policy), len, ..] = &row[..] else { return None };
+        let own = u8::try_from(integer(database)?).ok();
+        others.retain(|other| Some(*other) != own);
+        pools.push(Pool {
+            databases: own.map_or_else(|| others.clone(), |own| vec![own]),
+            policy: Policy(String::from_utf8_lossy(policy).into_owned()),
+            len_max: unsigned(len_max).filter(|len| *len > 0),
+            len: unsigned(len),
+        });
+    }
+    Some(pools)
+}
+
+/// Reads what a user without `admin` may know. `INFO` does not tell which databases share a limit,
+/// so each counts as if it were alone with the data that is there now.
+fn read_pools_from_info(connection: &mut RedisConnection) -> io::Result<Vec<Pool>> {
+    let mut pools = Vec::new();
+    for database in 0..DATABASE_COUNT {
+        if unless_refused(connection.select(database.into()))?.is_none() {
+            continue;
+        }
+        let info = connection.info()?;
+        let len = info.number("used_memory_dataset");
+        // Without a limit of data, `used_memory` and `maxmemory` are those of the process.
+        let has_limit = len.is_some() && len == info.number("used_memory");
+        pools.push(Pool {
+            databases: vec![database],
+            policy: Policy(info.field("maxmemory_policy").unwrap_or("noeviction").to_owned()),
+            len_max: if has_limit { info.number("maxmemory") } else { None },
+            len,
+        });
+    }
+    Ok(pools)
+}
