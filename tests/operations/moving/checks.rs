@@ -138,6 +138,18 @@ fn a_copy_that_the_memory_for_keys_cannot_hold_is_refused_r113() {
 }
 
 #[test]
+fn a_backlog_that_the_redis_has_no_room_for_is_refused_r113() {
+    let Some(mut redis) = Redis::start("--maxmemory 20mb --repl-backlog-size 256mb") else {
+        return;
+    };
+    let server = standalone();
+    let refusal = redis.kvclient(server.address(), "import --follow").failure();
+    assert!(redis.connection.words("INFO replication").contains("repl_backlog_active:0"));
+    redis.write(refusal.split('`').nth(1).expect(&refusal));
+    drop(redis.follow(server.address()));
+}
+
+#[test]
 fn sizes_that_a_source_hides_only_cause_a_warning_r113() {
     let flags = format!("{HOSTED} --notify-keyspace-events EA --rename-command MEMORY hidden");
     let Some(mut redis) = Redis::start(&flags) else { return };

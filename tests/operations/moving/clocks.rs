@@ -3,6 +3,7 @@
 use super::events::Move;
 use super::{Redis, ask, kvclient, standalone};
 use harness::resp::Resp;
+use harness::secrets::Secrets;
 use harness::shim::Shim;
 use harness::{Server, folder, peer, run};
 use std::net::SocketAddr;
@@ -115,6 +116,18 @@ fn a_backup_and_a_dump_bring_back_each_deadline_exactly_also_the_latest() {
             assert_eq!(ask(target, probe), format!(":{at_ms}"), "{words}: {probe}");
         }
     }
+}
+
+#[test]
+fn a_user_who_may_only_write_imports_strings_that_expire() {
+    let Some(mut redis) = Redis::start("") else { return };
+    redis.write(&format!("SET text 1 EX {TTL_S}"));
+    let secrets = Secrets::new(&["writer write"]);
+    let server = secrets.server("USERS");
+    let line =
+        format!("kvclient -s {} --user writer import redis://{}", server.address(), redis.address);
+    run(secrets.command(&line).env("RINGCASK_PASSWORD", "writer-word")).succeeded();
+    assert_time_left(server.address(), &["AUTH root root-word,TTL text"], "a writer");
 }
 
 #[test]

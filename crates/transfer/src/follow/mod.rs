@@ -25,7 +25,7 @@ pub use options::Options;
 use crate::connections::redis_address::Redis;
 use crate::moves::checkpoint::Phase;
 use crate::moves::stop::Stop;
-use crate::preflight;
+use crate::preflight::{self, Way};
 use crate::writer::target::Target;
 use options::BY_EVENTS;
 use report::say;
@@ -33,10 +33,12 @@ use report::say;
 /// Follows a source until the move is finished.
 pub fn follow(client: &mut Client, redis: &Redis, options: &Options) -> Result<(), String> {
     let mut target = Target::open(client, &redis.databases).map_err(explain)?;
-    let risks = preflight::before_copy(client, redis).map_err(|error| error.to_string())?;
+    let begun = target.checkpoint.as_ref().filter(|_| !options.start_over);
+    let is_by_events = options.by_events || begun.is_some_and(|stored| stored.events.is_some());
+    let way = if is_by_events { Way::Events } else { Way::ReplicaIfAllowed };
+    let risks = preflight::before_copy(client, redis, way).map_err(|error| error.to_string())?;
     // A move that has begun can always continue.
-    let has_begun = target.checkpoint.is_some() && !options.start_over;
-    risks.report(has_begun || options.accept_risks)?;
+    risks.report(begun.is_some() || options.accept_risks)?;
     match follow_either_way(redis, &mut target, options) {
         Err(Stop::Superseded(None)) => {
             say("stopped: the move is finished, or its checkpoint was deleted");

@@ -21,6 +21,9 @@ pub struct Entry {
 pub struct End(pub u64);
 
 impl End {
+    /// A deadline from here on, the year 3084, stands for "never".
+    pub(crate) const FAR: Self = Self(1 << 45);
+
     /// Returns the end of a value that has `ttl` left.
     pub fn after(ttl: Duration) -> Self {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

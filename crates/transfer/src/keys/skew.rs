@@ -12,10 +12,6 @@ use crate::connections::clock::Clock;
 /// stay exact wherever NTP runs.
 const TOLERANCE_MS: u64 = 1000;
 
-/// A deadline from here on, the year 3084, stands for "never". It is not changed, so it cannot
-/// overflow.
-const NEVER_MS: u64 = 1 << 45;
-
 /// By how many milliseconds one clock is ahead of another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Skew(i64);
@@ -32,8 +28,9 @@ impl Skew {
         self.0 == 0
     }
 
-    pub(crate) fn apply(self, End(at_ms): End) -> End {
-        End(if at_ms < NEVER_MS { at_ms.saturating_add_signed(self.0) } else { at_ms })
+    /// Translates a point in time. A far one stays, so it cannot overflow.
+    pub(crate) fn apply(self, end: End) -> End {
+        if end < End::FAR { End(end.0.saturating_add_signed(self.0)) } else { end }
     }
 
     /// Translates the deadline of a hash's field, or the time of delivery of a pending entry.
@@ -74,10 +71,11 @@ mod tests {
 
     #[test]
     fn a_far_deadline_stays_and_no_deadline_overflows() {
+        let End(far_ms) = End::FAR;
         let latest_ms = i64::MAX.unsigned_abs();
         for (skew_ms, at_ms, expected_ms) in [
-            (7, NEVER_MS - 1, NEVER_MS + 6),
-            (7, NEVER_MS, NEVER_MS),
+            (7, far_ms - 1, far_ms + 6),
+            (7, far_ms, far_ms),
             (7, latest_ms, latest_ms),
             (-7, 5, 0),
         ] {

@@ -29,8 +29,15 @@ use risks::Risks;
 use source_facts::SourceFacts;
 use target_facts::TargetFacts;
 
+/// How a move will read its source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Way {
+    ReplicaIfAllowed,
+    Events,
+}
+
 /// Compares both sides before a move copies keys.
-pub(crate) fn before_copy(client: &mut Client, redis: &Redis) -> io::Result<Risks> {
+pub(crate) fn before_copy(client: &mut Client, redis: &Redis, way: Way) -> io::Result<Risks> {
     let primaries = primaries_of(redis)?;
     let mut source = SourceFacts::read(&primaries)?;
     let mut target = TargetFacts::read(client);
@@ -40,6 +47,9 @@ pub(crate) fn before_copy(client: &mut Client, redis: &Redis) -> io::Result<Risk
     risks.compare_policies(&source, &target);
     risks.compare_limits(&source, &target);
     risks.compare_servers(&source, &target);
+    if way == Way::ReplicaIfAllowed {
+        risks.check_backlog(&source);
+    }
     risks.compare_clocks(&source, Clock::beside(client));
     Ok(risks)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use indicatif::HumanBytes;
 
 use super::policy::Policy;
-use super::source_facts::{SourceDatabase, SourceFacts, scale};
+use super::source_facts::{NewBacklog, SourceDatabase, SourceFacts, scale};
 use super::target_facts::{Pool, TargetFacts};
 use crate::connections::clock::Clock;
 use crate::keys::skew::Skew;
@@ -123,6 +123,22 @@ impl Risks {
                 ));
             }
         }
+    }
+
+    /// Finds a Redis that has no room for the backlog of a replica.
+    pub(super) fn check_backlog(&mut self, source: &SourceFacts) {
+        let Some(NewBacklog { len, free_len }) = source.new_backlog else { return };
+        if len <= free_len {
+            return;
+        }
+        let text = format!(
+            "a replica makes the Redis keep a backlog of {}, and only {} are free under its maxmemory, so it would evict keys or refuse writes; `CONFIG SET repl-backlog-size {}` there, a higher maxmemory or --by-events prevents that",
+            HumanBytes(len),
+            HumanBytes(free_len),
+            free_len / 2
+        );
+        // A full cache has no room for any backlog, and evicts anyway.
+        if source.has_evicted { self.add_warning(&text) } else { self.losses.push(text) }
     }
 
     /// Notes clocks that differ. That loses nothing, because deadlines are translated.

@@ -30,6 +30,25 @@ pub(super) struct SourceDatabase {
     pub(super) has_unknown_sizes: bool,
 }
 
+/// The replication backlog that a Redis would create for its first replica.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct NewBacklog {
+    pub(super) len: u64,
+    /// What is free under the Redis's `maxmemory`, for which the backlog counts.
+    pub(super) free_len: u64,
+}
+
+impl NewBacklog {
+    fn of(info: &Info) -> Option<Self> {
+        if info.is_redis_cluster() || info.number("repl_backlog_active") != Some(0) {
+            return None;
+        }
+        let len_max = info.number("maxmemory").filter(|len| *len > 0)?;
+        let free_len = len_max.saturating_sub(info.number("used_memory")?);
+        Some(Self { len: info.number("repl_backlog_size")?, free_len })
+    }
+}
+
 /// A source.
 #[derive(Debug, Default)]
 pub(super) struct SourceFacts {
@@ -37,6 +56,7 @@ pub(super) struct SourceFacts {
     pub(super) databases: BTreeMap<u8, SourceDatabase>,
     /// Whether it is a Redis that has evicted keys, and so depends on that.
     pub(super) has_evicted: bool,
+    pub(super) new_backlog: Option<NewBacklog>,
     /// The clock of each primary that tells it.
     pub(super) clocks: Vec<Option<Clock>>,
 }
@@ -66,6 +86,7 @@ impl SourceFacts {
         let info = unless_refused(connection.info())?.unwrap_or(Info(String::new()));
         // Ringcask counts the evictions of all its databases together.
         self.has_evicted |= !info.is_ringcask() && info.number("evicted_keys") > Some(0);
+        self.new_backlog = NewBacklog::of(&info);
         let database = self.databases.entry(target).or_default();
         database.key_count += key_count;
         let policy = info.field("maxmemory_policy").map(|name| Policy(name.to_owned()));

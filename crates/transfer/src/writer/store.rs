@@ -11,7 +11,7 @@
 //! Strings of database 0 go through the client's pipeline, and all other keys as pieces through a [`PieceWriter`]. The last of
 //! several lines for one key counts, so the pipeline is emptied before a batch of pieces is sent, and a string waits for a batch
 //! that has its key. The strings of a backup join the pieces around them, with which they share a transaction. Those that
-//! expire always travel as pieces, which have deadlines, unless they come from a text.
+//! expire travel as pieces, which have deadlines, unless they come from a text.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -35,6 +35,7 @@ use super::link::Link;
 use super::pieces::{self, Existing, PieceWriter, Written};
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::shown;
+use crate::connections::redis_connection::knows;
 use crate::keys::entry::{End, Entry, Found, Place};
 use crate::keys::piece::{Piece, Tally};
 use crate::keys::skew::Skew;
@@ -93,6 +94,7 @@ pub fn store(
         source,
         pipeline,
         writer,
+        takes_strings_as_pieces: has_pieces && may_ask_for_keys(&link),
         limits,
         is_key_dropped: false,
         unfit: Tally::default(),
@@ -124,6 +126,10 @@ pub fn store(
     import.finish(path, read, failures)
 }
 
+fn may_ask_for_keys(link: &Link) -> bool {
+    link.connect().is_ok_and(|mut connection| knows(&mut connection, &[b"EXISTS", b"-"]))
+}
+
 /// How many lines had which outcome.
 #[derive(Debug, Default)]
 struct Counts {
@@ -141,6 +147,8 @@ struct Import<'c> {
     source: Box<dyn Source>,
     pipeline: Pipeline<'c>,
     writer: Option<PieceWriter>,
+    /// Whether the server speaks Redis's protocol, and lets the user ask if any key exists.
+    takes_strings_as_pieces: bool,
     limits: Limits,
     /// Whether the other pieces of the present key are not sent.
     is_key_dropped: bool,
@@ -233,10 +241,13 @@ impl Import<'_> {
     }
 
     /// Returns whether an entry is sent as a piece, because the line protocol takes only times to
-    /// live. These grow while they wait, and overflow near the latest deadline. Those of a text
-    /// end with the year 9999, and its user or its server may have only the line protocol.
+    /// live. These grow while they wait, and overflow near the latest deadline. The times of a text
+    /// end with the year 9999, and its entries keep to the pipeline, which repeats them.
     fn needs_deadline(&self, place: &Place, entry: &Entry) -> bool {
-        self.writer.is_some() && entry.end.is_some() && !matches!(place, Place::Line(..))
+        let is_wanted = |end| self.takes_strings_as_pieces || end >= End::FAR;
+        self.writer.is_some()
+            && entry.end.is_some_and(is_wanted)
+            && !matches!(place, Place::Line(..))
     }
 
     /// Returns whether the line protocol may refuse a key that Redis's takes. In a line of text an
