@@ -113,7 +113,7 @@ fn a_key_that_cannot_be_copied_is_counted_in_the_lag_and_holds_up_no_other_r111(
         let follower = way.follow();
         redis.write(&format!("{write}, SET other 1"));
         let follower = follower.says("cannot copy key").says("1 key, of which 1 cannot be copied");
-        assert_eq!(ask(server.address(), "GET other"), "1");
+        eventually("the other key is copied", || ask(server.address(), "GET other") == "1");
         drop(follower);
 
         way.start("import --finish").ends(1, "not finished");
