@@ -79,7 +79,7 @@ class ScaleDowns(unittest.TestCase):
     def test_an_upgrade_that_replaces_pods_needs_all_of_them_ready(self):
         for unready, said in [((1, 0), "1 of 3 pods of r-ringcask-server"), ((0, 1), "1 of 3 pods of r-ringcask-ecs")]:
             present = running({}, *unready)
-            for change in [{"image": {"tag": "0.1.15"}}, {"servers": {"extraArgs": ["--log-level=info"]}}, {"ecs": {"maxFormatLevel": 6}}]:
+            for change in [{"image": {"tag": "newer"}}, {"servers": {"extraArgs": ["--log-level=info"]}}, {"ecs": {"maxFormatLevel": 6}}]:
                 refusal = helm(change, present).stderr
                 self.assertIn(said, refusal)
                 self.assertIn("skipChecks=true", refusal)
@@ -102,6 +102,17 @@ class ScaleDowns(unittest.TestCase):
             self.assertIn(reason, refusal.stderr)
             self.assertIn("skipChecks=true", refusal.stderr)
             render({**after, "skipChecks": True}, running(before))
+
+    def test_skipped_checks_are_back_in_the_next_upgrade_that_reuses_the_value(self):
+        harmful = {"ecs": {"replicas": 1}}
+        # `helm template` renders revision 1.
+        for before, reused, advised in [(True, True, 1), (7, 7, True)]:
+            present = running({"skipChecks": before})
+            refusal = helm({**harmful, "skipChecks": reused}, present)
+            self.assertIn(f"skipChecks={json.dumps(advised)} overrides", refusal.stderr)
+            render({**harmful, "skipChecks": advised}, present)
+        zones = {"spreadOverZones": True, "skipChecks": True}
+        self.assertEqual(helm(zones, running(zones), kubernetes="1.34.3").returncode, 0)
 
     def test_harmless_changes_pass(self):
         for flags in [["--replicas=2"], ["--replicas", "2"]]:
@@ -176,22 +187,6 @@ class Values(unittest.TestCase):
             self.assertIn("topology.kubernetes.io/zone", zone["valueFrom"]["fieldRef"]["fieldPath"])
         self.assertIn("from 1.35 on", helm({"spreadOverZones": True}, kubernetes="1.34.3").stderr)
 
-    def test_rclone_moves_a_complete_backup_and_keeps_the_newest(self):
-        for has_remote in [True, False]:
-            with tempfile.TemporaryDirectory() as claim, tempfile.TemporaryDirectory() as remote:
-                rclone = {"remote": remote if has_remote else "", "keepCount": 2}
-                pod = pod_of(render({"backup": {**BACKUP, "rclone": rclone}})["CronJob/r-ringcask-backup"])["spec"]
-                self.assertEqual([it["name"] for it in pod["initContainers"] + pod["containers"]], ["backup", "rclone"])
-                container = pod["containers"][0]
-                place = Path(remote if has_remote else claim)
-                (place / "before-upgrade.backup").touch()
-                names = [f"r-ringcask-backup-3000000{day}-abcde" for day in range(4)]
-                for name in names:
-                    (Path(claim) / f"{name}.backup").write_text(name)
-                    variables = {**os.environ, **variables_of(container), "POD_NAME": name}
-                    subprocess.run(container["command"], cwd=claim, env=variables, check=True, capture_output=True)
-                self.assertEqual(sorted(it.stem for it in place.iterdir()), ["before-upgrade", *names[2:]])
-
     def test_the_network_policy_admits_all_own_pods_and_others_only_to_their_ports(self):
         self.assertNotIn("NetworkPolicy/r-ringcask", render({}))
         monitors = [{"namespaceSelector": {"matchLabels": {"name": "monitoring"}}}]
@@ -207,6 +202,47 @@ class Values(unittest.TestCase):
         older = {**dict.fromkeys(NEW_VALUES), "servers": member, "ecs": member, "backup": {**BACKUP, "deadlineSeconds": None, "rclone": None}}
         self.assertEqual(all_pods(older), all_pods({}))
         self.assertEqual(render(older)["Service/r-ringcask"], render({})["Service/r-ringcask"])
+
+
+class Backups(unittest.TestCase):
+    @staticmethod
+    def containers(rclone, tag=""):
+        values = {"backup": {**BACKUP, "rclone": rclone}, "image": {"tag": tag}}
+        return {it["name"]: it for it in containers_of(pod_of(render(values)["CronJob/r-ringcask-backup"]))}
+
+    def assert_kept(self, made, kept, warning):
+        """Runs the job for backups of these days and lengths in turn, with a remote and without."""
+        name_of = "r-ringcask-backup-3000000{}-abcde".format
+        for has_remote in [True, False]:
+            with tempfile.TemporaryDirectory() as claim, tempfile.TemporaryDirectory() as remote:
+                container = self.containers({"remote": remote if has_remote else "", "keepCount": 2})["rclone"]
+                place = Path(remote if has_remote else claim)
+                (place / "before-upgrade.backup").touch()
+                for day, length in made:
+                    (Path(claim) / f"{name_of(day)}.backup").write_text("x" * length)
+                    variables = {**os.environ, **variables_of(container), "POD_NAME": name_of(day)}
+                    ended = subprocess.run(container["command"], cwd=claim, env=variables, check=True, capture_output=True, text=True)
+                self.assertEqual(sorted(it.stem for it in place.iterdir()), ["before-upgrade", *map(name_of, kept)])
+                self.assertEqual([warning in line for line in ended.stderr.splitlines() if "warning" in line], [True] if warning else [])
+
+    def test_rclone_moves_a_complete_backup_and_keeps_the_newest(self):
+        self.assert_kept([(0, 20), (1, 20), (2, 10), (3, 10)], [2, 3], None)
+
+    def test_the_last_backup_before_the_store_was_emptied_stays(self):
+        self.assert_kept([(0, 21), (1, 21), (2, 10), (3, 10), (4, 10)], [1, 3, 4], "over twice as large")
+
+    def test_the_new_backup_stays_although_the_others_have_later_names(self):
+        self.assert_kept([(8, 10), (9, 10), (1, 10)], [1, 9], "later than")
+
+    def test_the_servers_learn_of_a_backup_only_after_its_upload(self):
+        containers = self.containers({"remote": "s3:bucket"})
+        self.assertEqual(list(containers), ["backup", "rclone", "confirm"])
+        self.assertEqual(containers["backup"]["command"][-1], "--no-confirm")
+        self.assertEqual(containers["confirm"]["command"], ["kvclient", "backup", "--confirm"])
+        self.assertLessEqual({"RINGCASK_SERVERS", "RINGCASK_PASSWORD"}, set(variables_of(containers["confirm"])))
+        for containers in [self.containers({"keepCount": 2}), self.containers({"remote": "s3:bucket"}, "0.1.14")]:
+            self.assertEqual(list(containers), ["backup", "rclone"])
+            self.assertNotIn("--no-confirm", containers["backup"]["command"])
 
 
 class Image(unittest.TestCase):

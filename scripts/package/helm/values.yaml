@@ -16,7 +16,8 @@ spreadOverZones: false
 listenAddress: 0.0.0.0
 clusterDomain: cluster.local
 
-# The chart refuses changes that would break a running cluster. This lets them pass.
+# The chart refuses changes that would break a running cluster. `true` lets them pass in the upgrade that sets it, and not in later ones.
+# The number of a revision lets them pass in that revision. Each refusal names the value to set.
 skipChecks: false
 
 # On OpenShift set this, so that the chart names no user and no group.
@@ -123,4 +124,5 @@ backup:
     # A secret of yours with rclone's settings as variables, such as RCLONE_CONFIG_S3_TYPE. A remote of the type `crypt` encrypts.
     existingSecret: ""
     # How many of the newest backups stay, at the remote or else on the claim. 0 keeps all.
+    # Beyond them, the newest that is over twice as large as the new one stays too.
     keepCount: 0

@@ -46,6 +46,11 @@ app.kubernetes.io/component: {{ last . }}
 {{ regexFind "^v?0[.]1[.]([0-9]|1[0-3])($|[^0-9])" .Values.image.tag }}
 {{- end }}
 
+{{/* Is not empty if the image's tag is a version before 0.1.15, whose kvclient lacks `backup --confirm`. */}}
+{{- define "ringcask.lacksConfirm" -}}
+{{ regexFind "^v?0[.]1[.]([0-9]|1[0-4])($|[^0-9])" .Values.image.tag }}
+{{- end }}
+
 {{/* What every pod has. */}}
 {{- define "ringcask.pod" -}}
 automountServiceAccountToken: false

@@ -1,6 +1,8 @@
 {{- if .Values.backup.enabled }}
 {{- $rclone := .Values.backup.rclone | default dict }}
 {{- $has_rclone := or $rclone.remote $rclone.keepCount }}
+{{- /* A backup for a remote is saved only after its upload. */}}
+{{- $confirms_later := and $rclone.remote (not (include "ringcask.lacksConfirm" .)) }}
 {{- if not (or .Values.backup.existingClaim $rclone.remote) }}
 {{- fail "backup.existingClaim or backup.rclone.remote must name the place for the backups" }}
 {{- end }}
@@ -23,7 +25,7 @@ spec:
             - name: backup
               {{- include "ringcask.jobContainer" . | nindent 14 }}
               # The pod's name has the minute of its schedule, so the files sort by age.
-              command: [kvclient, backup, "--to=/backups/$(POD_NAME).backup"]
+              command: [kvclient, backup, "--to=/backups/$(POD_NAME).backup"{{ if $confirms_later }}, --no-confirm{{ end }}]
               env:
                 {{- include "ringcask.memberEnv" . | nindent 16 }}
                 {{- include "ringcask.serviceEnv" . | nindent 16 }}
@@ -31,7 +33,9 @@ spec:
                 - {name: backups, mountPath: /backups}
                 - {name: tls, mountPath: /tls, readOnly: true}
           {{- if $has_rclone }}
+          {{- if not $confirms_later }}
           containers:
+          {{- end }}
             - name: rclone
               {{- omit (include "ringcask.jobContainer" . | fromYaml) "image" "imagePullPolicy" | toYaml | nindent 14 }}
               image: {{ $rclone.image | default "rclone/rclone:1.71" | quote }}
@@ -47,6 +51,16 @@ spec:
               envFrom: [{secretRef: {name: {{ quote . }}}}]
               {{- end }}
               volumeMounts: [{name: backups, mountPath: /backups}]
+          {{- end }}
+          {{- if $confirms_later }}
+          containers:
+            - name: confirm
+              {{- include "ringcask.jobContainer" . | nindent 14 }}
+              command: [kvclient, backup, --confirm]
+              env:
+                {{- include "ringcask.clientEnv" . | nindent 16 }}
+                {{- include "ringcask.serviceEnv" . | nindent 16 }}
+              volumeMounts: [{name: tls, mountPath: /tls, readOnly: true}]
           {{- end }}
           volumes:
             - name: backups

@@ -1,7 +1,17 @@
 {{- /* Refuses the changes that would break a running cluster. It makes nothing. */}}
 {{- $present := include "ringcask.present" . | fromJson }}
-{{- if and $present.servers (not .Values.skipChecks) }}
-{{- $override := "The value skipChecks=true overrides this." }}
+
+{{- /*
+Later upgrades reuse values, but skipChecks must hold for one. So `true` counts only if the running revision lacks it.
+After that, the number of the new revision says the same.
+*/}}
+{{- $skip := toString .Values.skipChecks }}
+{{- $was_true := eq (dig "metadata" "annotations" "ringcask/skip-checks" "" ($present.servers | default dict)) "true" }}
+{{- $fresh_skip := ternary (toString .Release.Revision) "true" $was_true }}
+{{- $is_skipped := or (eq $skip $fresh_skip) (eq $skip (toString .Release.Revision)) }}
+
+{{- if and $present.servers (not $is_skipped) }}
+{{- $override := printf "The value skipChecks=%s overrides this, for this upgrade only." $fresh_skip }}
 {{- $pod := $present.servers.spec.template.spec }}
 
 {{- $copies := regexFind "--replicas[= ][0-9]+" (join " " .Values.ecs.extraArgs) | regexFind "[0-9]+" | default 3 | int }}
@@ -46,6 +56,7 @@
 {{- end }}
 {{- end }}
 
+{{- /* This is a lasting fact about Kubernetes, so any skipChecks overrides it. */}}
 {{- if and .Values.spreadOverZones (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) (not .Values.skipChecks) }}
 {{- fail "With spreadOverZones a pod needs its host's zone as a label, which Kubernetes sets from 1.35 on. If yours has the feature PodTopologyLabelsAdmission, the value skipChecks=true overrides this." }}
 {{- end }}

@@ -49,7 +49,9 @@ kind: StatefulSet
 metadata:
   name: {{ include "ringcask.name" . }}-server
   labels: {{- include "ringcask.selector" (list . "server") | nindent 4 }}
-  annotations: {ringcask/pod-digest: {{ include "ringcask.serverPod" . | sha256sum | quote }}}
+  annotations:
+    ringcask/pod-digest: {{ include "ringcask.serverPod" . | sha256sum | quote }}
+    ringcask/skip-checks: {{ .Values.skipChecks | default false | quote }}
 spec:
   replicas: {{ .Values.servers.replicas }}
   serviceName: {{ include "ringcask.name" . }}-pods
