@@ -2,11 +2,12 @@
 
 use harness::binaries::{binary, top};
 use harness::resp::Resp;
-use harness::{Server, folder, has_command, run, skip};
+use harness::{Ended, Server, folder, has_command, run, skip};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
+use tempfile::TempDir;
 
 const OLD_BACKUPS: [&str; 2] =
     ["20010101T000000Z.backup.zst.age", "20020101T000000Z.backup.zst.age"];
@@ -39,6 +40,97 @@ fn names_in(folder: &Path) -> Vec<String> {
     names
 }
 
+fn write_script(path: &Path, lines: &str) {
+    fs::write(path, format!("#!/bin/sh\n{lines}\n")).unwrap();
+    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+}
+
+/// An empty server, and a folder with a key and a remote.
+struct Site {
+    server: Server,
+    home: TempDir,
+}
+
+impl Site {
+    /// Returns a site whose remote has backups of these years and lengths, or `None` without the tools.
+    fn with_backups(backups: &[(u32, u64)]) -> Option<Self> {
+        if !["rclone", "age", "zstd"].into_iter().all(has_command) {
+            skip("the recipe needs rclone, age and zstd");
+            return None;
+        }
+        let site = Self { server: Server::start(&["--sync", "never"]), home: folder() };
+        for (year, len) in backups {
+            fs::create_dir_all(site.remote()).unwrap();
+            let file = fs::File::create(site.remote().join(name_of(*year))).unwrap();
+            file.set_len(*len).unwrap();
+        }
+        site.run("age-keygen").succeeded();
+        Some(site)
+    }
+
+    fn remote(&self) -> PathBuf {
+        self.home.path().join("remote")
+    }
+
+    /// Runs the guide's command that begins so.
+    fn run(&self, start: &str) -> Ended {
+        run(&mut shell(self.home.path(), &self.server, &from_guide(start)))
+    }
+
+    /// Makes `rclone` run these lines before the real one.
+    fn wrap_rclone(&self, lines: &str) {
+        let real = "PATH=${PATH#*:} exec rclone \"$@\"";
+        write_script(&self.home.path().join("rclone"), &format!("{lines}\n{real}"));
+    }
+}
+
+fn name_of(year: u32) -> String {
+    format!("{year}0101T000000Z.backup.zst.age")
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn the_new_backup_always_stays_and_so_does_the_newest_that_is_over_twice_as_large() {
+    // The guide's command keeps two here.
+    for (before, kept, warning) in [
+        (&[(2001, 9000), (2002, 9000), (2003, 100), (2004, 100)][..], &[2002, 2004][..], "twice"),
+        (&[(2998, 100), (2999, 100)], &[2999], "later than this machine's clock"),
+    ] {
+        let Some(site) = Site::with_backups(before) else { return };
+        let said = site.run("scripts/back-up.sh").succeeded().stderr;
+        assert!(said.contains(warning), "{said}");
+        let is_old = |name: &String| before.iter().any(|(year, _)| name_of(*year) == *name);
+        let (old, new): (Vec<_>, Vec<_>) = names_in(&site.remote()).into_iter().partition(is_old);
+        assert_eq!((old, new.len()), (kept.iter().copied().map(name_of).collect(), 1));
+    }
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn the_servers_learn_of_a_backup_only_once_it_is_stored() {
+    let Some(site) = Site::with_backups(&[]) else { return };
+    let is_noted = || !site.server.ask("info").contains("last_backup_at_s none");
+    for failure in ["[ $1 != rcat ] || { cat >/dev/null; exit 1; }", "[ $1 != moveto ] || exit 1"] {
+        site.wrap_rclone(failure);
+        assert_eq!(site.run("scripts/back-up.sh").code(), 1);
+        assert!(!is_noted(), "{failure}");
+    }
+    site.wrap_rclone("");
+    site.run("scripts/back-up.sh").succeeded();
+    assert!(is_noted());
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn the_chunks_for_s3_hold_625_gib_or_four_times_the_largest_backup() {
+    for (backups, chunk) in [(&[][..], "64M\n"), (&[(2001, 1 << 40)], "420M\n")] {
+        let Some(site) = Site::with_backups(backups) else { return };
+        site.wrap_rclone("[ $1 != rcat ] || echo $RCLONE_S3_CHUNK_SIZE >chunk");
+        site.run("scripts/back-up.sh").succeeded();
+        assert_eq!(fs::read_to_string(site.home.path().join("chunk")).unwrap(), chunk);
+    }
+}
+
 #[test]
 #[ignore = "heavy: needs rclone, age and zstd"]
 fn a_backup_comes_back_and_one_that_fails_half_way_replaces_and_deletes_nothing() {
@@ -57,9 +149,7 @@ fn a_backup_comes_back_and_one_that_fails_half_way_replaces_and_deletes_nothing(
     let back_up = from_guide("scripts/back-up.sh");
 
     let broken = home.join("kvclient");
-    let half = format!("#!/bin/sh\n{} \"$@\" | head -c 60\nexit 1\n", binary("kvclient").display());
-    fs::write(&broken, half).unwrap();
-    fs::set_permissions(&broken, fs::Permissions::from_mode(0o755)).unwrap();
+    write_script(&broken, &format!("{} \"$@\" | head -c 60\nexit 1", binary("kvclient").display()));
     let before = names_in(&remote);
     let failed = run(&mut shell(home, &server, &back_up));
     assert!(failed.code() == 1 && failed.stderr.contains("no new backup"), "{failed:?}");
