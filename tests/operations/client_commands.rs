@@ -30,6 +30,26 @@ fn record(n: usize) -> (Vec<u8>, Vec<u8>) {
 }
 
 #[test]
+fn a_value_that_ends_in_an_option_of_another_command_is_stored_with_a_warning() {
+    let server = Server::start(&["--sync", "never"]);
+    for (words, value, option) in [
+        ("2 --database 1", "2 --database 1", Some("--database")),
+        ("2 --database=1 --ttl 1h", "2 --database=1", Some("--database=1")),
+        ("2 --replace", "2 --replace", Some("--replace")),
+        ("2 --user bob", "2 --user bob", Some("--user")),
+        ("-- 2 --database 1", "2 --database 1", None),
+        ("use --database 1 for that", "use --database 1 for that", None),
+        ("2 --colour red", "2 --colour red", None),
+    ] {
+        let put: Vec<&str> = ["put", "a"].into_iter().chain(words.split(' ')).collect();
+        let said = one_shot(&server, &put).succeeded().stderr;
+        assert_eq!(said.lines().count(), option.iter().count(), "{words}: {said}");
+        assert!(option.is_none_or(|it| said.contains(&format!("{it} is part of the value"))));
+        assert_eq!(one_shot(&server, &["get", "a"]).stdout, value);
+    }
+}
+
+#[test]
 fn the_client_speaks_the_dialect_of_the_server_or_says_what_that_cannot_do() {
     let path = r"D:\new\readme.txt";
     for dialect in ["toronto", "tum"] {

@@ -10,6 +10,8 @@
 //! as an option if the command knows it. After `--` no word does. A `--` in the middle of a value ends the options and stays part
 //! of the value, because people use it as a dash. The words of `bench` and `local` are not changed, because these commands have
 //! their own options.
+//!
+//! A value that ends in an option of another command is stored as it is, with a warning.
 
 use std::ffi::OsString;
 use std::net::IpAddr;
@@ -44,8 +46,10 @@ pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     }
     let mut back: Vec<OsString> = words.next().into_iter().collect();
     let (mut plain, is_put) = (Vec::new(), command.get_name() == "put");
+    let mut is_literal = false;
     while let Some(word) = words.next() {
         if word == END {
+            is_literal = true;
             // Between two words of a value it is part of the value.
             plain.extend(Some(word).filter(|_| !is_put || plain.len() > 1));
             plain.extend(words);
@@ -75,8 +79,25 @@ pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
         to.push(word);
         to.extend(words.next_if(|_| option == Some(true)));
     }
+    if is_put && !is_literal {
+        warn_of_foreign_option(&program, &access, plain.get(1..).unwrap_or_default());
+    }
     let end = is_put.then(|| OsString::from(END));
     front.into_iter().chain(back).chain(end).chain(plain).collect()
+}
+
+/// Warns if the words of a value end in an option of another command, such as `--database 1`.
+fn warn_of_foreign_option(program: &Command, access: &Command, value: &[OsString]) {
+    let option = match value {
+        [.., last] if takes_next(program, last).is_some() => last,
+        [.., name, _] if takes_next(program, name) == Some(true) => name,
+        _ => return,
+    };
+    // The options for encryption and users have had a warning of their own.
+    if takes_next_of(access, option).is_none() {
+        let advice = "`put` has no such option; `--` before the value silences this";
+        complain(&format!("warning: {} is part of the value; {advice}", option.display()));
+    }
 }
 
 fn looks_like_option(word: &OsString) -> bool {
