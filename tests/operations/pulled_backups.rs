@@ -5,11 +5,17 @@ use harness::cluster::free_address;
 use harness::resp::Resp;
 use harness::secrets::Secrets;
 use harness::throttle::Throttle;
-use harness::{Ended, Launch, Server, Setup, eventually, figure, folder, kvclient, run, run_fed};
+use harness::{
+    Cluster, Ended, Launch, Server, Setup, eventually, figure, folder, kvclient, run, run_fed,
+};
 use std::fs;
-use std::io::Read as _;
+use std::io::{Read as _, Write as _};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::ops::Range;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Barrier, Mutex, OnceLock};
+use std::thread;
 
 const FLAGS: [&str; 2] = ["--sync", "never"];
 
@@ -119,7 +125,7 @@ fn pull_through_failure(address: &str, fail: impl FnOnce()) {
         let mut command = Command::new(binary("kvclient"));
         run(command.args(["-s", address]).args(words).current_dir(home.path())).succeeded()
     };
-    let ended = std::thread::scope(|scope| {
+    let ended = thread::scope(|scope| {
         let pull = scope.spawn(|| kvclient(&["backup", "--to", "all"]));
         eventually("a part is written", || {
             let mut files = fs::read_dir(home.path()).unwrap().flatten();
@@ -132,6 +138,15 @@ fn pull_through_failure(address: &str, fail: impl FnOnce()) {
     assert!(ended.stderr.contains("saved 100 keys"), "{ended:?}");
     assert_eq!(fs::read_dir(home.path()).unwrap().count(), 1);
     assert!(kvclient(&["verify", "all"]).stdout.contains("100 keys"));
+}
+
+/// Waits until three servers have their slots. One is behind a relay, which the harness does not know.
+fn await_three_servers(cluster: &Cluster) {
+    eventually("all copies are there", || {
+        let status = cluster.status();
+        let owner_count = status.servers.iter().filter(|server| server.owned > 0).count();
+        owner_count == 3 && status.slots.complete == 16 && status.moves.is_empty()
+    });
 }
 
 #[test]
@@ -151,16 +166,102 @@ fn a_pull_into_a_file_begins_again_when_its_server_dies() {
 #[ignore = "heavy: waits for the pause before a retry"]
 fn a_pull_from_a_cluster_begins_again_without_the_server_that_has_died() {
     let slow = Throttle::new(500_000);
-    let mut cluster = Setup::of(0).start_only();
+    // With three copies, one server would be read alone.
+    let mut cluster = Setup::of(0).with_ecs(&["--replicas", "2"]).start_only();
     for _ in 0..2 {
         cluster.start_server(Launch::new(&FLAGS));
     }
     cluster.start_server(Launch::new(&FLAGS).with_flags(slow.flags()));
     slow.lead_to(cluster.servers[2].address());
-    eventually("all copies are there", || cluster.status().slots.complete == 16);
+    await_three_servers(&cluster);
     let first = cluster.servers[0].address();
     fill(&mut Resp::connect(first), "older");
     pull_through_failure(&first.to_string(), || cluster.servers[2].kill());
+}
+
+/// Starts a relay to `target`. When `cut seal` comes, it waits twice at `gate` before it passes that on.
+fn start_seal_relay(target: Arc<OnceLock<SocketAddr>>, gate: Arc<Barrier>) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let gate = Arc::new(Mutex::new(Some(gate)));
+    let pass = move |mut from: TcpStream, mut to: TcpStream| {
+        let gate = Arc::clone(&gate);
+        to.set_nodelay(true).unwrap_or_default();
+        thread::spawn(move || {
+            let mut bytes = vec![0; 64 << 10];
+            while let Ok(len @ 1..) = from.read(&mut bytes) {
+                if bytes[..len].starts_with(b"cut seal")
+                    && let Some(gate) = gate.lock().unwrap().take()
+                {
+                    gate.wait();
+                    gate.wait();
+                }
+                if to.write_all(&bytes[..len]).is_err() {
+                    break;
+                }
+            }
+            to.shutdown(Shutdown::Both).unwrap_or_default();
+        });
+    };
+    thread::spawn(move || {
+        for near in listener.incoming().flatten() {
+            let Ok(far) = TcpStream::connect(target.wait()) else { continue };
+            pass(near.try_clone().unwrap(), far.try_clone().unwrap());
+            pass(far, near);
+        }
+    });
+    address
+}
+
+#[test]
+fn a_pull_with_a_write_has_all_earlier_ones_although_one_server_seals_late_r49() {
+    let (target, gate) = (Arc::new(OnceLock::new()), Arc::new(Barrier::new(2)));
+    let relay = start_seal_relay(Arc::clone(&target), Arc::clone(&gate));
+    let mut cluster = Setup::steady(0).with_servers(&FLAGS).start_only();
+    for flags in [&[][..], &[], &["--advertise", &relay.to_string()]] {
+        cluster.start_server(Launch::new(flags));
+    }
+    target.set(cluster.servers[2].address()).unwrap();
+    await_three_servers(&cluster);
+    let server = &cluster.servers[0];
+    let mut redis = Resp::connect(server.address());
+    let mut write = |numbers: Range<usize>| {
+        numbers.for_each(|number| assert_eq!(redis.last_of(&format!("SET k{number} v")), "+OK"));
+    };
+    write(0..10);
+    let file = thread::scope(|scope| {
+        let pull = scope.spawn(|| command(server, "backup --to -").output().unwrap().stdout);
+        gate.wait();
+        write(10..200);
+        gate.wait();
+        pull.join().unwrap()
+    });
+
+    let restored = Server::start(&FLAGS);
+    run_fed(&mut command(&restored, "restore --cluster -"), &file).succeeded();
+    let redis = &mut Resp::connect(restored.address());
+    let count = redis.number("DBSIZE").unwrap();
+    let first_keys: String = (0..count).map(|number| format!(" k{number}")).collect();
+    assert!(count >= 10);
+    assert_eq!(redis.number(&format!("EXISTS{first_keys}")), Some(count));
+}
+
+#[test]
+fn the_servers_note_a_backup_without_confirmation_only_when_it_is_confirmed() {
+    let cluster = Setup::steady(2).with_ecs(&["--replicas", "1"]).start();
+    let home = folder();
+    let back_up = |words| run(command(&cluster.servers[0], words).current_dir(&home));
+    let noted_count = || {
+        let infos = cluster.running().map(|server| server.ask("info"));
+        infos.filter(|info| !info.contains("last_backup_at_s none")).count()
+    };
+    back_up("backup --to all --no-confirm").succeeded();
+    for misuse in ["backup --to all --confirm", "backup --no-confirm /folder", "backup"] {
+        assert_eq!(back_up(misuse).code(), 2, "{misuse}");
+    }
+    assert_eq!(noted_count(), 0);
+    back_up("backup --confirm").succeeded();
+    assert_eq!(noted_count(), 2);
 }
 
 #[test]
@@ -179,6 +280,9 @@ fn a_pull_needs_an_administrator_who_may_read_everything() {
         assert_refused(&pull(user), "permission denied");
     }
     assert_eq!(fs::read(secrets.path("file")).unwrap(), saved);
+    let confirm = format!("kvclient -s {} --user app backup --confirm", server.address());
+    let confirmed = run(secrets.command(&confirm).env("RINGCASK_PASSWORD", "app-word"));
+    assert_refused(&confirmed, "no server has noted the backup");
 }
 
 #[test]

@@ -20,7 +20,7 @@ pub(crate) enum Load {
 
 impl Load {
     /// Returns the keys that one request stores.
-    fn key_count(self) -> usize {
+    pub(crate) fn key_count(self) -> usize {
         match self {
             Self::SmallKeys => 200,
             Self::LongKeys => 20,
@@ -37,7 +37,7 @@ impl Load {
         }
     }
 
-    fn request(self, number: usize) -> String {
+    pub(crate) fn request(self, number: usize) -> String {
         let keys = (number * self.key_count()..).take(self.key_count()).map(|it| self.key(it));
         let keys: Vec<_> = keys.collect();
         match self {

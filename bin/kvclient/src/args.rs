@@ -168,8 +168,14 @@ pub(crate) enum OneShot {
         /// Pull all data over the network into this file, or with - to standard output.
         #[arg(long, value_name = "FILE", conflicts_with = "folder")]
         to: Option<PathBuf>,
+        /// Do not tell the servers that the backup is saved. Run --confirm when it is stored for good.
+        #[arg(long, requires = "to", conflicts_with = "folder")]
+        no_confirm: bool,
+        /// Make no backup, but tell the servers that one is saved, for the time of their last backup.
+        #[arg(long, conflicts_with_all = ["cluster", "to", "no_confirm", "folder"])]
+        confirm: bool,
         /// The folder to create: a full path on the server's machine.
-        #[arg(required_unless_present = "to")]
+        #[arg(required_unless_present_any = ["to", "confirm"])]
         folder: Option<String>,
     },
     /// Check a backup, and create a server's folder from it; with --cluster, store its data in a running cluster.

@@ -19,6 +19,7 @@ use terminal::exit_status::{Status, complain};
 use terminal::progress;
 use terminal::show::count;
 use terminal::signals::Signals;
+use transfer::formats::backup_manifest::label_of;
 use transfer::formats::part::Part;
 use transfer::sources::cluster::stored;
 
@@ -139,6 +140,12 @@ fn copy_folder(source: &Path, target: &Path, interrupt: &Interrupt) -> io::Resul
         progress.set_position(done_len);
     }
     File::open(&part.path)?.sync_all()?;
+    // Only the label tells which keys are left over, and the new folder has none.
+    if let Some(forms) = label_of(source).and_then(|label| label.forms)
+        && forms.change_count > 0
+    {
+        stored::delete_left_overs(&part.path, forms)?;
+    }
     bitcask::renew_server_id(&part.path).map_err(io::Error::other)?;
     part.finish()?;
     Ok((files.len(), done_len))

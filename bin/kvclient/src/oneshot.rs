@@ -23,7 +23,7 @@ use crate::data::copy_cluster;
 use crate::data::export;
 use crate::data::follow;
 use crate::data::import;
-use crate::data::pull;
+use crate::data::pull::{self, Confirming};
 use crate::data::restore_cluster;
 use crate::data::verify_cluster;
 use crate::data::verify_file;
@@ -98,8 +98,12 @@ fn run_with_files(
     interrupt: Interrupt,
 ) -> io::Result<Status> {
     match command {
-        OneShot::Backup { to: Some(file), .. } => {
-            let status = with_client(session, |client| pull::run(client, &file))?;
+        OneShot::Backup { confirm: true, .. } => {
+            with_client(session, |client| Ok(pull::confirm(client)))
+        }
+        OneShot::Backup { to: Some(file), no_confirm, .. } => {
+            let confirming = if no_confirm { Confirming::Later } else { Confirming::AtOnce };
+            let status = with_client(session, |client| pull::run(client, &file, confirming))?;
             Ok(note_moves(session, status))
         }
         OneShot::Backup { folder: Some(folder), .. } => {

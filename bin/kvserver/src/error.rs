@@ -63,6 +63,16 @@ pub enum Error {
         /// Number of slots of the cluster.
         slot_count: u16,
     },
+    /// The folder has data for a new cluster, and a pinned database.
+    #[error(
+        "database {database} is pinned in the folder {dir}, so a new cluster cannot begin with it; start a server on it without -b, move its data with `kvclient backup --to` and `kvclient restore --cluster`, and choose another folder with --dir"
+    )]
+    Pinned {
+        /// The folder of `--dir`.
+        dir: PathBuf,
+        /// The first such database.
+        database: u8,
+    },
     /// Certificates or users cannot be used.
     #[error(transparent)]
     Access(access::Error),

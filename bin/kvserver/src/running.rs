@@ -19,6 +19,7 @@ use execution::{
 };
 use net::{HttpServer, Listener, Server};
 use node::descriptors::{connection_count_max, refusal_count};
+use node::standalone::Layout;
 use node::{DiskWatch, End, Metadata, Node, Start, Threads, highest_epoch, sync_times, wall_clock};
 use process::read_secret;
 use protocol::Limits;
@@ -361,19 +362,26 @@ fn start_node(
         run_id: fastrand::u64(1..),
         scrub: args.scrub_settings(),
     };
+    let mut layout = Layout::default();
     let metadata = match &args.bootstrap {
         None if Metadata::belongs_to_member(&args.dir).map_err(Error::Metadata)? => {
             return Err(Error::OfCluster { dir: args.dir.clone() });
         }
-        None => None,
+        None => {
+            layout = Layout::of(store, &args.unpin);
+            layout.log();
+            None
+        }
         Some(ecs) => {
             let metadata = start.load_metadata(ecs, is_ending).map_err(Error::Metadata)?;
             let metadata = metadata.ok_or(Error::Interrupted)?;
             check_whole(args, store, &metadata)?;
+            check_spread(args, store, &metadata)?;
             Some(metadata)
         }
     };
-    let (node, threads) = start.run(metadata, recovery, ends).map_err(Error::Metadata)?;
+    let (node, threads) =
+        start.run_with_layout(metadata, layout, recovery, ends).map_err(Error::Metadata)?;
     node.set_subscribers(EventSubscribers::new(&context.redis, &node));
     node.set_field_remover(FieldRemover(context.call_context));
     if args.bootstrap.is_none() {
@@ -394,6 +402,17 @@ fn check_whole(args: &Args, store: &Store, metadata: &Metadata) -> Result<(), Er
         return Ok(());
     }
     Err(Error::Partial { dir: args.dir.clone(), missing, slot_count: metadata.slot_count() })
+}
+
+/// Checks that a server brings no pinned keys to a new cluster, which would look for them elsewhere.
+fn check_spread(args: &Args, store: &Store, metadata: &Metadata) -> Result<(), Error> {
+    if metadata.has_map() {
+        return Ok(());
+    }
+    match Layout::of(store, &[]).pinned.iter().next() {
+        Some(database) => Err(Error::Pinned { dir: args.dir.clone(), database }),
+        None => Ok(()),
+    }
 }
 
 fn serve_redis_port(

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use crate::config::Config;
 use crate::disk::{Disk, DiskFile, ReadOnlyDisk};
@@ -13,6 +14,8 @@ use crate::engine::Engine;
 use crate::error::{Context, Error, Result};
 use crate::format::file_id::FileId;
 use crate::format::manifest;
+use crate::keydir::{ENTRY_LEN, INDEX_ENTRY_LEN};
+use crate::recovery::passes::{KeyFilter, Loading};
 use crate::recovery::survey::Damage;
 use crate::slot_id::SlotId;
 use crate::store::Store;
@@ -46,6 +49,20 @@ impl Snapshot {
     /// # Errors
     /// `Corrupt` if damage may hide a record; `Io`.
     pub fn open(&self, slots: &BTreeSet<SlotId>, config: Config) -> Result<Store> {
+        self.open_filtered(slots, config, &|_, _| true)
+    }
+
+    /// Opens a store that has only those keys of these slots that `filter` accepts. The filter must
+    /// accept the clearings, or cleared keys come back.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    pub fn open_filtered(
+        &self,
+        slots: &BTreeSet<SlotId>,
+        config: Config,
+        filter: KeyFilter<'_>,
+    ) -> Result<Store> {
         let path = || self.folder.clone();
         let disk = ReadOnlyDisk::without_files(&self.folder).context("open", path)?;
         for (id, file) in &self.files {
@@ -57,7 +74,7 @@ impl Snapshot {
         let mut state = self.state.clone();
         state.retain_slots(|slot| slots.contains(slot));
         manifest::write_new(&disk, self.store_id, &state)?;
-        let (store, recovery) = Store::open_on(Arc::clone(&disk), config)?;
+        let (store, recovery) = Store::load(Arc::clone(&disk), config, Loading::Filtered(filter))?;
         if let Some(Damage { path, offset, what, .. }) = recovery.damage.into_iter().next() {
             return Err(Error::Corrupt { path, offset, what });
         }
@@ -66,5 +83,26 @@ impl Snapshot {
             disk.remove(&id.hint_name()).context("close", path)?;
         }
         Ok(store)
+    }
+
+    /// Returns the most memory that the keys of each of these slots take while it is opened. Dead
+    /// records count too, because an opening meets them before it knows that they are dead.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    pub fn keys_lens(
+        &self,
+        slots: &BTreeSet<SlotId>,
+        config: Config,
+    ) -> Result<Vec<(SlotId, u64)>> {
+        let lens: Vec<AtomicU64> = SlotId::all().map(|_| AtomicU64::new(0)).collect();
+        let len_of = |slot: SlotId| lens.get(usize::from(slot.index()));
+        self.open_filtered(slots, config, &|slot, key| {
+            if let Some(len) = len_of(slot) {
+                len.fetch_add((ENTRY_LEN + INDEX_ENTRY_LEN + key.len()) as u64, Relaxed);
+            }
+            false
+        })?;
+        Ok(slots.iter().filter_map(|slot| Some((*slot, len_of(*slot)?.load(Relaxed)))).collect())
     }
 }

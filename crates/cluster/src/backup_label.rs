@@ -4,6 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::map::forms::Forms;
+
 /// What a server says about its backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupLabel {
@@ -20,6 +22,9 @@ pub struct BackupLabel {
     /// Whether it was made without a pause of votes in a cluster that has transactions (R49).
     #[serde(default)]
     pub may_split_transactions: bool,
+    /// The forms of the databases, if they are known. Keys of another form are not restored (R106).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forms: Option<Forms>,
 }
 
 impl BackupLabel {

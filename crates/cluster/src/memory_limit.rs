@@ -113,6 +113,12 @@ fn percent(len: u64, percent: u64) -> u64 {
     len / 100 * percent + len % 100 * percent / 100
 }
 
+/// Returns by how much a process may grow before it is near its limit of `len_max` bytes.
+#[must_use]
+pub fn headroom_len(len_max: u64, process_len: u64) -> u64 {
+    percent(len_max, TIGHT_PERCENT).saturating_sub(process_len)
+}
+
 impl MemoryLimit {
     /// Returns the limit of a process that may have `len_max` bytes.
     #[must_use]
@@ -150,7 +156,6 @@ impl MemoryLimit {
 
         let pressure = self.pressure(reading, keys_len_max);
         self.is_full = pressure != MemoryPressure::None;
-        let tight_len = percent(self.len_max, TIGHT_PERCENT);
         Allowance {
             pressure,
             keys_len_max,
@@ -161,7 +166,7 @@ impl MemoryLimit {
                 .saturating_sub(process_len),
             allowances_len_max,
             margin_len: (keys_len_max.saturating_sub(taken_len))
-                .min(tight_len.saturating_sub(process_len))
+                .min(headroom_len(self.len_max, process_len))
                 .max(self.len_max / NOISE_PART),
         }
     }

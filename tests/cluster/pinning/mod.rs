@@ -1,5 +1,6 @@
 //! Pinned databases: all keys in one slot (R105), and changes of form (R106).
 
+mod backups;
 mod changes;
 mod costs;
 mod data;

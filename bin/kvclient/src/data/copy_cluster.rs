@@ -25,6 +25,8 @@ struct Copier {
     server: String,
     path: String,
     name: String,
+    /// Its reply to `info` before the backup, if there was one.
+    info: Vec<(String, String)>,
 }
 
 /// Has every server of the client's cluster copy its data to a folder in `folder` on its machine.
@@ -37,7 +39,7 @@ pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     let mut copiers: Vec<Copier> = copiers.filter_map(|copier| all.reached(copier)).collect();
 
     let (began_at, began) = (End::after(Duration::ZERO), Instant::now());
-    let outcomes = copy_at_once(&mut copiers, all.is_cut).map_err(|why| {
+    let (outcomes, order_note) = copy_at_once(&mut copiers, all.is_cut).map_err(|why| {
         all.problems.push(why);
         refused(all.problems.join("\n"))
     })?;
@@ -67,6 +69,7 @@ pub(crate) fn run(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
     })?;
     let ms = took.as_millis();
     lines.push(format!("all slots were copied within {ms} ms; {folder}/{NAME} says what is where"));
+    lines.extend(order_note);
     let problems = all.problems.join("; ");
     let complaint = (!problems.is_empty())
         .then(|| format!("{problems}; other servers have copies of all its slots"));
@@ -86,12 +89,16 @@ fn check(folder: &str) -> Result<(), Answer> {
 }
 
 /// Has all servers copy their data at the same time: by a cut, if the cluster has transactions.
-fn copy_at_once(copiers: &mut [Copier], is_cut: bool) -> Result<Vec<Made>, String> {
+/// Also returns a note on the order of writes.
+fn copy_at_once(
+    copiers: &mut [Copier],
+    is_cut: bool,
+) -> Result<(Vec<Made>, Option<String>), String> {
     let sign = progress::bar(progress::WAIT, "the servers are copying their data", None);
     sign.enable_steady_tick(Duration::from_millis(100));
     let outcomes = match is_cut {
         true => cut::run(copiers.iter().map(Copier::part).collect()),
-        false => Ok(at_once(copiers, Copier::copy)),
+        false => Ok((at_once(copiers, Copier::copy), None)),
     };
     sign.finish_and_clear();
     outcomes
@@ -147,7 +154,8 @@ impl Copying {
                 return None;
             }
         }
-        self.is_cut = self.is_cut || copier.client.info().is_ok_and(|info| has_transactions(&info));
+        copier.info = copier.client.info().unwrap_or_default();
+        self.is_cut |= has_transactions(&copier.info);
         Some(copier)
     }
 
@@ -187,7 +195,8 @@ impl Copier {
     fn new(server: String, folder: &str, config: &Config) -> Self {
         let name = server.replace(['[', ']'], "").replace(':', "-");
         let path = format!("{}/{name}", folder.trim_end_matches('/'));
-        Self { client: Client::new(vec![server.clone()], config.clone()), server, path, name }
+        let client = Client::new(vec![server.clone()], config.clone());
+        Self { client, server, path, name, info: Vec::new() }
     }
 
     /// Makes a copy without a cut. The maps will say which slots are whole in it.
@@ -198,6 +207,6 @@ impl Copier {
 
     fn part(&self) -> Part {
         let prepare = format!("prepare {}", serde_json::Value::from(self.path.as_str()));
-        Part::new(&self.server, prepare, self.client.config())
+        Part::new(&self.server, prepare, self.client.config(), &self.info)
     }
 }

@@ -18,7 +18,7 @@ use transfer::formats::part::Part;
 use transfer::sources::source::Source as _;
 
 use transfer::formats::backup_file::BackupWriter;
-use transfer::sources::cluster::pulled_copy::PulledCopy;
+use transfer::sources::cluster::pulled_copy::{PulledCopy, confirm_backup};
 use transfer::sources::cluster::pulled_share::SERVER_LOST;
 
 /// How many bytes are collected for one write.
@@ -32,24 +32,49 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// How often that pause looks for a signal.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
+/// When the servers are told that a backup is saved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Confirming {
+    /// As soon as it is written.
+    AtOnce,
+    /// By another command, because the backup has still to be stored elsewhere.
+    Later,
+}
+
+/// Tells the servers that a backup is saved.
+pub(crate) fn confirm(client: &mut Client) -> Status {
+    match confirm_backup(client) {
+        Ok(problems) => {
+            for why in problems {
+                complain(&format!("{why}; other servers have noted the backup"));
+            }
+            Status::Done
+        }
+        Err(why) => {
+            complain(&format!("no server has noted the backup: {why}"));
+            Status::Refused
+        }
+    }
+}
+
 /// Pulls a backup to `path`, and reports on standard error. A file is replaced when it is complete.
-pub(crate) fn run(client: &mut Client, path: &Path) -> io::Result<Status> {
+pub(crate) fn run(client: &mut Client, path: &Path, confirming: Confirming) -> io::Result<Status> {
     if path == Path::new("-") {
         if io::stdout().is_terminal() {
             complain(&"a backup is no text; name a file, or pipe it into a program");
             return Ok(Status::Usage);
         }
         let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-        return Ok(report(pull(client, &output), "standard output"));
+        return Ok(report(pull(client, &output), "standard output", confirming));
     }
     let name = path.display().to_string();
     // A pipe or a device may block for ever, and leaves nothing to clean up after a signal.
     if path.exists() && !path.is_file() {
         let output = File::options().write(true).open(path);
-        return Ok(report(output.and_then(|output| pull(client, &output)), &name));
+        return Ok(report(output.and_then(|output| pull(client, &output)), &name, confirming));
     }
     let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
-    signals.finish(|| Ok(report(replace_file_with_retries(client, path), &name)))
+    signals.finish(|| Ok(report(replace_file_with_retries(client, path), &name, confirming)))
 }
 
 /// A backup that is written.
@@ -111,7 +136,7 @@ fn pull(client: &mut Client, output: &File) -> io::Result<Pulled> {
 }
 
 /// Tells the servers and the user the outcome. A pipe that was closed early is a failure too.
-fn report(pulled: io::Result<Pulled>, name: &str) -> Status {
+fn report(pulled: io::Result<Pulled>, name: &str, confirming: Confirming) -> Status {
     let Pulled { mut copy, len } = match pulled {
         Ok(pulled) => pulled,
         Err(error) => {
@@ -119,7 +144,9 @@ fn report(pulled: io::Result<Pulled>, name: &str) -> Status {
             return Status::Refused;
         }
     };
-    copy.confirm();
+    if confirming == Confirming::AtOnce {
+        copy.confirm();
+    }
     for note in copy.notes() {
         complain(&note);
     }

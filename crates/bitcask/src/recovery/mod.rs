@@ -18,6 +18,6 @@
 mod loader;
 mod losses;
 pub(crate) mod open;
-mod passes;
+pub(crate) mod passes;
 pub(crate) mod survey;
 pub(crate) mod verify;

@@ -39,7 +39,7 @@ use crate::merge::data_file_writer::{DataFileWriter, remove_file};
 use crate::merge::sweep;
 use crate::recovery::loader::Loader;
 use crate::recovery::losses::Expected;
-use crate::recovery::passes::{Estimate, LoadedSlots};
+use crate::recovery::passes::{Estimate, LoadedRecords, Loading};
 use crate::recovery::survey::{
     Damage, Survey, damage, lost_end, survey_growing, survey_once_sealed,
 };
@@ -82,9 +82,8 @@ impl Recovery {
     }
 }
 
-/// Fills the keydir and the file table of `store` from its folder. Its live keys are expected to
-/// take at most `keys_len_max` bytes.
-pub(crate) fn run(engine: &Engine, keys_len_max: u64) -> Result<Recovery> {
+/// Fills the keydir and the file table of `store` from its folder.
+pub(crate) fn run(engine: &Engine, loading: Loading<'_>) -> Result<Recovery> {
     let mut recovery = Recovery::default();
     let mut expected = Expected::load(&*engine.disk, engine.id, &engine.lock_manifest().state)?;
     recovery.damage.extend(expected.manifest_damage.take());
@@ -120,7 +119,7 @@ pub(crate) fn run(engine: &Engine, keys_len_max: u64) -> Result<Recovery> {
     for file in unsealed {
         recovery.add(salvage(engine, &file, expected.synced_end(file.id), &mut sealed)?);
     }
-    recovery.add(load_in_passes(engine, &sealed, keys_len_max)?);
+    recovery.add(load_in_passes(engine, &sealed, loading)?);
     recovery.damage.sort_by(|a, b| (&a.path, a.offset).cmp(&(&b.path, b.offset)));
     recovery.leftover_count = leftovers.len();
     for name in leftovers {
@@ -172,17 +171,22 @@ fn sort_names(engine: &Engine) -> Result<(Vec<String>, Vec<Edit>)> {
 }
 
 /// Loads the keydir from sealed files, in as many passes as its memory needs.
-fn load_in_passes(engine: &Engine, sealed: &[SealedFile], keys_len_max: u64) -> Result<Recovery> {
+fn load_in_passes(
+    engine: &Engine,
+    sealed: &[SealedFile],
+    loading: Loading<'_>,
+) -> Result<Recovery> {
+    let keys_len_max = loading.keys_len_max();
     let estimate = Estimate::of(engine, sealed);
     let mut recovery = Recovery::default();
     for pass in estimate.passes(keys_len_max) {
-        let loaded_slots = pass.loaded_slots(engine);
+        let records = pass.records(engine, loading);
         // Tables that grow key by key are copied many times over. But the room is divided evenly,
-        // and is wasted if one slot has most of the keys.
-        if estimate.fits(keys_len_max / 2) {
+        // and is wasted if one slot has most of the keys, or a filter leaves most of them out.
+        if matches!(loading, Loading::All { .. }) && estimate.fits(keys_len_max / 2) {
             engine.keydir.reserve(estimate.count, estimate.entries_len);
         }
-        let loaded = load_all(engine, sealed, &loaded_slots)?;
+        let loaded = load_all(engine, sealed, &records)?;
         if pass.is_first() {
             recovery = loaded;
         }
@@ -200,12 +204,16 @@ fn load_in_passes(engine: &Engine, sealed: &[SealedFile], keys_len_max: u64) -> 
 }
 
 /// Loads all sealed files, on several threads where the store has threads.
-fn load_all(engine: &Engine, sealed: &[SealedFile], slots: &LoadedSlots) -> Result<Recovery> {
+fn load_all(
+    engine: &Engine,
+    sealed: &[SealedFile],
+    records: &LoadedRecords<'_>,
+) -> Result<Recovery> {
     let next = AtomicUsize::new(0);
     let total = Mutex::new(Ok(Recovery::default()));
     let work = || {
         while let Some((file, footer)) = sealed.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let loaded = load(engine, file, footer, slots);
+            let loaded = load(engine, file, footer, records);
             let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
             match (&mut *total, loaded) {
                 (Ok(total), Ok(loaded)) => total.add(loaded),
@@ -232,12 +240,12 @@ fn load_all(engine: &Engine, sealed: &[SealedFile], slots: &LoadedSlots) -> Resu
     total.into_inner().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Loads one sealed file's records of the slots of a pass.
+/// Loads those records of one sealed file that belong to a pass.
 fn load(
     engine: &Engine,
     file: &Arc<DataFile>,
     footer: &Footer,
-    slots: &LoadedSlots,
+    records: &LoadedRecords<'_>,
 ) -> Result<Recovery> {
     let mut recovery = Recovery { file_count: 1, ..Recovery::default() };
     if file.is_damaged() {
@@ -245,7 +253,7 @@ fn load(
     }
     let mut loader = Loader::new(engine, file);
     let mut load_record = |info: &RecordInfo<'_>| {
-        if slots.contains(info.generation.slot()) {
+        if records.contains(info.generation.slot(), info.key) {
             loader.push(info);
         }
     };

@@ -22,6 +22,27 @@ const PASS_COUNT_MAX: u64 = 32;
 /// What keys are taken to have at most where no hint file tells: the default limit of a server.
 const USUAL_KEY_LEN_MAX: u64 = 1024;
 
+/// Returns whether a record with this key is loaded into its slot.
+pub(crate) type KeyFilter<'f> = &'f (dyn Fn(SlotId, &[u8]) -> bool + Sync);
+
+/// Which records an opening loads.
+#[derive(Clone, Copy)]
+pub(crate) enum Loading<'f> {
+    /// All of them. The live keys are expected to take at most so many bytes.
+    All { keys_len_max: u64 },
+    /// Those that the filter accepts, for a store that is only read.
+    Filtered(KeyFilter<'f>),
+}
+
+impl Loading<'_> {
+    pub(crate) fn keys_len_max(self) -> u64 {
+        match self {
+            Self::All { keys_len_max } => keys_len_max,
+            Self::Filtered(_) => u64::MAX,
+        }
+    }
+}
+
 /// One reading of all files.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pass {
@@ -39,9 +60,9 @@ impl Pass {
         self.count == 1 || u64::from(slot.index()) % self.count == self.index
     }
 
-    pub(super) fn loaded_slots(self, engine: &Engine) -> LoadedSlots {
+    pub(super) fn records<'f>(self, engine: &Engine, loading: Loading<'f>) -> LoadedRecords<'f> {
         let is_loaded = |slot| self.loads(slot) && engine.keydir.generation(slot).is_some();
-        LoadedSlots(SlotId::all().map(is_loaded).collect())
+        LoadedRecords { slots: SlotId::all().map(is_loaded).collect(), loading }
     }
 
     pub(super) fn slots(self) -> impl Iterator<Item = SlotId> {
@@ -49,14 +70,21 @@ impl Pass {
     }
 }
 
-/// The slots of a pass that the store holds. A pass of a backup holds few of those in its files.
-#[derive(Debug)]
-pub(super) struct LoadedSlots(Vec<bool>);
+/// The records that a pass loads. A pass of a backup loads few of those in its files.
+pub(super) struct LoadedRecords<'f> {
+    /// Whether each slot belongs to the pass, and the store holds it.
+    slots: Vec<bool>,
+    loading: Loading<'f>,
+}
 
-impl LoadedSlots {
+impl LoadedRecords<'_> {
     #[inline]
-    pub(super) fn contains(&self, slot: SlotId) -> bool {
-        self.0.get(usize::from(slot.index())) == Some(&true)
+    pub(super) fn contains(&self, slot: SlotId, key: &[u8]) -> bool {
+        self.slots.get(usize::from(slot.index())) == Some(&true)
+            && match self.loading {
+                Loading::All { .. } => true,
+                Loading::Filtered(accepts) => accepts(slot, key),
+            }
     }
 }
 

@@ -52,6 +52,7 @@ use crate::format::manifest::Manifest;
 use crate::health::Health;
 use crate::keydir::{CommitPoint, Keydir};
 use crate::recovery::open::{self, Recovery};
+use crate::recovery::passes::Loading;
 use crate::slot_id::SlotId;
 use crate::stats::{SlotStats, Stats};
 
@@ -110,6 +111,15 @@ impl Store {
         config: Config,
         keys_len_max: u64,
     ) -> Result<(Self, Recovery)> {
+        Self::load(disk, config, Loading::All { keys_len_max })
+    }
+
+    /// Opens the store on `disk` with the records that `loading` names.
+    pub(crate) fn load(
+        disk: Arc<dyn Disk>,
+        config: Config,
+        loading: Loading<'_>,
+    ) -> Result<(Self, Recovery)> {
         config.check()?;
         let lock = lock(&*disk)?;
         let (manifest, _) = Manifest::open(&disk, backup::new_id())?;
@@ -150,8 +160,8 @@ impl Store {
             merging: Mutex::default(),
             _lock: lock,
         });
-        let recovery = open::run(&engine, keys_len_max)?;
-        let threads = Arc::new(threads::start(&engine, keys_len_max)?);
+        let recovery = open::run(&engine, loading)?;
+        let threads = Arc::new(threads::start(&engine, loading.keys_len_max())?);
         Ok((Self { engine, _threads: threads }, recovery))
     }
 

@@ -30,6 +30,15 @@ impl Forms {
             && (self.pinned.form_of(database) == form || mutant!("a name of the other form taken"))
     }
 
+    /// Returns whether a name is left over from an earlier form of its database, so that no request
+    /// will ever read it. A closed database may have its next form at other servers already.
+    #[must_use]
+    pub fn is_left_over(self, name: &[u8]) -> bool {
+        database_and_form(name).is_some_and(|(database, form)| {
+            self.closed != Some(database) && self.pinned.form_of(database) != form
+        })
+    }
+
     /// Returns the forms as one number, which threads can share without a lock.
     pub(crate) fn to_bits(self) -> u64 {
         let closed = self.closed.map_or(0, |database| u64::from(database) + 1);
@@ -105,5 +114,17 @@ mod tests {
             assert_eq!(forms.admits(&set.name(database, b"k")), is_admitted, "{set:?} {database}");
         }
         assert!(forms.admits(&names::PagesId(1).page(1)));
+    }
+
+    #[test]
+    fn only_names_of_the_other_form_of_an_open_database_are_left_over_r106() {
+        let forms = Forms { pinned: Pinned::from_iter([0, 2]), closed: Some(2), change_count: 2 };
+        let left_over = |set: Pinned| {
+            let databases = [0, 1, 2, names::SYSTEM_DATABASE];
+            databases.map(|database| forms.is_left_over(&set.name(database, b"k")))
+        };
+        assert_eq!(left_over(Pinned::NONE), [true, false, false, false]);
+        assert_eq!(left_over(Pinned(u16::MAX)), [false, true, false, false]);
+        assert!(!forms.is_left_over(&names::PagesId(1).page(1)));
     }
 }

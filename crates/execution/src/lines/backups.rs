@@ -71,7 +71,7 @@ impl Backup {
             (b"saved", _) => note_time(context),
             (_, Self::None) => return Err("the first step is prepare".into()),
             (_, Self::Pulling(pull)) => {
-                return pull.step(step, node).inspect_err(|_| *self = Self::None);
+                return pull.step(step, node, context).inspect_err(|_| *self = Self::None);
             }
             (_, Self::Cutting(cut)) => {
                 let progress = cut.step(step)?;

@@ -11,12 +11,16 @@ use std::{panic, thread};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bitcask::{Record, SlotId};
+use cluster::memory_limit::headroom_len;
 use node::{HeldCopy, Node, Pass, copies, engine_slot};
 use redis::copy_reads::{SlotRecords, encode_small_collection, execute};
 use redis::piece_body::{PieceBody, PieceHead};
 use redis::pieces::Part;
 use redis::{CallContext, FieldExpiry};
 use resp::{Protocol, Reply, Writer, read_reply};
+
+use crate::context::process_usage::resident_len;
+use crate::context::server_context::ServerContext;
 
 /// Bytes after which an answer ends.
 const ANSWER_LEN_GOAL: usize = 256 * 1024;
@@ -56,9 +60,14 @@ impl Pull {
     }
 
     /// Takes a step, and returns the JSON of its reply.
-    pub(super) fn step(&mut self, step: &[u8], node: &Node) -> Result<String, String> {
+    pub(super) fn step(
+        &mut self,
+        step: &[u8],
+        node: &Node,
+        context: &ServerContext,
+    ) -> Result<String, String> {
         match step.strip_prefix(b"choose ") {
-            Some(bits) => Ok(self.choose(&decode(bits)?, node).to_string()),
+            Some(bits) => Ok(self.choose(&decode(bits)?, node, context).to_string()),
             None => at_low_priority(|| self.send(step, node))?,
         }
     }
@@ -79,7 +88,7 @@ impl Pull {
     }
 
     /// Chooses the slots whose bits are set. Returns about how many keys they have.
-    fn choose(&mut self, bits: &[u8], node: &Node) -> usize {
+    fn choose(&mut self, bits: &[u8], node: &Node, context: &ServerContext) -> usize {
         let is_chosen = |slot: &hashring::SlotId| {
             let index = usize::from(slot.index());
             bits.get(index / 8).is_some_and(|byte| byte >> (index % 8) & 1 == 1)
@@ -91,10 +100,11 @@ impl Pull {
         let slots: BTreeSet<SlotId> =
             firsts.iter().filter(|it| is_chosen(it)).map(own_slot).collect();
         self.pass = None;
-        let key_count = |slots: &BTreeSet<SlotId>| node.key_counts_of(slots).iter().sum::<usize>();
-        let chosen_count = key_count(&slots);
-        self.copy.choose(&slots, chosen_count, key_count(&SlotId::all().collect()));
-        chosen_count
+        let key_count = node.key_counts_of(&slots).iter().sum();
+        let memory = context.memory.read();
+        let headroom_len = headroom_len(memory.limit_len, resident_len().unwrap_or(0));
+        self.copy.choose(slots, memory.keys_len, headroom_len);
+        key_count
     }
 
     /// Returns the next keys, all of one pass. Only the answer after the last key is empty.
@@ -105,6 +115,7 @@ impl Pull {
             if let Some(pass) = &mut self.pass {
                 while out.len() < ANSWER_LEN_GOAL {
                     match pass.next_key() {
+                        Ok(Some((_, record))) if self.copy.forms.is_left_over(&record.key) => {}
                         Ok(Some((slot, record))) => {
                             let record = with_whole_string(pass, slot, record, node)?;
                             // The copy may be older than the map, so its names tell the forms.
@@ -124,9 +135,7 @@ impl Pull {
             if !out.is_empty() {
                 return Ok(out);
             }
-            // The memory of one pass is freed before the next takes its own.
-            self.pass = None;
-            self.pass = self.copy.next_pass()?;
+            self.pass = self.copy.next_pass(self.pass.take())?;
             if self.pass.is_none() {
                 return Ok(out);
             }

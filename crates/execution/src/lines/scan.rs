@@ -66,7 +66,7 @@ impl Source<'_> {
     /// Returns whether the key of a name may be shown. The line protocol has no empty key.
     fn may_show(&self, name: &[u8]) -> bool {
         let key = key_of(name);
-        !key.is_empty() && self.login.may_read(key)
+        !key.is_empty() && self.login.may_read(key) && !self.node.forms().is_left_over(name)
     }
 
     /// Waits until a slot's published records are complete (R77).

@@ -6,6 +6,7 @@
 //! | `welcome` | asks which cluster this is, before the first map |
 //! | `address`, `outage` | where it is, and why it cannot be reached |
 //! | `standalone` | the ECS inside a standalone server |
+//! | `layout` | the ring and the forms that such a server takes from its folder |
 //!
 //! **Owns** the connections to the ECS, and the search for its leader.
 //!
@@ -14,6 +15,7 @@
 
 pub(crate) mod address;
 pub(crate) mod connection;
+mod layout;
 pub(crate) mod outage;
 #[doc(hidden)]
 pub mod standalone;

@@ -12,7 +12,10 @@ use std::time::Duration;
 use bitcask::{Lsn, Store};
 use cluster::coordinator::{Action, ConnectionId, Coordinator, Event, Settings};
 use cluster::lines::Welcome;
-use cluster::{Config, Epoch, FromEcs, Level, Time, ToEcs};
+use cluster::{Config, Epoch, Forms, FromEcs, Level, Time, ToEcs};
+use names::Pinned;
+
+pub use super::layout::Layout;
 
 /// The only connection.
 const ME: ConnectionId = ConnectionId(1);
@@ -25,13 +28,15 @@ const TOMBSTONE_AGE: Duration = Duration::from_secs(15);
 pub struct StandaloneEcs {
     machine: Coordinator,
     actions: Vec<Action>,
+    /// The databases that the folder has in the pinned form.
+    pinned: Pinned,
 }
 
 impl StandaloneEcs {
     /// Returns a coordinator to which the server has just connected.
-    pub fn new(now: Time) -> Self {
-        let settings = Settings { replica_count: 1, ..Settings::default() };
-        let mut own = Self { machine: Coordinator::new(settings), actions: Vec::new() };
+    pub fn new(now: Time, Layout { slot_count, pinned, .. }: Layout) -> Self {
+        let settings = Settings { slot_count, replica_count: 1, ..Settings::default() };
+        let mut own = Self { machine: Coordinator::new(settings), actions: Vec::new(), pinned };
         own.machine.step(now, Event::Connected(ME), &mut own.actions);
         own.machine.step(now, Event::Level(ME, Level::OWN), &mut own.actions);
         own
@@ -40,14 +45,25 @@ impl StandaloneEcs {
     /// Handles a message of the server, and returns the answers.
     pub fn take(&mut self, now: Time, message: ToEcs) -> impl Iterator<Item = FromEcs> {
         self.machine.step(now, Event::Received(ME, message), &mut self.actions);
-        self.actions.drain(..).filter_map(|action| match action {
-            Action::Send(_, message) => Some(message),
+        let pinned = self.pinned;
+        self.actions.drain(..).filter_map(move |action| match action {
+            Action::Send(_, message) => Some(with_forms(message, pinned)),
             Action::Log(_) | Action::Close(_) | Action::Answer(..) | Action::Note(_) => None,
         })
     }
 }
 
-/// Returns the number and shape of a standalone server's cluster.
+/// Adds the folder's forms to the server's first map. A coordinator pins only empty databases.
+fn with_forms(mut message: FromEcs, pinned: Pinned) -> FromEcs {
+    if let FromEcs::Registered { delta, .. } = &mut message
+        && pinned != Pinned::NONE
+    {
+        delta.forms = Some((delta.to, Forms { pinned, closed: None, change_count: 1 }));
+    }
+    message
+}
+
+/// Returns the number and shape of a new standalone server's cluster.
 pub fn welcome() -> Welcome {
     let Settings { slot_count, .. } = Settings::default();
     Welcome { cluster: 0, slot_count, replica_count: 1 }

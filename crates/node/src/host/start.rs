@@ -20,7 +20,7 @@ use crate::clock;
 use crate::ecs::address::EcsAddress;
 use crate::ecs::connection::{EcsConnections, EcsConnector};
 use crate::ecs::outage::EcsOutage;
-use crate::ecs::standalone::{self, StandaloneEcs};
+use crate::ecs::standalone::{self, Layout, StandaloneEcs};
 use crate::ecs::welcome::ask_welcome;
 use crate::feed::{self, Notifications};
 use crate::host::Host;
@@ -113,7 +113,22 @@ impl Start {
     /// [`MetadataError`], also if a thread cannot be started.
     pub fn run(
         self,
+        metadata: Option<Metadata>,
+        recovery: &Recovery,
+        ends: Sender<End>,
+    ) -> Result<(Arc<Node>, Threads), MetadataError> {
+        self.run_with_layout(metadata, Layout::default(), recovery, ends)
+    }
+
+    /// Does the same. A standalone server looks for its keys where `layout` says.
+    ///
+    /// # Errors
+    /// As [`run`](Self::run).
+    #[doc(hidden)]
+    pub fn run_with_layout(
+        self,
         mut metadata: Option<Metadata>,
+        layout: Layout,
         recovery: &Recovery,
         ends: Sender<End>,
     ) -> Result<(Arc<Node>, Threads), MetadataError> {
@@ -121,7 +136,7 @@ impl Start {
         let setting = feed::setting::load(&self.dir)?;
         let identity = self.begin(metadata.as_mut(), recovery)?;
         let id = identity.server;
-        let welcome = metadata.as_ref().map_or_else(standalone::welcome, Metadata::welcome);
+        let welcome = metadata.as_ref().map_or_else(|| layout.welcome(), Metadata::welcome);
         let map = metadata.as_ref().map(|metadata| metadata.map().clone());
         let map = map.unwrap_or_else(|| Map::new(welcome.slot_count, welcome.replica_count));
         let known = metadata.as_ref().map(Metadata::known_group).transpose()?.unwrap_or_default();
@@ -151,7 +166,7 @@ impl Start {
             unsynced_replies: unsynced_replies.clone(),
             heartbeats: Arc::clone(&heartbeats),
             ecs: EcsConnections::new(self.ecs_address.as_ref(), known, self.zone, self.names),
-            standalone_ecs: is_standalone.then(|| StandaloneEcs::new(clock::now())),
+            standalone_ecs: is_standalone.then(|| StandaloneEcs::new(clock::now(), layout)),
         });
 
         let (pages, page_tickets) = bounded(PAGE_COUNT_MAX);

@@ -18,7 +18,7 @@ use std::thread;
 use std::time::Duration;
 
 use bitcask::BackupReport;
-use cluster::{BackupLabel, Role, SlotId, Time};
+use cluster::{BackupLabel, Forms, Role, SlotId, Time};
 use crossbeam_channel::{Receiver, Sender, bounded};
 
 use super::held_copy::HeldCopy;
@@ -152,28 +152,33 @@ impl Cutter {
             let pause = Pause::begin(node);
             self.next(CutProgress::Done, &["mark"])?;
             let began_at_ms = now_ms();
+            let forms = node.forms();
             let marks =
                 node.inspect_stored(|machine, storage| machine.mark_slots(clock::now(), storage));
             self.next(CutProgress::Done, &["seal"])?;
             let files = node.store.persist_commit_points().and_then(|()| backup.seal());
             let files = files.map_err(explained)?;
             self.next(CutProgress::Done, &["check"])?;
-            let whole: BTreeSet<SlotId> = node.inspect_stored(|machine, storage| {
+            let mut whole: BTreeSet<SlotId> = node.inspect_stored(|machine, storage| {
                 let is_whole = |mark: &_| machine.is_whole(*mark, clock::now(), storage);
                 marks.into_iter().filter(is_whole).map(|(slot, ..)| slot).collect()
             });
             drop(pause);
+            if node.forms() != forms {
+                // It is unknown which forms the sealed files have. The client tries again.
+                whole.clear();
+            }
             let all = SlotId::all().filter(|it| whole.contains(&node.slot_of(it.first_token())));
             let slots: Vec<u16> = all.map(SlotId::index).collect();
             if self.next(CutProgress::Whole(slots.clone()), &[last_step, "pause"])? == "pause" {
                 continue;
             }
             let Some(Target { address, .. }) = target else {
-                let copy = HeldCopy::new(files.hold(), began_at_ms, turn);
+                let copy = HeldCopy::new(files.hold(), began_at_ms, forms, turn);
                 return Ok(CutProgress::Held(Box::new(copy)));
             };
             let report = files.link(folder).map_err(explained)?;
-            write_label(&node.label(address.clone(), began_at_ms, slots), folder)?;
+            write_label(&node.label(address.clone(), began_at_ms, slots, Some(forms)), folder)?;
             return Ok(CutProgress::Linked(folder.to_owned(), report));
         }
     }
@@ -221,18 +226,34 @@ impl Node {
     pub fn back_up(&self, folder: &Path, address: String) -> Result<BackupReport, String> {
         // A member that may read has every acknowledged write (R13, R14), and keeps them while it is a member.
         let (began_at_ms, mut slots) = (now_ms(), self.slots_where(|status| status.can_read));
+        let forms = self.forms();
         let report = self.store.backup(folder).map_err(|error| explain(&error, folder))?;
         let held = self.slots_where(|status| matches!(status.role, Role::Primary | Role::Backup));
         slots.retain(|slot| held.binary_search(slot).is_ok());
         let may_split_transactions = self.cluster().is_some() && self.map().has_transactions();
-        let label = self.label(address, began_at_ms, slots);
+        let label =
+            self.label(address, began_at_ms, slots, (self.forms() == forms).then_some(forms));
         write_label(&BackupLabel { may_split_transactions, ..label }, folder).map(|()| report)
     }
 
-    fn label(&self, server: String, began_at_ms: u64, slots: Vec<u16>) -> BackupLabel {
+    fn label(
+        &self,
+        server: String,
+        began_at_ms: u64,
+        slots: Vec<u16>,
+        forms: Option<Forms>,
+    ) -> BackupLabel {
         let cluster = self.cluster().map(|cluster| format!("{cluster:032x}")).unwrap_or_default();
         let keys = self.store.stats().key_count as u64;
-        BackupLabel { cluster, server, began_at_ms, keys, slots, may_split_transactions: false }
+        BackupLabel {
+            cluster,
+            server,
+            began_at_ms,
+            keys,
+            slots,
+            may_split_transactions: false,
+            forms,
+        }
     }
 }
 

@@ -3,11 +3,15 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use bitcask::{Config, Lsn, Op, Result, SlotId, Store, Write};
+use bitcask::{Config, Lsn, Op, Result, ScanHash, SlotId, Store, Write};
+use cluster::Forms;
 use cluster::txn::{Edit, committed_edits};
 use names::PagedString;
 
 use super::adapter::engine_slot;
+
+/// About the most keys that one append deletes, so that it stays short with the longest keys.
+const DELETE_COUNT_MAX: usize = 256;
 
 /// Returns the settings for reading a copy.
 #[must_use]
@@ -59,6 +63,34 @@ pub fn settle(store: &Store, slot: SlotId) -> Result<BTreeSet<SlotId>> {
         store.publish(store.append(&writes)?);
     }
     Ok(missing.into_inner())
+}
+
+/// Deletes the keys that are left over from an earlier form of their databases (R106). A server that
+/// is started on the copy sweeps their pages.
+///
+/// # Errors
+/// The copy cannot be written.
+pub fn delete_left_overs(store: &Store, forms: Forms) -> Result<()> {
+    let lsn = Lsn(store.highest_lsn().0.saturating_add(1));
+    for slot in SlotId::all().filter(|slot| store.has_slot(*slot)) {
+        publish_pending(store, slot);
+        for database in 0..names::DATABASE_COUNT {
+            let mut next = Some(ScanHash::FIRST);
+            while let Some(from) = next {
+                let names;
+                (names, next) = store.keys_from(database, slot, from, DELETE_COUNT_MAX);
+                let left_overs = names.iter().filter(|name| forms.is_left_over(name));
+                let writes: Vec<_> =
+                    left_overs.map(|name| Write::delete(slot, lsn, name)).collect();
+                if !writes.is_empty() {
+                    store.publish(store.append(&writes)?);
+                    // Otherwise the next opening would find the deletes pending, and the keys live.
+                    store.set_commit_points(&[(slot, lsn)]);
+                }
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Returns the string whose head is in `slot`, unless the head is malformed or a page is missing

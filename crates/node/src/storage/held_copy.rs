@@ -1,18 +1,20 @@
 //! Reads the keys of a cut whose files are held open, for a client that pulls a backup (R75).
 //!
 //! The server's keydir has moved on since the cut, so the copy needs one of its own. To save memory,
-//! it is built for some slots at a time: each *pass* reads the hint files again.
+//! it is built for some keys at a time: each *pass* reads the hint files again.
+//!
+//! The name of a page does not tell its key. So a pass over a share of a slot loads no pages, and
+//! postpones the keys whose heads name any. One more pass then loads these keys with their pages.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 use bitcask::{Clock, Config, Record, Result, ScanHash, SlotId, Snapshot, Store};
-use names::DATABASE_COUNT;
+use cluster::Forms;
+use names::{DATABASE_COUNT, PagesId};
 
 use super::backups::Turn;
 use super::copies;
-
-/// The number of passes for all keys. A backup then takes about an eighth of the keydir's memory again.
-const PASS_COUNT: usize = 8;
+use super::pass_plan::{PassMemory, Planned, Share, plan};
 
 /// About the most names that a pass lists at once.
 const NAME_COUNT_MAX: usize = 1 << 14;
@@ -24,22 +26,47 @@ pub struct HeldCopy {
     snapshot: Snapshot,
     /// The time of the cut. Keys that expire later are in the copy.
     pub cut_at_ms: u64,
-    /// The slots of the passes that have not begun.
-    passes: Vec<BTreeSet<SlotId>>,
+    /// The forms of the databases at the cut.
+    pub forms: Forms,
+    /// The chosen slots and the memory for them, until their passes are planned.
+    unplanned: Option<(BTreeSet<SlotId>, PassMemory)>,
+    /// The passes that have not begun.
+    passes: std::vec::IntoIter<Planned>,
     _turn: Turn,
 }
 
-/// Some slots of a held copy.
+/// Some keys of a held copy.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Pass {
-    /// A store with these slots.
+    /// A store with these keys.
     pub store: Store,
+    selection: Selection,
+    /// The keys of a share that wait for their pages.
+    postponed: PagedKeys,
     unread_slots: BTreeSet<SlotId>,
     /// The next page of the slot that is being read.
     next_page: Option<NamePage>,
     /// The names that are left of the last page.
     unread_names: Vec<(SlotId, Vec<u8>)>,
+}
+
+/// Which keys of its slots a pass returns.
+#[derive(Debug)]
+enum Selection {
+    All,
+    /// Those of a share of this slot that have no pages.
+    Unpaged(SlotId, Share),
+    /// Those that such a pass has postponed.
+    Paged(PagedKeys),
+}
+
+/// Keys that have pages.
+#[derive(Debug, Default)]
+struct PagedKeys {
+    /// The hashes of their names, which take less memory. Names with one hash are in one share.
+    hashes: HashSet<u32>,
+    ids: HashSet<PagesId>,
 }
 
 /// Where a page of names begins.
@@ -51,27 +78,64 @@ struct NamePage {
 }
 
 impl HeldCopy {
-    pub(super) fn new(snapshot: Snapshot, cut_at_ms: u64, turn: Turn) -> Self {
-        Self { snapshot, cut_at_ms, passes: Vec::new(), _turn: turn }
+    pub(super) fn new(snapshot: Snapshot, cut_at_ms: u64, forms: Forms, turn: Turn) -> Self {
+        Self {
+            snapshot,
+            cut_at_ms,
+            forms,
+            unplanned: None,
+            passes: Vec::new().into_iter(),
+            _turn: turn,
+        }
     }
 
-    /// Chooses the slots to read. They have `chosen_count` of the server's `key_count` keys.
-    pub fn choose(&mut self, slots: &BTreeSet<SlotId>, chosen_count: usize, key_count: usize) {
-        let pass_count =
-            (PASS_COUNT * chosen_count).div_ceil(key_count.max(1)).clamp(1, PASS_COUNT);
-        let slots: Vec<SlotId> = slots.iter().copied().collect();
-        let chunks = slots.chunks(slots.len().div_ceil(pass_count).max(1));
-        self.passes = chunks.rev().map(|chunk| chunk.iter().copied().collect()).collect();
+    /// Chooses the slots to read. The server's keys take `keys_len` bytes, and its process may grow
+    /// by `headroom_len` before clients notice.
+    pub fn choose(&mut self, slots: BTreeSet<SlotId>, keys_len: u64, headroom_len: u64) {
+        self.unplanned = Some((slots, PassMemory { keys_len, headroom_len }));
     }
 
-    /// Begins the next pass, if there is one.
+    /// Begins the next pass, if there is one. The memory of the `finished` one is freed before.
     ///
     /// # Errors
     /// The files are damaged or cannot be read.
-    pub fn next_pass(&mut self) -> Result<Option<Pass>> {
-        let Some(slots) = self.passes.pop() else { return Ok(None) };
-        Pass::open(&self.snapshot, slots, self.cut_at_ms).map(Some)
+    pub fn next_pass(&mut self, finished: Option<Pass>) -> Result<Option<Pass>> {
+        if let Some((slots, memory)) = self.unplanned.take() {
+            let slot_lens = self.snapshot.keys_lens(&slots, copies::config())?;
+            self.passes = plan(&slot_lens, memory).into_iter();
+        }
+        let (slots, selection) = match finished.and_then(Pass::into_postponed) {
+            Some((slot, keys)) => ([slot].into(), Selection::Paged(keys)),
+            None => match self.passes.next() {
+                Some(Planned::Slots(slots)) => (slots, Selection::All),
+                Some(Planned::Share(slot, share)) => {
+                    ([slot].into(), Selection::Unpaged(slot, share))
+                }
+                None => return Ok(None),
+            },
+        };
+        Pass::open_selected(&self.snapshot, slots, selection, self.cut_at_ms).map(Some)
     }
+}
+
+impl Selection {
+    /// Returns whether the pass needs the records of this name.
+    fn needs(&self, name: &[u8]) -> bool {
+        if matches!(self, Self::All) || is_internal(name) {
+            return true;
+        }
+        match (self, PagesId::in_name(name)) {
+            (Self::Unpaged(_, share), None) => share.has(name),
+            (Self::Paged(keys), None) => keys.hashes.contains(&ScanHash::of(name).0),
+            (Self::Paged(keys), Some(id)) => keys.ids.contains(&id),
+            _ => false,
+        }
+    }
+}
+
+/// Returns whether a name is that of a clearing, a vote or the like, which may concern any key.
+fn is_internal(name: &[u8]) -> bool {
+    names::users_key_in(name).is_none() && !names::is_page(name)
 }
 
 impl Pass {
@@ -80,10 +144,24 @@ impl Pass {
     /// # Errors
     /// The files are damaged or cannot be read.
     pub fn open(snapshot: &Snapshot, slots: BTreeSet<SlotId>, now_ms: u64) -> Result<Self> {
+        Self::open_selected(snapshot, slots, Selection::All, now_ms)
+    }
+
+    fn open_selected(
+        snapshot: &Snapshot,
+        slots: BTreeSet<SlotId>,
+        selection: Selection,
+        now_ms: u64,
+    ) -> Result<Self> {
+        let is_read: Vec<bool> = SlotId::all().map(|slot| slots.contains(&slot)).collect();
+        let is_needed = |slot: SlotId, name: &[u8]| match is_read.get(usize::from(slot.index())) {
+            Some(true) => selection.needs(name),
+            _ => is_internal(name),
+        };
         let mut opened = slots.clone();
         loop {
             let config = Config { clock: Clock::by_hand(now_ms), ..copies::config() };
-            let store = snapshot.open(&opened, config)?;
+            let store = snapshot.open_filtered(&opened, config, &is_needed)?;
             let opened_count = opened.len();
             // A standalone server's cut may have open votes, whose outcome is in another slot (R69).
             for slot in &slots {
@@ -92,6 +170,8 @@ impl Pass {
             if opened.len() == opened_count {
                 return Ok(Self {
                     store,
+                    selection,
+                    postponed: PagedKeys::default(),
                     unread_slots: slots,
                     next_page: None,
                     unread_names: Vec::new(),
@@ -105,6 +185,22 @@ impl Pass {
     /// # Errors
     /// The record is damaged or cannot be read.
     pub fn next_key(&mut self) -> Result<Option<(SlotId, Record)>> {
+        while let Some((slot, record)) = self.next_record()? {
+            match (&self.selection, record.value.as_deref().and_then(PagesId::in_head)) {
+                (Selection::Unpaged(..), Some(id)) => {
+                    self.postponed.hashes.insert(ScanHash::of(&record.key).0);
+                    self.postponed.ids.insert(id);
+                }
+                // It only has the hash of a postponed key, and the pass before has returned it.
+                (Selection::Paged(_), None) => {}
+                _ => return Ok(Some((slot, record))),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the record of the next key that the pass has loaded.
+    fn next_record(&mut self) -> Result<Option<(SlotId, Record)>> {
         loop {
             while let Some((slot, name)) = self.unread_names.pop() {
                 // After a repair, the next call reads this key again.
@@ -117,7 +213,9 @@ impl Pass {
             let page =
                 self.next_page.take().or_else(|| self.unread_slots.pop_first().map(first_of));
             let Some(NamePage { slot, database, from }) = page else { return Ok(None) };
-            let (names, next) = self.store.keys_from(database, slot, from, NAME_COUNT_MAX);
+            let (mut names, next) = self.store.keys_from(database, slot, from, NAME_COUNT_MAX);
+            // A settled vote may have added keys of other passes.
+            names.retain(|name| self.selection.needs(name));
             self.unread_names = names.into_iter().map(|name| (slot, name)).collect();
             self.next_page = match next {
                 Some(from) => Some(NamePage { slot, database, from }),
@@ -126,6 +224,16 @@ impl Pass {
                 }
                 None => None,
             };
+        }
+    }
+
+    /// Ends the pass. Returns the keys that it has postponed with their slot, if there are any.
+    fn into_postponed(self) -> Option<(SlotId, PagedKeys)> {
+        match self.selection {
+            Selection::Unpaged(slot, _) if !self.postponed.ids.is_empty() => {
+                Some((slot, self.postponed))
+            }
+            _ => None,
         }
     }
 }

@@ -29,6 +29,7 @@ pub(crate) mod held_copy;
 pub(crate) mod immediate_commits;
 pub(crate) mod metadata;
 pub(crate) mod metadata_updates;
+mod pass_plan;
 pub(crate) mod pending_pages;
 pub(crate) mod sweeper;
 pub(crate) mod sync;

@@ -154,6 +154,11 @@ pub fn all_slots() -> Slots {
     (0..SLOT_COUNT).collect()
 }
 
+/// Returns whether these are all slots.
+pub fn are_all(slots: &Slots) -> bool {
+    slots.range(..SLOT_COUNT).count() == usize::from(SLOT_COUNT)
+}
+
 /// Returns the first and last of each run of slots.
 pub fn runs(slots: &Slots) -> Vec<String> {
     let slots: Vec<u16> = slots.iter().copied().collect();

@@ -7,6 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bitcask::{Lsn, Record, Records, SlotId, Store};
+use cluster::Forms;
 use cluster::txn::FIRST_VOTE;
 use node::copies::{publish_pending, settle};
 
@@ -15,7 +16,7 @@ use crate::keys::entry::{End, Entry, Found, Place};
 use crate::keys::piece::{Part, Piece};
 use crate::sources::source::Source;
 
-use crate::formats::backup_manifest::{Slots, slot_of};
+use crate::formats::backup_manifest::{Slots, label_of, slot_of};
 
 /// The copy of a server, and which slots to read from it.
 #[derive(Debug)]
@@ -43,6 +44,8 @@ pub struct BackupSource {
 struct Current {
     store: Store,
     slots: Slots,
+    /// The forms of its databases, if its label tells them.
+    forms: Option<Forms>,
     first_part: u64,
     /// The store's slots that have not been read.
     left: VecDeque<SlotId>,
@@ -76,8 +79,16 @@ impl BackupSource {
         let first_part = u64::try_from(index).unwrap_or(u64::MAX).saturating_mul(slot_count);
         let first_part = first_part.saturating_add(self.first_part);
         let left = SlotId::all().filter(|slot| store.has_slot(*slot)).collect();
-        self.current =
-            Some(Current { store, slots, first_part, left, records: None, collection: None });
+        let forms = label_of(&folder).and_then(|label| label.forms);
+        self.current = Some(Current {
+            store,
+            slots,
+            forms,
+            first_part,
+            left,
+            records: None,
+            collection: None,
+        });
         Ok(true)
     }
 }
@@ -116,6 +127,9 @@ impl Current {
     /// Returns a string. A collection is begun, and other records are not restored. `left_out` is
     /// told why a string's pages cannot be read.
     fn found(&mut self, slot: SlotId, record: Record, left_out: &mut Vec<String>) -> Option<Found> {
+        if self.forms.is_some_and(|forms| forms.is_left_over(&record.key)) {
+            return None;
+        }
         let mut value = record.value.filter(|_| self.slots.contains(&slot_of(&record.key)))?;
         let (database, key) = names::users_key_in(&record.key)?;
         let (key, end) = (key.to_vec(), record.expires_at_ms.map(End));

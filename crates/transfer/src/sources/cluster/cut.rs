@@ -8,6 +8,7 @@ use std::time::Duration;
 use client::{Config, Coordinator};
 use serde::de::DeserializeOwned;
 
+use crate::connections::server_info;
 use crate::threads::at_once;
 use terminal::advice::explain;
 use terminal::show;
@@ -16,6 +17,9 @@ use crate::formats::backup_manifest::{self, Slots};
 
 /// How often a moment is looked for.
 const TRY_COUNT: usize = 3;
+
+/// How often a cut that is whole, but in no single copy, is repeated for the order of its writes.
+const ORDER_TRY_COUNT: usize = 2;
 
 /// Pause between two tries: about the time of a failover.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -29,6 +33,8 @@ pub(crate) const PULL: &str = "pull";
 /// How a server refuses a step outside a cut. An old standalone one knows no steps at all.
 const NO_CUT: [&str; 2] = ["the first step is prepare", "unknown request"];
 
+const SPLIT_NOTE: &str = "note: no single server could read all slots at the moment of the backup. Of the writes of that moment it may have one, and lack an earlier one";
+
 /// A server's part of the backup.
 pub struct Part {
     /// The one connection on which the server takes its steps.
@@ -39,39 +45,65 @@ pub struct Part {
     pub slots: Result<Slots, String>,
     /// Whether it has dropped out without an answer, or has forgotten the cut by a restart.
     pub(crate) is_lost: bool,
+    /// The slots that it leads, and those that it holds, before the cut.
+    led_count: usize,
+    held_count: usize,
 }
 
 /// The bytes of a server's copy and the slots that are whole in it, or why it has made none.
 pub type Made = Result<(u64, Slots), String>;
 
-/// Has each server copy its data to its folder.
+/// Has each server copy its data to its folder. Also returns a note on the order of writes.
 ///
 /// # Errors
 /// Why no server has made a copy.
-pub fn run(mut parts: Vec<Part>) -> Result<Vec<Made>, String> {
-    find_moment(&mut parts)?;
+pub fn run(mut parts: Vec<Part>) -> Result<(Vec<Made>, Option<String>), String> {
+    let note = find_moment(&mut parts)?;
     let link = |part: &mut Part| (part.ask("link").unwrap_or_default(), part.slots.clone());
     let made = at_once(&mut parts, link).into_iter();
-    Ok(made.map(|(len, slots)| slots.map(|slots| (len, slots))).collect())
+    Ok((made.map(|(len, slots)| slots.map(|slots| (len, slots))).collect(), note))
 }
 
-/// Has the servers seal their files at a moment at which each slot is whole at one of them.
-pub(crate) fn find_moment(parts: &mut [Part]) -> Result<(), String> {
+/// Has the servers seal their files at a moment at which each slot is whole at one of them. If
+/// possible, all are whole at one server. Returns a note if that was expected, and has failed.
+pub(crate) fn find_moment(parts: &mut [Part]) -> Result<Option<String>, String> {
     at_once(parts, |part| part.ask::<()>(&part.first_step.clone()));
-    let mut missing = Slots::new();
-    for number in 0..TRY_COUNT {
-        if number > 0 && parts.iter().any(|part| part.slots.is_ok()) {
-            thread::sleep(RETRY_AFTER);
-        }
+    let mut failed_count = 0;
+    let mut split_count = 0;
+    loop {
         for step in ["pause", "mark", "seal"] {
             at_once(parts, |part| part.ask::<()>(step));
         }
         at_once(parts, |part| part.ask("check").map(|slots| part.slots = Ok(slots)));
-        missing = backup_manifest::missing(parts.iter().flat_map(|part| &part.slots));
-        if missing.is_empty() {
-            return Ok(());
+        let missing = backup_manifest::missing(parts.iter().flat_map(|part| &part.slots));
+        if !missing.is_empty() {
+            failed_count += 1;
+            if failed_count == TRY_COUNT {
+                return Err(explain_missing(parts, &missing));
+            }
+        } else if !is_needlessly_split(parts) {
+            return Ok(None);
+        } else if split_count == ORDER_TRY_COUNT {
+            return Ok(Some(SPLIT_NOTE.to_owned()));
+        } else {
+            split_count += 1;
+        }
+        if parts.iter().any(|part| part.slots.is_ok()) {
+            thread::sleep(RETRY_AFTER);
         }
     }
+}
+
+/// Returns whether no copy has all slots, although one of their servers has held all.
+fn is_needlessly_split(parts: &[Part]) -> bool {
+    let slot_count: usize = parts.iter().map(|part| part.led_count).sum();
+    let holds_all = |part: &Part| part.slots.is_ok() && part.held_count >= slot_count.max(1);
+    let mut copies = parts.iter().flat_map(|part| &part.slots);
+    parts.iter().any(holds_all) && !copies.any(backup_manifest::are_all)
+}
+
+/// Returns why no try has found a whole copy of some slots.
+fn explain_missing(parts: &[Part], missing: &Slots) -> String {
     let mut lines: Vec<String> = parts.iter().filter_map(|part| part.slots.clone().err()).collect();
     let cause = match lines.is_empty() {
         true => {
@@ -83,7 +115,7 @@ pub(crate) fn find_moment(parts: &mut [Part]) -> Result<(), String> {
     lines.push(format!(
         "there is no backup: {TRY_COUNT} tries found no whole copy of {slots}, {cause}"
     ));
-    Err(lines.join("\n"))
+    lines.join("\n")
 }
 
 fn is_outside_cut(answer: &str) -> bool {
@@ -91,10 +123,19 @@ fn is_outside_cut(answer: &str) -> bool {
 }
 
 impl Part {
-    pub fn new(server: &str, first_step: String, config: &Config) -> Self {
+    /// Returns the part of the server that has replied `info`.
+    pub fn new(
+        server: &str,
+        first_step: String,
+        config: &Config,
+        info: &[(String, String)],
+    ) -> Self {
+        let count = |name| server_info::figure::<usize>(info, name).unwrap_or(0);
+        let led_count = count("slots_primary");
+        let held_count = led_count + count("slots_backup");
         let config = Config { timeout: STEP_TIMEOUT, ..config.clone() };
         let link = Coordinator::new(server.to_owned(), config);
-        Self { link, first_step, slots: Ok(Slots::new()), is_lost: false }
+        Self { link, first_step, slots: Ok(Slots::new()), is_lost: false, led_count, held_count }
     }
 
     pub fn address(&self) -> &str {
@@ -135,6 +176,28 @@ impl Part {
             format!("{server} is too old: this needs servers of version 0.1.12 or later")
         } else {
             format!("{server} has restarted or lost its connection meanwhile")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cut_is_repeated_for_its_order_only_if_a_server_holds_all_slots_r49() {
+        let part = |held_count, slots: Result<Slots, String>| {
+            let new = Part::new("127.0.0.1:1", PULL.to_owned(), &Config::default(), &[]);
+            Part { slots, led_count: 8, held_count, ..new }
+        };
+        let [all, low, high] = [0..4096, 0..3000, 1000..4096].map(|it| Ok(Slots::from_iter(it)));
+        for (parts, is_split) in [
+            ([part(16, low.clone()), part(16, high.clone())], true),
+            ([part(16, low.clone()), part(16, all)], false),
+            ([part(12, low.clone()), part(12, high)], false),
+            ([part(12, low), part(16, Err("it has dropped out".to_owned()))], false),
+        ] {
+            assert_eq!(is_needlessly_split(&parts), is_split);
         }
     }
 }

@@ -11,8 +11,8 @@
 //! that was asked. A write is acknowledged only when all holders of its slot have it in their logs, so a
 //! complete copy has all writes that were acknowledged before.
 //!
-//! Each slot is read from one copy. Of folders, as few as possible are read, so the data of up to three
-//! servers comes from one copy, of one moment.
+//! Each slot is read from one copy. The copies are sealed at slightly different moments, so only one
+//! copy keeps the order of all writes. If a copy has all slots, no other is read.
 //!
 //! **Owns** the connections of a cut, or the folder that is being read.
 //!

@@ -1,7 +1,8 @@
 //! Reads all keys of a cluster or a standalone server as they were at a cut (R49, R75).
 //!
-//! Each slot comes from one server, and all servers are read at the same time. A
-//! server holds its copy for as long as its connection lasts.
+//! A server that has all slots is read alone, because only one copy keeps the order of all writes.
+//! Otherwise each slot comes from one server, and all are read at the same time. A server holds its
+//! copy for as long as its connection lasts.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, Write};
@@ -25,7 +26,7 @@ use terminal::progress;
 use super::bodies::Bodies;
 use super::cut::{self, Part};
 use super::pulled_share::{Delivery, Holder, Share};
-use crate::formats::backup_manifest::{Slots, all_slots};
+use crate::formats::backup_manifest::{Slots, all_slots, are_all};
 
 /// A consistent copy of all data. Each key comes once, and whole; otherwise reading fails.
 pub struct PulledCopy {
@@ -47,6 +48,8 @@ pub struct PulledCopy {
     position: u64,
     /// Why servers have not taken part.
     problems: Vec<String>,
+    /// A note if the copy keeps less of the order of writes than its cluster could.
+    order_note: Option<String>,
     /// The libraries of functions just after the cut, if all keys are read.
     libraries: Vec<Vec<u8>>,
 }
@@ -58,7 +61,7 @@ impl PulledCopy {
         sign.enable_steady_tick(Duration::from_millis(100));
         server_info::adopt_limits(client).map_err(|error| explain(&error))?;
         let mut problems = Vec::new();
-        let holders = hold_cut(client, &mut problems)?;
+        let (holders, order_note) = hold_cut(client, &mut problems)?;
         let mut copy = Self {
             unread: VecDeque::new(),
             bodies: Bodies::default(),
@@ -66,10 +69,11 @@ impl PulledCopy {
             prefix: prefix.to_vec(),
             is_within_key: false,
             released: Vec::new(),
-            cut_at: holders.first().map_or(End(0), |holder| holder.cut_at),
+            cut_at: End(0),
             key_count: 0,
             position: 0,
             problems,
+            order_note,
             libraries: Vec::new(),
         };
         // A server that has taken part in the cut is known to answer.
@@ -99,6 +103,7 @@ impl PulledCopy {
                 self.release(holder.part);
                 continue;
             }
+            self.cut_at = End(self.cut_at.0.max(holder.cut_at.0));
             self.key_count += holder.part.demand::<u64>(&format!("choose {}", bits_of(&slots)))?;
             let share = Share::start(holder, limits, prefix.to_vec());
             self.unread.push_back(share.map_err(|error| error.to_string())?);
@@ -170,30 +175,53 @@ impl PulledCopy {
     }
 }
 
-/// Has the servers make a cut and hold it. `problems` is told why some have not taken part.
-fn hold_cut(client: &mut Client, problems: &mut Vec<String>) -> Result<Vec<Holder>, String> {
+/// Tells all servers that a backup is saved, after it was pulled without that. Returns why some
+/// have not noted it.
+///
+/// # Errors
+/// Why none has.
+pub fn confirm_backup(client: &mut Client) -> Result<Vec<String>, String> {
+    let servers = servers_of(client).map_err(|error| explain(&error))?;
+    let config = client.config();
+    let confirm = |server: &mut String| {
+        // A step has minutes, which a server that hangs would take.
+        let info = Client::new(vec![server.clone()], config.clone()).info();
+        let info = info.map_err(|error| explain(&error))?;
+        Part::new(server, cut::PULL.to_owned(), config, &info).demand::<()>("saved")
+    };
+    let outcomes = at_once(&mut Vec::from_iter(servers), confirm);
+    let problems: Vec<String> = outcomes.iter().filter_map(|it| it.clone().err()).collect();
+    if problems.len() == outcomes.len() { Err(problems.join("\n")) } else { Ok(problems) }
+}
+
+/// Has the servers make a cut and hold it. Also returns a note on the order of its writes.
+/// `problems` is told why some have not taken part.
+fn hold_cut(
+    client: &mut Client,
+    problems: &mut Vec<String>,
+) -> Result<(Vec<Holder>, Option<String>), String> {
     let mut parts = Vec::new();
     let mut are_new = Vec::new();
     for server in servers_of(client).map_err(|error| explain(&error))? {
         // A step has minutes, which a server that hangs would take.
         match Client::new(vec![server.clone()], client.config().clone()).info() {
             Ok(info) => {
-                parts.push(Part::new(&server, cut::PULL.to_owned(), client.config()));
+                parts.push(Part::new(&server, cut::PULL.to_owned(), client.config(), &info));
                 are_new.push(server_info::is_at_least(&info, [0, 1, 14]));
             }
             Err(error) => problems.push(explain(&error)),
         }
     }
-    if let Err(why) = cut::find_moment(&mut parts) {
+    let order_note = cut::find_moment(&mut parts).map_err(|why| {
         problems.push(why);
-        return Err(problems.join("\n"));
-    }
+        problems.join("\n")
+    })?;
     let times = at_once(&mut parts, |part| part.ask("hold").map(End));
     problems.extend(parts.iter().filter_map(|part| part.slots.clone().err()));
     let holders = parts.into_iter().zip(times).zip(are_new);
     let holders =
         holders.filter_map(|((part, time), is_new)| Some(Holder { part, cut_at: time?, is_new }));
-    Ok(holders.collect())
+    Ok((holders.collect(), order_note))
 }
 
 impl Source for PulledCopy {
@@ -230,7 +258,7 @@ impl Source for PulledCopy {
 
     fn notes(&self) -> Vec<String> {
         let note = |why| format!("{why}; other servers have copies of all its slots");
-        self.problems.iter().map(note).collect()
+        self.problems.iter().map(note).chain(self.order_note.clone()).collect()
     }
 }
 
@@ -252,9 +280,14 @@ enum Sharing {
     First,
 }
 
-/// Gives each slot to one of the copies that have it whole. Returns `None` if a slot is in none.
+/// Gives each slot to one of the copies that have it whole, and all to one if it has them. Returns
+/// `None` if a slot is in none.
 fn share_out(whole: &[&Slots], sharing: Sharing) -> Option<Vec<Slots>> {
     let mut shares = vec![Slots::new(); whole.len()];
+    if let Some((share, _)) = shares.iter_mut().zip(whole).find(|(_, slots)| are_all(slots)) {
+        *share = all_slots();
+        return Some(shares);
+    }
     for slot in all_slots() {
         let mut holders = shares.iter_mut().zip(whole).filter(|(_, slots)| slots.contains(&slot));
         let (share, _) = match sharing {
@@ -284,10 +317,18 @@ mod tests {
         assert!(shares.iter().zip(whole).all(|(share, slots)| share.is_subset(slots)));
         assert_eq!(shares.iter().map(Slots::len).sum::<usize>(), usize::from(SLOT_COUNT));
         assert_eq!(shares.into_iter().flatten().collect::<Slots>(), all_slots());
-        let all = all_slots();
-        let even = share_out(&[&all, &all, &all], Sharing::Even).unwrap();
-        assert_eq!(even.iter().map(Slots::len).collect::<Vec<_>>(), [1366, 1365, 1365]);
+        assert!(shares_len(&whole).iter().all(|len| (1000..2000).contains(len)));
         assert_eq!(share_out(&[&low, &middle], Sharing::Even), None);
         assert_eq!(share_out(&[], Sharing::Even), None);
+    }
+
+    #[test]
+    fn a_copy_with_all_slots_is_read_alone_r49() {
+        let most = Slots::from_iter(1..SLOT_COUNT);
+        assert_eq!(shares_len(&[&most, &all_slots(), &all_slots()]), [0, 4096, 0]);
+    }
+
+    fn shares_len(whole: &[&Slots]) -> Vec<usize> {
+        share_out(whole, Sharing::Even).unwrap().iter().map(Slots::len).collect()
     }
 }

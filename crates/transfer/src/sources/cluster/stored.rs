@@ -1,4 +1,4 @@
-//! Reads a server's folder without a server, and without changing it.
+//! Reads a server's folder without a server. Only [`delete_left_overs`] changes it.
 //!
 //! A collection is read by the commands that a server would run, on the folder's records. So this file
 //! knows nothing of pages. The folder's keys are in memory.
@@ -8,7 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bitcask::{Lsn, ReadOnlyDisk, SlotId, Store};
+use bitcask::{Config, Lsn, ReadOnlyDisk, SlotId, Store, SyncPolicy};
+use cluster::Forms;
 use node::copies;
 use redis::copy_reads::{SlotRecords, execute};
 use redis::{CallContext, Request};
@@ -24,6 +25,13 @@ pub fn open(folder: &Path) -> io::Result<Store> {
     let disk = Arc::new(ReadOnlyDisk::open(folder)?);
     let (store, _) = Store::open_on(disk, copies::config()).map_err(io::Error::other)?;
     Ok(store)
+}
+
+/// Deletes the keys in a new copy of a folder that do not have their databases' `forms` (R106).
+pub fn delete_left_overs(folder: &Path, forms: Forms) -> io::Result<()> {
+    let config = Config { sync: SyncPolicy::Never, ..copies::config() };
+    let (store, _) = Store::open(folder, config).map_err(io::Error::other)?;
+    copies::delete_left_overs(&store, forms).and_then(|()| store.close()).map_err(io::Error::other)
 }
 
 /// Reads each collection in `folder` whose name `is_wanted`. Returns why some cannot be read.

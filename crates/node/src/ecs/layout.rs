@@ -1,0 +1,121 @@
+//! Finds out how the keys in a standalone server's folder are placed.
+//!
+//! The folder may be a copy of a cluster's server, which has no map. That cluster may have had fewer
+//! slots, or pinned databases (R105). A server that assumed otherwise would list these keys, and read
+//! them as missing. The names of the keys tell both.
+
+use bitcask::{ScanHash, SlotId, Store};
+use cluster::lines::Welcome;
+use hashring::{Ring, SLOT_COUNT};
+use names::{DATABASE_COUNT, Form, Pinned, database_and_form, pinned_slot, token_of};
+
+use super::standalone;
+use crate::storage::adapter::engine_slot;
+
+/// So many keys of each database and slot must fit a ring. A key fits a wrong ring only by chance,
+/// at most one time in two.
+const SAMPLE_COUNT: usize = 32;
+
+/// About the most names that are listed at once.
+const NAME_COUNT_MAX: usize = 1 << 14;
+
+/// The ring and the forms of a standalone server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Layout {
+    /// The slots of its ring.
+    pub slot_count: u16,
+    /// The databases whose pinned keys it serves.
+    pub pinned: Pinned,
+    /// The databases that have keys in both forms.
+    mixed: Pinned,
+}
+
+impl Default for Layout {
+    /// Returns the layout of a new folder.
+    fn default() -> Self {
+        Self { slot_count: SLOT_COUNT, pinned: Pinned::NONE, mixed: Pinned::NONE }
+    }
+}
+
+impl Layout {
+    /// Returns the layout of a store. Of a database with keys in both forms it has the pinned ones,
+    /// unless the database is among `unpinned`.
+    #[must_use]
+    pub fn of(store: &Store, unpinned: &[u8]) -> Self {
+        let mut layout = Self { slot_count: slot_count_of(store), ..Self::default() };
+        let ring = Ring::new(layout.slot_count);
+        for database in 0..DATABASE_COUNT {
+            let own_slot = engine_slot(ring.slot_of(pinned_slot(database).first_token()));
+            if !has_key(store, own_slot, database, Form::Pinned) {
+                continue;
+            }
+            // The pinned keys' slot comes last, because all of them must be looked at.
+            let others = SlotId::all().filter(|slot| *slot != own_slot);
+            let is_mixed =
+                others.chain([own_slot]).any(|slot| has_key(store, slot, database, Form::Spread));
+            if is_mixed {
+                layout.mixed = layout.mixed.with(database, Form::Pinned);
+            }
+            if !(is_mixed && unpinned.contains(&database)) {
+                layout.pinned = layout.pinned.with(database, Form::Pinned);
+            }
+        }
+        layout
+    }
+
+    /// Returns the number and shape of the server's cluster.
+    pub(crate) fn welcome(self) -> Welcome {
+        Welcome { slot_count: self.slot_count, ..standalone::welcome() }
+    }
+
+    /// Warns of the keys that the server does not serve.
+    pub fn log(self) {
+        for database in self.mixed.iter() {
+            let (served, change) = match self.pinned.form_of(database) {
+                Form::Pinned => ("pinned", "with"),
+                Form::Spread => ("spread", "without"),
+            };
+            log::warn!(
+                "database {database} has both pinned and spread keys in this folder: only the {served} ones are read, exported and backed up. For the others, start {change} --unpin {database}"
+            );
+        }
+    }
+}
+
+/// Returns the smallest ring that has all slots of the store, and on which its keys lie right.
+fn slot_count_of(store: &Store) -> u16 {
+    let Some(last) = SlotId::all().filter(|slot| store.has_slot(*slot)).last() else {
+        return SLOT_COUNT;
+    };
+    let mut slot_count = (last.index() + 1).next_power_of_two();
+    while slot_count < SLOT_COUNT && !fits(store, &Ring::new(slot_count)) {
+        slot_count *= 2;
+    }
+    slot_count
+}
+
+/// Returns whether a sample of the store's keys lie in the slots that they have on `ring`.
+fn fits(store: &Store, ring: &Ring) -> bool {
+    (0..DATABASE_COUNT).all(|database| {
+        store.slots_with_keys(database).into_iter().all(|slot| {
+            let (names, _) = store.keys_from(database, slot, ScanHash::FIRST, SAMPLE_COUNT);
+            names.iter().all(|name| engine_slot(ring.slot_of(token_of(name))) == slot)
+        })
+    })
+}
+
+/// Returns whether a slot has a key of a database in this form. Pending records count, because the
+/// server commits them at its start.
+fn has_key(store: &Store, slot: SlotId, database: u8, form: Form) -> bool {
+    let is_wanted = |name: &[u8]| database_and_form(name) == Some((database, form));
+    let mut next = Some(ScanHash::FIRST);
+    while let Some(from) = next {
+        let names;
+        (names, next) = store.keys_from(database, slot, from, NAME_COUNT_MAX);
+        if names.iter().any(|name| is_wanted(name)) {
+            return true;
+        }
+    }
+    let pending = store.pending(slot);
+    pending.iter().any(|it| !it.is_tombstone && !it.is_request_only && is_wanted(&it.key))
+}
