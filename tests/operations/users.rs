@@ -305,6 +305,32 @@ fn a_user_who_is_limited_to_databases_reaches_no_other() {
 }
 
 #[test]
+fn a_user_who_is_limited_to_databases_exports_these_and_no_others() {
+    let secrets = Secrets::new(&["one read db=3", "gaps read db=0,2,15"]);
+    let standalone = secrets.server("USERS");
+    let cluster = cluster(&secrets);
+    for server in [&standalone, &cluster.servers[0]] {
+        let mut redis = Resp::connect(server.address());
+        redis.words("AUTH root root-word");
+        for number in [0, 1, 2, 3, 15] {
+            redis
+                .last_of(&format!("SELECT {number},SET text in-{number}.,RPUSH list in-{number}."));
+        }
+        for (user, databases) in [("one", &[3][..]), ("gaps", &[0, 2, 15])] {
+            let words = "export - --format jsonl --with-ttl";
+            let line = format!("kvclient -s {} --user {user} {words}", server.address());
+            let password = format!("{user}-word");
+            let exported = run(secrets.command(&line).env("RINGCASK_PASSWORD", password));
+            let lines = exported.succeeded().stdout;
+            assert_eq!(lines.matches("in-").count(), 2 * databases.len(), "{lines}");
+            for number in databases {
+                assert_eq!(lines.matches(&format!("in-{number}.")).count(), 2, "{lines}");
+            }
+        }
+    }
+}
+
+#[test]
 #[ignore = "heavy: builds the released version"]
 fn restrictions_hold_for_keys_whose_primary_is_not_upgraded_yet() {
     let Some(binaries) = released("bac2199") else { return };

@@ -12,6 +12,8 @@
 //!
 //! A scan has only the strings of database 0. The other keys follow in pieces, over Redis's protocol.
 //!
+//! The databases that the user may not use are left out silently, like the keys that it may not read.
+//!
 //! Keys that cannot be read, or that the format cannot hold, are left out and listed on standard error, and the exit code reports this.
 
 use std::ffi::OsString;
@@ -79,6 +81,9 @@ const WRITE_LEN: usize = 1024 * 1024;
 
 /// Why a format leaves out other keys.
 const ONLY_STRINGS: &str = "this format holds only the strings of database 0";
+
+/// A part of the server's refusal of a database.
+const DENIED_DATABASE: &str = "no permissions to access database";
 
 impl ExportArgs {
     /// Returns whether it writes a plain file, and not to a pipe or a device.
@@ -254,11 +259,63 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
     client.set_limits(server_info::CEILINGS);
     let has_pieces = server_info::knows_collections(&info);
     let mut moves = if has_pieces { Unfinished::find(client) } else { Unfinished::default() };
-    let mut details = Details::open(client, form.extras)?;
     let output = BufWriter::with_capacity(WRITE_LEN, output);
     let mut output = EntryWriter::new(output, form.format, form.extras)?;
     let key_count = server_info::figure(&info, "keys").unwrap_or_default();
     let progress = progress::bar(progress::RECORDS, "exporting", Some(key_count));
+    let mut written = Written::default();
+    if !has_pieces || !is_denied_database_0(client) {
+        written = export_strings(client, &mut output, form, &mut moves, &progress)?;
+    }
+    if has_pieces {
+        export_pieces(client, &mut output, form, &mut moves, &mut written, &progress)?;
+    }
+    written.notes = moves.notes_of_export();
+    if form.prefix.is_empty() && libraries::are_any(client) {
+        written
+            .notes
+            .push("note: only --format rdb and `backup` save libraries of functions".into());
+    }
+    output.finish()?;
+    Ok(written)
+}
+
+/// Returns whether the server says that the user may not use database 0.
+fn is_denied_database_0(client: &mut Client) -> bool {
+    let counted = RedisConnection::beside(client).and_then(|mut own| own.key_count());
+    counted.is_err_and(|error| error.to_string().contains(DENIED_DATABASE))
+}
+
+/// Returns the databases that have keys, and that the user may use.
+fn usable_databases(connection: &mut RedisConnection) -> io::Result<Vec<u8>> {
+    let mut databases = Vec::new();
+    for database in 0..names::DATABASE_COUNT {
+        match connection.select(database.into()) {
+            Err(error) if error.to_string().starts_with("NOPERM") => continue,
+            // A cluster at a low format level has only database 0.
+            Err(error) if error.kind() == io::ErrorKind::Other => break,
+            selected => selected?,
+        }
+        match connection.key_count() {
+            Ok(0) => {}
+            Ok(_) => databases.push(database),
+            // A connection begins in database 0 without selecting it.
+            Err(error) if error.to_string().contains(DENIED_DATABASE) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(databases)
+}
+
+/// Writes the strings of database 0.
+fn export_strings(
+    client: &mut Client,
+    output: &mut EntryWriter<impl Write>,
+    form: Form<'_>,
+    moves: &mut Unfinished,
+    progress: &ProgressBar,
+) -> io::Result<Written> {
+    let mut details = Details::open(client, form.extras)?;
     let (mut count, mut page_count) = (0_u64, PAGE_COUNT_FIRST);
     let (mut cursor, mut left_out) = (None, Vec::new());
     loop {
@@ -283,18 +340,7 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
         }
     }
     let left_out = left_out.iter().map(ToString::to_string).collect();
-    let mut written = Written { count, left_out, notes: Vec::new() };
-    if has_pieces {
-        export_pieces(client, &mut output, form, &mut moves, &mut written, &progress)?;
-    }
-    written.notes = moves.notes_of_export();
-    if form.prefix.is_empty() && libraries::are_any(client) {
-        written
-            .notes
-            .push("note: only --format rdb and `backup` save libraries of functions".into());
-    }
-    output.finish()?;
-    Ok(written)
+    Ok(Written { count, left_out, notes: Vec::new() })
 }
 
 /// Writes the collections and databases 1 to 15, or counts their keys if the format cannot hold them.
@@ -311,8 +357,11 @@ fn export_pieces(
         Format::Jsonl => Wanted::Pieces,
         _ => Wanted::Types(ONLY_STRINGS),
     };
-    let opened = RedisConnection::beside(client);
-    let mut keys = match opened.and_then(|own| RedisKeys::of_own(own, wanted, form.prefix)) {
+    let opened = RedisConnection::beside(client).and_then(|mut own| {
+        let databases = usable_databases(&mut own)?;
+        Ok(RedisKeys::of_own_databases(own, &databases, wanted, form.prefix))
+    });
+    let mut keys = match opened {
         Ok(keys) => keys,
         Err(error) => {
             written.left_out.push(format!("{REST}, if there are any: {error}"));
