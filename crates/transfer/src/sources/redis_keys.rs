@@ -169,19 +169,6 @@ impl RedisKeys {
         &mut self.values.connection
     }
 
-    /// Returns the keys of a Ringcask server that begin with `prefix`.
-    pub fn of_own(
-        mut connection: RedisConnection,
-        wanted: Wanted,
-        prefix: &[u8],
-    ) -> io::Result<Self> {
-        let sizes = connection.key_counts()?;
-        let values = ValueReader::of_own(connection);
-        let mut keys = Self::new(values, wanted, prefix, usize::MAX);
-        keys.plan(&sizes);
-        Ok(keys)
-    }
-
     /// Returns the keys of a Ringcask server that are in these databases and begin with `prefix`.
     pub fn of_own_databases(
         connection: RedisConnection,
@@ -192,12 +179,6 @@ impl RedisKeys {
         let values = ValueReader::of_own(connection);
         let databases = databases.iter().map(|number| (u32::from(*number), *number)).collect();
         Self { databases, ..Self::new(values, wanted, prefix, usize::MAX) }
-    }
-
-    /// Numbers the databases from 0, and chooses those that have keys.
-    fn plan(&mut self, sizes: &[(u32, u64)]) {
-        let all = sizes.iter().zip(0..).filter(|((_, count), _)| *count > 0);
-        self.databases = all.map(|((number, _), own)| (*number, own)).collect();
     }
 
     /// Takes one step towards the next values: asks for them, scans, or selects the next database.
