@@ -3,11 +3,13 @@
 //! | file | checks |
 //! |---|---|
 //! | `sessions` | the commands of the README and the tutorial, with their output |
+//! | `recipes` | the recipes of the guide, on a busy cluster with TLS and users |
 //! | `examples` | the programs of `docs/examples` |
 //! | `generated` | the lists of commands, flags and metrics |
 
 mod examples;
 mod generated;
+mod recipes;
 mod sessions;
 
 use harness::binaries::top;

@@ -26,7 +26,7 @@ pub const SLOT_COUNT: u16 = 16;
 const ECS_PORTS: std::ops::Range<u16> = 10_000..32_000;
 
 /// Leases and failure timeouts that no busy machine reaches.
-const STEADY: [&str; 5] = [
+pub const STEADY: [&str; 5] = [
     "--lease-ms=9000",
     "--read-lease-ms=9000",
     "--silence-ms=20000",

@@ -33,10 +33,6 @@ impl Prometheus {
         targets: impl IntoIterator<Item = &'s Server>,
         authority: Option<&str>,
     ) -> Option<Self> {
-        if !has_command("prometheus") {
-            skip("install Debian's prometheus");
-            return None;
-        }
         let targets: Vec<_> =
             targets.into_iter().map(|one| site_of(one, "monitors").to_string()).collect();
         let mut job = json!({ "job_name": "ringcask", "static_configs": [{ "targets": targets }] });
@@ -45,13 +41,25 @@ impl Prometheus {
         }
         let settings = json!({
             "global": { "scrape_interval": "500ms", "evaluation_interval": "200ms" },
-            "rule_files": [top().join("docs/alerts.yml")],
+            "rule_files": ["alerts.yml"],
             "scrape_configs": [job],
         });
+        let prometheus = Self::start(&settings.to_string())?;
+        prometheus.wait_for_targets(targets.len());
+        Some(prometheus)
+    }
+
+    /// Starts one with this `prometheus.yml`, and `alerts.yml` next to it. Returns `None` if it is not installed.
+    pub fn start(settings: &str) -> Option<Self> {
+        if !has_command("prometheus") {
+            skip("install Debian's prometheus");
+            return None;
+        }
         let (folder, port) =
             (TempDir::new_in(scratch()).expect("a folder can be made"), free_port());
-        std::fs::write(folder.path().join("prometheus.yml"), settings.to_string())
-            .expect("it is written");
+        std::fs::write(folder.path().join("prometheus.yml"), settings).expect("it is written");
+        std::fs::copy(top().join("docs/alerts.yml"), folder.path().join("alerts.yml"))
+            .expect("it is copied");
         let mut command = Command::new("prometheus");
         command.args([
             "--config.file=prometheus.yml",
@@ -62,9 +70,12 @@ impl Prometheus {
             .arg(format!("--web.listen-address=127.0.0.1:{port}"))
             .current_dir(&folder)
             .stdin(Stdio::null());
-        let prometheus = Self { _group: Group::spawn(&mut command), _folder: folder, port };
-        eventually("all targets are scraped", || prometheus.query("up==1").len() == targets.len());
-        Some(prometheus)
+        Some(Self { _group: Group::spawn(&mut command), _folder: folder, port })
+    }
+
+    /// Waits until it has scraped so many targets with success.
+    pub fn wait_for_targets(&self, count: usize) {
+        eventually("all targets are scraped", || self.query("up==1").len() == count);
     }
 
     /// Waits until exactly the `expected` alerts are pending or fire, and stay so. Each is its name without `Ringcask`, with a `!` if

@@ -1,0 +1,44 @@
+//! docs/guide/back-up.md: backups of the busy cluster come back into it, and into a new one.
+
+use super::applications::Queue;
+use super::page::Page;
+use super::production::Production;
+use super::site::{QUEUE, Site};
+
+/// Asserts that a cluster has all protected keys, and the busy queue as it was at one moment.
+fn assert_restored(site: &Site, cluster: &Production) {
+    for keys in site.protected() {
+        keys.assert_kept(&mut cluster.connect(1, "jobs", keys.database));
+    }
+    Queue::backlog_in(&mut cluster.connect(1, "jobs", QUEUE));
+}
+
+pub(super) fn back_up_and_restore(site: &mut Site) {
+    let page = Page::of_guide("back-up");
+    let restore = |end| page.inline("kvclient restore --cluster", end);
+    let mut shell = site.production.shell();
+    let commands = &mut page.commands();
+    let names = shell.run_through(commands, "rclone lsf");
+    let name = names.lines().rfind(|name| name.ends_with(".age")).unwrap();
+    site.wait_for_neighbours();
+
+    for keys in site.protected() {
+        assert_eq!(site.client(keys.database).number("DEL cold:0 cold:1"), Some(2));
+    }
+    shell.run(restore("--keep-existing"));
+
+    // The reader goes on in the same folder, with the variables of a new cluster.
+    let new = Production::start();
+    new.log_in(&mut shell);
+    shell.run_all(commands.drain(..).map(|command| command.replace("NAME", name)));
+    assert_restored(site, &new);
+
+    let admin = &mut new.connect(0, "alice", 0);
+    assert_eq!(admin.last_of("FLUSHALL"), "+OK");
+    shell.run(restore("all.backup"));
+    assert_restored(site, &new);
+
+    assert_eq!(admin.last_of("SET cold:0 changed"), "+OK");
+    shell.run(restore("--replace"));
+    assert_restored(site, &new);
+}

@@ -1,0 +1,61 @@
+//! Runs the guide's recipes, taken from its pages, on a cluster as it is in production.
+//!
+//! A recipe can be right on an empty server, and lose data beside a limit or a neighbour. So the
+//! cluster has TLS, users and a memory limit, and other applications keep it busy.
+//!
+//! | file | what it has |
+//! |---|---|
+//! | `page` | the commands of a page |
+//! | `production` | the cluster of the guide |
+//! | `shell` | a terminal in which a reader types the commands |
+//! | `applications` | keys, a queue, a cache and a subscriber, which expect no loss and no error |
+//! | `site` | that cluster with those applications |
+//! | `moving`, `pinning`, `backups` | the recipes |
+//! | `monitoring`, `sizing` | recipes with tests of their own, which need no neighbours |
+//!
+//! **A new command on one of these pages runs by itself. A new page needs a function in
+//! [`RECIPES`].** It types the page's commands, does between them what the text asks of the reader,
+//! and gives [`Site::protect`] the keys that must outlast all later recipes.
+
+mod applications;
+mod backups;
+mod monitoring;
+mod moving;
+mod page;
+mod pinning;
+mod production;
+mod shell;
+mod site;
+mod sizing;
+
+use harness::{has_command, skip};
+
+use site::Site;
+
+/// The programs that the recipes call, besides ours.
+const PROGRAMS: [&str; 5] = ["age", "rclone", "redis-cli", "redis-server", "zstd"];
+
+type Recipe = fn(&mut Site);
+
+/// In their order: each finds what the earlier ones have left.
+const RECIPES: [(&str, Recipe); 4] = [
+    ("move from Redis", moving::move_from_redis),
+    ("several applications", pinning::add_and_pin_applications),
+    ("pin sessions", pinning::pin_sessions_that_fill_most_of_the_limit),
+    ("back up and restore", backups::back_up_and_restore),
+];
+
+#[test]
+#[ignore = "heavy: two clusters, and needs rclone, age and zstd"]
+fn the_guides_recipes_lose_no_protected_key_and_disturb_no_other_client() {
+    if !PROGRAMS.into_iter().all(has_command) {
+        return skip(&format!("the recipes need {}", PROGRAMS.join(", ")));
+    }
+    let mut site = Site::start();
+    for (name, recipe) in RECIPES {
+        eprintln!("recipe: {name}");
+        recipe(&mut site);
+        site.assert_unharmed();
+    }
+    site.finish();
+}

@@ -1,0 +1,165 @@
+//! The cluster of docs/guide/deploy.md and docs/guide/secure.md, started by their commands.
+//!
+//! It has a loopback network of its own, so it can use the ports of the pages:
+//!
+//! | the pages say | here that is |
+//! |---|---|
+//! | `10.0.0.5`, `10.0.0.6`, `10.0.0.7` | `127.X.Y.5`, `127.X.Y.6`, `127.X.Y.7` |
+//! | `127.0.0.1` | `127.X.Y.1` |
+//! | `/etc/ringcask` | a temporary folder |
+
+use std::fs;
+use std::net::{SocketAddr, TcpListener};
+
+use harness::cluster::STEADY;
+use harness::resp::Resp;
+use harness::{Launch, Server, eventually, eventually_some, folder};
+use tempfile::TempDir;
+use tls::Connector;
+
+use super::page::Page;
+use super::shell::{Shell, password_of};
+
+/// Whoever listens at this port of `127.X.Y.1` has that network.
+const LOCK_PORT: u16 = 5150;
+const ECS_PORT: u16 = 5152;
+const SERVER_PORT: u16 = 5153;
+
+/// Debug builds take long to move the usual 4,096 slots.
+const ECS_FLAGS: &str = "--metrics-port 9152 --slots 64";
+const SERVER_FLAGS: &str = "--metrics-port 9153 --max-memory 256MiB";
+
+/// What stands in for the pages' addresses and for `/etc/ringcask`.
+pub(super) struct Place {
+    /// The first three numbers of each address, with their dots.
+    network: String,
+    etc: TempDir,
+    _lock: TcpListener,
+}
+
+impl Place {
+    fn reserve() -> Self {
+        eventually_some("a network is free", || {
+            let network = format!("127.{}.{}.", fastrand::u8(100..200), fastrand::u8(..));
+            let lock = TcpListener::bind((format!("{network}1"), LOCK_PORT)).ok()?;
+            Some(Self { network, etc: folder(), _lock: lock })
+        })
+    }
+
+    /// Returns a page's text with the addresses and the folder of this place.
+    pub(super) fn localize(&self, text: &str) -> String {
+        let text = text.replace("127.0.0.", &self.network).replace("10.0.0.", &self.network);
+        text.replace("/etc/ringcask", self.etc.path().to_str().unwrap())
+    }
+
+    /// Returns the address that stands for one of the pages.
+    pub(super) fn address(&self, shown: &str) -> SocketAddr {
+        self.localize(shown).parse().unwrap()
+    }
+
+    /// Fills `/etc/ringcask`.
+    fn make_secrets(&self) {
+        let mut shell = Shell::new(self);
+        let section = Page::of_guide("secure").section("Make certificates and users");
+        shell.run_all(section.commands());
+        shell.run("cp certs/ca.pem certs/server.pem certs/server.key users /etc/ringcask");
+        fs::write(self.etc.path().join("secret"), "ours\n").unwrap();
+    }
+}
+
+/// Three machines, each with a node of the ECS and a server.
+pub(super) struct Production {
+    servers: Vec<Server>,
+    _nodes: Vec<Server>,
+    tls: Connector,
+    pub(super) place: Place,
+}
+
+impl Production {
+    pub(super) fn start() -> Self {
+        let place = Place::reserve();
+        place.make_secrets();
+        let nodes = start_all(&place, "ecs", ECS_PORT, ECS_FLAGS);
+        let flags = format!("{SERVER_FLAGS} {}", STEADY.join(" "));
+        let servers = start_all(&place, "kvserver", SERVER_PORT, &flags);
+        let tls = Connector::new(place.etc.path().join("ca.pem"), None).unwrap();
+        let production = Self { servers, _nodes: nodes, tls, place };
+
+        let mut shell = production.shell();
+        eventually("all copies are in place", || {
+            shell.try_run("kvclient cluster health --settled --wait 5").code() == 0
+        });
+        shell.run_all(Page::of_guide("deploy").section("Start").commands());
+        drop(shell);
+        production
+    }
+
+    /// Opens a terminal with the guide's variables for `kvclient`.
+    pub(super) fn shell(&self) -> Shell<'_> {
+        let mut shell = Shell::new(&self.place);
+        self.log_in(&mut shell);
+        shell
+    }
+
+    /// Sets those variables in any terminal, so that its `kvclient` goes to this cluster.
+    pub(super) fn log_in(&self, shell: &mut Shell<'_>) {
+        for command in securing().filter(|command| command.starts_with("export ")) {
+            shell.run(&self.place.localize(&command).replace('…', &password_of("alice")));
+        }
+    }
+
+    /// Connects to a server as one of the guide's users, and selects a database.
+    pub(super) fn connect(&self, index: usize, user: &str, database: u8) -> Resp {
+        self.login(index, user, database).open()
+    }
+
+    /// Returns all that such a connection needs, for a client that connects again by itself.
+    pub(super) fn login(&self, index: usize, user: &str, database: u8) -> Login {
+        let address = self.servers[index].address();
+        Login { address, tls: self.tls.clone(), user: user.to_owned(), database }
+    }
+}
+
+/// Where a client connects, and as whom.
+pub(super) struct Login {
+    address: SocketAddr,
+    tls: Connector,
+    user: String,
+    pub(super) database: u8,
+}
+
+impl Login {
+    pub(super) fn open(&self) -> Resp {
+        let mut client = Resp::open_encrypted(self.address, &self.tls).unwrap();
+        let login = format!("AUTH {} {}", self.user, password_of(&self.user));
+        assert_eq!(client.last_of(&login), "+OK");
+        assert_eq!(client.last_of(&format!("SELECT {}", self.database)), "+OK");
+        client
+    }
+}
+
+/// Returns the blocks of "Secure a new cluster": a line of flags, and then variables.
+fn securing() -> impl Iterator<Item = String> {
+    Page::of_guide("secure").section("Secure a new cluster").commands().into_iter()
+}
+
+/// Starts `program` on each machine, with the flags of both pages and with `more_flags`.
+fn start_all(place: &Place, program: &'static str, port: u16, more_flags: &str) -> Vec<Server> {
+    let secure_flags = securing().next().unwrap();
+    let lines = Page::of_guide("deploy").section("Start").text_in("");
+    let prompt = format!("$ {program} ");
+    let start = |(machine, flags): (&str, &str)| {
+        let all = format!("{flags} {secure_flags} {more_flags} --metrics-address {machine}");
+        let all = place.localize(&all);
+        // The harness gives the address and a folder.
+        let ["--address", _, "--dir", _, flags @ ..] = &all.split(' ').collect::<Vec<_>>()[..]
+        else {
+            panic!("{all}")
+        };
+        Launch::new(flags).of(program).at(place.address(&format!("{machine}:{port}"))).start()
+    };
+    let processes: Vec<_> =
+        lines.lines().filter_map(|line| line.split_once(&prompt)).map(start).collect();
+    assert_eq!(processes.len(), 3, "{lines}");
+    processes
+}

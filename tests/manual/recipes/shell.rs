@@ -1,0 +1,125 @@
+//! A terminal in which a reader types the commands of a page.
+//!
+//! Each command runs in a Bash of its own, with the variables that the earlier ones have left.
+
+use std::collections::VecDeque;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::process::Command;
+use std::{env, fs};
+
+use harness::binaries::{binary, top};
+use harness::wait::DEADLINE;
+use harness::{Ended, folder, run_fed};
+use tempfile::TempDir;
+
+use super::production::Place;
+use crate::operations::moving::Running;
+
+/// Reads the pages' variables from a file, and writes them there at the end.
+const PRELUDE: &str = r"
+set -u -o pipefail
+source ~/.variables
+trap 'declare -p $(compgen -v | grep -E ^\([a-z]\|RINGCASK_\|REDISCLI_\|HOME\)) >~/.variables' EXIT
+";
+
+pub(super) fn password_of(user: &str) -> String {
+    format!("{user}-word")
+}
+
+pub(super) struct Shell<'p> {
+    place: &'p Place,
+    /// Each `import --follow` that was started.
+    followers: Vec<Running>,
+    redises: Vec<Running>,
+    home: TempDir,
+}
+
+impl<'p> Shell<'p> {
+    pub(super) fn new(place: &'p Place) -> Self {
+        let home = folder();
+        fs::write(home.path().join(".variables"), "").unwrap();
+        symlink(top().join("scripts"), home.path().join("scripts")).unwrap();
+        // On a busy machine an operation may take as long as any wait of a test.
+        let (program, seconds) = (binary("kvclient").display(), DEADLINE.as_secs());
+        let script = format!("#!/bin/sh\nexec {program} --timeout {seconds} \"$@\"\n");
+        let kvclient = home.path().join("kvclient");
+        fs::write(&kvclient, script).unwrap();
+        fs::set_permissions(kvclient, fs::Permissions::from_mode(0o755)).unwrap();
+        Self { place, followers: Vec::new(), redises: Vec::new(), home }
+    }
+
+    fn bash(&self, script: &str) -> Command {
+        for line in script.lines().filter(|line| line.contains("redis-cli ")) {
+            let has_address = ["$login", " -u ", " -h "].iter().any(|word| line.contains(word));
+            assert!(has_address, "`{line}` would go to a server that is not the test's");
+        }
+        let home = self.home.path();
+        let programs = binary("kvbench").parent().unwrap().display();
+        let path = format!("{}:{programs}:{}", home.display(), env::var("PATH").unwrap());
+        let mut bash = Command::new("bash");
+        bash.args(["-c", &self.place.localize(script)]).current_dir(home);
+        bash.env_clear().env("PATH", path).env("HOME", home).env("TMPDIR", home);
+        // The remote `s3:` is this terminal's folder.
+        bash.env("RCLONE_CONFIG", "/dev/null").env("RCLONE_CONFIG_S3_TYPE", "local");
+        bash
+    }
+
+    /// Runs a command to its end. If it is `kvclient passwd FILE USER`, it gets that user's password.
+    pub(super) fn try_run(&mut self, command: &str) -> Ended {
+        eprintln!("$ {command}");
+        let user = command.strip_prefix("kvclient passwd ").and_then(|it| it.split(' ').nth(1));
+        let input = user.map(|user| password_of(user) + "\n").unwrap_or_default();
+        let ended = run_fed(&mut self.bash(&format!("{PRELUDE}{command}")), input.as_bytes());
+        eprint!("{}", ended.stderr);
+        ended
+    }
+
+    /// Runs a command that must succeed, and returns its output. One that does not end by itself
+    /// is left running once it is ready.
+    pub(super) fn run(&mut self, command: &str) -> String {
+        let lasting = command.trim_end_matches(" &");
+        if lasting.ends_with(" --follow") {
+            let follower = self.start(lasting).says("caught up");
+            self.followers.push(follower);
+            return String::new();
+        }
+        if lasting.starts_with("redis-server ") {
+            let redis = self.start(lasting).says("Ready to accept");
+            self.redises.push(redis);
+            return String::new();
+        }
+        let output = self.try_run(command).succeeded().stdout;
+        // Without `-e`, redis-cli exits with 0 after an error.
+        assert!(!output.starts_with("ERR"), "{command}: {output}");
+        output
+    }
+
+    fn start(&self, command: &str) -> Running {
+        eprintln!("$ {command} &");
+        Running::start(&mut self.bash(&format!("source ~/.variables\nexec {command}")))
+    }
+
+    /// Takes commands from the front and runs them, and stops before the first that has `words`.
+    pub(super) fn run_until(&mut self, commands: &mut VecDeque<String>, words: &str) {
+        let count = commands.iter().position(|command| command.contains(words));
+        let count = count.unwrap_or_else(|| panic!("none has `{words}`: {commands:#?}"));
+        self.run_all(commands.drain(..count));
+    }
+
+    /// Does the same, runs that command too, and returns its output.
+    pub(super) fn run_through(&mut self, commands: &mut VecDeque<String>, words: &str) -> String {
+        self.run_until(commands, words);
+        self.run(&commands.pop_front().unwrap())
+    }
+
+    pub(super) fn run_all(&mut self, commands: impl IntoIterator<Item = String>) {
+        for command in commands {
+            self.run(&command);
+        }
+    }
+
+    /// Waits until each `import --follow` has ended with success.
+    pub(super) fn wait_for_followers(&mut self) {
+        self.followers.drain(..).for_each(|follower| follower.ends(0, ""));
+    }
+}

@@ -1,0 +1,137 @@
+//! A cluster in production, with the applications that no recipe may harm.
+//!
+//! | database | has |
+//! |---|---|
+//! | 0 to 5 | what the recipes put there |
+//! | [`QUEUE`] | a queue under load with `noeviction`, and a subscriber of its keyspace events |
+//! | [`CHAT`] | channels of its own |
+//! | [`CACHE`] | a full and busy cache, under the cluster's limit and its `allkeys-lru` |
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use harness::eventually;
+use harness::resp::Resp;
+
+use super::applications::{Busy, Cache, ColdKeys, Queue, Subscriber};
+use super::production::Production;
+
+pub(super) const QUEUE: u8 = 13;
+const CHAT: u8 = 14;
+pub(super) const CACHE: u8 = 15;
+
+/// The cluster's `maxmemory`.
+pub(super) const DATA_LEN_MAX: usize = 2 << 20;
+
+pub(super) struct Site {
+    subscriber: Busy<Subscriber>,
+    is_subscriber_warned: Arc<AtomicBool>,
+    queue: Busy<Queue>,
+    cache: Busy<Cache>,
+    protected: Vec<ColdKeys>,
+    pub(super) production: Production,
+}
+
+impl Site {
+    pub(super) fn start() -> Self {
+        let production = Production::start();
+        let admin = &mut production.connect(0, "alice", 0);
+        for request in [
+            format!("CACHE SET {QUEUE} 0 noeviction"),
+            format!("CONFIG SET maxmemory {DATA_LEN_MAX} maxmemory-policy allkeys-lru"),
+            format!("CONFIG SET own-channels-databases {CHAT}"),
+            format!("CONFIG SET notify-keyspace-events {}", Subscriber::LETTERS),
+        ] {
+            assert_eq!(admin.last_of(&request), "+OK", "{request}");
+        }
+        let [producer, worker] = [0, 1].map(|index| production.connect(index, "jobs", QUEUE));
+        let queue = Queue::with_backlog(producer, worker);
+        let is_warned = Arc::new(AtomicBool::new(false));
+        let subscriber =
+            Subscriber::new(production.login(2, "jobs", QUEUE), Arc::clone(&is_warned));
+        let cache = Cache::new(production.connect(2, "jobs", CACHE));
+        let site = Self {
+            subscriber: Busy::start(subscriber, Subscriber::turn),
+            is_subscriber_warned: is_warned,
+            queue: Busy::start(queue, Queue::turn),
+            cache: Busy::start(cache, Cache::turn),
+            protected: Vec::new(),
+            production,
+        };
+        site.assert_unharmed();
+        site
+    }
+
+    /// Returns a connection of an application.
+    pub(super) fn client(&self, database: u8) -> Resp {
+        self.production.connect(1, "jobs", database)
+    }
+
+    /// Returns a connection of the operator.
+    pub(super) fn admin(&self) -> Resp {
+        self.production.connect(0, "alice", 0)
+    }
+
+    /// Has every later check look for these keys.
+    pub(super) fn protect(&mut self, keys: ColdKeys) {
+        self.protected.push(keys);
+    }
+
+    pub(super) fn protected(&self) -> &[ColdKeys] {
+        &self.protected
+    }
+
+    /// Runs steps that add classes of events. The guide warns that they may disconnect a subscriber once.
+    pub(super) fn adding_events(&self, steps: impl FnOnce()) {
+        self.is_subscriber_warned.store(true, Relaxed);
+        steps();
+        self.wait_for_neighbours();
+        self.is_subscriber_warned.store(false, Relaxed);
+    }
+
+    /// Waits until each of the other applications has gone on without an error.
+    pub(super) fn wait_for_neighbours(&self) {
+        self.queue.wait_for_progress();
+        self.cache.wait_for_progress();
+        self.subscriber.wait_for_progress();
+    }
+
+    /// Waits until as many keys are evicted as the cache holds. Older keys without protection are gone then.
+    pub(super) fn wait_for_evictions(&self) {
+        let admin = &mut self.admin();
+        let mut evicted_count = || -> usize {
+            let info = admin.words("INFO stats");
+            let line = info.lines().find_map(|line| line.strip_prefix("evicted_keys:"));
+            line.unwrap().parse().unwrap()
+        };
+        let goal = evicted_count() + DATA_LEN_MAX / Cache::VALUE_LEN;
+        eventually("the cache turns over", || {
+            self.cache.wait_for_progress();
+            evicted_count() >= goal
+        });
+    }
+
+    /// Asserts that no protected key is missing, no other client has failed, and their settings stand.
+    pub(super) fn assert_unharmed(&self) {
+        self.wait_for_evictions();
+        self.wait_for_neighbours();
+        for keys in &self.protected {
+            keys.assert_kept(&mut self.client(keys.database));
+        }
+        let admin = &mut self.admin();
+        let events = admin.words("CONFIG GET notify-keyspace-events");
+        assert_eq!(events.lines().last(), Some(Subscriber::LETTERS));
+        let channels = admin.last_of("CONFIG GET own-channels-databases");
+        assert!(channels.split([' ', ',']).any(|it| it == CHAT.to_string()), "{channels}");
+    }
+
+    /// Stops the applications, and asserts that the queue has its jobs, and the subscriber their events.
+    pub(super) fn finish(self) {
+        // The subscriber's turn ends only with a message.
+        let mut subscriber = self.subscriber.stop();
+        let mut queue = self.queue.stop();
+        self.cache.stop();
+        queue.assert_kept();
+        subscriber.hear_all(Queue::BACKLOG_COUNT, queue.waiting.end - 1);
+    }
+}
