@@ -291,10 +291,15 @@ impl Loop<'_> {
         let parsed_len = if self.input.is_large() { self.replies.parsed_len } else { 0 };
         let wanted_len = self.input.wanted_len().max(self.input.extra_len()) + parsed_len;
         if wanted_len > self.input.extra_len() {
+            let asked_at = Instant::now();
             match self.replies.input_claim.grow_to(wanted_len, self.request_due_at) {
                 Grant::Granted => {}
                 Grant::Late => return Ok(Read::Starved),
                 Grant::Over => return Ok(Read::End),
+            }
+            // The time for a request does not run while the connection is not read.
+            if let Some(due_at) = &mut self.request_due_at {
+                *due_at += asked_at.elapsed();
             }
         }
         if !self.replies.ahead.is_empty() {

@@ -303,21 +303,24 @@ impl Outbox {
         mut pieces: &mut [IoSlice<'_>],
         mut wait: impl FnMut(Instant) -> io::Result<()>,
     ) -> io::Result<()> {
-        if !self.is_client.load(Ordering::Relaxed) {
-            return send_all(&self.socket, pieces);
+        let sent = send_ready(&self.socket, pieces)?;
+        IoSlice::advance_slices(&mut pieces, sent);
+        if pieces.is_empty() {
+            return Ok(());
         }
-        let mut pause: Option<Pause> = None;
-        loop {
-            let sent = send_ready(&self.socket, pieces)?;
-            IoSlice::advance_slices(&mut pieces, sent);
-            if pieces.is_empty() {
-                return Ok(());
+        self.account.await_reader(|| {
+            if !self.is_client.load(Ordering::Relaxed) {
+                return send_all(&self.socket, pieces);
             }
-            if let Some(pause) = &mut pause {
+            let mut pause = Pause::begin();
+            while !pieces.is_empty() {
+                wait(pause.since)?;
+                let sent = send_ready(&self.socket, pieces)?;
+                IoSlice::advance_slices(&mut pieces, sent);
                 pause.note_taken(sent);
             }
-            wait(pause.get_or_insert_with(Pause::begin).since)?;
-        }
+            Ok(())
+        })
     }
 
     /// Returns for how long a client with `len` unsent bytes has paused.

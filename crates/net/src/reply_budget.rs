@@ -19,6 +19,9 @@
 //! **A connection that waits holds no claim**, so connections cannot wait for each other. A reader that needs longer than
 //! [`READ_TIME_MAX`], and a second for each mebibyte, is disconnected if another connection waits. This limits the wait of the first in
 //! the queue. A reply that is larger than the whole limit is granted when there is no other claim. Small replies never wait.
+//!
+//! A reader's time runs only while the server waits for it to read. A claim is granted before its
+//! command runs, and the command may wait long for a disk or for other servers.
 
 use std::collections::BTreeMap;
 use std::net::Shutdown;
@@ -79,14 +82,38 @@ struct ReplyClaims {
 struct GrantedClaim {
     len: usize,
     since: Instant,
+    reader: Arc<Reader>,
+}
+
+/// The peer of a connection.
+#[derive(Debug)]
+struct Reader {
     socket: Arc<Socket>,
+    /// Since when the server has waited for the peer to take a batch of replies.
+    awaited_since: Mutex<Option<Instant>>,
+}
+
+impl Reader {
+    fn awaited_since(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.awaited_since.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl GrantedClaim {
+    /// Returns whether the claim's reader has kept the server waiting for too long.
+    fn is_slow(&self) -> bool {
+        let Some(awaited_since) = *self.reader.awaited_since() else { return false };
+        let seconds = u64::try_from(self.len / RATE_MIN).unwrap_or(u64::MAX);
+        let time_max = READ_TIME_MAX.saturating_add(Duration::from_secs(seconds));
+        awaited_since.max(self.since).elapsed() > time_max
+    }
 }
 
 /// One connection's part in the common limits.
 #[derive(Debug)]
 pub(crate) struct ReplyAccount {
     reply_budget: Arc<ReplyBudget>,
-    socket: Arc<Socket>,
+    reader: Arc<Reader>,
 }
 
 /// Memory granted for one large reply; dropping the claim gives it back.
@@ -113,7 +140,8 @@ impl ReplyBudget {
     }
 
     pub(crate) fn account(self: &Arc<Self>, socket: Arc<Socket>) -> ReplyAccount {
-        ReplyAccount { reply_budget: Arc::clone(self), socket }
+        let reader = Arc::new(Reader { socket, awaited_since: Mutex::default() });
+        ReplyAccount { reply_budget: Arc::clone(self), reader }
     }
 
     /// Ends all waiting: the listener stops.
@@ -160,12 +188,8 @@ impl ReplyClaims {
 
     /// Removes the claims of readers that take too long, and returns their sockets to be closed.
     fn take_slow(&mut self) -> Vec<Arc<Socket>> {
-        let is_slow = |granted: &GrantedClaim| {
-            let seconds = u64::try_from(granted.len / RATE_MIN).unwrap_or(u64::MAX);
-            granted.since.elapsed() > READ_TIME_MAX.saturating_add(Duration::from_secs(seconds))
-        };
-        let slow = self.granted.iter().filter(|(_, granted)| is_slow(granted));
-        let slow: Vec<_> = slow.map(|(n, granted)| (*n, Arc::clone(&granted.socket))).collect();
+        let slow = self.granted.iter().filter(|(_, granted)| granted.is_slow());
+        let slow: Vec<_> = slow.map(|(n, it)| (*n, Arc::clone(&it.reader.socket))).collect();
         slow.into_iter()
             .map(|(number, socket)| {
                 self.release(number);
@@ -243,7 +267,7 @@ impl ReplyAccount {
                 // The socket may be closed already.
                 socket.shutdown(Shutdown::Both).unwrap_or_default();
             }
-            if is_gone(&self.socket) {
+            if is_gone(&self.reader.socket) {
                 return None;
             }
         }
@@ -251,11 +275,19 @@ impl ReplyAccount {
 
     fn hold(&self, claims: &mut ReplyClaims, len: usize) -> ReplyClaim {
         let number = claims.number();
-        let granted = GrantedClaim { len, since: Instant::now(), socket: Arc::clone(&self.socket) };
+        let granted = GrantedClaim { len, since: Instant::now(), reader: Arc::clone(&self.reader) };
         claims.granted.insert(number, granted);
         claims.set_granted_len(claims.granted_len + len);
         self.reply_budget.update_counters(claims);
         ReplyClaim { reply_budget: Arc::clone(&self.reply_budget), number }
+    }
+
+    /// Calls `wait`, which waits for the peer to read. Only this time counts against its claims.
+    pub(crate) fn await_reader<T>(&self, wait: impl FnOnce() -> T) -> T {
+        *self.reader.awaited_since() = Some(Instant::now());
+        let waited = wait();
+        *self.reader.awaited_since() = None;
+        waited
     }
 
     /// Notes that this connection's unsent bytes changed from `before` to `after`.
@@ -394,19 +426,25 @@ mod tests {
     #[test]
     fn who_takes_too_long_is_cut_off_and_who_has_time_left_is_not() {
         let reply_budget = ReplyBudget::new(100, Arc::default());
-        let [slow, large, young] = accounts(&reply_budget);
-        let all = [&slow, &large, &young].map(|account| account.try_claim(10).unwrap());
+        let readers @ [slow, large, young, unanswered, just_answered] = &accounts(&reply_budget);
+        let all = readers.each_ref().map(|account| account.try_claim(10).unwrap());
         let mut claims = reply_budget.lock();
         let long_ago =
             Instant::now().checked_sub(READ_TIME_MAX + Duration::from_millis(500)).unwrap();
-        for (claim, len) in [(&all[0], 10), (&all[1], 10 + RATE_MIN)] {
+        for account in [slow, large, young] {
+            *account.reader.awaited_since() = Some(long_ago);
+        }
+        unanswered.await_reader(|| ());
+        *just_answered.reader.awaited_since() = Some(Instant::now());
+        for (claim, len) in [(&all[0], 10), (&all[1], 10 + RATE_MIN), (&all[3], 10), (&all[4], 10)]
+        {
             let granted = claims.granted.get_mut(&claim.number).unwrap();
             (granted.since, granted.len) = (long_ago, len);
             claims.granted_len += len - 10;
         }
         let shut = claims.take_slow();
-        assert!(shut.len() == 1 && Arc::ptr_eq(&shut[0], &slow.socket));
-        assert_eq!(claims.granted_len, 20 + RATE_MIN);
+        assert!(shut.len() == 1 && Arc::ptr_eq(&shut[0], &slow.reader.socket));
+        assert_eq!(claims.granted_len, 40 + RATE_MIN);
         drop(claims);
         drop(all);
         assert_eq!(reply_budget.lock().granted_len, 0, "what was taken is not given back again");
