@@ -173,7 +173,8 @@ impl Resp {
         std::mem::take(&mut self.unread)
     }
 
-    fn set_read_timeout(&self, timeout: Duration) {
+    /// Sets how long the server may be silent before a read fails.
+    pub fn set_read_timeout(&self, timeout: Duration) {
         self.socket.tcp().set_read_timeout(Some(timeout)).expect("a socket takes options");
     }
 

@@ -61,6 +61,8 @@ pub struct Router {
     is_late: bool,
     /// Whether its commands are the tries of a blocked client.
     is_brief: bool,
+    /// When that client's pop was first sent with its present request id.
+    pop_sent_at: Time,
 }
 
 /// Memory for a router's commands. Routers can share it, because an idle one needs none.
@@ -97,9 +99,13 @@ impl Router {
     pub(crate) const BRIEF_RETRY_MAX: Duration = Duration::from_millis(400);
 
     /// The longest wait of all, in case a server that is no peer has failed. Hardly any client
-    /// waits longer. It is also how long the outcome of a blocked client's pop is sought, because
-    /// only its reply has the element (R57).
-    pub(crate) const WAIT_MAX: Duration = Duration::from_secs(30);
+    /// waits longer, unless it is blocked.
+    const WAIT_MAX: Duration = Duration::from_secs(30);
+
+    /// How long the outcome of a blocked client's pop is sought, because only its reply has the
+    /// element (R57). A slot remembers a request and its reply for two minutes (R24, R47). The rest
+    /// of that time is for the last try's way, and for clocks that differ.
+    const POP_RETRY_MAX: Duration = Duration::from_secs(110);
 
     /// The pause after a round that has brought nothing.
     pub const RETRY_PAUSE: Duration = Duration::from_millis(10);
@@ -121,6 +127,7 @@ impl Router {
             has_written: false,
             is_late: false,
             is_brief: false,
+            pop_sent_at: Time(0),
         }
     }
 
@@ -167,18 +174,36 @@ impl Router {
         }
     }
 
-    /// Returns how long the present commands are tried.
-    fn time_limit(&self) -> Duration {
+    /// Returns whether a blocked client's pop may have been executed.
+    fn has_open_pop(&self) -> bool {
         let may_be_executed = |routed: &Routed| {
             routed.is_lost || routed.is_write() && matches!(routed.state, RouteState::Trying(_))
         };
-        if !self.is_brief {
-            Self::RETRY_MAX
-        } else if self.commands.iter().any(may_be_executed) {
+        self.is_brief && self.commands.iter().any(may_be_executed)
+    }
+
+    /// Returns how long the present commands are tried, unless they are an open pop.
+    fn time_limit(&self) -> Duration {
+        if self.is_brief { Self::BRIEF_RETRY_MAX } else { Self::RETRY_MAX }
+    }
+
+    /// Returns whether the present commands have waited for too long.
+    fn is_time_over(&self, now: Time, view: RouterView<'_>) -> bool {
+        if self.has_open_pop() {
+            return Self::has_pop_timed_out(now, self.pop_sent_at);
+        }
+        Self::has_timed_out(now, self.waiting_since, view.well_at, self.time_limit())
+    }
+
+    /// Returns whether a blocked client's pop must not be sent again, because its slot may soon
+    /// forget a try from `sent_at`.
+    pub(crate) fn has_pop_timed_out(now: Time, sent_at: Time) -> bool {
+        let limit = if mutant!("a pop given up after half a minute") {
             Self::WAIT_MAX
         } else {
-            Self::BRIEF_RETRY_MAX
-        }
+            Self::POP_RETRY_MAX
+        };
+        now.since(sent_at) >= limit && !mutant!("a pop repeated after it is forgotten")
     }
 
     /// Returns whether a wait that began at `since` has lasted too long.
@@ -284,10 +309,7 @@ impl Router {
         let series = first_series(&mut self.commands, self.answered_count);
         let is_occupied =
             series.iter().any(|routed| routed.state == RouteState::Open(Refusal::Occupied));
-        if !is_occupied
-            || self.time_limit() == Self::BRIEF_RETRY_MAX
-            || mutant!("a client refused for a long transaction")
-        {
+        if !is_occupied || self.is_brief || mutant!("a client refused for a long transaction") {
             return Self::RETRY_PAUSE;
         }
         let waited = now.since(*self.occupied_since.get_or_insert(now));
@@ -305,6 +327,15 @@ impl Router {
         if !matches!(routed.state, RouteState::Trying(_)) {
             return;
         }
+        let outcome = match outcome {
+            // No refusal ends the search for a pop's outcome: its first try may still commit.
+            TryOutcome::Replied(Reply::Refused(refusal))
+                if self.is_brief && routed.is_lost && !refusal.needs_batch() =>
+            {
+                TryOutcome::Replied(Reply::Unknown)
+            }
+            outcome => outcome,
+        };
         let next_round = routed.end_try(outcome, self.settings);
         *has_progress |= next_round == NextRound::AtOnce;
         *left_count -= 1;
@@ -327,8 +358,7 @@ impl Router {
             .commands
             .iter()
             .any(|routed| routed.state == RouteState::Trying(Place::Coordinator));
-        let is_over = !has_transaction
-            && Self::has_timed_out(now, self.waiting_since, view.well_at, self.time_limit());
+        let is_over = !has_transaction && self.is_time_over(now, view);
         let awaited_server = |routed: &Routed| match routed.state {
             RouteState::Trying(Place::Primary(id)) => Some(id),
             _ => None,
@@ -375,7 +405,9 @@ impl Router {
         let may_stall = transaction.is_none() && !self.is_brief;
         let stalled_for = if may_stall { now.since(since) } else { Duration::ZERO };
         let has_run_ended = self.settle_failures(stalled_for);
-        if has_run_ended || has_transaction_ended {
+        // However long a try has taken to find out what its command needs, nothing has failed.
+        let has_advanced = self.commands.get(self.answered_count).is_some_and(|it| it.has_advanced);
+        if has_run_ended || has_transaction_ended || has_advanced {
             self.restart_timeout(now);
             return self.begin_round(now, view, actions);
         }
@@ -394,8 +426,8 @@ impl Router {
         let pause = self.begin_pause(now);
         // A try may take long and then fail, such as one at a server whose disk hangs.
         let failing_since = *self.failing_since.get_or_insert(now);
-        let is_over = Self::has_timed_out(now, self.waiting_since, view.well_at, self.time_limit());
-        self.is_late |= is_over || now.since(failing_since) >= self.time_limit();
+        let fails_too_long = now.since(failing_since) >= self.time_limit() && !self.has_open_pop();
+        self.is_late |= fails_too_long || self.is_time_over(now, view);
         if when == NextRound::AtOnce || self.is_late {
             return self.begin_round(now, view, actions);
         }
@@ -446,7 +478,8 @@ impl Router {
             let is_forgotten =
                 key_order::is_forgotten(routed, earlier) || key_order::is_forgotten(routed, later);
             // This ends the pipeline like any other time limit (R31).
-            let is_late = routed.route.may_run_long && stalled_for >= SCRIPT_TRY_MAX;
+            let is_late =
+                routed.route.may_run_long && !routed.has_advanced && stalled_for >= SCRIPT_TRY_MAX;
             self.is_late |= is_late;
             if pipelines::is_given_up(is_overtaken) || is_forgotten || is_late {
                 routed.give_up();
@@ -504,6 +537,13 @@ impl Router {
 
     fn begin_tries(&mut self, now: Time, view: RouterView<'_>, actions: &mut Vec<RouterAction>) {
         self.round += 1;
+        if self.is_brief && !self.has_open_pop() {
+            self.pop_sent_at = now;
+        }
+        // A command without a primary gets no try, and must not count as advancing for ever.
+        if let Some(first) = self.commands.get_mut(self.answered_count) {
+            first.has_advanced = false;
+        }
         let left_count = self.send_tries(now, view, actions);
         self.phase = RouterPhase::Trying { since: now, left_count, has_progress: false };
         self.await_round(now, view, actions);

@@ -25,6 +25,8 @@ pub(super) struct Routed {
     pub(super) is_edit: bool,
     /// Whether a run of it has left its way.
     pub(super) has_left: bool,
+    /// Whether its last try has asked for a batch or for more memory. That is no failure.
+    pub(super) has_advanced: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -58,6 +60,7 @@ impl Routed {
             may_join: grouping != Grouping::Never,
             is_edit: grouping == Grouping::Edit,
             has_left: false,
+            has_advanced: false,
         }
     }
 
@@ -131,6 +134,7 @@ impl Routed {
         let was_at_replica = self.state == RouteState::Trying(Place::Replica);
         let was_coordinated = self.state == RouteState::Trying(Place::Coordinator);
         self.reopen();
+        self.has_advanced = false;
         match outcome {
             TryOutcome::Large(len) => {
                 // A transaction finds the pages that it needs one by one, and may need more again.
@@ -140,6 +144,7 @@ impl Routed {
                 }
                 self.state = RouteState::Large(len);
                 self.may_join = false;
+                self.has_advanced = true;
             }
             TryOutcome::Replied(Reply::Refused(left)) if left.needs_batch() && !was_coordinated => {
                 match left {
@@ -148,6 +153,7 @@ impl Routed {
                     _ => self.route.way = Way::Batch,
                 }
                 self.has_left = true;
+                self.has_advanced = true;
                 // The primary has fenced off all earlier tries (R46).
                 self.is_lost = false;
             }

@@ -127,7 +127,8 @@ pub(super) enum Phase {
     Checking,
     Staging,
     Voting,
-    /// `lost_at` is when a try of the commit first got no answer.
+    /// `lost_at` is when a try of the commit first got no answer. With a blocked client it is when
+    /// that try was sent, because the home slot's memory of it may count from then.
     Committing {
         lost_at: Option<Time>,
     },
@@ -477,12 +478,16 @@ impl Transaction {
                 at
             }
             (_, Reply::Refused(refusal)) => return self.refuse(refusal, cx),
+            (Phase::Committing { .. }, _) if self.has_blocked_client => self.round.sent_at,
             (Phase::Committing { .. }, _) => cx.now,
             _ => return self.refuse(Refusal::Stopped, cx),
         };
         self.round.clear();
-        let limit = if self.has_blocked_client { Router::WAIT_MAX } else { Router::RETRY_MAX };
-        let is_late = cx.now.since(lost_at) >= limit;
+        let is_late = if self.has_blocked_client {
+            Router::has_pop_timed_out(cx.now, lost_at)
+        } else {
+            cx.now.since(lost_at) >= Router::RETRY_MAX
+        };
         if is_late || self.plan.request.is_none() {
             // The slots that have voted will ask the home slot.
             self.attempt.slots.clear();

@@ -1,5 +1,7 @@
 //! The router of a connection, with its tries answered by hand.
 
+use std::time::Duration;
+
 use cluster::router::{
     Access, Action, Command, Event, Outcome, Place, Router, Settings, Try, View,
 };
@@ -71,7 +73,7 @@ impl Played {
     /// Plays rounds until all commands are answered, and returns the number of tries in each.
     fn finish(&mut self, answer: impl Fn(&Try) -> Reply) -> Vec<usize> {
         let next = || (!self.router.is_idle()).then(|| self.round(&answer).len());
-        std::iter::from_fn(next).take(10_000).collect()
+        std::iter::from_fn(next).take(20_000).collect()
     }
 }
 
@@ -194,7 +196,7 @@ fn the_try_of_a_blocked_client_ends_soon_unless_a_pop_may_have_been_executed_r57
         ("GET a, GET b, GET c, GET d", REFUSED, 40..43),
         ("POP a", REFUSED, 40..43),
         ("POP a", Reply::Refused(Refusal::Occupied), 40..43),
-        ("POP a", Reply::Unknown, 3000..3003),
+        ("POP a", Reply::Unknown, 11_000..11_003),
     ] {
         let mut played = Played::new(pipeline, false);
         played.router.shorten_time_limit();
@@ -209,6 +211,39 @@ fn the_pop_of_a_blocked_client_is_tried_again_after_a_long_try_r57() {
     played.router.shorten_time_limit();
     played.now = played.now + Router::RETRY_MAX * 2;
     played.round(|_| Reply::Unknown);
+    assert_eq!(played.finish(done), [1]);
+    assert!(matches!(played.replies[..], [(Reply::Updated { .. }, _)]));
+}
+
+#[test]
+fn a_pop_is_repeated_through_any_refusal_for_as_long_as_it_is_remembered_r57() {
+    let defects = ["a pop given up after half a minute", "a pop repeated after it is forgotten"];
+    assert_caught(&defects, || {
+        [Refusal::Stopped, Refusal::Occupied, Refusal::FewCopies, Refusal::Full].into_iter().all(
+            |refusal| {
+                let mut played = Played::new("POP a", false);
+                played.router.shorten_time_limit();
+                // The time counts from the first try, however late that is found to be lost.
+                played.now = played.now + Duration::from_secs(25);
+                played.round(|_| Reply::Unknown);
+                played.finish(|_| Reply::Refused(refusal));
+                played.replies == [(Reply::Unknown, false)]
+                    && played.now.since(Time(0)).as_secs() == 110
+            },
+        )
+    });
+}
+
+#[test]
+fn a_script_that_asks_for_a_batch_or_for_memory_after_a_long_try_is_not_refused_r31() {
+    let mut played = Played::new("RUN a", false);
+    let needs_batch = Outcome::Replied(Reply::Refused(Refusal::NeedsLocks));
+    for outcome in [needs_batch, Outcome::Large(1 << 20), Outcome::Large(8 << 20)] {
+        played.now = played.now + Router::RETRY_MAX * 2;
+        let tried = played.tries.pop().unwrap();
+        played.step(Event::Tried(tried.id, outcome));
+        played.step(Event::Claimed);
+    }
     assert_eq!(played.finish(done), [1]);
     assert!(matches!(played.replies[..], [(Reply::Updated { .. }, _)]));
 }

@@ -121,9 +121,9 @@ fn a_commit_whose_reply_is_lost_is_sent_until_it_is_answered_and_counts_once_r41
 }
 
 #[test]
-fn the_commit_of_a_blocked_client_is_sent_for_half_a_minute_r57() {
+fn the_commit_of_a_blocked_client_is_sent_for_110_seconds_r57() {
     for (is_blocked, lost_count, is_known) in
-        [(false, 4, true), (false, 5, false), (true, 30, true), (true, 31, false)]
+        [(false, 4, true), (false, 5, false), (true, 109, true), (true, 110, false)]
     {
         let mut rounds = Rounds::new();
         rounds.mishaps = vec![Reply::Unknown; lost_count];
@@ -137,7 +137,7 @@ fn the_commit_of_a_blocked_client_is_sent_for_half_a_minute_r57() {
             rounds.host.now = rounds.host.now + ms(1000);
             reply.or_else(|| rounds.step(0, Event::Tick))
         };
-        let reply = (0..200).find_map(play).unwrap();
+        let reply = (0..600).find_map(play).unwrap();
         assert_eq!(reply != Reply::Unknown, is_known, "{is_blocked}, {lost_count}: {reply:?}");
     }
 }
