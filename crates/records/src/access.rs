@@ -128,6 +128,19 @@ pub trait Records {
         Ok(())
     }
 
+    /// Returns the bytes of memory that are claimed for this update alone.
+    #[doc(hidden)]
+    fn claimed_len(&self) -> usize {
+        0
+    }
+
+    /// Says that the run has lacked memory which others hold. Returns whether it ends. It then
+    /// counts for nothing, and the request runs again on its way to a claim of `len` bytes.
+    #[doc(hidden)]
+    fn exit_for_claim(&mut self, _len: usize) -> bool {
+        self.exit(Exit::Size)
+    }
+
     /// Returns what the run may spend.
     #[doc(hidden)]
     fn allowance(&self) -> &Allowance {

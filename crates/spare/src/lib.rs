@@ -159,11 +159,24 @@ impl SpareMemory {
         }
     }
 
+    /// Returns the bytes that all heaps may have, as a script sees it whose own claim stands for
+    /// its heap. The pool of runs does not count, or the claim would take what it is to provide.
+    #[must_use]
+    pub fn left_for_claimed_script(&self) -> usize {
+        let others = Pool::ALL.into_iter().filter(|it| ![Pool::Scripts, Pool::Runs].contains(it));
+        self.left_by(others, Pool::Scripts).saturating_sub(RUN_LEN_MIN * RUN_FACTOR)
+    }
+
     /// Returns the memory that all pools but this one leave.
     #[inline]
     fn left_by_others(&self, pool: Pool) -> usize {
+        self.left_by(Pool::ALL.into_iter().filter(|other| *other != pool), pool)
+    }
+
+    /// Returns the memory that some pools leave for another.
+    #[inline]
+    fn left_by(&self, others: impl Iterator<Item = Pool>, pool: Pool) -> usize {
         let len = self.len.load(Relaxed);
-        let others = Pool::ALL.into_iter().filter(|other| *other != pool);
         let needed_lens = others.map(|other| match other {
             Pool::Runs => self.held_len(other).max(RUN_LEN_MIN).saturating_mul(RUN_FACTOR),
             // The other pools count the copies of their own input themselves.
@@ -206,6 +219,7 @@ mod tests {
         assert_eq!(spare.left_for(Pool::Runs), 46 * MIB);
         spare.replace(Pool::Runs, 10 * MIB, 50 * MIB);
         assert_eq!(spare.left_for(Pool::Scripts), 4 * MIB);
+        assert_eq!(spare.left_for_claimed_script(), 84 * MIB);
         spare.remove(Pool::Runs, 50 * MIB);
         assert_eq!(spare.left_for(Pool::Scripts), 84 * MIB);
         spare.add(Pool::Scripts, 90 * MIB);

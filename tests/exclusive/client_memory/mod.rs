@@ -2,6 +2,7 @@
 
 mod every_command;
 mod mixed;
+mod scripts;
 
 use std::thread;
 use std::time::Instant;

@@ -244,6 +244,9 @@ impl Transaction {
         ) = results.refusal
         {
             self.refuse(refusal, cx);
+        } else if let Some(len) = results.wanted_claim_len {
+            // To wait for memory with locks could deadlock, so its router waits.
+            self.end(TryOutcome::Large(len), cx);
         } else if results.wants_time {
             self.is_long = true;
             self.begin_attempt(cx);

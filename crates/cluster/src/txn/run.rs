@@ -127,6 +127,8 @@ pub(super) struct Results {
     pub(super) unmet: Option<Need>,
     /// Whether it was stopped by the short time limit.
     pub(super) wants_time: bool,
+    /// The memory that must be claimed before it runs again.
+    pub(super) wanted_claim_len: Option<usize>,
     /// Whether it is a large one of a standalone server, whose changes fit into votes (R69).
     pub(super) fits_votes: bool,
 }
@@ -461,6 +463,16 @@ impl Records for TxnRun<'_> {
     fn reserve(&mut self, len: usize) -> Result<(), Refusal> {
         self.reserved_len = len;
         self.unless_failed(|run| run.claim(0))
+    }
+
+    fn claimed_len(&self) -> usize {
+        self.runner.claimed_len
+    }
+
+    fn exit_for_claim(&mut self, len: usize) -> bool {
+        self.results.wanted_claim_len = Some(len.max(self.runner.claimed_len.saturating_add(1)));
+        self.results.refusal.get_or_insert(Refusal::Stopped);
+        true
     }
 
     fn exit(&mut self, why: Exit) -> bool {

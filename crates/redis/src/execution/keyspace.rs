@@ -20,6 +20,7 @@ use crate::execution::change::{Change, PresentValue, ValueEdit, Written};
 use crate::execution::guard::Guard;
 use crate::execution::memory::RunMemory;
 use crate::execution::read_cache::ReadCache;
+use crate::memory_limits::NO_MEMORY;
 use crate::peers::receivers::ReceiverCounts;
 use crate::pubsub::envelope::Notice;
 use crate::pubsub::subscriptions::Message;
@@ -483,6 +484,19 @@ impl Keyspace<'_> {
         }
         self.memory.set(part, len);
         self.reserve_with(self.len)
+    }
+
+    /// Returns the bytes of memory that are claimed for this request alone.
+    pub(crate) fn claimed_len(&self) -> usize {
+        self.source.records.stored.claimed_len()
+    }
+
+    /// Ends the run, if the request can run again with a claim of `len` bytes.
+    pub(crate) fn exit_for_claim(&mut self, len: usize) {
+        if self.source.records.stored.exit_for_claim(len) {
+            // The commands behind a script are skipped, and no client sees this error.
+            self.refusal.get_or_insert(NO_MEMORY.into());
+        }
     }
 
     /// Returns the run's events, if keyspace notifications are on.

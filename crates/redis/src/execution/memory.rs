@@ -5,7 +5,8 @@ use records::Records;
 use crate::call::Outcome;
 use crate::execution::keyspace::MemoryUse;
 use crate::execution::refusals::failure;
-use crate::memory_limits::check_request;
+use crate::memory_limits::{check_request, lone_request_len_max};
+use crate::script;
 
 /// The bytes of each [`MemoryUse`], and the highest sum so far.
 #[derive(Debug, Default)]
@@ -33,7 +34,11 @@ impl RunMemory {
     pub(super) fn reserve(&mut self, changes_len: usize, records: &mut dyn Records) -> Outcome<()> {
         let len = changes_len + self.reply_len + self.script_len + self.command_len;
         if len > self.reserved_len {
-            check_request(len)?;
+            check_request(len).inspect_err(|_| {
+                if self.script_len > 0 && len <= lone_request_len_max() {
+                    script::note_crowded();
+                }
+            })?;
             records.reserve(len).map_err(failure)?;
             self.reserved_len = len;
         }

@@ -7,6 +7,8 @@
 use mlua::chunk::Chunk;
 use mlua::{Lua, Value};
 
+use super::limits;
+
 /// The name of the server's own Lua code in the places of errors.
 const PRELUDE_NAME: &str = "prelude";
 
@@ -113,6 +115,9 @@ pub(super) fn catch(lua: &Lua, cause: Value) -> mlua::Result<Caught> {
         },
         None => (cause, None),
     };
+    if value.as_string().is_some_and(|text| *text.as_bytes() == *NO_MEMORY.as_bytes()) {
+        limits::note_no_memory();
+    }
     lua.unset_named_registry_value(THROWN)?;
     Ok(Caught { value, reply_line })
 }

@@ -6,6 +6,9 @@
 //!
 //! All heaps together get what one request may count. The allocator keeps much of a heap when its
 //! script has ended, and the buffers of large requests then come on top of that.
+//!
+//! A script whose share was too small counts for nothing. Its request waits for a claim of all that
+//! a script may have, and runs again. The claim keeps large scripts and replies waiting meanwhile.
 
 use std::cell::Cell;
 
@@ -32,14 +35,57 @@ struct Heap {
     start_len: usize,
     counted_len: usize,
     len_max: usize,
+    /// Whether its request has claimed the memory of the largest heap.
+    is_claimed: bool,
+    /// Whether it has ever had a lower limit than that.
+    was_restricted: bool,
+    /// Whether the script has lacked memory that a claim would provide.
+    needs_claim: bool,
 }
 
 impl Heap {
-    const NONE: Self = Self { start_len: 0, counted_len: 0, len_max: LEN_MAX };
+    const NONE: Self = Self {
+        start_len: 0,
+        counted_len: 0,
+        len_max: LEN_MAX,
+        is_claimed: false,
+        was_restricted: false,
+        needs_claim: false,
+    };
 }
 
 thread_local! {
     static HEAP: Cell<Heap> = const { Cell::new(Heap::NONE) };
+}
+
+/// Returns the limit of a script that has the server to itself.
+fn lone_len_max() -> usize {
+    lone_request_len_max().min(LEN_MAX)
+}
+
+/// Notes what the request of the next script has claimed.
+pub(super) fn set_claim(claimed_len: usize) {
+    // The limit may have risen since the claim was made, and a claim counts twice in the spare memory.
+    let is_claimed = claimed_len >= lone_len_max() / 2;
+    HEAP.set(Heap { is_claimed, was_restricted: false, needs_claim: false, ..HEAP.get() });
+}
+
+/// Notes that this thread's script was refused memory, whether or not it catches the error.
+pub(super) fn note_refusal() {
+    if HEAP.get().was_restricted {
+        note_crowded();
+    }
+}
+
+/// Notes that other clients have held memory which this thread's script needed.
+pub(crate) fn note_crowded() {
+    let heap = HEAP.get();
+    HEAP.set(Heap { needs_claim: !heap.is_claimed, ..heap });
+}
+
+/// Returns what the request of this thread's script must claim before it runs again, if it must.
+pub(super) fn wanted_claim_len() -> Option<usize> {
+    HEAP.get().needs_claim.then(lone_len_max)
 }
 
 /// Notes that a script begins in a state of `used_len` bytes. Returns the state's limit.
@@ -50,17 +96,22 @@ pub(super) fn begin(used_len: usize) -> usize {
 
 /// Counts a state that has `used_len` bytes now. Returns its new limit.
 pub(super) fn count(used_len: usize) -> usize {
-    let Heap { start_len, counted_len: old_len, .. } = HEAP.get();
+    let heap @ Heap { start_len, counted_len: old_len, .. } = HEAP.get();
     let counted_len = used_len.saturating_sub(start_len) / STEP_LEN * STEP_LEN;
     SPARE.replace(Pool::Scripts, old_len, counted_len);
     let all_len = SPARE.held_len(Pool::Scripts);
-    let more_len =
-        growth_until_count(all_len, SPARE.left_for(Pool::Scripts), lone_request_len_max());
+    let more_len = if heap.is_claimed {
+        SPARE.left_for_claimed_script().saturating_sub(all_len)
+    } else {
+        growth_until_count(all_len, SPARE.left_for(Pool::Scripts), lone_request_len_max())
+    };
     // Garbage is collected only when the heap has doubled.
     let least_len = start_len.max(GROWTH_LEN_MIN);
-    let growth_len = (counted_len + more_len).max(least_len);
-    let len_max = start_len.saturating_add(growth_len).min(lone_request_len_max()).min(LEN_MAX);
-    HEAP.set(Heap { start_len, counted_len, len_max });
+    let growth_len = counted_len.saturating_add(more_len).max(least_len);
+    let lone_len_max = lone_len_max();
+    let len_max = start_len.saturating_add(growth_len).min(lone_len_max);
+    let was_restricted = heap.was_restricted || len_max < lone_len_max;
+    HEAP.set(Heap { counted_len, len_max, was_restricted, ..heap });
     len_max
 }
 

@@ -130,6 +130,13 @@ pub(super) fn check(lua: &Lua) -> mlua::Result<()> {
     stop(lua)
 }
 
+/// Notes an error for lack of memory. A script that must end anyway gets none on purpose.
+pub(super) fn note_no_memory() {
+    if !is_refused() && !deadline::is_over() {
+        heap::note_refusal();
+    }
+}
+
 /// Returns whether a refusal has ended this thread's script.
 pub(super) fn is_refused() -> bool {
     IS_REFUSED.get()

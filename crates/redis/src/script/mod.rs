@@ -53,6 +53,7 @@ mod vm;
 
 pub use deadline::TIME_MAX as SHORT_RUN_MAX;
 pub(crate) use deadline::{passed_short_limit, used_time, with_extension, with_time};
+pub(crate) use heap::note_crowded;
 pub(crate) use kill::kill_long_runs;
 pub(crate) use limits::check_time;
 #[cfg(feature = "mutants")]

@@ -8,6 +8,7 @@ use super::pool::{take_turn_for, with_vm};
 use super::shebang::Shebang;
 use super::source::Script;
 use super::vm::{Origin, Stop, Vm};
+use super::{deadline, heap};
 use crate::call::{Call, CallContext, Outcome};
 use crate::execution::keyspace::Keyspace;
 use crate::flag::Flag;
@@ -61,7 +62,16 @@ impl<'a> Script<'a> {
         let begin = out.len();
         START_COUNT.fetch_add(1, Relaxed);
         keyspace.set_savepoint();
-        let ran = with_vm(|vm| vm.run(self, keyspace, out));
+        let ran = with_vm(|vm| {
+            heap::set_claim(keyspace.claimed_len());
+            let ran = vm.run(self, keyspace, out);
+            if let Some(len) = heap::wanted_claim_len()
+                && !deadline::was_killed()
+            {
+                keyspace.exit_for_claim(len);
+            }
+            ran
+        });
         keyspace.end_savepoint(ran.as_ref().is_err_and(|stop| stop.is_undone));
         if let Err(Stop { text, .. }) = ran {
             out.truncate(begin);

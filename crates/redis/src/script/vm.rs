@@ -54,6 +54,7 @@ impl Stop {
     }
 
     fn no_memory() -> Self {
+        limits::note_no_memory();
         Self::undone("ERR the script needs too much memory, so nothing of it was done")
     }
 }

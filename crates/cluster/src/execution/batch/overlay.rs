@@ -316,6 +316,18 @@ impl Records for MemberRecords<'_, '_> {
         self.use_stored(|stored| stored.reserve(group_len + len))
     }
 
+    fn claimed_len(&self) -> usize {
+        if self.is_shared() { 0 } else { self.overlay.stored.claimed_len() }
+    }
+
+    fn exit_for_claim(&mut self, len: usize) -> bool {
+        if self.is_shared() {
+            self.exit(Exit::Size)
+        } else {
+            self.overlay.stored.exit_for_claim(len)
+        }
+    }
+
     fn allowance(&self) -> &Allowance {
         if self.is_shared() { &self.overlay.budget.shared } else { &Allowance::NOT_LONG }
     }
