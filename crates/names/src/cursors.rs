@@ -21,6 +21,13 @@ const INNER_MASK: u64 = (1 << 40) - 1;
 /// The last byte of a cursor that has a scan hash.
 const SCAN_HASH_MARK: u64 = 1;
 
+/// A slot with more keys is returned in several pages. Scripts pass a page to `unpack`, which takes
+/// fewer than 8,000 values.
+pub const SLOT_KEY_COUNT_MAX: usize = 1000;
+
+/// Fewest keys of such a page, unless it is the last. Each page looks at thousands of keys.
+pub const PAGE_KEY_COUNT_MIN: usize = 250;
+
 /// The order in which a cluster scans the keys of a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ScanOrder {

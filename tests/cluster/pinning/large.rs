@@ -37,7 +37,7 @@ fn a_scan_returns_count_keys_and_each_once_through_writes_and_a_failover_r108() 
     let primary = cluster.primary("any");
     let client = &mut client_of(&cluster.servers[(primary + 1) % 3], 0);
     fill(client);
-    assert_eq!(step(client, "SCAN $", "0").unwrap().1.len(), 10);
+    assert_eq!(step(client, "SCAN $", "0").unwrap().1.len(), 250);
 
     let (mut cursor, mut found) = ("0".to_owned(), Vec::new());
     for turn in 0.. {

@@ -1,8 +1,6 @@
 //! Pages of a large slot in the order of the ring, as `SCAN` returns them below format level 7.
 
-use names::cursors::ring_cursor_of;
-
-use crate::request::key_pages::SLOT_KEY_COUNT_MAX;
+use names::cursors::{SLOT_KEY_COUNT_MAX, ring_cursor_of};
 
 /// Each page looks at all keys of its slot, so a slot has only this many pages (R55), unless their
 /// keys would have more than [`PAGE_LEN_MAX`] bytes.

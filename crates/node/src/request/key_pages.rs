@@ -1,12 +1,12 @@
 //! Lists and counts keys, from the keydir alone.
 //!
 //! A [cursor](names::cursors) is a place on the ring. A page has whole slots, and a part of a slot
-//! only if the slot is very large. Each slot's keys come from its primary, which knows every acknowledged write.
+//! only if the slot is large. Each slot's keys come from its primary, which knows every acknowledged write.
 
 use bitcask::reserved::{DATABASE_PREFIX_LEN, is_reserved};
 use bitcask::{KeyCounts, ScanHash};
 use cluster::{Feature, SlotId, SlotSet};
-use names::cursors::{at_scan_hash, scan_hash_in};
+use names::cursors::{PAGE_KEY_COUNT_MIN, SLOT_KEY_COUNT_MAX, at_scan_hash, scan_hash_in};
 
 use crate::compat::ring_pages::keep_one_page;
 use crate::node::Node;
@@ -18,9 +18,6 @@ const CURSOR_BITS: u32 = 52;
 
 /// The cursor after the last key.
 pub const CURSOR_END: u64 = 1 << CURSOR_BITS;
-
-/// A slot with more keys is returned in several pages.
-pub(crate) const SLOT_KEY_COUNT_MAX: usize = 10_000;
 
 /// After so many empty slots a page finds all the others at once, which costs about as much.
 const EMPTY_COUNT_MAX: usize = 8;
@@ -85,6 +82,7 @@ impl Node {
             scan_hash_in(cursor)
         };
         if let Some(from) = from {
+            let count = count.max(PAGE_KEY_COUNT_MIN);
             let (names, next) = self.store.keys_from(database, slot, from, count);
             return (names, next.map(|next| at_scan_hash(cursor, next)));
         }

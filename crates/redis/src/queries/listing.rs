@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bitcask::{SLOT_COUNT, ScanHash};
 use names::Pinned;
-use names::cursors::{ScanOrder, at_scan_hash, scan_hash_in};
+use names::cursors::{
+    PAGE_KEY_COUNT_MIN, SLOT_KEY_COUNT_MAX, ScanOrder, at_scan_hash, scan_hash_in,
+};
 
 use super::answers::{AnswerCost, ITEM_HEAD_LEN};
 use super::inquiry::Inquiry;
@@ -18,10 +20,6 @@ use crate::host::CURSOR_END;
 /// A scan that passes the end of its listing gets this many times as much. So a scan of a million
 /// keys waits some twenty times, and one that stops early has fetched little more than it used.
 const GROWTH: usize = 2;
-
-/// Most keys of a part, and so about the most by which a step exceeds its `COUNT`. Scripts pass a
-/// step's keys to `unpack`, which takes fewer than 8,000.
-pub(super) const PART_KEY_COUNT_MAX: usize = 2500;
 
 /// The cursors of one slot.
 const SLOT_SPAN: u64 = CURSOR_END / SLOT_COUNT as u64;
@@ -76,6 +74,22 @@ fn rounded_down(cursor: u64, order: ScanOrder) -> u64 {
         0 => order.slot_start(cursor),
         start => at_scan_hash(cursor, ScanHash(start)),
     }
+}
+
+/// Returns for each key of a page whether a part may begin with it: its slot is large, and enough
+/// keys follow. The page reaches from `start` to `end`.
+fn possible_cuts(keys: &[Placed], start: u64, end: u64, order: ScanOrder) -> Vec<bool> {
+    let slot_of = |placed: &Placed| order.slot_start(placed.cursor);
+    let mut cuts = Vec::with_capacity(keys.len());
+    for slot in keys.chunk_by(|a, b| slot_of(a) == slot_of(b)) {
+        let slot_start = slot.first().map_or(0, slot_of);
+        // Only a large slot is divided among pages.
+        let is_divided = start > slot_start || order.slot_start(end) == slot_start;
+        let is_large = is_divided || slot.len() > SLOT_KEY_COUNT_MAX;
+        let left_counts = (1..=slot.len()).rev();
+        cuts.extend(left_counts.map(|left_count| is_large && left_count >= PAGE_KEY_COUNT_MIN));
+    }
+    cuts
 }
 
 /// Successive cursors whose keys are known.
@@ -185,22 +199,20 @@ impl Listing {
         self.seen_count += seen.len();
         let mut wanted = wanted.iter().peekable();
         let mut seen_count = 0;
-        let mut wanted_count = 0;
         let mut previous = start;
-        for placed in seen {
+        let cuts = possible_cuts(&seen, start, end, order);
+        for (placed, may_cut) in seen.into_iter().zip(cuts) {
             let is_wanted = wanted.next_if_eq(&&placed.key).is_some();
-            let is_full = is_wanted && wanted_count >= PART_KEY_COUNT_MAX;
+            let is_full = is_wanted && may_cut && seen_count >= PAGE_KEY_COUNT_MIN;
             let cut = if is_full { placed.cursor } else { rounded_down(placed.cursor, order) };
             if cut > previous && seen_count > 0 {
                 self.parts.insert(start, Part { end: cut, seen_count });
                 start = cut;
                 seen_count = 0;
-                wanted_count = 0;
             }
             previous = placed.cursor;
             seen_count += 1;
             if is_wanted {
-                wanted_count += 1;
                 self.keys.insert(placed);
             }
         }

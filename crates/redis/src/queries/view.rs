@@ -5,12 +5,14 @@ use std::sync::MutexGuard;
 
 use access::Login;
 use bitcask::ScanHash;
-use names::cursors::{ScanOrder, at_scan_hash, scan_hash_in};
+use names::cursors::{
+    PAGE_KEY_COUNT_MIN, SLOT_KEY_COUNT_MAX, ScanOrder, at_scan_hash, scan_hash_in,
+};
 use resp::Writer;
 
 use super::answers::{Answers, CachedAnswers, Wording};
 use super::inquiry::Describe;
-use super::listing::{Filter, PART_KEY_COUNT_MAX, Placed};
+use super::listing::{Filter, Placed};
 use crate::call::{Call, Failure, Outcome, count};
 use crate::commands::all_keys::{ScanOptions, is_other_type, write_keys};
 use crate::execution::dispatch::execute;
@@ -178,7 +180,9 @@ impl<'a> RunView<'a> {
         let own = self.databases.entry(filter.database).or_default();
         let until = |end| Placed::before(cursor)..Placed::before(end);
         // The listing's parts do not count the keys that the run has made.
-        if let Some(placed) = own.live.range(until(end)).nth(count.max(PART_KEY_COUNT_MAX)) {
+        if own.live.len() > SLOT_KEY_COUNT_MAX
+            && let Some(placed) = own.live.range(until(end)).nth(count.max(PAGE_KEY_COUNT_MIN))
+        {
             end = placed.cursor.max(filter.order.after(cursor));
         }
         let mut found = matching(own.live.range(until(end)), filter)?;
