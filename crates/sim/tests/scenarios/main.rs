@@ -14,6 +14,7 @@ mod expiry;
 mod forms;
 mod images;
 mod memory;
+mod outages;
 mod planted;
 mod promises;
 mod reserve;

@@ -239,6 +239,9 @@ impl Workload {
             job.blocked_client = request.is_abandoned.then(|| EndWatch(Arc::new(|| true)));
             jobs.push(job);
         }
+        if drawn[0].request.is_blocked {
+            pipeline.shorten_time_limit();
+        }
         pipeline.run(&mut jobs, client);
     }
 }

@@ -49,7 +49,7 @@ pub fn context() -> CallContext {
 }
 
 /// Returns an element that no other request has. Those of one request have the same length.
-fn element(request: usize, index: usize) -> String {
+pub(super) fn element(request: usize, index: usize) -> String {
     format!("{:-<1$}", format!("{request}.{index}"), [8, 16, 24, 40, 80][request % 5])
 }
 

@@ -11,6 +11,7 @@
 //! | `lists`, `list_checks` | commands for lists as the requests; what must hold of them |
 //! | `deadlines` | requests whose values expire while others renew and read them |
 //! | `drills` | given commands in place of drawn ones, with a given fault |
+//! | `outages` | workers that wait for jobs while a part of the cluster is away for minutes |
 //! | `group_checks`, `event_checks` | what must hold of groups, and of keyspace notifications |
 //! | `caches` | eviction and clients' caches beside them; what must hold of both |
 //! | `sweeps` | the host of the sweep |
@@ -34,6 +35,7 @@ mod event_checks;
 mod group_checks;
 mod list_checks;
 mod lists;
+pub mod outages;
 mod server;
 mod steps;
 mod sweeps;
@@ -121,6 +123,9 @@ pub struct Transactions {
     has_lost_ledger: bool,
     /// What is left of the plan's drill.
     drill: Option<drills::Drill>,
+    /// The outage that meets clients who wait for jobs, if those are the workload, and its beginning.
+    outage: Option<outages::Outage>,
+    outage_at: Option<Nanos>,
     rng: Rng,
 }
 
@@ -183,6 +188,8 @@ impl Transactions {
             damaged_ledger: None,
             has_lost_ledger: false,
             drill: plan.drill.clone(),
+            outage: None,
+            outage_at: None,
             rng,
         }
     }
@@ -232,6 +239,10 @@ impl Transactions {
     /// Draws the requests of a pipeline, and returns their numbers. A `txn` is a pipeline by itself.
     fn draw_numbers(&mut self, index: usize, now: Nanos, plan: &Plan) -> Vec<usize> {
         if let Some(request) = self.next_of_drill() {
+            return vec![self.add(request, now, plan)];
+        }
+        if self.outage.is_some() {
+            let request = self.draw_push_or_pop(index);
             return vec![self.add(request, now, plan)];
         }
         if let Some(number) = self.repeats.pop_if(|_| self.rng.u8(..3) == 0) {

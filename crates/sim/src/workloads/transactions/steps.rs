@@ -402,6 +402,7 @@ impl World {
         };
         if writes {
             self.count_step_of_drill(self.attempts[attempt].node);
+            self.begin_outage_at_pop(attempt);
         }
         if !writes || !self.is_time_for_faults() || !self.has_mishap(1) {
             return;

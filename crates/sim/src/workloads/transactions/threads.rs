@@ -304,6 +304,7 @@ impl World {
         let newest = self.truth[usize::from(slot.index())].newest(key).unwrap_or_default();
         tell!(self, "request {number} is answered: {}", crate::words::reply(&reply));
         self.check_kept_reply(id, &reply);
+        self.check_waiting_client(id, &reply);
         self.note_reply_of_drill();
         let was_batch = self.transactions.end_request(id, self.now, reply, newest);
         self.tally.transactions += u64::from(was_batch);

@@ -75,6 +75,8 @@ pub struct Request {
     pub is_apart: bool,
     /// Whether it is the try of a blocked client that has gone, so that no group may execute it.
     pub is_abandoned: bool,
+    /// Whether it is the pop of a client that waits for a job (R57).
+    pub is_blocked: bool,
 }
 
 /// What a run has found under a key.
@@ -266,6 +268,7 @@ impl Request {
             expires_at_ms: None,
             is_apart: false,
             is_abandoned: false,
+            is_blocked: false,
         }
     }
 

@@ -1,0 +1,224 @@
+//! Workers wait for jobs while a part of the cluster is away for minutes (R57).
+//!
+//! Two connections push jobs, and the others pop them with the time limits of blocked clients. The
+//! outage begins just when such a pop, or its commit, arrives at its primary. It is the only fault.
+//!
+//! | rule | what must hold |
+//! |---|---|
+//! | R57 | in an outage of 90 s each worker learns the outcome of its pop, unless its own server dies |
+//! | R24, R47 | in a longer one it is answered before its slot may forget the pop |
+//!
+//! The checks of lists apply too, so no pop is executed twice, and none that was refused. Each slot
+//! keeps only its newest request for longer than two minutes, as if it had thousands of clients.
+
+use cluster::coordinator::Settings;
+use cluster::{Config, Reply, SlotId};
+
+use super::Transactions;
+use super::lists::element;
+use super::workload::Request;
+use crate::faults::schedule::Active;
+use crate::hosts::asks::Owner;
+use crate::hosts::disk::Crash;
+use crate::plan::{FAULTS_FROM, Plan};
+use crate::queue::{MS, Nanos, SECOND, What};
+use crate::world::World;
+
+/// The longest outage in which no job may be lost.
+pub const SHORT: Nanos = 90 * SECOND;
+
+/// An outage in which every slot that still takes writes forgets a request.
+pub const LONG: Nanos = 260 * SECOND;
+
+/// How long a slot remembers a request and its reply at least.
+const REMEMBERED_FOR: Nanos = 120 * SECOND;
+
+/// The first connections are producers.
+const PRODUCER_COUNT: usize = 2;
+
+/// The lists of jobs are the first so many keys.
+const QUEUE_COUNT: usize = 2;
+
+/// The outage begins within this time, unless no pop writes.
+const BEGINS_WITHIN: Nanos = 5 * SECOND;
+
+/// A part of the cluster that is away.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Outage {
+    /// Who is away.
+    absent: Absent,
+    /// For how long.
+    time: Nanos,
+}
+
+/// Who is away. A *pop* is the one with which the outage begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Absent {
+    /// The ECS and a replica of the pop's slot lose power. The pop stays pending.
+    EcsAndReplica,
+    /// The ECS and the pop's primary lose power, while that executes it.
+    EcsAndPrimary,
+    /// The ECS and a replica stand still.
+    FrozenEcsAndReplica,
+    /// The worker's own server hears nobody, while the others go on.
+    WorkersServer,
+    /// All machines but the worker's own server lose power.
+    AllOthers,
+}
+
+impl World {
+    /// Returns the world of a seed with an outage of this length. In half of them requests form groups.
+    pub fn with_outage(seed: u64, time: Nanos) -> Self {
+        let calm = Plan::calm(seed);
+        let mut rng = calm.rng(83);
+        let kinds = [
+            Absent::EcsAndReplica,
+            Absent::EcsAndPrimary,
+            Absent::FrozenEcsAndReplica,
+            Absent::WorkersServer,
+            Absent::AllOthers,
+        ];
+        let absent = kinds[(seed % kinds.len() as u64) as usize];
+        let slots = 4;
+        let mut world = Self::new(&Plan {
+            servers: rng.usize(3..=5),
+            slots,
+            settings: Settings { slot_count: slots, ..calm.settings },
+            config: Config { lasting_request_count: 1, ..calm.config },
+            clients: 0,
+            has_transactions: true,
+            has_lists: true,
+            has_crowds: rng.bool(),
+            // The cluster recovers by itself, before the end of the faults starts everybody.
+            faulty_for: BEGINS_WITHIN + time + 5 * SECOND,
+            ..calm
+        });
+        world.transactions.outage = Some(Outage { absent, time });
+        world.transactions.mishap_rate = 0;
+        world
+    }
+}
+
+impl Transactions {
+    /// Draws the next request of the connection at `index`.
+    pub(super) fn draw_push_or_pop(&mut self, index: usize) -> Request {
+        let number = self.requests.len();
+        let queue = self.rng.usize(..QUEUE_COUNT);
+        if index < PRODUCER_COUNT {
+            let jobs = (0..self.rng.usize(1..=3)).map(|at| element(number, at)).collect();
+            return self.workload.list_request("LPUSH", vec![queue], jobs);
+        }
+        let pop = if self.rng.u8(..8) == 0 {
+            let ends = ["RIGHT", "LEFT"].map(str::to_owned).to_vec();
+            self.workload.list_request("LMOVE", vec![queue, (queue + 1) % QUEUE_COUNT], ends)
+        } else {
+            self.workload.list_request("RPOP", vec![queue], Vec::new())
+        };
+        Request { is_blocked: true, is_apart: self.rng.u8(..4) == 0, ..pop }
+    }
+
+    /// Returns how long each waiting client took that was answered after the outage had begun, with
+    /// its reply.
+    pub fn waits_in_outage(&self) -> impl Iterator<Item = (Nanos, &Reply)> {
+        let pops = self.sent.iter().filter(|sent| self.requests[sent.request].is_blocked);
+        pops.filter_map(|sent| {
+            let (at, reply) = sent.reply.as_ref()?;
+            (*at > self.outage_at?).then_some((at - sent.call, reply))
+        })
+    }
+}
+
+impl World {
+    /// Begins the outage now and then, if this write is for a server with a waiting client.
+    pub(super) fn begin_outage_at_pop(&mut self, attempt: usize) {
+        let Some(Outage { absent, time }) = self.transactions.outage else { return };
+        let arrived = &self.attempts[attempt];
+        let Owner::Transactions(own) = arrived.owner else { return };
+        let (primary, slot) = (arrived.node, arrived.slot);
+        let all = &mut self.transactions;
+        let is_due = (FAULTS_FROM + SECOND..FAULTS_FROM + BEGINS_WITHIN).contains(&self.now);
+        let at_own = self.threads.connections.iter().filter(|it| it.node == own);
+        let has_pop = at_own
+            .flat_map(|it| it.pipeline.clone())
+            .any(|id| all.requests[all.sent[id].request].is_blocked);
+        if all.outage_at.is_some() || !is_due || !has_pop || all.rng.bool() {
+            return;
+        }
+        all.outage_at = Some(self.now);
+        self.note(format!("{absent:?} is away for {} ms", time / MS));
+
+        let replica = self.other_replica(slot, [primary, own]);
+        match absent {
+            Absent::EcsAndReplica => {
+                self.cut_power_of_ecs(time);
+                self.crash(replica, Crash::Power, Some(time));
+            }
+            Absent::EcsAndPrimary => {
+                self.cut_power_of_ecs(time);
+                self.servers[primary].dying = Some((Crash::Power, Some(time)));
+            }
+            Absent::FrozenEcsAndReplica => {
+                for node in [self.ecs_node(), replica] {
+                    self.faults.paused_until[node] = self.now + time;
+                }
+            }
+            Absent::WorkersServer => self.isolate_for(own, time),
+            Absent::AllOthers => {
+                self.cut_power_of_ecs(time);
+                for node in (0..self.servers.len()).filter(|node| *node != own) {
+                    if node == primary {
+                        self.servers[node].dying = Some((Crash::Power, Some(time)));
+                    } else {
+                        self.crash(node, Crash::Power, Some(time));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns a member of a slot that is none of two servers.
+    fn other_replica(&self, slot: SlotId, spared: [usize; 2]) -> usize {
+        let is_member = |node: &usize| self.ecs.map.slot(slot).is_member(self.servers[*node].id);
+        let mut others = (0..self.servers.len()).filter(|node| !spared.contains(node));
+        others.find(is_member).expect("a slot has three members")
+    }
+
+    fn cut_power_of_ecs(&mut self, time: Nanos) {
+        self.crash_ecs();
+        self.queue.push(self.now + time, What::EcsStart { boot: self.ecs.boot });
+    }
+
+    /// Lets nothing pass between a server and all others.
+    fn isolate_for(&mut self, node: usize, time: Nanos) {
+        let others = self.parties().into_iter().filter(|other| *other != node);
+        let ways: Vec<_> = others.flat_map(|other| [(node, other), (other, node)]).collect();
+        for &(from, to) in &ways {
+            self.net.block(from, to);
+        }
+        // Its connections time out.
+        for conn in self.net.of(node) {
+            self.queue.push(self.now + 10 * SECOND, What::GiveUp { conn, first: 0 });
+        }
+        self.phase(format!("s{} is cut off", node + 1), Active::Blocked(ways), time, time);
+    }
+
+    /// Checks the reply to the request that was sent as `id`, if its client waits for a job.
+    pub(super) fn check_waiting_client(&mut self, id: usize, reply: &Reply) {
+        let Some(outage) = self.transactions.outage else { return };
+        let sent = &self.transactions.sent[id];
+        let (number, waited) = (sent.request, self.now - sent.call);
+        if !self.transactions.requests[number].is_blocked {
+            return;
+        }
+        let has_outcome = matches!(reply, Reply::Updated { .. } | Reply::Refused(_));
+        if !has_outcome && outage.time <= SHORT {
+            let waited_ms = waited / MS;
+            self.fail(format!(
+                "R57: a job may be lost: pop {number} got {reply:?} after {waited_ms} ms"
+            ));
+        }
+        if waited >= REMEMBERED_FOR {
+            self.fail(format!("R24: pop {number} was repeated after its slot could forget it"));
+        }
+    }
+}
