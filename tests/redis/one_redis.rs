@@ -197,6 +197,42 @@ fn check_hits_and_misses(server: &Server) {
 }
 
 #[test]
+fn commands_in_transactions_and_scripts_count_as_processed_once() {
+    let cluster = Setup::steady(3).with_servers(&["--sync=never"]).start();
+    let alone = Server::start(&["--sync=never"]);
+    for server in cluster.servers.iter().chain([&alone]) {
+        let client = &mut Resp::connect(server.address());
+        let mut count_after = |requests: &str| {
+            for request in requests.split(';') {
+                client.words(request);
+            }
+            field(client, "total_commands_processed").parse::<u64>().unwrap()
+        };
+        for (requests, count) in [
+            ("MULTI;SET a 1;INCR b;RPUSH l x;EXEC", 5),
+            ("MULTI;GET a;GET a;EXEC", 4),
+            ("MULTI;SELECT 0;INCR b;EXEC", 4),
+            ("MULTI;INCR b;DISCARD", 2),
+            ("WATCH b;INCR b;MULTI;INCR b;EXEC", 4),
+            ("EVAL redis.call('incr',KEYS[1])redis.call('get',KEYS[1]) 1 b", 3),
+            ("EVAL_RO return(redis.call('get',KEYS[1])) 1 b", 2),
+            // It finds its keys by several runs.
+            ("EVAL redis.call('incr','c')redis.call('incr','d')redis.call('get','e') 0", 4),
+            ("MULTI;EVAL redis.call('incr',KEYS[1]) 1 b;EXEC", 4),
+            ("RPUSH l x;BLPOP l 1", 2),
+        ] {
+            // The cluster's own requests count too, and one of them may come in between.
+            eventually(requests, || {
+                let before = count_after("PING");
+                let found_count = count_after(requests) - before - 1; // without the first `INFO`
+                assert!(found_count >= count, "{requests}: {found_count}");
+                found_count == count
+            });
+        }
+    }
+}
+
+#[test]
 fn info_counts_traffic_errors_and_the_rate_and_config_names_the_flags_values() {
     let server = Server::start(&["--sync", "never", "--idle-timeout-s", "77"]);
     let client = &mut Resp::connect(server.address());

@@ -197,7 +197,9 @@ impl<'w> Output<'w> {
                 return index;
             }
             tally.count();
-            let has_failed = self.meter.note_if_error(out.get(start..).unwrap_or_default());
+            let reply = out.get(start..).unwrap_or_default();
+            job.request.count_queued(reply);
+            let has_failed = self.meter.note_if_error(reply);
             self.meter.note(job.request.call().command, has_failed);
             if job.is_silent {
                 out.truncate(start);
@@ -272,6 +274,7 @@ impl Client<Job<'_>> for Output<'_> {
             unsynced.is_none_or(|position| self.node.await_sync(position))
         };
         let reply = self.exchange.open(reply, await_sync);
+        job.request.count_queued(&reply);
         let has_failed = self.meter.note_if_error(&reply);
         self.meter.note(job.request.call().command, has_failed);
         // No quota covers held replies, so this thread waits for the sync of any but a small amount.

@@ -13,7 +13,7 @@ use cluster::execution::{Budget, Choice, Way};
 use cluster::feed::Classes;
 use cluster::router::{self, Access, Grouping, Route};
 use cluster::txn::{KEY_COUNT_MAX, Plan};
-use cluster::{Compute, Extent, Records, SlotId, Time, Update};
+use cluster::{Compute, Extent, Feature, Records, SlotId, Time, Update};
 use eviction::Databases;
 use net::LARGE_REPLY_LEN;
 use node::front_end::{BatchRequest, LocalRequest, RoutedRequest, ScriptSettings};
@@ -38,7 +38,7 @@ const SHORT_REPLY_LEN: usize = 16;
 /// three allocations.
 const ELEMENT_REPLY_LEN: usize = 512;
 
-/// How long a reply is kept for a retry: four times as long as a router waits at most (R47).
+/// How long a reply is kept for a retry: longer than a router repeats a blocked client's pop (R47).
 const REPLY_KEPT_MS: u64 = 120_000;
 
 /// The servers of the cluster, for a run on any thread.
@@ -68,6 +68,8 @@ pub struct Job<'a> {
     pub(crate) may_split: bool,
     /// Whether a plain `SET` need not read the value that it replaces.
     may_put_blindly: bool,
+    /// Whether its reply tells how many commands its scripts have executed (R48).
+    tells_commands: bool,
     /// The other servers, if the request may ask them (R88).
     servers: Option<SharedServers>,
     /// The events that its runs announce.
@@ -143,6 +145,9 @@ impl<'a> Job<'a> {
             && server.permits().allows_blind_puts(route.slot)
             && !refused.has(request.database())
             && request.noloop_client().is_none();
+        let tells_commands = route.may_run_long
+            && request.has_script()
+            && server.borrow_map().allows(Feature::CommandCounts);
         Self {
             may_split: choice.fallback == Way::Batch && request.split().is_some(),
             request,
@@ -153,6 +158,7 @@ impl<'a> Job<'a> {
             choice,
             budget,
             may_put_blindly,
+            tells_commands,
             servers: if route.may_run_long { servers.cloned() } else { None },
             event_classes,
             reply_len_max: usize::MAX.into(),
@@ -176,6 +182,7 @@ impl<'a> Job<'a> {
             budget: self.budget,
             may_split,
             may_put_blindly,
+            tells_commands: self.tells_commands,
             servers: self.servers.clone(),
             event_classes: self.event_classes,
             refused: self.refused,
@@ -256,9 +263,10 @@ impl<'a> Job<'a> {
         if is_permitted { Ok(paged_len) } else { Err(Unanswered::NotNow) }
     }
 
-    /// Returns a reply with the hits and misses of its run. An older server would not take them off.
+    /// Returns a reply with the counts of its run. An older server would not take them off.
     #[inline]
     fn with_tally(&self, mut reply: Vec<u8>, tally: Tally) -> Vec<u8> {
+        let tally = if self.tells_commands { tally } else { tally.without_commands() };
         if self.request.call().has_newer_commands() {
             tally.put_before(&mut reply);
         } else {

@@ -13,6 +13,7 @@ use super::all_keys::is_flush_mode;
 use super::pubsub;
 use crate::call::{Call, Failure, KnownScript, Outcome, RESULT_GONE};
 use crate::command::Run;
+use crate::connection::hits;
 use crate::connection::session::Context;
 use crate::execution::request::{Multi, MultiStep};
 use crate::flag::Flag;
@@ -131,6 +132,7 @@ impl Execution {
         cx: &mut Context<'_>,
         out: &mut Writer<'_>,
     ) -> Outcome<()> {
+        let queued_count = self.transaction.steps.len();
         let request = cx.session.request_of(exec, Some(Box::new(self.transaction)));
         let Some(placeholder) = self.placeholder else {
             cx.session.request = Some(request);
@@ -138,6 +140,7 @@ impl Execution {
         };
         cx.session.track_reads(&request, cx.connection);
         let reply = cx.connection.execute(vec![request], Retries::Usual).pop().unwrap_or_default();
+        hits::count_queued(queued_count, &reply);
         let error = reply.strip_prefix(b"-");
         if error.is_some_and(|text| text.starts_with(RESULT_GONE.as_bytes())) {
             for call in &self.deferred {

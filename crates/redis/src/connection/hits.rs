@@ -1,10 +1,12 @@
-//! Counts the keys that reading commands have found and missed, once, at the client's server.
+//! Counts the keys that reading commands have found and missed, and the commands inside scripts and
+//! transactions. Each is counted once, at the client's server.
 //!
 //! A request may run several times, on any thread and at any server. So a run only makes a [`Tally`],
 //! which travels in front of its reply, as a push that no command can give:
 //!
 //! ```text
-//! >2  : misses × 2^32 + hits   the reply
+//! >2  : misses × 2^32 + hits                           the reply
+//! >3  : misses × 2^32 + hits   : commands of scripts   the reply     from format level 8 on
 //! ```
 //!
 //! The client's server takes that off the final reply, and counts it. Each thread has its own
@@ -19,6 +21,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 struct Counters {
     hit_count: AtomicU64,
     miss_count: AtomicU64,
+    scripted_count: AtomicU64,
+    queued_count: AtomicU64,
+}
+
+/// Adds to a counter that only this thread writes.
+#[inline]
+fn add(counter: &AtomicU64, count: u64) {
+    counter.store(counter.load(Relaxed) + count, Relaxed);
 }
 
 struct Pool {
@@ -57,21 +67,45 @@ impl Drop for Own {
 thread_local! {
     static OWN: Own = Own::take();
     /// The tally of the present run.
-    static TALLY: Cell<Tally> = const { Cell::new(Tally(0)) };
+    static TALLY: Cell<Tally> = const { Cell::new(Tally::NONE) };
 }
 
 /// How a reply with a tally begins.
 const MARK: &[u8] = b">2\r\n:";
+const MARK_WITH_COMMANDS: &[u8] = b">3\r\n:";
+
+/// Most bytes of a tally: its mark, and two numbers with their line ends.
+const HEAD_LEN_MAX: usize = 50;
 
 /// Most reads are hits, so those have the short numbers.
 const MISS: u64 = 1 << 32;
 
-/// The hits and misses of one run.
+/// The counts of one run.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Tally(u64);
+pub struct Tally {
+    /// Its hits, and [`MISS`] for each miss.
+    lookups: u64,
+    /// The commands that its scripts have executed.
+    scripted_count: u64,
+}
+
+/// Splits a line of digits off the front of `bytes`.
+#[inline]
+fn split_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let (digits, rest) = bytes.split_at(bytes.iter().position(|byte| *byte == b'\r')?);
+    Some((resp::parse_integer(digits)?.cast_unsigned(), rest.strip_prefix(b"\r\n")?))
+}
 
 impl Tally {
+    const NONE: Self = Self { lookups: 0, scripted_count: 0 };
+
+    /// Returns the part that servers below format level 8 can read.
+    #[must_use]
+    pub fn without_commands(self) -> Self {
+        Self { scripted_count: 0, ..self }
+    }
+
     /// Calls `run`, and returns what it has looked up.
     #[inline]
     pub fn of<T>(run: impl FnOnce() -> T) -> (T, Self) {
@@ -83,31 +117,41 @@ impl Tally {
     /// Adds it to the tally of the present run.
     #[inline]
     pub fn note(self) {
-        TALLY.set(Self(TALLY.get().0.saturating_add(self.0)));
+        let Self { lookups, scripted_count } = TALLY.get();
+        TALLY.set(Self {
+            lookups: lookups.saturating_add(self.lookups),
+            scripted_count: scripted_count + self.scripted_count,
+        });
     }
 
     /// Adds it to this server's counts.
     #[inline]
     pub fn count(self) {
-        if self.0 == 0 {
+        if self == Self::NONE {
             return;
         }
         OWN.with(|Own(own)| {
-            own.hit_count.store(own.hit_count.load(Relaxed) + self.0 % MISS, Relaxed);
-            own.miss_count.store(own.miss_count.load(Relaxed) + self.0 / MISS, Relaxed);
+            add(&own.hit_count, self.lookups % MISS);
+            add(&own.miss_count, self.lookups / MISS);
+            add(&own.scripted_count, self.scripted_count);
         });
     }
 
     /// Puts it in front of a reply. Errors stay as they are, because servers tell them by their start.
     #[inline]
     pub fn put_before(self, reply: &mut Vec<u8>) {
-        if self.0 == 0 || reply.starts_with(b"-") {
+        if self == Self::NONE || reply.starts_with(b"-") {
             return;
         }
         let reply_len = reply.len();
-        reply.reserve_exact(MARK.len() + size_of::<u128>());
-        reply.extend_from_slice(MARK);
-        resp::push_decimal(reply, self.0);
+        reply.reserve_exact(HEAD_LEN_MAX);
+        let has_commands = self.scripted_count > 0;
+        reply.extend_from_slice(if has_commands { MARK_WITH_COMMANDS } else { MARK });
+        resp::push_decimal(reply, self.lookups);
+        if has_commands {
+            reply.extend_from_slice(b"\r\n:");
+            resp::push_decimal(reply, self.scripted_count);
+        }
         reply.extend_from_slice(b"\r\n");
         let head_len = reply.len() - reply_len;
         reply.rotate_right(head_len);
@@ -118,18 +162,44 @@ impl Tally {
     #[inline]
     pub fn split_off(reply: &[u8]) -> (Self, &[u8]) {
         let parse = || {
-            let rest = reply.strip_prefix(MARK)?;
-            let (digits, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'\r')?);
-            Some((Self(resp::parse_integer(digits)?.cast_unsigned()), rest.strip_prefix(b"\r\n")?))
+            if let Some(rest) = reply.strip_prefix(MARK) {
+                let (lookups, rest) = split_number(rest)?;
+                return Some((Self { lookups, ..Self::NONE }, rest));
+            }
+            let (lookups, rest) = split_number(reply.strip_prefix(MARK_WITH_COMMANDS)?)?;
+            let (scripted_count, rest) = split_number(rest.strip_prefix(b":")?)?;
+            Some((Self { lookups, scripted_count }, rest))
         };
-        parse().unwrap_or((Self(0), reply))
+        parse().unwrap_or((Self::NONE, reply))
     }
 }
 
 /// Notes the read of a key.
 #[inline]
 pub(crate) fn note(was_found: bool) {
-    Tally(if was_found { 1 } else { MISS }).note();
+    Tally { lookups: if was_found { 1 } else { MISS }, ..Tally::NONE }.note();
+}
+
+/// Notes a command that a script executes.
+pub(crate) fn note_scripted() {
+    Tally { scripted_count: 1, ..Tally::NONE }.note();
+}
+
+/// Counts the commands that a client has queued, if the `reply` to its `EXEC` says that they were
+/// executed.
+#[inline]
+pub(crate) fn count_queued(count: usize, reply: &[u8]) {
+    if count > 0 && reply.starts_with(b"*") && !reply.starts_with(b"*-1") {
+        OWN.with(|Own(own)| add(&own.queued_count, count as u64));
+    }
+}
+
+pub(crate) fn scripted_count() -> u64 {
+    pool().all.iter().map(|counters| counters.scripted_count.load(Relaxed)).sum()
+}
+
+pub(crate) fn queued_count() -> u64 {
+    pool().all.iter().map(|counters| counters.queued_count.load(Relaxed)).sum()
 }
 
 pub(crate) fn hit_count() -> u64 {

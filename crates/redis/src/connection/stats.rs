@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use crate::call::Call;
 use crate::command::Command;
 use crate::connection::error_counts::ErrorCounts;
+use crate::connection::hits;
 use crate::connection::rate::{Rate, SAMPLE_EVERY};
 use crate::flag::Flag;
 use crate::shared::Shared;
@@ -93,7 +94,8 @@ impl Stats {
     }
 
     fn call_count(&self) -> u64 {
-        self.counts.iter().map(|[calls, ..]| calls.load(Relaxed)).sum()
+        let own_count: u64 = self.counts.iter().map(|[calls, ..]| calls.load(Relaxed)).sum();
+        own_count + hits::scripted_count()
     }
 
     /// Returns how many commands have lately been executed in a second.

@@ -11,6 +11,7 @@ use resp::{Arg, parse_integer};
 
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::{Command, Merge, Run};
+use crate::connection::hits;
 use crate::connection::permissions::{check_database, check_key, has_denials_for};
 use crate::execution::change::{Change, PresentValue};
 pub(crate) use crate::execution::guard::Scope;
@@ -511,6 +512,13 @@ impl<'a> Request<'a> {
     #[must_use]
     pub fn may_block(&self) -> bool {
         self.calls().any(|call| call.command.blocks.is_some())
+    }
+
+    /// Counts the commands of a client's transaction as processed, if `reply` says that they were.
+    #[doc(hidden)]
+    #[inline]
+    pub fn count_queued(&self, reply: &[u8]) {
+        hits::count_queued(self.steps().len(), reply);
     }
 
     /// Returns the database of its first command that may add data, if it has one.

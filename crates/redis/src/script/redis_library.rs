@@ -15,6 +15,7 @@ use super::limits::{self, WORK_LEN_MAX};
 use super::source::{Script, hex_of};
 use super::values;
 use crate::call::{Call, CallContext, Failure};
+use crate::connection::hits;
 use crate::execution::dispatch;
 use crate::execution::keyspace::Keyspace;
 use crate::flag::{Flag, Group};
@@ -285,6 +286,7 @@ fn execute(
             &format!("ERR {name} command is not allowed with BLOCK option from scripts")
         }
         Ok(call) if call.command.is(Flag::Selects) => {
+            hits::note_scripted();
             let mut out = Writer::new(&mut reply, protocol);
             let chosen = call.database(1).inspect_err(|failure| keyspace.note_failure(failure));
             match chosen.map(|database| script.database.set(database)) {
@@ -294,6 +296,7 @@ fn execute(
             return reply;
         }
         Ok(call) => {
+            hits::note_scripted();
             match call.check_lengths().inspect_err(|failure| keyspace.note_failure(failure)) {
                 Ok(()) => dispatch::execute(call, keyspace, &mut reply),
                 Err(Failure(text)) => Writer::new(&mut reply, protocol).error(text.as_bytes()),

@@ -200,9 +200,10 @@ fn write_processor_times(cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
 pub(super) fn totals(cx: &Inquiry<'_>) -> Totals {
     let facts = cx.status().facts();
     let traffic = cx.status().traffic();
+    let command_count = facts.request_count + hits::queued_count() + hits::scripted_count();
     [
         ("total_connections_received", cx.shared().clients.total().unsigned_abs()),
-        ("total_commands_processed", facts.request_count),
+        ("total_commands_processed", command_count),
         ("total_net_input_bytes", traffic.received_len),
         ("total_net_output_bytes", traffic.sent_len),
         ("rejected_connections", facts.refused_count),
