@@ -1,5 +1,7 @@
 //! Redis's commands about all keys and about the server: they read no values, and their figures are true.
 
+mod scan_pages;
+
 use std::os::unix::fs::FileExt as _;
 use std::{fs, iter};
 

@@ -1,5 +1,7 @@
 //! Blocking commands with many clients, clients that go, and failures. `replies/blocking.txt` has the replies.
 
+mod stalls;
+
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 

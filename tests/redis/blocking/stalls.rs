@@ -10,7 +10,7 @@ use harness::shim::Shim;
 use harness::wait::DEADLINE;
 use harness::{Cluster, Server, eventually};
 
-use super::groups::count;
+use crate::redis::groups::count;
 
 /// Returns a worker that has asked for a job.
 fn worker_at(server: &Server, queue: &str) -> Resp {
