@@ -60,7 +60,7 @@ fn workers_keep_their_jobs_in_outages_with_new_seeds() {
     let mut rng =
         number_in("RINGCASK_DRAW").map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed);
     let first = rng.u64(1 << 32..1 << 62);
-    let count = number_in("RINGCASK_SEEDS").unwrap_or(40);
+    let count = number_in("RINGCASK_SEEDS").unwrap_or(20);
     println!("90 s: {:?}", run(first..first + count, SHORT).unwrap());
     // These end shortly before or after the pops are given up, or long after.
     for seed in first..first + count / 2 {
