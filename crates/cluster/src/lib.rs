@@ -111,7 +111,7 @@ pub use mutants::{
     Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
-pub use server::{DamageInquiry, Renewal};
+pub use server::{DamageInquiry, Renewal, UnfinishedCopy};
 pub use server::{
     Identity, ListMark, ListState, Notice, Role, Server, SlotStatus, TransactionCounts,
     Verification, Waits,

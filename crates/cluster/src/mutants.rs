@@ -373,6 +373,7 @@ pub const LINEAGE_MUTANTS: &[(&str, &str)] = &[
     ("a second restart forgets an unfinished image", "R101"),
     ("an image of a catch-up counts as whole", "R101"),
     ("a finished copy looks unfinished", "R101"),
+    ("a primary that gave way not checked", "R101"),
     ("a folder aside without the files", "R103"),
 ];
 

@@ -209,7 +209,7 @@ pub(super) fn successors(slot: &Slot) -> Vec<ServerId> {
 
 /// The primary gives the slot to one of its [`successors`]. All copies that went with the old
 /// primary are replaced.
-pub(super) fn give_way(slot: &Slot, asker: Life, successor: Life) -> Option<Slot> {
+pub(super) fn give_way(map: &Map, slot: &Slot, asker: Life, successor: Life) -> Option<Slot> {
     if slot.primary != Some(asker) {
         return None;
     }
@@ -235,6 +235,13 @@ pub(super) fn give_way(slot: &Slot, asker: Life, successor: Life) -> Option<Slot
             }
             mark.state = CopyState::Absent;
         }
+    }
+    // An unfinished primary has named its commit point as the end of its log, and may have more.
+    let is_checked =
+        map.allows(Feature::Verdicts) && !mutant!("a primary that gave way not checked");
+    if is_checked && next.marks.of(asker.0).is_none() {
+        let with_holes = Mark { learned_in: slot.epoch, ..Mark::new(asker.0, CopyState::Absent) };
+        next.marks.copies.push(with_holes);
     }
     next.backups.retain(|id| next.marks.state_of(*id) == Some(CopyState::Differs));
     Some(next)

@@ -216,7 +216,10 @@ impl Coordinator {
             }
             Change::GiveWay { .. } => {
                 let successor = self.successor(now, slot)?;
-                Some(("given to the other copy", mark_changes::give_way(slot, asker, successor)?))
+                Some((
+                    "given to the other copy",
+                    mark_changes::give_way(&self.map, slot, asker, successor)?,
+                ))
             }
             _ => None,
         }

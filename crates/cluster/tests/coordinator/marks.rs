@@ -119,8 +119,23 @@ fn a_copy_that_is_ahead_takes_over_and_has_the_third_checked_again_r101() {
     assert_eq!(play.machine.status(play.now, 0).differences.len(), 1);
     give_way(&mut play, a);
     assert_eq!(first(&play).members().collect::<Vec<_>>(), [b]);
-    assert_eq!((state_of(&play, a), state_of(&play, c)), (None, Some(CopyState::Absent)));
+    assert_eq!(state_of(&play, c), Some(CopyState::Absent));
     assert_eq!(play.machine.status(play.now, 0).differences, []);
+}
+
+#[test]
+fn a_primary_that_gave_way_is_checked_too_and_never_takes_the_slot_back_unasked_r101() {
+    assert_holds_unless_planted("a primary that gave way not checked", || {
+        let (mut play, [a, b, _]) = restarted_alone();
+        play.start(b);
+        report(&mut play, b, CopyReport::Ahead);
+        give_way(&mut play, a);
+        ask_for_checks(&mut play, b);
+        let is_checked = state_of(&play, a) == Some(CopyState::Unchecked);
+        report(&mut play, a, CopyReport::Ahead);
+        give_way(&mut play, b);
+        is_checked && first(&play).primary_id() == Some(b)
+    });
 }
 
 #[test]

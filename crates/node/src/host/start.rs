@@ -155,6 +155,9 @@ impl Start {
         let heartbeat_every = config.beacon_every;
         let mut machine = Server::new(config, identity, map, &storage);
         machine.set_notifications(setting);
+        if let Some(metadata) = &mut metadata {
+            keep_unfinished(&mut machine, metadata, &self.store);
+        }
         let (heartbeats, renewals) = HeartbeatState::new(machine.terms(), heartbeat_every);
         let heartbeats = Arc::new(heartbeats);
         let (keeper, deltas) = unbounded();
@@ -229,5 +232,16 @@ impl Start {
             is_standby: self.is_standby,
             brings: if has_map { Epoch(0) } else { standalone::highest_epoch(&self.store) },
         })
+    }
+}
+
+/// Tells the state machine which copies were unfinished at the last start, and stores those that are
+/// now (R101). A disk that is too full for that does not prevent the start.
+fn keep_unfinished(machine: &mut Server, metadata: &mut Metadata, store: &Store) {
+    let unfinished = machine.recall_unfinished(metadata.unfinished());
+    if unfinished != metadata.unfinished()
+        && let Err(error) = with_freed_space(store, || metadata.store_unfinished(&unfinished))
+    {
+        log::warn!("{error}");
     }
 }

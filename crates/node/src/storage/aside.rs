@@ -1,5 +1,5 @@
-//! Keeps a server's files in a folder of their own, before it drops the copies that an operator has
-//! marked wrong (R103).
+//! Keeps a server's files in a folder of their own, before it drops copies that an operator has
+//! marked wrong, or that have lost against another history (R103).
 //!
 //! The folder is `aside-<seconds since 1970>` in the data folder. It is a backup by hard links, so
 //! it takes space only as the store's own files are merged away. The operator deletes it.

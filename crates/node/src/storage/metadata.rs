@@ -1,7 +1,7 @@
 //! The metadata that a server stores besides its records: the cluster's map and number, and how its last run ended.
 //!
 //! ```text
-//! <dir>/cluster/about   one line of JSON: the cluster's number and shape, and how the last run ended
+//! <dir>/cluster/about   one line of JSON: the cluster's number and shape, how the last run ended, and unfinished copies
 //! <dir>/cluster/map     <crc32 of the rest, 8 hexadecimal digits> <the whole map as one Delta, JSON>
 //! <dir>/cluster/log     the same for each change since, a line each
 //! <dir>/cluster/ecs     one line of JSON: the ECS's generation and nodes. A single ECS that was never rebuilt needs none
@@ -27,7 +27,7 @@ use std::{fs, io};
 use bitcask::Store;
 use cluster::leader_search::KnownGroup;
 use cluster::lines::Welcome;
-use cluster::{Delta, Guarded, Map, Version};
+use cluster::{Delta, Guarded, Map, UnfinishedCopy, Version};
 use journal::Journal;
 use serde::{Deserialize, Serialize};
 
@@ -128,6 +128,9 @@ pub(super) struct AboutFile {
     /// Whether an earlier run may have lost acknowledged writes, and the ECS has not been told yet. In the file it is `owes`.
     #[serde(rename = "owes")]
     pub(super) has_unreported_loss: bool,
+    /// The copies that were unfinished at the last start (R101). Versions before 0.1.15 drop this.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    unfinished: Vec<UnfinishedCopy>,
 }
 
 /// Writes the cluster's number as 32 hexadecimal digits, because JSON's numbers are too short.
@@ -217,6 +220,7 @@ impl Metadata {
             is_synced: true,
             is_clean: true,
             has_unreported_loss: false,
+            unfinished: Vec::new(),
         };
         let map = Map::new(about.slot_count, about.replica_count);
         let journal = Journal::open(&dir, 0, JOURNAL)?;
@@ -270,6 +274,23 @@ impl Metadata {
             }
             written => written,
         }
+    }
+
+    /// Returns the copies that were unfinished at the last start.
+    pub(crate) fn unfinished(&self) -> &[UnfinishedCopy] {
+        &self.about.unfinished
+    }
+
+    /// Records the copies that are unfinished at this start.
+    ///
+    /// # Errors
+    /// `Io`. It may be tried again.
+    pub(crate) fn store_unfinished(
+        &mut self,
+        copies: &[UnfinishedCopy],
+    ) -> Result<(), MetadataError> {
+        self.about.unfinished = copies.to_vec();
+        self.write_about()
     }
 
     /// Records that the ECS knows of the loss.

@@ -6,7 +6,7 @@
 //! | `sync`, `unsynced_replies` | sync, and hold replies until then |
 //! | `metadata`, `metadata_updates` | store the map, the cluster's number, and how a run ended |
 //! | `backups` | copies the store, by itself or as part of a cluster's backup |
-//! | `aside` | keeps the files of copies that an operator discards |
+//! | `aside` | keeps the files of copies that are discarded, or lose against another history |
 //! | `held_copy`, `copies` | read a backup that a client pulls, and prepare any copy for reading |
 //! | `backup_repairs` | gives such a backup the records that it cannot read |
 //! | `sweeper`, `expiring_fields` | delete the pages of collections that are gone, and expired fields |

@@ -13,7 +13,7 @@
 use std::collections::BTreeSet;
 
 use cluster::coordinator::Command;
-use cluster::{Lsn, Map, Record, SlotId, Storage as _};
+use cluster::{Lsn, Map, Record, SlotId, Storage as _, UnfinishedCopy};
 
 use crate::check::invariants::Seen;
 use crate::hosts::disk::{Crash, Disk, SimStorage};
@@ -36,6 +36,7 @@ const LOOK_EVERY: Nanos = 3 * SECOND;
 pub struct Image {
     disk: SimStorage,
     map: Map,
+    unfinished: Vec<UnfinishedCopy>,
     taken_at: Nanos,
 }
 
@@ -49,7 +50,12 @@ impl Image {
         }
         let mut disk = disk.clone();
         disk.crash(Crash::Power);
-        Some(Self { disk, map: host.map.clone(), taken_at: now })
+        Some(Self {
+            disk,
+            map: host.map.clone(),
+            unfinished: host.unfinished.clone(),
+            taken_at: now,
+        })
     }
 }
 
@@ -173,6 +179,7 @@ impl World {
         host.seen = Seen::new(self.plan.slots);
         host.disk = Box::new(image.disk);
         host.map = image.map;
+        host.unfinished = image.unfinished;
         self.note_restore(node);
         let age_ms = (self.now - image.taken_at) / MS;
         self.note(format!("s{} is restored from an image of {age_ms} ms ago", node + 1));

@@ -76,6 +76,8 @@ pub struct Host {
     /// Whether it has started with unnamed damage in a slot that it had no other member for.
     pub was_unverifiable: bool,
     is_complete: bool,
+    /// The copies that were unfinished at its last start, as its folder has them.
+    pub unfinished: Vec<cluster::UnfinishedCopy>,
     /// Old images of its disk.
     pub images: Vec<Image>,
     /// An image from a moment at which it was copying a slot.
@@ -153,6 +155,7 @@ impl Host {
             owes: false,
             was_unverifiable: false,
             is_complete: true,
+            unfinished: Vec::new(),
             images: Vec::new(),
             image_of_copy: None,
             started_at: 0,
@@ -265,6 +268,7 @@ impl World {
         host.memory = host.memory.as_ref().map(Memory::restarted);
         let identity = host.identity();
         let mut machine = Server::new(config, identity, host.map.clone(), &*host.disk);
+        host.unfinished = machine.recall_unfinished(&host.unfinished);
         // In half of all incarnations, writes that meet a full disk are tried again (R93).
         machine.note_evictable(host.life.is_multiple_of(2));
         host.machine = Some(machine);

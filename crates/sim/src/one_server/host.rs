@@ -70,6 +70,8 @@ pub struct Host {
     pub peers_ahead: Duration,
     /// What the peers' beacons allow for drains, if their disks are full.
     pub peers_drain_len: Option<u64>,
+    /// The copies that were unfinished at its last start.
+    unfinished: Vec<cluster::UnfinishedCopy>,
     version: u64,
     epochs: u64,
     op: u64,
@@ -115,6 +117,7 @@ impl Host {
             keeps: true,
             peers_ahead: Duration::from_secs(100),
             peers_drain_len: None,
+            unfinished: Vec::new(),
             version,
             epochs,
             op,
@@ -148,6 +151,7 @@ impl Host {
     fn restart_with(&mut self, delta: Delta) {
         let map = self.machine.map().clone();
         self.machine = Server::new(Config::default(), identity(), map, &self.storage);
+        self.unfinished = self.machine.recall_unfinished(&self.unfinished);
         self.actions.clear();
         self.step(Event::EcsConnected);
         let registered =

@@ -41,4 +41,5 @@ mod waits;
 
 pub use notice::Notice;
 pub(super) use standing::CopyStanding;
+pub use standing::UnfinishedCopy;
 pub(super) use state::Lineage;

@@ -9,6 +9,8 @@
 //!                               └────────────────finishes a copy as a learner───────────┘
 //! ```
 
+use serde::{Deserialize, Serialize};
+
 use crate::map::feature::Feature;
 use crate::map::listed::Slot;
 use crate::map::marks::{CopyState, Mark};
@@ -57,6 +59,24 @@ pub(crate) enum Extent {
     Unlisted,
     /// The copy cannot have been a member's. If the ECS says that it was, the folder is an image.
     Unfinished,
+}
+
+/// A copy that was unfinished at a start. Finishing it raises its commit point, so the note of that
+/// needs no removal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnfinishedCopy {
+    slot: u16,
+    commit: u64,
+}
+
+impl Replica {
+    /// Returns how this copy is noted if it is unfinished. Without pending records it has no holes.
+    fn as_unfinished(&self) -> Option<UnfinishedCopy> {
+        if self.pending.is_empty() {
+            return None;
+        }
+        Some(UnfinishedCopy { slot: self.slot().index(), commit: self.commit_point().0 })
+    }
 }
 
 impl Default for CopyStanding {
@@ -131,18 +151,14 @@ impl Server {
 
     fn extent_in_folder(&self, replica: &Replica, listed: &Slot, storage: &dyn Storage) -> Extent {
         let commit = replica.commit_point();
-        // From level 8 on, a whole copy's commit point shows that its pending records follow without
-        // a gap: see `keep_proof_of_log`. Damage may have taken that commit point.
+        if listed.is_member(self.me()) {
+            return Extent::Whole;
+        }
+        // From level 8 on, a finished copy's commit point shows that its pending records follow
+        // without a gap: see `keep_proof_of_log`. Damage may have taken that commit point.
         let needs_proof = self.map.allows(Feature::Verdicts)
             && !replica.pending.is_empty()
             && !storage.has_unnamed_damage();
-        if listed.is_member(self.me()) {
-            // An image has the ECS's map in its folder after its first start.
-            let is_unfinished = needs_proof
-                && commit == Lsn(0)
-                && !mutant!("a second restart forgets an unfinished image");
-            return if is_unfinished { Extent::Unfinished } else { Extent::Whole };
-        }
         // A learner stores its primary's commit point before it is promoted (R20).
         let promotable_from = if needs_proof && !mutant!("an image of a catch-up counts as whole") {
             listed.epoch.lsn(0)
@@ -157,9 +173,26 @@ impl Server {
         }
     }
 
-    /// Stores the proof that a whole copy's pending records follow its commit point without a gap.
+    /// Takes the copies that an earlier start has found unfinished, and returns those that are
+    /// unfinished now. The host must store them before the first step, because the next map replaces
+    /// the one that has shown it.
+    pub fn recall_unfinished(&mut self, noted: &[UnfinishedCopy]) -> Vec<UnfinishedCopy> {
+        for copy in
+            noted.iter().filter(|_| !mutant!("a second restart forgets an unfinished image"))
+        {
+            let replica = self.replicas.get_mut(usize::from(copy.slot));
+            if let Some(replica) = replica.filter(|it| it.as_unfinished() == Some(*copy)) {
+                replica.standing = CopyStanding::Started(Extent::Unfinished);
+            }
+        }
+        let unfinished =
+            self.replicas.iter().filter(|it| it.standing.extent() == Extent::Unfinished);
+        unfinished.filter_map(Replica::as_unfinished).collect()
+    }
+
+    /// Stores the proof that a finished learner's pending records follow without a gap.
     ///
-    /// No record lies between the two, so the commit point may rise to the start of their epoch. That
+    /// No record lies between its commit point and them, so the commit point may rise to the start of their epoch. That
     /// is one that no unfinished copy has. It is synced with the records, before they are acknowledged.
     pub(crate) fn keep_proof_of_log(&mut self, slot: SlotId, storage: &mut dyn Storage) {
         if !self.map.allows(Feature::Verdicts) || mutant!("a finished copy looks unfinished") {

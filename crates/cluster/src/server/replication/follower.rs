@@ -124,11 +124,8 @@ impl Server {
         let replica = self.replicas.get_mut(usize::from(slot.index()));
         let Some(replica) = replica else { return true };
         // A learner is sent commit points only when its copy is complete.
-        let needs_proof = if replica.is_learner() {
-            commit.is_some() || replica.standing.is_confirmed()
-        } else {
-            replica.is_new(cx.storage)
-        };
+        let needs_proof =
+            replica.is_learner() && (commit.is_some() || replica.standing.is_confirmed());
         let has_room = withdrawals::before_record(&self.permits, slot, || {
             replica.keep_prepared(records, commit, cx.storage)
         });

@@ -62,12 +62,6 @@ impl Replica {
         }
     }
 
-    /// Returns whether this copy has neither a commit point nor a record.
-    #[inline]
-    pub(super) fn is_new(&self, storage: &dyn Storage) -> bool {
-        self.commit == Lsn(0) && storage.is_empty(self.slot)
-    }
-
     /// Raises the commit point durably, although this copy lacks records below it.
     pub(crate) fn skip_to(&mut self, commit: Lsn, storage: &mut dyn Storage) {
         self.publish_upto(commit, storage);

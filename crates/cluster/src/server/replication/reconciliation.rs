@@ -54,7 +54,6 @@ impl Server {
     pub(super) fn adopt(&mut self, slot: SlotId, records: &[Record], cx: &mut Context<'_>) -> bool {
         let Some(replica) = self.replica_mut(slot) else { return true };
         let commit = replica.commit;
-        let needs_proof = replica.is_new(cx.storage);
         // They are in the order of their lsns.
         let count =
             records.partition_point(|record| reconciliation::is_adopted(record.lsn, commit));
@@ -74,9 +73,6 @@ impl Server {
         }
         if let Some(primary) = replica.primary_mut() {
             primary.outdated.extend(outdated);
-        }
-        if needs_proof {
-            self.keep_proof_of_log(slot, cx.storage);
         }
         self.disk.await_sync(slot, cx.storage.appended());
         is_kept
