@@ -11,7 +11,6 @@
 )]
 
 mod accusing;
-mod aside;
 mod bounds;
 mod clearings;
 mod clocks;
@@ -36,7 +35,6 @@ mod repairs;
 mod rounds;
 mod routing;
 mod stalls;
-mod standings;
 mod standstill;
 mod sweeps;
 mod transactions;

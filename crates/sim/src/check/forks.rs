@@ -264,7 +264,10 @@ impl World {
         let keepers: Vec<usize> = nodes.filter(|it| self.has_all_committed(*it, slot)).collect();
         let is_heard_out = |keeper: &usize| {
             let id = self.servers[*keeper].id;
-            let is_leaving = self.ecs.map.servers()[&id].standing == Standing::Leaving;
+            // A restart takes an operator's `leave` back, and the primary may not know of that yet.
+            let is_leaving = [&self.ecs.map, &self.servers[node].map].iter().any(|map| {
+                map.servers().get(&id).is_some_and(|server| server.standing == Standing::Leaving)
+            });
             let mark = listed.marks.of(id);
             let has_answered = mark.is_none_or(|it| it.state != CopyState::Unchecked);
             has_answered && mark.is_none_or(|it| it.checked_in == listed.term) || is_leaving

@@ -26,6 +26,12 @@ const SEED_COUNT: u64 = 100;
 fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
     let mut sum = Report::default();
     let rare = [
+        // An image from the middle of a catch-up restarts before it has met anybody.
+        57,
+        // An unfinished primary gives way, and has the last write as a pending record.
+        161,
+        // An unfinished and unverified primary has an old replica, and a whole copy is ahead.
+        4567,
         // Two copies are ahead, of different points.
         307,
         // An old primary has a replica that is an image from the middle of a copy.
@@ -56,9 +62,9 @@ fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
 fn every_planted_defect_of_old_images_and_differing_copies_is_found() {
     let by_hand = concat!(
         include_str!("../../../cluster/tests/coordinator/marks.rs"),
-        include_str!("../../../cluster/tests/machine/aside.rs"),
-        include_str!("../../../cluster/tests/machine/lineage.rs"),
-        include_str!("../../../cluster/tests/machine/standings.rs"),
+        include_str!("../../../cluster/tests/machine/lineage/aside.rs"),
+        include_str!("../../../cluster/tests/machine/lineage/mod.rs"),
+        include_str!("../../../cluster/tests/machine/lineage/standings.rs"),
     );
     for (name, _) in LINEAGE_MUTANTS {
         let Some(&(_, first)) = FOUND_BY.iter().find(|(found, _)| found == name) else {

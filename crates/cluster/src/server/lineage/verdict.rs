@@ -122,7 +122,7 @@ pub(super) enum Contents {
 /// What a server does with a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// The primary serves the slot.
+    /// The primary begins its term, or goes on serving. An unverified copy is compared first (R81).
     Serve,
     /// The copy stays as it is, and a member goes on with the others.
     Keep,
@@ -193,6 +193,11 @@ impl Member {
             && !mutant!("an outdated member stays")
     }
 
+    /// Returns whether this copy gets what it lacks from another member, before it serves (R81).
+    fn awaits_comparison(self) -> bool {
+        self.is_unverified && self.others != Others::None
+    }
+
     /// Returns why this member does not have the silent others removed, if it does not. The first
     /// server to start after a power loss must not decide alone what the data is.
     pub(super) fn wait_for_members(self) -> Option<Wait> {
@@ -239,7 +244,9 @@ fn of_primary(member: Member, primary: Primary) -> Verdict {
     if primary.has_copies_to_check && !mutant!("absent copies not checked") {
         return Verdict::AskForChecks;
     }
-    if is_unfinished && (primary.awaits_unchecked_copy || primary.awaits_copy_ahead) {
+    // Its comparison begins with its term, and only then can an unverified primary give way.
+    let awaits_copy_ahead = primary.awaits_copy_ahead && !member.awaits_comparison();
+    if is_unfinished && (primary.awaits_unchecked_copy || awaits_copy_ahead) {
         return Verdict::Wait(Wait::WholeCopy);
     }
     if is_in_grace && member.others == Others::None && primary.awaits_unchecked_copy {
@@ -258,8 +265,8 @@ fn must_give_way(member: Member, primary: Primary) -> bool {
             || mutant!("a copy with new writes gives way")
     });
     // Until it has met and compared with its members, it may be an image from before their writes.
-    let awaits_comparison = member.is_unverified && member.others != Others::None;
-    let knows_its_writes = (member.is_confirmed || primary.is_reconciled) && !awaits_comparison
+    let knows_its_writes = (member.is_confirmed || primary.is_reconciled)
+        && !member.awaits_comparison()
         || mutant!("a restarted primary gives way before it has met its members");
     member.mark == Marked::Wrong || is_covered && knows_its_writes
 }

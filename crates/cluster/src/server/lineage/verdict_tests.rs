@@ -153,11 +153,14 @@ fn a_copy_with_known_holes_never_takes_over_unasked_r101() {
             Facts::Primary(member, primary)
                 if verdict == Verdict::Serve && member.is_unfinished && !member.is_confirmed =>
             {
-                let has_whole_member = member.has_met_member && member.others != Others::None;
+                let has_member = member.others != Others::None;
+                // A comparison with that member fills the holes before a client sees the copy.
+                let is_mended = member.is_unverified && has_member;
+                let has_better_copy =
+                    primary.awaits_copy_ahead || member.has_met_member && has_member;
                 !primary.has_copies_to_check
                     && !primary.awaits_unchecked_copy
-                    && !primary.awaits_copy_ahead
-                    && (!has_whole_member || member.is_unverified)
+                    && (is_mended || !has_better_copy)
             }
             _ => true,
         },

@@ -7,10 +7,10 @@ use cluster::{
     Wait,
 };
 
-use crate::host::{B, C, Host, ME, held, info, record, slot};
-use crate::lineage::{
+use super::{
     catching_up, checked, has_deposed, is_serving, lose_power, restarted_replica, wait_with_ecs,
 };
+use crate::host::{B, C, Host, ME, held, info, record, slot};
 use crate::repairs::{assert_holds_unless_planted, replica};
 
 fn wait_of(host: &Host) -> Option<Wait> {

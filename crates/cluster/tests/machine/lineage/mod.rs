@@ -1,5 +1,8 @@
 //! Old images and marked copies, in orders that whole clusters rarely meet (R100 to R103).
 
+mod aside;
+mod standings;
+
 use std::time::Duration;
 
 use cluster::{
@@ -13,17 +16,17 @@ use crate::host::{B, C, Host, ME, held, record, slot};
 use crate::repairs::{assert_holds_unless_planted, empty_listing, replica, restarted, unverified};
 
 /// Returns a slot of `B` and `C`, in which this server's copy has a mark.
-pub fn marked(state: CopyState) -> Slot {
+fn marked(state: CopyState) -> Slot {
     let mark = Mark { log_end: Epoch(1).lsn(1), ..Mark::new(ME, state) };
     Slot { marks: Marks { copies: vec![mark], ..Marks::NONE }, ..held(2, B, &[C], None) }
 }
 
 /// Returns the only replica of `B` after a restart, before it has heard `B`.
-pub fn restarted_replica() -> Host {
+fn restarted_replica() -> Host {
     restarted(held(1, B, &[ME], None), |_| {})
 }
 
-pub fn wait_with_ecs(host: &mut Host, seconds: u64) {
+fn wait_with_ecs(host: &mut Host, seconds: u64) {
     for _ in 0..10 * seconds {
         host.settle();
         host.hear_ecs();
@@ -31,7 +34,7 @@ pub fn wait_with_ecs(host: &mut Host, seconds: u64) {
     }
 }
 
-pub fn has_deposed(host: &Host) -> bool {
+fn has_deposed(host: &Host) -> bool {
     host.asked().iter().any(|change| matches!(change, Change::Depose { .. }))
 }
 
@@ -125,7 +128,7 @@ fn a_wrong_copy_stays_until_its_files_are_set_aside_r103() {
 }
 
 /// Returns a former replica that is committed up to 1.2, and has since copied 1.4 from `B`.
-pub fn catching_up() -> Host {
+fn catching_up() -> Host {
     let (mut host, _) = replica(held(1, B, &[ME], None));
     host.change(vec![], vec![(slot(0), Slot { term: Epoch(2), ..held(2, B, &[], Some(ME)) })]);
     let link = host.greet(B);
@@ -139,13 +142,13 @@ pub fn catching_up() -> Host {
 }
 
 /// Returns `listed` in the term of its epoch, with a mark that its primary has had checked.
-pub fn checked(listed: Slot, mark: Mark) -> Slot {
+fn checked(listed: Slot, mark: Mark) -> Slot {
     let log_end = Epoch(1).lsn(2);
     let mark = Mark { checked_in: listed.epoch, log_end, log_term: listed.epoch, ..mark };
     Slot { term: listed.epoch, marks: Marks { copies: vec![mark], ..Marks::NONE }, ..listed }
 }
 
-pub fn is_serving(host: &Host) -> bool {
+fn is_serving(host: &Host) -> bool {
     host.machine.slot_status(host.now, slot(0)).can_write
 }
 
@@ -315,7 +318,7 @@ fn a_primary_gives_way_only_after_its_replicas_have_stopped_reading_r101() {
     });
 }
 
-pub fn lose_power(host: &mut Host) {
+fn lose_power(host: &mut Host) {
     let position = host.storage.appended();
     host.storage.inner.synced(position);
     host.storage.inner.crash(Crash::Power);

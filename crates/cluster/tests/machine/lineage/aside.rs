@@ -5,8 +5,8 @@ use cluster::{
 };
 use hashring::Ring;
 
+use super::{catching_up, checked, marked, wait_with_ecs};
 use crate::host::{B, C, Host, ME, held, record, slot};
-use crate::lineage::{catching_up, checked, marked, wait_with_ecs};
 use crate::repairs::{assert_holds_unless_planted, replica};
 
 fn folder_count(host: &Host) -> usize {
