@@ -45,8 +45,8 @@ groups:
         annotations:
           summary: "{{ $value }} slots can be neither read nor written"
           description: >-
-            Every server with a complete copy of them is gone. Start these servers again: nothing is lost while their disks exist.
-            `kvclient cluster status` names them.
+            Every server with a complete copy of them is gone, or a restarted server waits for those that are gone. Start these
+            servers again: nothing is lost while their disks exist. `kvclient cluster status` names them.
 
       - alert: RingcaskCopiesMissing
         expr: max without (instance) (ringcask_cluster_slots_short_of_copies) > 0
@@ -146,6 +146,28 @@ groups:
           description: >-
             The leader's flags count, so an election would change how the cluster behaves. `kvclient cluster status` names the
             flags. Restart the nodes with the same ones, one at a time.
+
+      - alert: RingcaskFilesSetAside
+        expr: max without (instance) (ringcask_cluster_server_aside_bytes) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the server at {{ $labels.address }} has replaced copies, and keeps their files aside"
+          description: >-
+            They may have writes that the cluster lacks. `kvclient cluster status` names each folder. Save what you need, and
+            delete the folder.
+
+      - alert: RingcaskNoRoomForCopies
+        expr: max without (instance) (ringcask_cluster_copies_without_room) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} copies of slots wait for room"
+          description: >-
+            `kvclient cluster status` names the server and the slots. Free space there, give it a larger disk or more memory,
+            or delete keys.
 
       - alert: RingcaskDiskFailed
         expr: ringcask_disk_failed == 1

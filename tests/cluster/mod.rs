@@ -1,5 +1,6 @@
 //! Clusters whose servers and ECS fail, stall, join, leave and restart.
 
+mod after_incidents;
 mod clocks;
 mod comings_and_goings;
 pub(crate) mod cut_files;
@@ -22,7 +23,9 @@ mod pinning;
 mod plain_readers;
 mod replication;
 pub(crate) mod restarts;
+mod small_disks;
 mod strangers;
 mod updates;
+mod waits;
 mod without_the_ecs;
 mod zones;

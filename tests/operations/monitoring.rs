@@ -113,6 +113,8 @@ fn each_alert_comes_when_it_should_and_not_before() {
         ("RingcaskEcsNoSpareVoter", "ringcask_cluster_ecs_spare_voters", "1x60 0x60"),
         ("RingcaskEcsElectsOften", "ringcask_ecs_elections_total", "0x50 5x9 5+1x60"),
         ("RingcaskEcsFlagsDiffer", "ringcask_cluster_ecs_differing_flags", "0x60 1x60"),
+        ("RingcaskFilesSetAside", "ringcask_cluster_server_aside_bytes", "0x60 7x60"),
+        ("RingcaskNoRoomForCopies", "ringcask_cluster_copies_without_room", "0x60 1x60"),
         ("RingcaskDiskFailed", "ringcask_disk_failed", "0x60 1x60"),
         ("RingcaskDamageRemains", "ringcask_damaged_records", "0x60 1x60"),
         ("RingcaskDamageFound", "ringcask_damage_found_total", "0x60 0+1x60"),

@@ -14,7 +14,7 @@ use net::MetricsText;
 /// A figure of a server.
 type OfServer = (&'static str, fn(&ServerStatus) -> u64, &'static str);
 
-const SERVERS: [OfServer; 8] = [
+const SERVERS: [OfServer; 9] = [
     (
         "ringcask_cluster_server_seen",
         |server| server.is_seen.into(),
@@ -49,6 +49,11 @@ const SERVERS: [OfServer; 8] = [
         "ringcask_cluster_server_stored_bytes",
         |server| server.bytes,
         "Bytes that the server stores, with all copies.",
+    ),
+    (
+        "ringcask_cluster_server_aside_bytes",
+        |server| server.aside.iter().map(|folder| folder.bytes).fold(0, u64::saturating_add),
+        "Bytes of the files that the server has set aside, until an operator deletes them.",
     ),
     (
         "ringcask_cluster_server_operations_per_second",
@@ -93,7 +98,7 @@ const ZONES: [OfZone; 3] = [
 /// A number of slots.
 type OfSlots = (&'static str, fn(&Status) -> usize, &'static str);
 
-const SLOTS: [OfSlots; 7] = [
+const SLOTS: [OfSlots; 8] = [
     (
         "ringcask_cluster_slots_to_spread",
         |status| status.slots_to_spread,
@@ -103,9 +108,10 @@ const SLOTS: [OfSlots; 7] = [
         "ringcask_cluster_slots_unserved",
         |status| {
             status.slots.without_primary
+                + status.slots.waiting
                 + if status.is_starting { 0 } else { status.waiting_slot_count() }
         },
-        "Slots that can be neither read nor written: they have no primary, or the ECS does not hear it.",
+        "Slots that can be neither read nor written: they have no primary, the ECS does not hear it, or it waits for other copies.",
     ),
     (
         "ringcask_cluster_slots_refusing_writes",
@@ -121,6 +127,11 @@ const SLOTS: [OfSlots; 7] = [
         "ringcask_cluster_differing_copies",
         |status| status.differences.iter().map(|difference| difference.slot_count).sum(),
         "Copies of slots that differ from the copy of their primary.",
+    ),
+    (
+        "ringcask_cluster_copies_without_room",
+        |status| status.shortages.iter().map(|shortage| shortage.slot_count).sum(),
+        "Copies of slots that are not made, because their server has no room for them.",
     ),
     (
         "ringcask_cluster_slots_with_one_copy",

@@ -1,4 +1,4 @@
-//! The verb `recover`, for slots whose members are all lost. It asks every connected server for its copies, and lets
+//! The verb `recover`, for slots whose members are all lost or wait for lost servers. It asks every connected server for its copies, and lets
 //! the machine compute or carry out what happens to these slots.
 //!
 //! ```text
@@ -8,8 +8,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cluster::coordinator::{Answer, Event, SurvivingCopies};
-use cluster::{Map, ServerId};
+use cluster::coordinator::{Answer, Coordinator, Event, Preference, SurvivingCopies};
+use cluster::{ServerId, Time};
 
 use crate::host::Host;
 use crate::reply::{Reply, WAIT_MAX, find_server, json_reply, printable};
@@ -25,7 +25,7 @@ pub(crate) fn answer(host: &Host, words: &[&str]) -> Reply {
         lost => (None, lost),
     };
     let found = host.look(WAIT_MAX, |node, coordinator, now| {
-        (find_servers(coordinator.map(), lost), coordinator.witnesses(now), node.status(now).term)
+        (find_servers(coordinator, now, lost), coordinator.witnesses(now), node.status(now).term)
     })?;
     let (surviving, term) = match found {
         (Ok(lost), servers, term) => {
@@ -48,16 +48,22 @@ pub(crate) fn answer(host: &Host, words: &[&str]) -> Reply {
     };
     Ok(match host.command(WAIT_MAX, event)? {
         Answer::Done | Answer::Already => "recover_success",
-        Answer::NoServer | Answer::NotNow => {
+        Answer::NoServer | Answer::NotNow | Answer::WouldLoseData => {
             "recover_error something has changed since you were shown what would happen: look again"
         }
     }
     .to_owned())
 }
 
-fn find_servers(map: &Map, names: &[&str]) -> Result<BTreeSet<ServerId>, String> {
-    let find =
-        |name: &&str| find_server(map, name).map_err(|why| format!("{}: {why}", printable(name)));
+fn find_servers(
+    coordinator: &Coordinator,
+    now: Time,
+    names: &[&str],
+) -> Result<BTreeSet<ServerId>, String> {
+    let find = |name: &&str| {
+        find_server(coordinator, now, name, Preference::Absent)
+            .map_err(|why| format!("{}: {why}", printable(name)))
+    };
     names.iter().map(find).collect()
 }
 

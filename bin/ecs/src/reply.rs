@@ -3,7 +3,8 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use cluster::{Map, ServerId};
+use cluster::coordinator::{Coordinator, Preference};
+use cluster::{ServerId, Time};
 use serde::Serialize;
 
 use crate::host::Unanswered;
@@ -19,15 +20,13 @@ pub(crate) type Reply = Result<String, Unanswered>;
 
 /// Returns the server called `name`: an id, an unambiguous beginning of one, or an address
 /// with its IP address or its host name.
-pub(crate) fn find_server(map: &Map, name: &str) -> Result<ServerId, String> {
-    let servers = map.servers().iter();
-    let is_named = |id: &ServerId, server: &cluster::ServerInfo| {
-        server.address == name
-            || server.names.own.as_ref().is_some_and(|own| own.to_string() == name)
-            || (!name.is_empty() && id.to_string().starts_with(name))
-    };
-    let found: Vec<_> =
-        servers.filter(|(id, server)| is_named(id, server)).map(|(id, _)| *id).collect();
+pub(crate) fn find_server(
+    coordinator: &Coordinator,
+    now: Time,
+    name: &str,
+    preference: Preference,
+) -> Result<ServerId, String> {
+    let found = coordinator.servers_called(now, name, preference);
     match *found {
         [id] => Ok(id),
         [] => Err("no such server".to_owned()),

@@ -194,6 +194,7 @@ fn node_settings(args: &Serve, address: SocketAddr) -> Result<consensus::Setting
         slot_count: args.slots.unwrap_or(hashring::SLOT_COUNT),
         replica_count: args.replicas.unwrap_or(REPLICAS),
         gather_max: GATHER_MAX,
+        space_wait: Some(server_survey::SPACE_WAIT),
         token_count: usize::from(args.tokens),
         grace: args.grace_ms,
         rejoin_grace: args.rejoin_grace_ms,

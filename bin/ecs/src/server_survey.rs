@@ -4,16 +4,17 @@
 //! servers without authentication would stay unnoticed.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cluster::coordinator::{Coordinator, Event};
+use cluster::coordinator::{Coordinator, Event, Space};
 use cluster::{Incarnation, ServerId};
 
 use crate::error::Error;
 use crate::host::Host;
 use crate::server_facts::{ServerFacts, room};
+use crate::server_queries::ServerQueries;
 
 /// How often the thread looks for servers that have started.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -27,6 +28,10 @@ const ASK_STEP: Duration = Duration::from_millis(50);
 /// How long servers count their keys after the page has last asked. Counting may look at all keys.
 const COUNT_FOR: Duration = Duration::from_secs(30);
 
+/// How long a server's first copies wait for its free space to be known. That usually takes one look,
+/// but a server that hangs holds up the questions to the others.
+pub(crate) const SPACE_WAIT: Duration = Duration::from_secs(3);
+
 /// A process of a server, with its address.
 type Run = (ServerId, Incarnation, String);
 
@@ -35,8 +40,10 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
     let (queries, host) = (host.queries.clone(), Arc::downgrade(host));
     let mut answers: BTreeMap<Run, ServerFacts> = BTreeMap::new();
     let mut reported_at = Instant::now();
+    let mut spaces_asked_at = Instant::now();
     let mut look = move || {
         thread::sleep(LOOK_EVERY);
+        report_spaces(&queries, &host, &mut spaces_asked_at)?;
         let (runs, needs_space) = host.upgrade().map(|host| {
             (connected_runs(&host), host.peek_leader(Coordinator::wants_room) == Some(true))
         })?;
@@ -44,7 +51,7 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
             host.upgrade()?.page_seen_at().is_some_and(|at| at.elapsed() < COUNT_FOR);
         // While a disk is full or a drain is near, the state machine needs all servers' free space.
         let is_report_due = needs_space && reported_at.elapsed() >= ASK_EVERY_MIN;
-        let every = ASK_EVERY_MIN.max(ASK_STEP * u32::try_from(runs.len()).unwrap_or(u32::MAX));
+        let every = ask_every(runs.len());
         let (mut before, mut fresh) = (std::mem::take(&mut answers), BTreeMap::new());
         for run in runs {
             let old = before.remove(&run);
@@ -81,6 +88,49 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
     let started =
         thread::Builder::new().name("survey".into()).spawn(move || while look().is_some() {});
     started.map(drop).map_err(|cause| Error::System { what: "start a thread", cause })
+}
+
+/// Asks the servers that lack copies for their space, and tells the coordinator (R115). Each is asked
+/// at once, and then from time to time. Returns `None` if the host has ended.
+fn report_spaces(queries: &ServerQueries, host: &Weak<Host>, asked_at: &mut Instant) -> Option<()> {
+    let (runs, receivers) = host.upgrade().map(|host| {
+        let receivers = host.peek_leader(|it, _| it.receivers().collect::<BTreeMap<_, _>>());
+        (connected_runs(&host), receivers.unwrap_or_default())
+    })?;
+    let is_due = asked_at.elapsed() >= ask_every(receivers.len());
+    for (id, incarnation, address) in runs {
+        if receivers.get(&id).is_some_and(|is_awaited| *is_awaited || is_due) {
+            let event = Event::Space((id, incarnation), ask_space(queries, &address));
+            host.upgrade()?.handle(consensus::Event::Coordinator(event));
+        }
+    }
+    if is_due {
+        *asked_at = Instant::now();
+    }
+    Some(())
+}
+
+fn ask_space(queries: &ServerQueries, address: &str) -> Option<Space> {
+    // The free space comes first. A copy that grows between the answers would otherwise count twice.
+    let space = ServerFacts::new(address, &queries.info(address)?, None).space()?;
+    Some(Space { copies: queries.json(address, "copies").ok()?, ..space })
+}
+
+/// Returns the free space of these servers, as they last told it. One that has just started is asked.
+pub(crate) fn spaces_of(
+    host: &Host,
+    servers: Vec<(ServerId, String)>,
+) -> BTreeMap<ServerId, Space> {
+    let space_of = |(id, address): (ServerId, String)| {
+        let known = host.server_facts().get(&id).map(ServerFacts::space);
+        Some((id, known.unwrap_or_else(|| ask_space(&host.queries, &address))?))
+    };
+    servers.into_iter().filter_map(space_of).collect()
+}
+
+/// Returns how often each of so many servers is asked.
+fn ask_every(server_count: usize) -> Duration {
+    ASK_EVERY_MIN.max(ASK_STEP * u32::try_from(server_count).unwrap_or(u32::MAX))
 }
 
 fn connected_runs(host: &Host) -> Vec<Run> {

@@ -24,6 +24,7 @@ pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswer
         let Some(facts) = facts.get(&server.id) else { continue };
         server.program.clone_from(&facts.program);
         server.lacks_records = facts.lacks_records;
+        server.aside.clone_from(&facts.aside);
         status.hints.extend_from_slice(&facts.warnings);
     }
     let has_reported = |server: &ServerStatus| {

@@ -101,6 +101,7 @@ pub use map::{Delta, DeltaError, Map};
 pub use message::{
     Beacon, Change, CommitPoint, CopyReport, FromEcs, Heartbeat, ListRequest, Listing, Message,
     RecordName, RepairMessage, RequestEntry, SlotMessage, State, SyncTimes, Terms, ToEcs, Vitals,
+    WaitReport,
 };
 #[cfg(feature = "mutants")]
 pub use mutant::is_planted;

@@ -38,6 +38,7 @@ use crate::types::{
     Bytes, Epoch, Incarnation, Lsn, Number, Record, Request, ServerId, Session, SlotId, SlotLoad,
     Time, Version,
 };
+use crate::wait::Wait;
 
 /// A message between servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -382,7 +383,20 @@ pub enum ToEcs {
         changes: Vec<Change>,
         /// The loads of slots of which it is primary, if they are due.
         loads: Vec<(SlotId, SlotLoad)>,
+        /// All slots in which it waits, if they have changed. This needs format level 8.
+        waits: Option<Vec<WaitReport>>,
     },
+}
+
+/// A server's word that it waits in a slot (R114).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WaitReport {
+    /// The slot.
+    pub slot: SlotId,
+    /// Its term, as the sender knows it. The report says nothing about a later one.
+    pub term: Epoch,
+    /// What the sender waits for.
+    pub wait: Wait,
 }
 
 impl ToEcs {
@@ -543,6 +557,9 @@ pub enum FromEcs {
     Superseded,
     /// How long absent servers may take to return. It comes before `Registered`, from format level 7 on.
     RejoinGrace(Duration),
+    /// The server has no room to finish its copies of these slots. It drops each, if the slot still
+    /// has this epoch (R115). This needs format level 8.
+    DropUnfinished(Vec<(SlotId, Epoch)>),
 }
 
 /// A client's request id, with the lsn of its record. The higher lsn is newer.

@@ -55,7 +55,7 @@ pub use feed::setting::SettingError;
 pub use host::lifecycle::End;
 pub use host::start::Start;
 pub use host::threads::Threads;
-pub use metrics::{failed_requests, latencies, request_counts, sync_times};
+pub use metrics::{aside_folders, failed_requests, latencies, request_counts, sync_times};
 pub use node::Node;
 pub use peer::accept::{Accepted, PeerConnection};
 pub use peer::broadcast::Broadcast;

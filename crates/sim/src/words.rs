@@ -184,6 +184,7 @@ pub fn from_ecs(message: &FromEcs) -> String {
         FromEcs::Push(d) => format!("push {}", delta(d)),
         FromEcs::Superseded => "superseded".to_owned(),
         FromEcs::RejoinGrace(grace) => format!("rejoin grace {grace:?}"),
+        FromEcs::DropUnfinished(slots) => format!("drop {} unfinished copies", slots.len()),
     }
 }
 

@@ -61,6 +61,9 @@ function verdict({ slots, servers, slot_count: all, replica_count: copies, ...st
   }
   if (waiting > 0 && status.is_starting) return ['rest', 'The ECS has just started', 'Not all servers are connected yet.'];
   if (waiting > 0) return ['bad', 'Some data is not served now', `${slotsAre(waiting)} wait for servers that are silent.`];
+  if (slots.waiting > 0) {
+    return ['bad', 'Some data is not served now', `${slotsAre(slots.waiting)} wait for the copies of absent servers.`];
+  }
   if (slots.refusing_writes > 0) {
     return ['bad', 'Some data cannot be written', `${slotsAre(slots.refusing_writes)} have too few copies to take writes.`];
   }

@@ -14,7 +14,7 @@ use std::time::Instant;
 
 use access::CertificateTerms;
 use cluster::SKEW_MAX_MS;
-use cluster::coordinator::DatabaseStatus;
+use cluster::coordinator::{AsideFolder, DatabaseStatus, Space};
 
 use memory::ServerMemory;
 pub(crate) use memory::room;
@@ -40,6 +40,7 @@ pub(crate) struct ServerFacts {
     /// Whether damage has taken records from its copies.
     pub(crate) lacks_records: bool,
     pub(crate) warnings: Vec<String>,
+    pub(crate) aside: Vec<AsideFolder>,
     pub(crate) last_backup_at_s: Option<u64>,
     /// The keys of each database in the slots that it leads, if it was asked for them.
     pub(crate) key_counts: Option<Vec<u64>>,
@@ -69,10 +70,17 @@ impl ServerFacts {
             is_open: is_exposed && !is_yes(info, "authentication"),
             lacks_records: lacks_records(info),
             warnings: warnings(address, info),
+            aside: aside_folders(info),
             last_backup_at_s: number(info, "last_backup_at_s"),
             key_counts: None,
             databases: None,
         }
+    }
+
+    /// Returns the server's free space, if it knows it. `info` does not list its copies.
+    pub(crate) fn space(&self) -> Option<Space> {
+        let is_memory_full = self.memory.is_some_and(|memory| memory.is_full);
+        Some(Space { free_len: self.free_len?, is_memory_full, copies: Vec::new() })
     }
 }
 
@@ -99,6 +107,16 @@ fn memory(info: &Info) -> Option<ServerMemory> {
     })
 }
 
+/// Returns the folders in which a server has set files aside. One before version 0.1.15 names none.
+fn aside_folders(info: &Info) -> Vec<AsideFolder> {
+    let folder = |item: &str| {
+        let (name, bytes) = item.split_once(':')?;
+        Some(AsideFolder { name: name.to_owned(), bytes: bytes.parse().ok()? })
+    };
+    let items = info.get("aside_folders").into_iter().flat_map(|list| list.split(','));
+    items.filter_map(folder).collect()
+}
+
 fn program(info: &Info) -> Option<String> {
     let commit = info.get("commit").filter(|commit| *commit != "unknown");
     Some(match (info.get("version")?.as_str(), commit) {
@@ -109,7 +127,7 @@ fn program(info: &Info) -> Option<String> {
     })
 }
 
-/// Returns the warnings about a server's disk, memory, damage, clock, certificate and votes.
+/// Returns the warnings about a server's disk, memory, damage, clock, certificate, votes and folders aside.
 fn warnings(address: &str, info: &Info) -> Vec<String> {
     let ms = |name: &str| number(info, name).unwrap_or(0_i64) / 1000;
     let slow = is_yes(info, "disk_slow").then(|| {
@@ -122,9 +140,15 @@ fn warnings(address: &str, info: &Info) -> Vec<String> {
     });
     let certificate = certificate_warning(address, number(info, "certificate_expires_at_s"));
     let memory = memory(info).and_then(|memory| memory.warning(address));
+    let aside = aside_folders(info).into_iter().map(|AsideFolder { name, bytes }| {
+        format!(
+            "{address} has replaced copies, and keeps their files in {name} ({bytes} bytes) in its data folder. They may have writes that the cluster lacks: save what you need, and delete the folder"
+        )
+    });
     [slow, memory, skew, certificate, damage(address, info), stuck_votes(address, info)]
         .into_iter()
         .flatten()
+        .chain(aside)
         .collect()
 }
 

@@ -8,13 +8,16 @@
 //! **May call** the host, for the cluster's state and the coordinator's decisions.
 
 mod forms;
+mod leave;
 
 use std::net::SocketAddr;
 
 use access::{Login, LoginError, Need};
 use cluster::coordinator::elastic::By;
-use cluster::coordinator::{Answer, Command, Event, PlannedCommand, WholeMap};
-use cluster::{Level, Map, ServerId};
+use cluster::coordinator::{
+    Answer, Command, Coordinator, Event, Loss, Plan, PlannedCommand, Preference, WholeMap,
+};
+use cluster::{Level, Map, ServerId, Time};
 use names::Form;
 use net::{Next, Replies};
 use protocol::{AUTH_SUCCESS, Credentials, Range, write_ranges};
@@ -23,6 +26,7 @@ use serde::Serialize;
 use crate::host::{Host, Unanswered};
 use crate::recover;
 use crate::reply::{Reply, WAIT_MAX, find_server, json_reply, printable};
+use crate::server_survey::spaces_of;
 use crate::spread;
 use crate::status::status;
 
@@ -67,7 +71,8 @@ fn execute(host: &Host, at: SocketAddr, verb: &str, words: &[&str]) -> Reply {
         ("plan", wish) => plan(host, wish)?,
         ("keyrange" | "keyrange_read", []) => ranges(host, verb)?,
         ("join", [server]) => command(host, verb, server, Command::Join)?,
-        ("leave", [server]) => command(host, verb, server, Command::Leave)?,
+        ("leave", [server]) => leave::answer(host, server)?,
+        ("leave", [server, "lose_data"]) => command(host, verb, server, Command::LeaveWithLoss)?,
         ("force_complete", [server, "lose_data"]) => {
             command(host, verb, server, Command::ForceComplete)?
         }
@@ -144,7 +149,8 @@ fn usage_error(verb: &str) -> String {
         "put" | "get" | "delete" | "read" | "scan" => {
             return "error this is the ECS: ask a server, which `keyrange` names".to_owned();
         }
-        "join" | "leave" => "<server>",
+        "join" => "<server>",
+        "leave" => "<server> [lose_data]",
         "plan" => "[join <server> | leave <server> | rebalance [bytes | ops] | spread]",
         "remove_node" => "<node>",
         "pin" | "unpin" => "<database>",
@@ -172,8 +178,9 @@ pub(crate) fn decide(host: &Host, command: Command) -> Result<Answer, Unanswered
 
 /// Executes a command about a server.
 fn command(host: &Host, verb: &str, server: &str, what: fn(ServerId) -> Command) -> Reply {
-    let found =
-        host.look(WAIT_MAX, |_, it, now| (find_server(it.map(), server), it.unserved_count(now)))?;
+    let found = host.look(WAIT_MAX, |_, it, now| {
+        (find_server(it, now, server, Preference::Running), it.unserved_count(now))
+    })?;
     let (id, unserved_count) = match found {
         (Ok(id), unserved_count) => (id, unserved_count),
         (Err(why), _) => return Ok(format!("{verb}_error {} {why}", printable(server))),
@@ -219,22 +226,25 @@ fn remove_node(host: &Host, name: &str) -> Reply {
 }
 
 fn plan(host: &Host, words: &[&str]) -> Reply {
-    let wish = |map: &Map| match words {
-        [] => Some(Ok(PlannedCommand::Nothing)),
-        ["rebalance", by @ ..] => parse_level_by(by).map(PlannedCommand::Rebalance).map(Ok),
-        ["join", server] => Some(find_server(map, server).map(PlannedCommand::Join)),
-        ["leave", server] => Some(find_server(map, server).map(PlannedCommand::Leave)),
-        _ => None,
-    };
-    let plan =
-        host.look(WAIT_MAX, |_, it, now| Some(wish(it.map())?.map(|wish| it.plan(now, wish))))?;
-    Ok(match plan {
-        Some(Ok(plan)) => {
-            json_reply("plan", &cluster::coordinator::Plan { spawned: host.spawned(), ..plan })
+    let wish = |coordinator: &Coordinator, now: Time| {
+        let find = |name| find_server(coordinator, now, name, Preference::Running);
+        match words {
+            [] => Some(Ok(PlannedCommand::Nothing)),
+            ["rebalance", by @ ..] => parse_level_by(by).map(PlannedCommand::Rebalance).map(Ok),
+            ["join", server] => Some(find(server).map(PlannedCommand::Join)),
+            ["leave", server] => Some(find(server).map(PlannedCommand::Leave)),
+            _ => None,
         }
-        Some(Err(why)) => format!("plan_error {why}"),
-        None => usage_error("plan"),
-    })
+    };
+    let (wish, servers) = host.look(WAIT_MAX, |_, it, now| (wish(it, now), it.witnesses(now)))?;
+    let wish = match wish {
+        Some(Ok(wish)) => wish,
+        Some(Err(why)) => return Ok(format!("plan_error {why}")),
+        None => return Ok(usage_error("plan")),
+    };
+    let spaces = spaces_of(host, servers);
+    let plan = host.look(WAIT_MAX, |_, it, now| it.plan_with_spaces(now, wish, &spaces))?;
+    Ok(json_reply("plan", &Plan { spawned: host.spawned(), ..plan }))
 }
 
 /// Returns the reply to a command about `server`.
@@ -245,6 +255,11 @@ fn outcome(verb: &str, server: &str, answer: Answer) -> String {
             return format!("{verb}_success{about}");
         }
         (Answer::NoServer, _) => "no such server",
+        (Answer::WouldLoseData, _) => {
+            let advice =
+                "start it, or run `kvclient cluster leave` for it, which shows the loss and asks";
+            return format!("{verb}_error{about} {}: {advice}", Loss::CAUSE);
+        }
         (Answer::NotNow, "leave") => "nobody who is there would be left on the ring",
         (Answer::NotNow, "discard") => {
             "it is a primary, and it or every server that differs from it is not seen: start them first"

@@ -101,7 +101,7 @@ impl Played {
             FromEcs::Registered { delta, .. }
             | FromEcs::Answer { delta, .. }
             | FromEcs::Push(delta) => self.take(delta),
-            FromEcs::Superseded | FromEcs::RejoinGrace(_) => {}
+            FromEcs::Superseded | FromEcs::RejoinGrace(_) | FromEcs::DropUnfinished(_) => {}
         }
         message
     }
@@ -124,7 +124,16 @@ impl Played {
         self.number = self.number.next();
         let (server, incarnation, number) = (self.id, self.incarnation, self.number);
         let (version, is_full) = (self.map.version(), false);
-        self.say(&ToEcs::Request { server, incarnation, number, version, is_full, changes, loads });
+        self.say(&ToEcs::Request {
+            server,
+            incarnation,
+            number,
+            version,
+            is_full,
+            changes,
+            loads,
+            waits: None,
+        });
         loop {
             if matches!(self.hear(), FromEcs::Answer { number, .. } if number == self.number) {
                 return;

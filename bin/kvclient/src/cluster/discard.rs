@@ -31,7 +31,7 @@ pub(super) fn run(
         );
         return Err(Answer::failed(Status::Refused, message));
     }
-    let server = find_server(&status.servers, name)?;
+    let server = find_server(&status, name)?;
     let address = printable(&server.address);
     let is_involved = |it: &&Difference| it.server == server.id || it.primary == server.id;
     let (own, others): (Vec<_>, Vec<_>) = status.differences.iter().partition(is_involved);
@@ -59,13 +59,23 @@ pub(super) fn run(
 }
 
 /// Returns the server called `name`: by its id, a beginning of it, its address or its host name.
-fn find_server<'s>(servers: &'s [ServerStatus], name: &str) -> Result<&'s ServerStatus, Answer> {
+/// Of several with one address, it means the one that runs there.
+fn find_server<'s>(
+    status: &'s coordinator::Status,
+    name: &str,
+) -> Result<&'s ServerStatus, Answer> {
     let is_named = |server: &&ServerStatus| {
         server.address == name
             || server.name.as_deref() == Some(name)
             || (!name.is_empty() && server.id.to_string().starts_with(name))
     };
-    let found: Vec<_> = servers.iter().filter(is_named).collect();
+    let mut found: Vec<_> = status.servers.iter().filter(is_named).collect();
+    let runs_there = |server: &&ServerStatus| {
+        server.is_seen && (server.address == name || server.name.as_deref() == Some(name))
+    };
+    if found.iter().any(runs_there) {
+        found.retain(runs_there);
+    }
     let why = match *found {
         [server] => return Ok(server),
         [] => "no such server".to_owned(),

@@ -12,7 +12,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use client::{Error, Interrupt};
-use cluster::coordinator::{NodeRole, NodeStatus, ServerStatus};
+use cluster::coordinator::Health;
 use cluster::{Standing, coordinator};
 
 use super::{ClusterArgs, find, printable, request_json, status};
@@ -29,9 +29,6 @@ const START_MAX: Duration = Duration::from_secs(5);
 
 /// How long the ECS may take to miss a node or a server that has died, also with slow disks.
 const NOTICE_MAX: Duration = Duration::from_secs(6);
-
-/// The fewest voters of which one may fail.
-const VOTER_COUNT_MIN: usize = 3;
 
 /// Reports the cluster's health, after waiting for up to `wait` for it to be healthy. Its servers may be about to start.
 pub(super) fn answer(
@@ -88,45 +85,23 @@ fn verdict(found: &coordinator::Status) -> String {
     for server in found.servers.iter().filter(|server| server.lacks_records) {
         line += &format!("; but {} has damaged records", printable(&server.address));
     }
-    for node in voters(found).filter(|node| !node.is_seen) {
+    for node in found.voters().filter(|node| !node.is_seen) {
         line += &format!("; but the ECS's node at {} is away", printable(&node.address));
     }
-    if is_ecs_growing(found) {
+    if found.is_ecs_growing() {
         line += "; but the ECS's new nodes do not vote yet";
     }
     line
-}
-
-/// Returns the nodes of the ECS that count for its majority.
-fn voters(found: &coordinator::Status) -> impl Iterator<Item = &NodeStatus> {
-    let nodes = found.group.iter().flat_map(|group| &group.nodes);
-    nodes.filter(|node| node.role != NodeRole::Learner)
 }
 
 /// Returns whether all voters, and all servers with copies, were heard within `time`.
 fn were_heard_within(found: &coordinator::Status, time: Duration) -> bool {
     let holders = found.servers.iter().filter(|server| server.primary + server.backup > 0);
     let of_servers = holders.map(|server| (server.is_seen, server.silent_ms));
-    let of_voters = voters(found).map(|node| (node.is_seen, node.silent_ms));
+    let of_voters = found.voters().map(|node| (node.is_seen, node.silent_ms));
     of_servers.chain(of_voters).all(|(is_seen, silent_ms)| {
         silent_ms.map_or(is_seen, |silent_ms| Duration::from_millis(silent_ms) <= time)
     })
-}
-
-/// Returns whether the ECS has enough nodes to lose one, but not all of them vote yet.
-fn is_ecs_growing(found: &coordinator::Status) -> bool {
-    let nodes = found.group.iter().flat_map(|group| &group.nodes);
-    let seen_count = nodes.filter(|node| node.is_seen).count();
-    voters(found).count() < VOTER_COUNT_MIN && seen_count >= VOTER_COUNT_MIN
-}
-
-/// Returns whether slots still depend on a zone that the layout allows to go. An ECS before version
-/// 0.1.13 does not say so: there any slot that lacks one of its places may.
-fn has_unready_zone(found: &coordinator::Status) -> bool {
-    let zones: Vec<_> = found.zones.iter().filter(|zone| zone.server_count > 0).collect();
-    let is_copying = found.moves.iter().any(|moved| moved.to_do > 0);
-    zones.len() > 1
-        && zones.iter().any(|zone| zone.slots_not_ready.map_or(is_copying, |count| count > 0))
 }
 
 /// Returns whether every slot is where it belongs, and no server waits for its share.
@@ -165,28 +140,9 @@ fn of_standalone(session: &mut Session) -> Option<Answer> {
 }
 
 fn of(found: &coordinator::Status) -> Status {
-    let slots = &found.slots;
-    let mut servers = found.servers.iter();
-    let is_down = |server: &ServerStatus| !server.is_seen || server.has_failed;
-    let is_unserved = status::is_disowned(found)
-        || slots.without_primary > 0
-        || slots.refusing_writes > 0
-        || servers.clone().any(|server| is_down(server) && server.primary > 0)
-        || servers.clone().any(|server| server.is_full && server.primary + server.backup > 0);
-    if is_unserved {
-        Status::Unserved
-    } else if slots.short_of_copies > 0
-        || found.ring_server_count() < found.replica_count
-        || servers.clone().any(|server| server.is_stopping && server.primary + server.backup > 0)
-        || !found.differences.is_empty()
-        || servers.clone().any(|server| server.lacks_records)
-        || servers.any(|server| is_down(server) && server.backup > 0)
-        || voters(found).any(|node| !node.is_seen)
-        || is_ecs_growing(found)
-        || has_unready_zone(found)
-    {
-        Status::Refused
-    } else {
-        Status::Done
+    match found.health() {
+        Health::Good => Status::Done,
+        Health::Degraded => Status::Refused,
+        Health::Unserved => Status::Unserved,
     }
 }

@@ -11,6 +11,7 @@ pub(crate) mod cache;
 mod confirmation;
 mod discard;
 mod health;
+mod leave;
 mod members;
 mod nodes;
 mod plan;
@@ -110,8 +111,11 @@ pub(crate) enum Verb {
         /// Its id, the beginning of it, or its ip:port.
         server: String,
     },
-    /// Take a server off the ring; its data goes to the others first.
+    /// Take a server off the ring; its data goes to the others first. If it is absent and has the last whole copy of a slot, shows the loss, and asks before it acts.
     Leave {
+        /// Do not ask.
+        #[arg(long)]
+        yes: bool,
         /// Its id, the beginning of it, or its ip:port.
         server: String,
     },
@@ -222,10 +226,7 @@ fn carry_out(args: &ClusterArgs, session: &mut Session) -> Result<Answer, Answer
             let done = "joins the ring; `cluster watch` shows how its copies are made";
             order(&mut find(args, session)?, &format!("join {server}"), done)
         }
-        Verb::Leave { server } => {
-            let done = "leaves the ring; it stops when it has handed over all its slots";
-            order(&mut find(args, session)?, &format!("leave {server}"), done)
-        }
+        Verb::Leave { yes, server } => leave::run(&mut find(args, session)?, server, *yes),
         Verb::Shrink { prefix, count, wait } => {
             let interrupt = session.config().interrupt.clone().unwrap_or_default();
             let kept = shrink::Kept { prefix, count: *count };

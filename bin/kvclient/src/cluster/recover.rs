@@ -71,7 +71,7 @@ fn shown(recovery: &Recovery) -> Vec<String> {
 }
 
 /// Returns a table of servers under a heading, or no lines if there are no servers.
-fn holders(head: &str, holders: &[Holder], has_bytes: bool) -> Vec<String> {
+pub(super) fn holders(head: &str, holders: &[Holder], has_bytes: bool) -> Vec<String> {
     if holders.is_empty() {
         return Vec::new();
     }
@@ -91,15 +91,15 @@ fn holders(head: &str, holders: &[Holder], has_bytes: bool) -> Vec<String> {
     lines
 }
 
-fn are(slots: usize) -> String {
+pub(super) fn are(slots: usize) -> String {
     format!("{} {}", count(slots, "slot"), if slots == 1 { "is" } else { "are" })
 }
 
-fn sum(runs: &[(u16, u16)]) -> usize {
+pub(super) fn sum(runs: &[(u16, u16)]) -> usize {
     runs.iter().map(|(first, last)| usize::from(last.saturating_sub(*first)) + 1).sum()
 }
 
-fn slots_of(runs: &[(u16, u16)]) -> String {
+pub(super) fn slots_of(runs: &[(u16, u16)]) -> String {
     let run = |(first, last): &(u16, u16)| match first == last {
         true => first.to_string(),
         false => format!("{first}-{last}"),

@@ -140,6 +140,9 @@ fn level_obstacles(status: &Status) -> Vec<String> {
         Some(Level::BACKLOGS) => "keyspace notifications and expiring fields",
         Some(Level::EVENTS) => "repairs of single records, eviction and newer commands",
         Some(Level::REPAIRS) => "checks for old images of a disk and marks of copies that differ",
+        Some(Level::COPY_MARKS) => {
+            "reports of waiting slots and the setting aside of losing copies"
+        }
         // The ECS is newer than this program.
         Some(_) => "new features",
     };
@@ -188,16 +191,11 @@ fn progress(moved: &Move, names: &Names) -> String {
     line
 }
 
-/// Returns whether the ECS knows no server while servers run that could belong to it. Then its status means nothing.
-pub(super) fn is_disowned(status: &Status) -> bool {
-    status.strangers > 0 && !status.servers.iter().any(|server| server.is_seen)
-}
-
 /// Returns a summary in one line.
 pub(super) fn verdict(status: &Status) -> String {
     let all = usize::from(status.slot_count);
     let slots = &status.slots;
-    if is_disowned(status) {
+    if status.is_disowned() {
         return format!(
             "this ECS does not have the folder of its cluster; still running without it: {}",
             count(status.strangers, "server")
@@ -213,6 +211,13 @@ pub(super) fn verdict(status: &Status) -> String {
     let waiting = status.waiting_slot_count();
     if waiting > 0 && status.is_starting {
         return "the ECS has just started, and not all servers are connected yet".to_owned();
+    }
+    if slots.waiting > 0 {
+        return format!(
+            "{} of {} can be neither read nor written: they wait for the copies of absent servers",
+            number(slots.waiting + waiting),
+            count(all, "slot")
+        );
     }
     if waiting > 0 {
         let all = count(all, "slot");
@@ -234,6 +239,10 @@ pub(super) fn verdict(status: &Status) -> String {
             };
             line += &format!("; but puts are refused, because the {what} of {address} is full");
         }
+    }
+    for shortage in &status.shortages {
+        let slots = count(shortage.slot_count, "slot");
+        line += &format!("; {} has no room for {slots}", printable(&shortage.address));
     }
     if slots.refusing_writes > 0 {
         line += &format!("; writes to {} are refused", count(slots.refusing_writes, "slot"));

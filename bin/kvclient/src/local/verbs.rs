@@ -139,7 +139,7 @@ pub(super) fn remove(local: &Local, name: &Name) -> Result<()> {
         return refused(format!("{absence}, and it decides who leaves; {remedy}"));
     }
     let server = folder.address(name).unwrap_or_default();
-    let answer = picture::ask_ecs(local, Verb::Leave { server })?;
+    let answer = picture::ask_ecs(local, Verb::Leave { yes: false, server })?;
     if answer.is_error {
         return refused(format!("{}; {name} stays", answer.lines.join("\n")));
     }

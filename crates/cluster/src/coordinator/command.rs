@@ -5,6 +5,7 @@
 //! | join | on standby, leaving, away | on the ring, if it is seen |
 //! | leave | on the ring | leaving, if another server is on the ring |
 //! | leave | on standby, away | leaving: it stops, or does not join when it comes back |
+//! | leave with loss | the last with a whole copy of slots that wait for it | leaving: **copies that lack writes are served** |
 //! | rebalance | | the shares of all servers are levelled, by bytes or by operations |
 //! | retire | on standby, and empty | leaving: it cannot join while its process is being stopped |
 //! | force complete | the last holder of slots without a primary | their primary: **acknowledged writes may be lost** |
@@ -29,6 +30,12 @@ impl Coordinator {
         let mut draft = Draft::new(&self.map);
         let (why, refusal) = match command {
             Command::Join(server) => ("join", self.command_join(now, server, &mut draft)),
+            Command::Leave(server) if self.loss_by_leave(now, server).is_some() => {
+                return Answer::WouldLoseData;
+            }
+            Command::LeaveWithLoss(server) => {
+                ("leave with loss", self.command_leave(server, &mut draft))
+            }
             Command::Leave(server) => ("leave", self.command_leave(server, &mut draft)),
             Command::Rebalance(by) => {
                 draft.set_ring(self.levelled_ring(now, by));
@@ -50,6 +57,7 @@ impl Coordinator {
         let whom = match command {
             Command::Join(id)
             | Command::Leave(id)
+            | Command::LeaveWithLoss(id)
             | Command::Retire(id)
             | Command::Discard(id)
             | Command::ForceComplete(id) => format!(" {id}"),

@@ -8,6 +8,7 @@ use super::elastic::StepTimer;
 use super::error::Error;
 use super::event::{Action, Answer, ConnectionId, Entry, Event, Settings, Ticket};
 use super::forms::{Closing, Count, FormRefusal};
+use super::free_space::Receiver;
 use super::peers::Peers;
 use super::ring_planner::RingPlanner;
 use super::slot_changes::Life;
@@ -15,7 +16,7 @@ use super::{check, full_disks, journal};
 use crate::map::Map;
 use crate::map::level::Level;
 use crate::map::listed::Slot;
-use crate::message::{Change, ToEcs};
+use crate::message::{Change, ToEcs, WaitReport};
 use crate::types::{Epoch, Incarnation, Number, ServerId, SlotId, SlotLoad, Time, Version};
 
 /// The state of the ECS. [`step`](Self::step) changes it.
@@ -45,6 +46,8 @@ pub struct Coordinator {
     pub(super) removed_when_full: BTreeSet<ServerId>,
     /// The members that slots have lost since they last had all their copies.
     pub(super) lost_copies: BTreeSet<(SlotId, ServerId)>,
+    /// The servers that lack copies, with their free space.
+    pub(super) receivers: BTreeMap<ServerId, Receiver>,
     /// The highest format level that all nodes of the ECS can store.
     pub(super) storable_level: Level,
     /// The format level at which an operator holds the cluster.
@@ -118,6 +121,7 @@ pub(super) struct Request {
     pub(super) is_full: bool,
     pub(super) changes: Vec<Change>,
     pub(super) loads: Vec<(SlotId, SlotLoad)>,
+    pub(super) waits: Option<Vec<WaitReport>>,
 }
 
 impl Coordinator {
@@ -168,6 +172,7 @@ impl Coordinator {
             spawned: BTreeSet::new(),
             removed_when_full: BTreeSet::new(),
             lost_copies,
+            receivers: BTreeMap::new(),
             storable_level: Level::OWN,
             level_max,
             closing: None,
@@ -233,6 +238,10 @@ impl Coordinator {
                 }
                 None
             }
+            Event::Space(from, space) => {
+                self.note_space(now, from, space.as_ref(), actions);
+                None
+            }
             Event::Recover(ticket, surviving, number) => {
                 Some(PendingReply::Command(ticket, self.recover(now, &surviving, &number, actions)))
             }
@@ -296,9 +305,26 @@ impl Coordinator {
                 self.note_copy_progress(now, server, slot, epoch);
                 None
             }
-            ToEcs::Request { server, incarnation, number, version, is_full, changes, loads } => {
-                let request =
-                    Request { server, incarnation, number, version, is_full, changes, loads };
+            ToEcs::Request {
+                server,
+                incarnation,
+                number,
+                version,
+                is_full,
+                changes,
+                loads,
+                waits,
+            } => {
+                let request = Request {
+                    server,
+                    incarnation,
+                    number,
+                    version,
+                    is_full,
+                    changes,
+                    loads,
+                    waits,
+                };
                 self.request(now, connection, &request, actions)
             }
         }
@@ -339,6 +365,7 @@ impl Coordinator {
         let Some((learner, _)) = before else { return };
         if next.is_member(learner) {
             self.learner_backoff.remove(&id);
+            self.note_finished_copy(id, learner);
             if let Some(peer) = self.peers.get_mut(learner) {
                 peer.strikes = 0;
             }

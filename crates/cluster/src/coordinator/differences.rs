@@ -52,14 +52,11 @@ impl Coordinator {
                 *slot_counts.entry((mark.server, primary)).or_default() += 1;
             }
         }
-        let address_of = |id: ServerId| {
-            self.map.servers().get(&id).map_or_else(|| id.to_string(), |it| it.address.clone())
-        };
         let describe = |((server, primary), slot_count)| Difference {
             server,
-            address: address_of(server),
+            address: self.address_of(server),
             primary,
-            primary_address: address_of(primary),
+            primary_address: self.address_of(primary),
             slot_count,
         };
         slot_counts.into_iter().map(describe).collect()

@@ -10,6 +10,7 @@ use names::{Form, Pinned};
 use serde::{Deserialize, Serialize};
 
 use super::elastic::{By, Elastic};
+use super::free_space::Space;
 use crate::map::Delta;
 use crate::map::json_ids;
 use crate::map::level::Level;
@@ -17,7 +18,7 @@ use crate::map::names::Names;
 use crate::map::zone::Zone;
 use crate::message::{FromEcs, ToEcs};
 use crate::slot_copies::SlotCopy;
-use crate::types::ServerId;
+use crate::types::{Incarnation, ServerId};
 
 /// Settings of the ECS.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +43,9 @@ pub struct Settings {
     pub learner_count_max: usize,
     /// How long a slot's first learner may take before it is given up. The time doubles for each further one.
     pub learner_max: Duration,
+    /// How long a server's first copies wait for the host to report its [space](Event::Space). `None`:
+    /// the host never does.
+    pub space_wait: Option<Duration>,
     /// How many other servers are sent a change of the map. The rest learn of it by gossip. `None`: all connected servers.
     pub push_count_max: Option<usize>,
     /// Growing, shrinking and levelling.
@@ -65,6 +69,7 @@ impl Default for Settings {
             rejoin_grace: Duration::from_secs(10),
             learner_count_max: 64,
             learner_max: Duration::from_secs(30),
+            space_wait: None,
             push_count_max: Some(3),
             elastic: Elastic::default(),
             level_max: None,
@@ -88,6 +93,8 @@ pub enum Command {
     Join(ServerId),
     /// Take a server off the ring, after its slots have moved to others.
     Leave(ServerId),
+    /// The same, even if the server has the last whole copy of a slot: **may lose data**.
+    LeaveWithLoss(ServerId),
     /// Level the shares of all servers.
     Rebalance(By),
     /// Remove an empty server that is on standby, because its process is about to be stopped.
@@ -113,6 +120,8 @@ pub enum Answer {
     NoServer,
     /// The server's state does not allow it, or the ring would be empty.
     NotNow,
+    /// The server that is to leave has the last whole copy of a slot.
+    WouldLoseData,
 }
 
 /// The lost servers, and the copies that the others reported.
@@ -144,6 +153,9 @@ pub enum Event {
     /// The free bytes on each server's disk, as far as they are known. The host sends this only while it is
     /// [needed](super::Coordinator::wants_room).
     Room(BTreeMap<ServerId, u64>),
+    /// An incarnation of a server that [lacks copies](super::Coordinator::receivers) was asked for its
+    /// space. `None`: it has not told it.
+    Space((ServerId, Incarnation), Option<Space>),
     /// An operator's command arrived.
     Command(Ticket, Command),
     /// An operator wants copies to be placed by the servers' present zones. With the free bytes on

@@ -59,13 +59,16 @@ impl Coordinator {
 
     /// Returns whether a server may get a copy of a slot. A full one only regains those that it held.
     pub(super) fn takes_copy(&self, slot: SlotId, server: ServerId) -> bool {
+        if self.lacks_room(slot, server) {
+            return false;
+        }
         if !self.is_full(server) || mutant!("a full server is given new slots") {
             return true;
         }
         self.lost_copies.contains(&(slot, server)) && !mutant!("a full server regains nothing")
     }
 
-    /// Returns how many slots wait for nothing but full servers to take their copies.
+    /// Returns how many slots wait for nothing but servers without room to take their copies.
     pub(super) fn held_up_count(&self) -> usize {
         if mutant!("waits for moves to a full server") {
             return 0;

@@ -47,7 +47,7 @@ const TIME_DOUBLING_COUNT_MAX: u32 = 7;
 /// Why a learner is given up.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
-    /// The ring no longer asks for it, or it is stopping or full.
+    /// The ring no longer asks for it, or it is stopping, full or without room.
     NotIdeal,
     /// It is absent, or its disk has failed.
     Lost,
@@ -69,6 +69,7 @@ impl Coordinator {
         if self.complete_at == Some(self.map.version()) {
             return;
         }
+        self.review_space(now);
         let ends = self.learners_to_give_up(now);
         self.note_ends(now, &ends);
         let entry = self.learner_changes(now, &ends);
@@ -196,7 +197,7 @@ impl Coordinator {
         }
     }
 
-    /// Ends the learner roles of a server that has restarted.
+    /// Ends the learner roles of a server that has restarted, and forgets what it has reported.
     pub(super) fn note_new_life(&mut self, now: Time, server: ServerId) {
         let is_its = |(_, slot): &(SlotId, &Slot)| slot.learner_id() == Some(server);
         let ends = self.map.slots().filter(is_its).map(|(id, _)| (id, server, End::Lost));
@@ -204,7 +205,10 @@ impl Coordinator {
         self.note_ends(now, &ends);
         if let Some(peer) = self.peers.get_mut(server) {
             peer.strikes = 0;
+            peer.waits.clear();
+            peer.waits_changed_at = Some(now);
         }
+        self.receivers.remove(&server);
     }
 
     fn note_ends(&mut self, now: Time, ends: &[(SlotId, ServerId, End)]) {
@@ -299,6 +303,7 @@ impl Coordinator {
                 && !self.has_failed(*server)
                 && !self.map.is_stopping(*server)
                 && self.takes_copy(id, *server)
+                && !self.awaits_space(now, id, *server)
                 && copy_quota.has_room_for(primary, *server, place_count)
         };
         let learner = others.iter().chain([owner]).copied().find(is_fit)?;

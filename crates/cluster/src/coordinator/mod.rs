@@ -22,14 +22,15 @@
 //! | `learners`, `copy_quota` | names learners, gives them up, and takes absent servers off the ring |
 //! | `recover` | recovery of slots whose members are all lost |
 //! | `replaced` | forgets servers whose address another one has taken |
-//! | `moves` | counts the slots that do not have all their members yet |
+//! | `server_names` | which server an operator means by an address |
 //! | `elastic` | decides whether the ring should grow, shrink or be levelled: a pure function |
 //! | `scale` | carries these steps out, or suggests them |
 //! | `full_disks` | servers whose disks stay full |
+//! | `free_space` | copies that wait for room |
 //! | `zones` | the zones by which copies are placed |
 //! | `spawn` | server processes that the host starts and stops |
 //! | `draft`, `check`, `journal` | a decision that is being prepared, the rules it must keep, and its line in the log |
-//! | `status`, `group_status`, `zone_status` | what operators see |
+//! | `status` | what operators see: servers, moves, zones, waits and health |
 //! | `memory` | what is durable besides the map |
 //! | `outgoing` | sends replies and new maps at the end of a step |
 //! | `peers`, `ring_planner` | connections and loads, which a restart forgets |
@@ -54,13 +55,13 @@ mod error;
 mod event;
 mod forms;
 mod founding;
+mod free_space;
 mod full_disks;
 mod journal;
 mod learners;
 mod levels;
 mod mark_changes;
 mod memory;
-mod moves;
 mod outgoing;
 mod peers;
 mod recover;
@@ -69,10 +70,10 @@ mod replaced;
 mod request;
 mod ring_planner;
 mod scale;
+mod server_names;
 mod slot_changes;
 pub mod spawn;
 mod status;
-mod zone_status;
 mod zones;
 
 pub use coordinator_machine::Coordinator;
@@ -82,16 +83,21 @@ pub use event::{
     Action, Answer, Command, ConnectionId, Entry, Event, Settings, SurvivingCopies, Ticket,
 };
 pub use forms::FormRefusal;
+pub use free_space::{Shortage, Space};
 pub use journal::snapshot_of;
 pub use memory::Memory;
-pub use moves::Moves;
 pub use recover::{Holder, Recovery};
 pub use register::Objection;
 pub use scale::{Decided, Next};
+pub use server_names::Preference;
 pub use status::databases::DatabaseStatus;
 pub use status::group::{GroupStatus, NodeRole, NodeStatus};
+pub use status::health::Health;
+pub use status::moves::Moves;
 pub use status::pinned::PinnedStatus;
+pub use status::waits::{Loss, WaitStatus};
+pub use status::zones::ZoneStatus;
 pub use status::{
-    Move, Plan, PlannedCommand, ServerStatus, Share, SlotsStatus, Source, Status, WholeMap,
+    AsideFolder, Move, Plan, PlannedCommand, ServerStatus, Share, SlotsStatus, Source, Status,
+    WholeMap,
 };
-pub use zone_status::ZoneStatus;

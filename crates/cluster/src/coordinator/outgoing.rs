@@ -101,7 +101,11 @@ impl Coordinator {
         chosen
     }
 
-    fn push_map_to(&mut self, is_receiver: impl Fn(ServerId) -> bool, actions: &mut Vec<Action>) {
+    pub(super) fn push_map_to(
+        &mut self,
+        is_receiver: impl Fn(ServerId) -> bool,
+        actions: &mut Vec<Action>,
+    ) {
         let (map, version) = (&self.map, self.map.version());
         // Most servers have the same version.
         let mut deltas: BTreeMap<Version, Delta> = BTreeMap::new();

@@ -14,8 +14,9 @@ use super::event::ConnectionId;
 use crate::map::level::Level;
 use crate::map::names::Names;
 use crate::map::zone::Zone;
+use crate::message::WaitReport;
 use crate::rules::old_messages;
-use crate::types::{Incarnation, Number, ServerId, Time, Version};
+use crate::types::{Incarnation, Number, ServerId, SlotId, Time, Version};
 
 /// The state of one server's connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,6 +36,10 @@ pub(super) struct Peer {
     pub(super) full_since: Option<Time>,
     /// The servers that every peer suspects, as this server last reported.
     pub(super) unanimous_suspects: BTreeSet<ServerId>,
+    /// The slots in which it waits, as it last reported on this connection.
+    pub(super) waits: BTreeMap<SlotId, WaitReport>,
+    /// When it last restarted, or reported other waits.
+    pub(super) waits_changed_at: Option<Time>,
     /// How many times in a row it was given up as a learner because it took too long.
     pub(super) strikes: u32,
     /// The format level that it stated on its newest connection.
@@ -145,6 +150,7 @@ impl Peers {
         peer.zone = self.zones.get(&connection).cloned();
         peer.names = self.names.get(&connection).cloned().unwrap_or_default();
         peer.unanimous_suspects.clear();
+        peer.waits.clear();
         peer.newest = Some(connection);
         peer.connection.replace(connection)
     }

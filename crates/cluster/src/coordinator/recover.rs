@@ -14,7 +14,10 @@
 //! * a connected server has not reported its copies;
 //! * a server that was named as lost is connected.
 //!
-//! **If a lost server comes back**, it is turned away, because it would lose its data if it became a learner. Its folder is not
+//! **A slot that waits** for a lost server (R114) keeps its members. The lost server is told to leave, which ends the wait. If
+//! it comes back, its copy is checked like any other (R101).
+//!
+//! **If a lost server comes back** to a slot that was given new members, it is turned away, because it would lose its data if it became a learner. Its folder is not
 //! changed. Each recovered slot lists the servers that were given up in `former`.
 //!
 //! **While copies are merged**, no member is removed for being silent, for [`Settings::rejoin_grace`](super::Settings), because it
@@ -43,7 +46,7 @@ pub struct Recovery {
     pub number: String,
     /// Why it cannot be carried out now.
     pub refusal: Option<String>,
-    /// How many slots have lost all their members.
+    /// How many slots have lost all their members, or wait for absent servers.
     pub slots: usize,
     /// Absent servers that were not named as lost, with how many of these slots each held.
     pub away: Vec<Holder>,
@@ -97,26 +100,30 @@ impl Coordinator {
         seen.map(|(id, server)| (*id, server.address.clone())).collect()
     }
 
-    /// Returns how many slots had members and have no connected member left.
+    /// Returns how many slots had members and have no connected member left, or one that waits.
     #[must_use]
     pub fn unserved_count(&self, now: Time) -> usize {
-        self.dead_slots(now).len()
+        self.dead_slots(now).len() + self.waiting_slots(now).len()
     }
 
     /// Returns what a recovery from these copies would do.
     #[must_use]
     pub fn recovery(&self, now: Time, surviving: &SurvivingCopies) -> Recovery {
         let dead = self.dead_slots(now);
-        let held = |id: ServerId| dead.iter().filter(|(_, slot)| held_by(slot, id)).count();
+        let unserved = [dead.clone(), self.waiting_slots(now)].concat();
+        let held = |id: ServerId| {
+            let has_copy = |slot: &Slot| held_by(slot, id) || slot.marks.is_in_doubt(id);
+            unserved.iter().filter(|(_, slot)| has_copy(slot)).count()
+        };
         let holder = |id: ServerId, (slots, bytes): (usize, u64)| {
             let address = self.map.servers().get(&id).map(|server| server.address.clone());
             Holder { server: id, address: address.unwrap_or_default(), slots, bytes }
         };
         let mut recovery = Recovery {
-            slots: dead.len(),
+            slots: unserved.len(),
             away: self.missing(now, surviving).map(|id| holder(id, (held(id), 0))).collect(),
             lost: surviving.lost.iter().map(|id| holder(*id, (held(*id), 0))).collect(),
-            found: found_by(&dead, surviving).map(|(id, sum)| holder(id, sum)).collect(),
+            found: found_by(&unserved, surviving).map(|(id, sum)| holder(id, sum)).collect(),
             ..Recovery::default()
         };
         match self.plan_recovery(now, surviving, &dead) {
@@ -142,7 +149,7 @@ impl Coordinator {
         actions: &mut Vec<Action>,
     ) -> Answer {
         let dead = self.dead_slots(now);
-        if dead.is_empty() {
+        if self.unserved_count(now) == 0 {
             return Answer::Already;
         }
         let worked = self.plan_recovery(now, surviving, &dead).ok();
@@ -151,8 +158,7 @@ impl Coordinator {
         };
         let lost: String = surviving.lost.iter().map(|id| format!(" {id}")).collect();
         let entry = worked.draft.finish(&format!("operator: recover without{lost}"));
-        let slots = entry.iter().flat_map(|entry| &entry.delta.slots);
-        self.recovered_at = slots.map(|(slot, _)| (*slot, now)).collect();
+        self.recovered_at = dead.iter().map(|(slot, _)| (*slot, now)).collect();
         self.commit(now, entry, actions);
         Answer::Done
     }
@@ -165,18 +171,20 @@ impl Coordinator {
         self.map.slots().filter(|(_, slot)| is_dead(slot)).collect()
     }
 
+    /// Returns the slots that are not served because a connected member waits.
+    fn waiting_slots(&self, now: Time) -> Vec<(SlotId, &Slot)> {
+        self.map.slots().filter(|(id, _)| self.is_waiting(now, *id)).collect()
+    }
+
     /// Returns the servers that are absent, were not named as lost, and may come back with a copy.
     fn missing<'a>(
         &'a self,
         now: Time,
         surviving: &'a SurvivingCopies,
     ) -> impl Iterator<Item = ServerId> + 'a {
-        let is_missing = move |id: &ServerId, standing| {
-            let has_left = standing == Standing::Leaving && !self.holds(*id);
-            !has_left && !self.is_seen(now, *id) && !surviving.lost.contains(id)
-        };
-        let servers = self.map.servers().iter();
-        servers.filter(move |(id, server)| is_missing(id, server.standing)).map(|(id, _)| *id)
+        self.map.servers().keys().copied().filter(move |id| {
+            !self.is_seen(now, *id) && !self.has_left(now, *id) && !surviving.lost.contains(id)
+        })
     }
 
     fn plan_recovery(
@@ -185,7 +193,7 @@ impl Coordinator {
         surviving: &SurvivingCopies,
         dead: &[(SlotId, &Slot)],
     ) -> Result<RecoveryPlan<'_>, String> {
-        self.check_survivors(now, surviving, dead)?;
+        self.check_survivors(now, surviving)?;
         let mut draft = Draft::new(&self.map);
         for id in &surviving.lost {
             if !self.leave(*id, Standing::Leaving, &mut draft) {
@@ -213,17 +221,26 @@ impl Coordinator {
             let kind = if is_empty { "begun empty" } else { "served from what is left" };
             draft.set_slot(*id, kind, Some(next));
         }
+        let released = self.slots_that_await(now, &surviving.lost);
+        if dead.is_empty() && released.is_empty() {
+            return Err("these slots wait for no lost server: try again in a moment".into());
+        }
+        released.hash(&mut hasher);
+        partial.extend(released);
+        partial.sort_unstable();
         Ok(RecoveryPlan { draft, empty, partial, number: format!("{:016x}", hasher.finish()) })
     }
 
+    /// Returns the slots that wait for any of these servers.
+    fn slots_that_await(&self, now: Time, servers: &BTreeSet<ServerId>) -> Vec<SlotId> {
+        let awaits = |slot: &Slot| self.awaited(now, slot).iter().any(|id| servers.contains(id));
+        let waiting = self.waiting_slots(now).into_iter();
+        waiting.filter(|(_, slot)| awaits(slot)).map(|(id, _)| id).collect()
+    }
+
     /// Returns an error if nothing can be recovered now.
-    fn check_survivors(
-        &self,
-        now: Time,
-        surviving: &SurvivingCopies,
-        dead: &[(SlotId, &Slot)],
-    ) -> Result<(), String> {
-        if dead.is_empty() {
+    fn check_survivors(&self, now: Time, surviving: &SurvivingCopies) -> Result<(), String> {
+        if self.unserved_count(now) == 0 {
             return Err("every slot is served: there is nothing to recover".into());
         }
         if let Some(id) = surviving.lost.iter().find(|id| self.is_seen(now, **id)) {
@@ -354,7 +371,7 @@ fn found_by(
 }
 
 /// Returns sorted slots as runs.
-fn runs(slots: &[SlotId]) -> Vec<(u16, u16)> {
+pub(super) fn runs(slots: &[SlotId]) -> Vec<(u16, u16)> {
     let mut runs: Vec<(u16, u16)> = Vec::new();
     for index in slots.iter().map(|slot| slot.index()) {
         match runs.last_mut() {

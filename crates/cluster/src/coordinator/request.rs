@@ -76,9 +76,10 @@ impl Coordinator {
             && request.changes.len() <= 2 + usize::from(slot_count) * CHANGE_COUNT_MAX_PER_SLOT
             && request.loads.len() <= usize::from(slot_count)
             && request.loads.iter().all(|(slot, _)| slot.index() < slot_count)
+            && request.waits.iter().flatten().all(|report| report.slot.index() < slot_count)
     }
 
-    /// Records the loads and the disk state that come with a request.
+    /// Records the loads, the waits and the disk state that come with a request.
     fn note(&mut self, now: Time, request: &Request) {
         for (slot, load) in &request.loads {
             if self.map.slot(*slot).primary_id() == Some(request.server) {
@@ -87,6 +88,10 @@ impl Coordinator {
         }
         if let Some(peer) = self.peers.get_mut(request.server) {
             peer.full_since = request.is_full.then(|| peer.full_since.unwrap_or(now));
+            if let Some(waits) = &request.waits {
+                peer.waits = waits.iter().map(|report| (report.slot, *report)).collect();
+                peer.waits_changed_at = Some(now);
+            }
             if request.changes.contains(&Change::Fail) {
                 peer.failed = Some(request.incarnation);
             }

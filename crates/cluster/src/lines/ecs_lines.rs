@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::error::{Fault, LineError};
-use super::limits::{ADDRESS_LEN_MAX, CHANGE_COUNT_MAX, LOAD_COUNT_MAX};
+use super::limits::{ADDRESS_LEN_MAX, CHANGE_COUNT_MAX, LOAD_COUNT_MAX, WAIT_COUNT_MAX};
 use super::peer_lines::refusal;
 use super::words::Words;
 use super::{delta, text};
 use crate::gossip::settings::UNANIMOUS_SUSPECT_COUNT_MAX;
 use crate::map::marks::LogEnd;
-use crate::message::{Change, CopyReport, FromEcs, ToEcs};
+use crate::message::{Change, CopyReport, FromEcs, ToEcs, WaitReport};
 use crate::types::{Epoch, Incarnation, Number, ServerId, SlotId, SlotLoad, Version, millis};
+use crate::wait::Wait;
 
 /// The word of each finding about a copy.
 const REPORTS: [(CopyReport, &[u8]); 6] = [
@@ -22,6 +23,21 @@ const REPORTS: [(CopyReport, &[u8]); 6] = [
     (CopyReport::Equal, b"equal"),
     (CopyReport::Dropped, b"dropped"),
 ];
+
+/// The word of each wait.
+const WAITS: [(Wait, &str); 4] = [
+    (Wait::RejoinGrace, "rejoin_grace"),
+    (Wait::WholeCopy, "whole_copy"),
+    (Wait::BetterCopy, "better_copy"),
+    (Wait::SetAside, "set_aside"),
+];
+
+impl Wait {
+    /// Returns the word for the wait, in lines and in the status.
+    pub(crate) fn name(self) -> &'static str {
+        WAITS.iter().find(|(wait, _)| *wait == self).map_or("", |(_, word)| word)
+    }
+}
 
 /// Appends a server's message to the coordinator, as a line with its end (LF).
 pub fn write_to_ecs(out: &mut Vec<u8>, message: &ToEcs) {
@@ -57,7 +73,7 @@ pub fn write_to_ecs(out: &mut Vec<u8>, message: &ToEcs) {
             text::number(out, u64::from(slot.index()));
             text::number(out, u64::from(epoch.0));
         }
-        ToEcs::Request { server, incarnation, number, version, is_full, changes, loads } => {
+        ToEcs::Request { server, incarnation, number, version, is_full, changes, loads, waits } => {
             out.extend_from_slice(b"request");
             text::server(out, *server);
             text::number(out, incarnation.0);
@@ -72,9 +88,25 @@ pub fn write_to_ecs(out: &mut Vec<u8>, message: &ToEcs) {
                     text::digits(out, number);
                 }
             });
+            if let Some(waits) = waits {
+                text::list(out, waits, write_wait);
+            }
         }
     }
     out.push(b'\n');
+}
+
+fn write_wait(out: &mut Vec<u8>, report: &WaitReport) {
+    write_slot(out, report.slot, report.term);
+    out.push(b':');
+    out.extend_from_slice(report.wait.name().as_bytes());
+}
+
+/// Appends `<slot>:<epoch>`.
+fn write_slot(out: &mut Vec<u8>, slot: SlotId, epoch: Epoch) {
+    text::digits(out, u64::from(slot.index()));
+    out.push(b':');
+    text::digits(out, u64::from(epoch.0));
 }
 
 fn write_change(out: &mut Vec<u8>, change: Change) {
@@ -97,9 +129,7 @@ fn write_change(out: &mut Vec<u8>, change: Change) {
         Change::Stop => return out.extend_from_slice(b"stop"),
     };
     out.extend_from_slice(name);
-    text::digits(out, u64::from(slot.index()));
-    out.push(b':');
-    text::digits(out, u64::from(epoch.0));
+    write_slot(out, slot, epoch);
 
     // Some changes have more parts.
     match change {
@@ -188,7 +218,12 @@ pub fn read_to_ecs(line: &[u8]) -> Result<ToEcs, LineError> {
             let [is_full] = words.flags("mark", ["full"])?;
             let changes = words.list("changes", CHANGE_COUNT_MAX, read_change)?;
             let loads = words.list("loads", LOAD_COUNT_MAX, read_load)?;
-            ToEcs::Request { server, incarnation, number, version, is_full, changes, loads }
+            let waits = if words.is_at_end() {
+                None
+            } else {
+                Some(words.list("waits", WAIT_COUNT_MAX, read_wait)?)
+            };
+            ToEcs::Request { server, incarnation, number, version, is_full, changes, loads, waits }
         }
         b"error" => return Err(refusal(line)),
         _ => return Err(before.error(Fault::Unknown, "message")),
@@ -207,9 +242,7 @@ fn read_change(words: &mut Words<'_>) -> Result<Change, LineError> {
     let before = *words;
     let place = |words: &mut Words<'_>| -> Result<(SlotId, Epoch), LineError> {
         words.mark(b':', "slot")?;
-        let slot = words.slot()?;
-        words.mark(b':', "epoch")?;
-        Ok((slot, words.epoch()?))
+        read_slot(words)
     };
     let who = |words: &mut Words<'_>| -> Result<ServerId, LineError> {
         words.mark(b':', "server")?;
@@ -265,6 +298,23 @@ fn read_report(words: &mut Words<'_>) -> Result<CopyReport, LineError> {
     found.map(|(report, _)| *report).ok_or_else(|| before.error(Fault::Unknown, "finding"))
 }
 
+/// Parses `<slot>:<epoch>`.
+fn read_slot(words: &mut Words<'_>) -> Result<(SlotId, Epoch), LineError> {
+    let slot = words.slot()?;
+    words.mark(b':', "epoch")?;
+    Ok((slot, words.epoch()?))
+}
+
+fn read_wait(words: &mut Words<'_>) -> Result<WaitReport, LineError> {
+    let (slot, term) = read_slot(words)?;
+    words.mark(b':', "wait")?;
+    let before = *words;
+    let name = words.name();
+    let found = WAITS.iter().find(|(_, word)| word.as_bytes() == name);
+    let (wait, _) = found.ok_or_else(|| before.error(Fault::Unknown, "wait"))?;
+    Ok(WaitReport { slot, term, wait: *wait })
+}
+
 fn read_load(words: &mut Words<'_>) -> Result<(SlotId, SlotLoad), LineError> {
     let slot = words.slot()?;
     words.mark(b':', "load")?;
@@ -297,6 +347,10 @@ pub fn write_from_ecs(out: &mut Vec<u8>, message: &FromEcs) {
             out.extend_from_slice(b"rejoin_grace");
             text::number(out, millis(*grace));
         }
+        FromEcs::DropUnfinished(slots) => {
+            out.extend_from_slice(b"drop_unfinished");
+            text::list(out, slots, |out, (slot, epoch)| write_slot(out, *slot, *epoch));
+        }
     }
     out.push(b'\n');
 }
@@ -323,6 +377,9 @@ pub fn read_from_ecs(line: &[u8]) -> Result<FromEcs, LineError> {
         b"push" => FromEcs::Push(delta::read(&mut words)?),
         b"superseded" => FromEcs::Superseded,
         b"rejoin_grace" => FromEcs::RejoinGrace(Duration::from_millis(words.number("time")?)),
+        b"drop_unfinished" => {
+            FromEcs::DropUnfinished(words.list("slots", WAIT_COUNT_MAX, read_slot)?)
+        }
         b"error" => return Err(refusal(line)),
         _ => return Err(before.error(Fault::Unknown, "message")),
     };

@@ -32,6 +32,10 @@ pub const CHANGE_COUNT_MAX: usize = 8192;
 /// The most loads in one request to the coordinator: one for each slot.
 pub const LOAD_COUNT_MAX: usize = 4096;
 
+/// The most waits in one request to the coordinator, and the most copies that it has dropped at
+/// once: one for each slot.
+pub const WAIT_COUNT_MAX: usize = 4096;
+
 /// The longest change of the map, in bytes of JSON. A whole map with 4,096 slots of three members each and 1,000 servers takes
 /// about a quarter of this.
 pub const DELTA_LEN_MAX: usize = 8 << 20;
@@ -46,7 +50,7 @@ pub const TOLD_LEN_MAX: usize = 256;
 /// The longest opening line, in bytes without its end: two ids, and a secret with each byte escaped as `\xHH`.
 pub const OPENING_LEN_MAX: usize = 2048;
 
-/// The longest line to the coordinator, in bytes without its end. It has room for the most changes and loads.
+/// The longest line to the coordinator, in bytes without its end. It has room for the most changes, loads and waits.
 pub const TO_ECS_LEN_MAX: usize = 1 << 20;
 
 /// The bytes of a line that have no limit of their own: verb, numbers, ids and spaces, rounded up.

@@ -64,7 +64,7 @@
 //! | `zone <name>`, next, if that level is 3 or more | | [`write_zone`] |
 //! | `names <JSON>`, next, if that level is 6 or more | | [`write_names`] |
 //! | `register <server> <life> <version> <marks> <address> [<epoch>]` | `complete`, `standby` | `Register` |
-//! | `request <server> <incarnation> <number> <version> <marks> <changes> <loads>` | `full` | `Request` |
+//! | `request <server> <incarnation> <number> <version> <marks> <changes> <loads> [<waits>]` | `full` | `Request` |
 //! | `doubts <server> <incarnation> <servers>`, sorted | | `UnanimousSuspects` |
 //! | `counted <server> <incarnation> <version> <keys>` | | `Counted` |
 //! | `copying <server> <slot> <epoch>` | | `Copying` |
@@ -72,7 +72,8 @@
 //! A change is `depose:<slot>:<epoch>`, `remove:<slot>:<epoch>:<server>`, `promote:<slot>:<epoch>:<server>:<incarnation>`,
 //! `hand_over:<slot>:<epoch>:<server>`, `resign:<slot>:<epoch>`, `check:<slot>:<epoch>:<lsn>` or `check_cut:…`, `give_way:<slot>:<epoch>`,
 //! `exclude:<slot>:<epoch>:<server>`, `report:<slot>:<epoch>:<finding>`, `fail`, `leave` or `stop`. A finding is `behind`, `ahead`,
-//! `ahead_with_holes`, `differs`, `equal` or `dropped`. A load is `<slot>:<bytes>:<operations>`.
+//! `ahead_with_holes`, `differs`, `equal` or `dropped`. A load is `<slot>:<bytes>:<operations>`. A wait is
+//! `<slot>:<term>:<reason>`, with `rejoin_grace`, `whole_copy`, `better_copy` or `set_aside`.
 //!
 //! | from the coordinator | [`FromEcs`](crate::FromEcs) |
 //! |---|---|
@@ -82,6 +83,7 @@
 //! | `registered <life> <incarnation> <json>` | `Registered` |
 //! | `answer <number> <json>` | `Answer` |
 //! | `push <json>` | `Push` |
+//! | `drop_unfinished <slot>:<epoch>,…` | `DropUnfinished` |
 //! | `superseded` | `Superseded` |
 //!
 //! `<json>` is a [`Delta`](crate::Delta), in `push` a [`Guarded`](crate::Guarded) one.
@@ -126,7 +128,7 @@ pub use gossip_lines::{GossipLine, read_gossip, write_gossip};
 pub use limits::{
     ADDRESS_LEN_MAX, CHANGE_COUNT_MAX, COMMIT_COUNT_MAX, DELTA_LEN_MAX, FROM_ECS_LEN_MAX,
     GOSSIP_LEN_MAX, LEASE_COUNT_MAX, LOAD_COUNT_MAX, OPENING_LEN_MAX, RECORD_COUNT_MAX,
-    RECORDS_LEN_MAX, SECRET_LEN_MAX, TO_ECS_LEN_MAX, TOLD_LEN_MAX, message_len_max,
+    RECORDS_LEN_MAX, SECRET_LEN_MAX, TO_ECS_LEN_MAX, TOLD_LEN_MAX, WAIT_COUNT_MAX, message_len_max,
 };
 pub use opening::{
     GroupOpening, Opening, PROTOCOL_VERSION, Secret, read_opening, write_opening, write_refusal,

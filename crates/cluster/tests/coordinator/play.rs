@@ -28,6 +28,8 @@ pub struct Actor {
     pub is_superseded: bool,
     /// The number of the newest answer.
     pub answered: Number,
+    /// The slots whose unfinished copies it was told to drop.
+    pub dropped: Vec<SlotId>,
 }
 
 pub struct Play {
@@ -94,7 +96,7 @@ fn delta_of(message: &FromEcs) -> Option<&Delta> {
         FromEcs::Registered { delta, .. }
         | FromEcs::Answer { delta, .. }
         | FromEcs::Push(delta) => Some(delta),
-        FromEcs::Superseded | FromEcs::RejoinGrace(_) => None,
+        FromEcs::Superseded | FromEcs::RejoinGrace(_) | FromEcs::DropUnfinished(_) => None,
     }
 }
 
@@ -280,6 +282,7 @@ impl Play {
             map: map.unwrap_or_else(|| Map::new(slot_count, replica_count)),
             is_superseded: false,
             answered: Number(0),
+            dropped: Vec::new(),
         }
     }
 
@@ -385,7 +388,16 @@ impl Play {
         let (incarnation, number) = (actor.incarnation, actor.number);
         let version = actor.map.version();
         let is_full = self.full.contains(&server);
-        ToEcs::Request { server, incarnation, number, version, is_full, changes, loads: Vec::new() }
+        ToEcs::Request {
+            server,
+            incarnation,
+            number,
+            version,
+            is_full,
+            changes,
+            loads: Vec::new(),
+            waits: None,
+        }
     }
 
     /// Asks, if the server has a connection, and delivers.
@@ -513,6 +525,12 @@ fn hear(actor: &mut Actor, maps: &[Map], message: FromEcs) {
         FromEcs::Push(_) => {}
         FromEcs::Superseded => actor.is_superseded = true,
         FromEcs::RejoinGrace(_) => {}
+        FromEcs::DropUnfinished(slots) => {
+            for (slot, epoch) in slots {
+                assert_eq!(actor.map.slot(slot).epoch, epoch, "the map comes first");
+                actor.dropped.push(slot);
+            }
+        }
     }
 }
 

@@ -181,6 +181,7 @@ fn bytes_of_nonsense_from_a_registered_server_break_nothing() {
             is_full: false,
             changes: vec![Change::Leave; 4],
             loads: Vec::new(),
+            waits: None,
         };
         play.step(Event::Received(connection, said));
     }

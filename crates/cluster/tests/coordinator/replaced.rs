@@ -1,6 +1,6 @@
 //! A server whose address an empty one has taken is forgotten (R85).
 
-use cluster::coordinator::Settings;
+use cluster::coordinator::{Command, Preference, Settings};
 use cluster::{Planted, Standing};
 
 use crate::play::{Play, id, ms, small};
@@ -107,4 +107,42 @@ fn a_replaced_standby_is_forgotten_and_a_forgotten_server_can_join_again_r85() {
     play.cut(id(5));
     play.start(id(4));
     assert_eq!(play.map().servers()[&id(4)].standing, Standing::Serving);
+}
+
+/// Returns the servers that the third one's address means.
+fn called(play: &Play, preference: Preference) -> Vec<u128> {
+    let found = play.machine.servers_called(play.now, "127.0.0.1:3", preference);
+    found.into_iter().map(|server| server.0).collect()
+}
+
+#[test]
+fn an_address_means_the_server_that_runs_there_or_else_the_one_that_has_not_left_r85() {
+    let mut play = without_third(&[1, 2, 3]);
+    replace(&mut play, 3, 4);
+    assert_eq!(called(&play, Preference::Running), [4]);
+    assert_eq!(called(&play, Preference::Absent), [3]);
+
+    play.settle();
+    play.cut(id(4));
+    play.remove_absent(id(4));
+    play.wait(ms(12_000));
+    let hints = play.machine.status(play.now, 0).hints.join("\n");
+    assert!(hints.contains("`kvclient cluster leave 127.0.0.1:3`"), "{hints}");
+    assert_eq!(called(&play, Preference::Running), [4]);
+    assert_eq!(called(&play, Preference::Absent), [4]);
+    play.command(Command::Leave(id(4)));
+    assert_eq!(called(&play, Preference::Running), [4], "the command can be repeated");
+}
+
+#[test]
+fn the_status_advises_the_ids_of_two_absent_servers_with_one_address_r85() {
+    let mut play = without_third(&[1, 2, 3]);
+    replace(&mut play, 3, 4);
+    play.cut(id(4));
+    play.wait(ms(12_000));
+    assert_eq!(called(&play, Preference::Running), [3, 4]);
+    let hints = play.machine.status(play.now, 0).hints.join("\n");
+    for server in [id(3), id(4)] {
+        assert!(hints.contains(&format!("`kvclient cluster leave {server}`")), "{hints}");
+    }
 }

@@ -238,6 +238,7 @@ fn an_unknown_server_and_a_life_of_the_future_are_sent_away() {
         is_full: false,
         changes: Vec::new(),
         loads: Vec::new(),
+        waits: None,
     };
     for (connection, said) in [(70, request(id(8), 1)), (71, request(id(1), 2))] {
         let connection = ConnectionId(connection);

@@ -7,9 +7,9 @@ use cluster::gossip::{ACCUSER_COUNT_MAX, REPORT_COUNT_MAX, RUMOR_COUNT_MAX};
 use cluster::lines::{
     ADDRESS_LEN_MAX, CHANGE_COUNT_MAX, COMMIT_COUNT_MAX, DELTA_LEN_MAX, FROM_ECS_LEN_MAX, Fault,
     GOSSIP_LEN_MAX, LEASE_COUNT_MAX, LOAD_COUNT_MAX, OPENING_LEN_MAX, Opening, RECORD_COUNT_MAX,
-    RECORDS_LEN_MAX, Reader, SECRET_LEN_MAX, Secret, TO_ECS_LEN_MAX, message_len_max,
-    read_from_ecs, read_gossip, read_opening, read_to_ecs, write_from_ecs, write_opening,
-    write_to_ecs,
+    RECORDS_LEN_MAX, Reader, SECRET_LEN_MAX, Secret, TO_ECS_LEN_MAX, WAIT_COUNT_MAX,
+    message_len_max, read_from_ecs, read_gossip, read_opening, read_to_ecs, write_from_ecs,
+    write_opening, write_to_ecs,
 };
 use cluster::{
     Beacon, Change, CommitPoint, Delta, Epoch, FromEcs, Incarnation, Lsn, Message, Number, Record,
@@ -114,14 +114,19 @@ fn all_records_but_the_last_and_the_largest_are_of_bytes_up_to_the_limit() {
 }
 
 #[test]
-fn a_request_has_changes_and_loads_up_to_their_limits() {
+fn a_request_has_changes_loads_and_waits_up_to_their_limits() {
     let change = Change::Promote {
         slot: slot(4095),
         epoch: Epoch(Lsn::EPOCH_MAX),
         learner: (server(u128::MAX), Incarnation(u64::MAX)),
     };
     let load = SlotLoad { stored_len: u64::MAX, op_rate: u64::MAX };
-    let line = |change_count, load_count| {
+    let wait = cluster::WaitReport {
+        slot: slot(4095),
+        term: Epoch(Lsn::EPOCH_MAX),
+        wait: cluster::Wait::RejoinGrace,
+    };
+    let line = |change_count, load_count, wait_count| {
         let message = ToEcs::Request {
             server: server(u128::MAX),
             incarnation: Incarnation(u64::MAX),
@@ -130,19 +135,21 @@ fn a_request_has_changes_and_loads_up_to_their_limits() {
             is_full: true,
             changes: vec![change; change_count],
             loads: vec![(slot(4095), load); load_count],
+            waits: Some(vec![wait; wait_count]),
         };
         let mut out = Vec::new();
         write_to_ecs(&mut out, &message);
         out.pop();
         out
     };
-    let most = line(CHANGE_COUNT_MAX, LOAD_COUNT_MAX);
+    let most = line(CHANGE_COUNT_MAX, LOAD_COUNT_MAX, WAIT_COUNT_MAX);
     assert!(most.len() <= TO_ECS_LEN_MAX, "{} bytes", most.len());
     assert!(read_to_ecs(&most).is_ok());
     let fault = |line: Vec<u8>| read_to_ecs(&line).unwrap_err().fault;
     let too_many = |count_max| Fault::TooMany { count_max };
-    assert_eq!(fault(line(CHANGE_COUNT_MAX + 1, 0)), too_many(CHANGE_COUNT_MAX));
-    assert_eq!(fault(line(0, LOAD_COUNT_MAX + 1)), too_many(LOAD_COUNT_MAX));
+    assert_eq!(fault(line(CHANGE_COUNT_MAX + 1, 0, 0)), too_many(CHANGE_COUNT_MAX));
+    assert_eq!(fault(line(0, LOAD_COUNT_MAX + 1, 0)), too_many(LOAD_COUNT_MAX));
+    assert_eq!(fault(line(0, 0, WAIT_COUNT_MAX + 1)), too_many(WAIT_COUNT_MAX));
 }
 
 #[test]

@@ -252,7 +252,14 @@ impl Maker {
             is_full: self.is(),
             changes: (0..self.0.usize(..4)).map(|_| self.change()).collect(),
             loads: (0..self.0.usize(..4)).map(|_| (self.slot(), self.load())).collect(),
+            waits: self.is().then(|| (0..self.0.usize(..4)).map(|_| self.wait()).collect()),
         }
+    }
+
+    fn wait(&mut self) -> cluster::WaitReport {
+        use cluster::Wait::{BetterCopy, RejoinGrace, SetAside, WholeCopy};
+        let wait = [RejoinGrace, WholeCopy, BetterCopy, SetAside][self.0.usize(..4)];
+        cluster::WaitReport { slot: self.slot(), term: self.epoch(), wait }
     }
 
     fn load(&mut self) -> SlotLoad {

@@ -256,6 +256,19 @@ fn batches() -> Vec<(Message, &'static str)> {
     ]
 }
 
+fn changes() -> Vec<Change> {
+    let (slot, epoch) = (slot(17), Epoch(3));
+    vec![
+        Change::Depose { slot, epoch },
+        Change::Remove { slot, epoch, member: server(2) },
+        Change::Promote { slot, epoch, learner: (server(3), Incarnation(5)) },
+        Change::HandOver { slot, epoch, to: server(4) },
+        Change::Resign { slot, epoch },
+        Change::Fail,
+        Change::Leave,
+    ]
+}
+
 /// Messages to the coordinator.
 pub(crate) fn to_ecs() -> Vec<(ToEcs, &'static str)> {
     let register = |address: &str, is_complete, is_standby| ToEcs::Register {
@@ -267,16 +280,7 @@ pub(crate) fn to_ecs() -> Vec<(ToEcs, &'static str)> {
         version: Version(8),
         brings: Epoch(0),
     };
-    let (slot, epoch) = (slot(17), Epoch(3));
-    let changes = vec![
-        Change::Depose { slot, epoch },
-        Change::Remove { slot, epoch, member: server(2) },
-        Change::Promote { slot, epoch, learner: (server(3), Incarnation(5)) },
-        Change::HandOver { slot, epoch, to: server(4) },
-        Change::Resign { slot, epoch },
-        Change::Fail,
-        Change::Leave,
-    ];
+    let (slot, changes) = (slot(17), changes());
     let load = SlotLoad { stored_len: 4096, op_rate: 60 };
     let request = |is_full, changes, loads| ToEcs::Request {
         server: server(1),
@@ -286,6 +290,7 @@ pub(crate) fn to_ecs() -> Vec<(ToEcs, &'static str)> {
         is_full,
         changes,
         loads,
+        waits: None,
     };
     let doubts = |suspects: &[u128]| ToEcs::UnanimousSuspects {
         server: server(1),
@@ -347,6 +352,10 @@ pub(crate) fn from_ecs() -> Vec<(FromEcs, String)> {
         ),
         (FromEcs::Push(change), format!("push {json}\n")),
         (FromEcs::RejoinGrace(Duration::from_secs(10)), "rejoin_grace 10000\n".to_owned()),
+        (
+            FromEcs::DropUnfinished(vec![(SlotId::new(128).unwrap(), Epoch(5))]),
+            "drop_unfinished 128:5\n".to_owned(),
+        ),
         (FromEcs::Superseded, "superseded\n".to_owned()),
     ]
 }

@@ -1,13 +1,14 @@
-//! Lives of servers: who is leaving, who is new, who is not known.
+//! Lives of servers: who is leaving, who is new, who is not known, and what they report to the ECS.
 
 use std::time::Duration;
 
 use cluster::{
-    Action, Epoch, Event, Incarnation, Link, Message, ServerId, Session, SlotId, SlotLoad,
-    Standing, StopReason, ToEcs, Version,
+    Action, Epoch, Event, FromEcs, Incarnation, Level, Link, Message, ServerId, Session, SlotId,
+    SlotLoad, Standing, StopReason, ToEcs, Version, Wait,
 };
 
 use crate::host::{B, C, Host, ME, held, info, put, slot};
+use crate::lineage::wait_with_ecs;
 
 #[test]
 fn a_server_that_leaves_ends_when_it_holds_nothing_whoever_asked_for_it() {
@@ -189,4 +190,53 @@ fn the_newest_map_heard_of_has_what_the_disk_has_not_taken_r9() {
     let heard = host.machine.newest_heard();
     assert_eq!(heard.version(), Version(before.0 + 3));
     assert_eq!((heard.slot(slot(1)).epoch, heard.slot(slot(2)).epoch), (Epoch(2), Epoch(1)));
+}
+
+/// Returns the reports in the requests since the last call.
+fn take_reports(host: &mut Host) -> Vec<Vec<Wait>> {
+    let report = |action: Action| match action {
+        Action::ToEcs(ToEcs::Request { waits, .. }) => {
+            Some(waits?.iter().map(|report| report.wait).collect())
+        }
+        _ => None,
+    };
+    std::mem::take(&mut host.actions).into_iter().filter_map(report).collect()
+}
+
+/// Returns a replica that has restarted in a cluster of this level, and does not hear its primary.
+fn restarted_at(level: Level) -> Host {
+    let mut host = Host::new(vec![(slot(0), held(1, B, &[ME], None))]);
+    host.raise_level_to(level);
+    host.restart();
+    host.step(Event::FromEcs(FromEcs::RejoinGrace(Duration::from_secs(600))));
+    host
+}
+
+#[test]
+fn a_wait_is_reported_once_on_each_connection_and_its_end_too_r114() {
+    let mut host = restarted_at(Level::VERDICTS);
+    wait_with_ecs(&mut host, 10);
+    assert_eq!(take_reports(&mut host), [[Wait::RejoinGrace]]);
+
+    host.step(Event::EcsClosed);
+    host.step(Event::EcsConnected);
+    for _ in 0..12 {
+        host.hear_ecs();
+        host.wait(Duration::from_millis(100));
+    }
+    host.settle();
+    let unanswered = take_reports(&mut host);
+    assert_eq!(unanswered, [[Wait::RejoinGrace]; 3], "each request has it until one is answered");
+
+    host.change(vec![], vec![(slot(0), held(2, B, &[C], None))]);
+    wait_with_ecs(&mut host, 10);
+    assert_eq!(take_reports(&mut host), [[]]);
+}
+
+#[test]
+fn no_wait_is_reported_below_format_level_8_r114() {
+    let mut host = restarted_at(Level::COPY_MARKS);
+    wait_with_ecs(&mut host, 10);
+    assert_eq!(host.machine.copy_waits().len(), 1);
+    assert_eq!(take_reports(&mut host).len(), 0);
 }

@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
-use cluster::{Action, Change, Epoch, Event, Message, ServerId, Slot, SlotId, SlotMessage, State};
+use cluster::{
+    Action, Change, CopyState, Epoch, Event, FromEcs, Lsn, Mark, Marks, Message, ServerId, Slot,
+    SlotId, SlotMessage, State, Storage as _,
+};
 use hashring::Ring;
 
-use crate::host::{B, C, Host, ME, held, slot};
+use crate::host::{B, C, Host, ME, held, record, slot};
+use crate::lineage::catching_up;
 
 /// Longer than the time between two steps of moves.
 const STEP: Duration = Duration::from_millis(200);
@@ -87,4 +91,39 @@ fn slots_that_go_to_another_primary_are_asked_for_in_one_request_r23() {
     let asked = host.asked();
     assert_eq!((asked.len(), asked.iter().filter(|c| is_handed(c)).count()), (4, 4), "{asked:?}");
     assert_eq!(host.signs(), 1);
+}
+
+/// Returns a learner in the middle of its first copy.
+fn copying() -> Host {
+    let mut host = Host::new(vec![(slot(0), held(2, B, &[], Some(ME)))]);
+    host.raise_level();
+    let link = host.greet(B);
+    let open = SlotMessage::Open { commit: Epoch(2).lsn(0), is_learner: true, above: Lsn(0) };
+    host.tell(link, 2, open);
+    let records = vec![record(1, 4, "c", 9)];
+    host.tell(link, 2, SlotMessage::Chunk { records, upto: Epoch(1).lsn(4) });
+    host
+}
+
+#[test]
+fn only_an_unfinished_copy_without_a_role_or_a_doubt_is_dropped_and_only_in_the_named_epoch_r115() {
+    let plain = held(3, B, &[], None);
+    let marked = |server, state| Slot {
+        marks: Marks { copies: vec![Mark::new(server, state)], ..Marks::NONE },
+        ..plain.clone()
+    };
+    for (mut host, listed, epoch, is_dropped) in [
+        (copying(), plain.clone(), 3, true),
+        (copying(), marked(ME, CopyState::Absent), 3, true),
+        (copying(), plain.clone(), 2, false),
+        (copying(), held(3, B, &[], Some(ME)), 3, false),
+        (copying(), marked(ME, CopyState::Unchecked), 3, false),
+        (copying(), marked(C, CopyState::Ahead), 3, false),
+        (copying(), Slot { former: vec![ME], ..plain.clone() }, 3, false),
+        (catching_up(), plain.clone(), 3, false),
+    ] {
+        host.change(vec![], vec![(slot(0), listed.clone())]);
+        host.step(Event::FromEcs(FromEcs::DropUnfinished(vec![(slot(0), Epoch(epoch))])));
+        assert_eq!(host.storage.is_empty(slot(0)), is_dropped, "{epoch} {listed:?}");
+    }
 }

@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 
 use bitcask::{Stats, SyncPolicy};
-use node::{failed_requests, sync_times};
+use node::{aside_folders, failed_requests, sync_times};
 use protocol::InfoPair;
 
 use crate::context::memory::MemoryFigures;
@@ -23,6 +23,7 @@ pub fn pairs(context: &ServerContext, more: Vec<InfoPair<'static>>) -> Vec<InfoP
     pairs.extend(of_memory(context));
     let free_len = context.store.room().map_or("unknown".into(), |len| len.to_string());
     pairs.push(pair("disk_free_bytes", free_len));
+    pairs.push(pair("aside_folders", aside_folders::list(&context.facts.dir)));
     pairs.push(pair("disk_slow", if sync_times::slow_time().is_some() { "yes" } else { "no" }));
     pairs.push(pair("slowest_sync_us", sync_times::times().longest().as_micros().to_string()));
     let poisoned = context.store.poison_cause();

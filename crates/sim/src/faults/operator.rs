@@ -33,7 +33,7 @@ impl World {
                 "{} never comes back: the operator takes it off the ring",
                 crate::words::name(id)
             ));
-            self.command(Command::Leave(id));
+            self.command(Command::LeaveWithLoss(id));
         }
     }
 

@@ -149,7 +149,16 @@ impl World {
         match event {
             Event::Received(
                 connection,
-                ToEcs::Request { server, incarnation, number, version, is_full, changes, .. },
+                ToEcs::Request {
+                    server,
+                    incarnation,
+                    number,
+                    version,
+                    is_full,
+                    changes,
+                    waits,
+                    ..
+                },
             ) if self.plan.tide.is_some() => {
                 let all = self.ecs.map.slots();
                 let loads = all
@@ -163,6 +172,7 @@ impl World {
                     is_full,
                     changes,
                     loads,
+                    waits,
                 };
                 Event::Received(connection, told)
             }
@@ -224,7 +234,11 @@ impl World {
                 self.ecs.answer = Some(answer);
                 assert!(matches!(
                     answer,
-                    Answer::Done | Answer::Already | Answer::NoServer | Answer::NotNow
+                    Answer::Done
+                        | Answer::Already
+                        | Answer::NoServer
+                        | Answer::NotNow
+                        | Answer::WouldLoseData
                 ));
             }
         }

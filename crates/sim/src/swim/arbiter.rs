@@ -116,6 +116,7 @@ impl Arbiter {
             is_full: false,
             changes,
             loads,
+            waits: None,
         };
         self.step(Event::Received(connection(at), said));
     }

@@ -19,7 +19,11 @@
 
 pub(super) mod databases;
 pub(super) mod group;
+pub(super) mod health;
+pub(super) mod moves;
 pub(super) mod pinned;
+pub(super) mod waits;
+pub(super) mod zones;
 
 use std::collections::BTreeMap;
 
@@ -29,13 +33,15 @@ use serde::{Deserialize, Serialize};
 use self::databases::DatabaseStatus;
 use self::group::GroupStatus;
 use self::pinned::PinnedStatus;
+use self::waits::{Loss, WaitStatus};
+use self::zones::ZoneStatus;
 use super::coordinator_machine::Coordinator;
 use super::differences::Difference;
 use super::elastic::By;
+use super::free_space::{Shortage, Space};
 use super::replaced::without_replaced;
 use super::scale::{Decided, Next};
 use super::spawn::Spawned;
-use super::zone_status::{self, ZoneStatus};
 use crate::map::json_ids;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Standing};
@@ -99,6 +105,12 @@ pub struct Status {
     /// The servers whose copies differ from their primaries'. An ECS before version 0.1.14 names none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<Difference>,
+    /// The servers that report that they wait, from format level 8 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waits: Vec<WaitStatus>,
+    /// The copies that wait for room, by server.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shortages: Vec<Shortage>,
     /// The pinned databases. All others are spread.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pinned: Vec<PinnedStatus>,
@@ -176,6 +188,18 @@ pub struct ServerStatus {
     /// The version of its program, if it answers. The host fills this in.
     #[serde(default)]
     pub program: Option<String>,
+    /// The folders in which it has set files aside. The host fills this in.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub aside: Vec<AsideFolder>,
+}
+
+/// A folder with the files of copies that a server has replaced (R103).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AsideFolder {
+    /// Its name in the server's data folder.
+    pub name: String,
+    /// The bytes of its files.
+    pub bytes: u64,
 }
 
 impl Status {
@@ -233,6 +257,9 @@ pub struct SlotsStatus {
     /// Slots that can be read but not written, because they have fewer members than `--min-copies`.
     #[serde(default)]
     pub refusing_writes: usize,
+    /// Slots that are not served, because their primary reports that it waits for other copies.
+    #[serde(default)]
+    pub waiting: usize,
 }
 
 /// A server that does not hold all the slots that the ring gives it.
@@ -299,9 +326,15 @@ pub struct Plan {
     /// Processes that the ECS started. The host fills this in.
     #[serde(default)]
     pub spawned: Option<Spawned>,
-    /// Hints about slots that cannot be levelled.
+    /// Hints about slots that cannot be levelled, and about copies without room.
     #[serde(default)]
     pub hints: Vec<String>,
+    /// The copies that would wait for room, by server.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shortages: Vec<Shortage>,
+    /// What a `leave` would lose.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss: Option<Loss>,
 }
 
 /// A server's share before and after a plan.
@@ -354,14 +387,18 @@ impl Coordinator {
     #[must_use]
     pub fn status(&self, now: Time, cluster: u128) -> Status {
         let servers = without_replaced(self.servers_status(now));
-        let (slots, is_stopped) = (self.slots_status(), !self.is_half_seen(now));
-        let (moves, mut hints) = (self.copies(self.map.ring()), self.hints(now, &servers, &slots));
+        let (slots, is_stopped) = (self.slots_status(now), !self.is_half_seen(now));
+        let moves = self.copies(self.map.ring());
+        let (waits, mut hints) = self.waits_status(now);
+        hints.extend(self.hints(now, &servers, &slots));
+        let (shortages, shortage_hints) = self.shortages(now);
+        hints.extend(shortage_hints);
         hints.extend(self.hints_of_unreached(&servers, &moves));
         let differences = self.differences();
         hints.extend(differences.iter().map(Difference::hint));
         let zones = self.zones_status(&servers);
         let slots_to_spread = self.misplaced_count();
-        hints.extend(zone_status::hints(&zones, slots_to_spread));
+        hints.extend(zones::hints(&zones, slots_to_spread));
         let pinned = self.pinned_status();
         hints.extend(pinned.iter().filter_map(|pinned| self.hint_of_pinned(pinned)));
         hints.extend(self.unused_pin_hint());
@@ -387,6 +424,8 @@ impl Coordinator {
             zones,
             slots_to_spread,
             differences,
+            waits,
+            shortages,
             pinned,
             databases: Vec::new(),
         }
@@ -395,7 +434,24 @@ impl Coordinator {
     /// Returns the effect of a command.
     #[must_use]
     pub fn plan(&self, now: Time, wish: PlannedCommand) -> Plan {
+        self.plan_with_spaces(now, wish, &BTreeMap::new())
+    }
+
+    /// Returns the effect of a command, with the copies that would not fit into these `spaces`.
+    #[must_use]
+    pub fn plan_with_spaces(
+        &self,
+        now: Time,
+        wish: PlannedCommand,
+        spaces: &BTreeMap<ServerId, Space>,
+    ) -> Plan {
         let (ring, refusal) = self.ring_after_command(now, wish);
+        let (shortages, mut hints) = self.shortages_with(&ring, spaces);
+        hints.extend(self.hot_hints());
+        let loss = match wish {
+            PlannedCommand::Leave(server) => self.loss_by_leave(now, server),
+            _ => None,
+        };
         let moves = self.copies(&ring);
         let (before, after) = (owned(self.map.ring()), owned(&ring));
         let count = |counts: &BTreeMap<ServerId, usize>, server| {
@@ -415,7 +471,9 @@ impl Coordinator {
             moves,
             next: if wish == PlannedCommand::Nothing { self.next(now) } else { None },
             spawned: None,
-            hints: self.hot_hints(),
+            hints,
+            shortages,
+            loss,
         }
     }
 
@@ -485,6 +543,7 @@ impl Coordinator {
                 bytes: held.bytes,
                 operations_a_second: held.rate / 60,
                 program: None,
+                aside: Vec::new(),
             }
         });
         servers.collect()
@@ -514,7 +573,7 @@ impl Coordinator {
         held
     }
 
-    fn slots_status(&self) -> SlotsStatus {
+    fn slots_status(&self, now: Time) -> SlotsStatus {
         let mut counts = SlotsStatus::default();
         for (id, slot) in self.map.slots() {
             let (member_count, ideal_count) = (slot.members().count(), self.map.ideal(id).len());
@@ -534,6 +593,7 @@ impl Coordinator {
             counts.short_of_copies += usize::from(member_count < self.map.replica_count());
             let is_refusing = (1..self.settings.min_copies).contains(&member_count);
             counts.refusing_writes += usize::from(is_refusing);
+            counts.waiting += usize::from(self.has_waiting_primary(now, id));
         }
         counts
     }
@@ -563,7 +623,7 @@ impl Coordinator {
     }
 
     /// Returns whether the coordinator has just started, and servers that hold slots have not had time to connect.
-    fn is_starting(&self, now: Time) -> bool {
+    pub(super) fn is_starting(&self, now: Time) -> bool {
         let is_awaited = |(id, server): (&ServerId, &Server)| {
             let is_heard = self.peers.get(*id).is_some_and(|peer| peer.heard_at.is_some());
             server.standing == Standing::Serving && !is_heard
@@ -604,7 +664,7 @@ impl Coordinator {
             ));
         }
         let shown = servers.iter().filter(|server| server.is_seen || !is_starting);
-        hints.extend(shown.filter_map(|server| self.hint_about(server, servers, is_stopped)));
+        hints.extend(shown.filter_map(|server| self.hint_about(now, server, servers, is_stopped)));
         hints.extend(self.hot_hints());
         let ring_count = self.map.ring().servers().len();
         if (1..self.map.replica_count()).contains(&ring_count) {
@@ -633,6 +693,7 @@ impl Coordinator {
 
     fn hint_about(
         &self,
+        now: Time,
         server: &ServerStatus,
         servers: &[ServerStatus],
         is_stopped: bool,
@@ -658,7 +719,8 @@ impl Coordinator {
                 Some(format!("{id} ({address}) is stopping"))
             }
             Standing::Serving if !server.is_seen && is_stopped => Some(format!(
-                "{id} ({address}) is not seen: start it, or run `kvclient cluster leave {address}` if it will never come back"
+                "{id} ({address}) is not seen: start it, or run `kvclient cluster leave {}` if it will never come back",
+                self.name_for_commands(now, *id)
             )),
             Standing::Serving if !server.is_seen => {
                 let after_ms = millis(self.settings.rejoin_grace);
@@ -674,7 +736,8 @@ impl Coordinator {
                 "{id} ({address}) is replaced by a new server, and leaves this list when all copies are made"
             )),
             Standing::Away if !server.is_seen => Some(format!(
-                "{id} ({address}) is away; it joins again when it is started. If it will never come back, run `kvclient cluster leave {address}`"
+                "{id} ({address}) is away; it joins again when it is started. If it will never come back, run `kvclient cluster leave {}`",
+                self.name_for_commands(now, *id)
             )),
             Standing::Standby if server.is_seen && !self.grows_by_itself() => {
                 Some(format!("{id} ({address}) waits on standby for `join`"))

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use super::load_report::Loads;
+use super::wait_report::ReportedWaits;
 use crate::types::{Incarnation, Number, ServerId, Time, Version};
 
 /// What this server knows about the ECS.
@@ -24,6 +25,7 @@ pub(super) struct Ecs {
     /// When this server first sent a message after the last one that arrived on this connection.
     pub(super) deaf_since: Option<Time>,
     pub(super) loads: Loads,
+    pub(super) waits: ReportedWaits,
     /// The map for which the keys of a closed database were reported on this connection.
     pub(super) counted_at: Option<Version>,
     /// Whether the last request said that this server is full.

@@ -17,6 +17,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::state::SentRequest;
+use super::wait_report::ReportedWaits;
 use crate::event::{Action, StopReason};
 use crate::map::listed::Standing;
 use crate::message::{Change, FromEcs, ToEcs};
@@ -38,6 +39,7 @@ impl Server {
     pub(crate) fn handle_ecs_connected(&mut self, cx: &mut Context<'_>) {
         self.membership.ecs.is_connected = true;
         self.membership.ecs.loads.forget();
+        self.membership.ecs.waits = ReportedWaits::default();
         self.membership.ecs.counted_at = None;
         if !self.membership.is_registered() {
             return self.register(cx);
@@ -119,6 +121,7 @@ impl Server {
         let is_full = cx.storage.is_full();
         self.membership.ecs.was_full = is_full;
         let loads = self.next_load_report(cx);
+        let waits = self.next_wait_report();
         cx.actions.push(Action::ToEcs(ToEcs::Request {
             server: self.me(),
             incarnation,
@@ -127,6 +130,7 @@ impl Server {
             is_full,
             changes,
             loads,
+            waits,
         }));
     }
 
@@ -182,6 +186,7 @@ impl Server {
             }
             FromEcs::Push(delta) => self.take_delta(delta, cx),
             FromEcs::RejoinGrace(grace) => self.lineage.set_rejoin_grace(grace),
+            FromEcs::DropUnfinished(slots) => self.drop_unfinished(&slots, cx),
             FromEcs::Superseded => {
                 self.halt(cx);
                 cx.actions.push(Action::Stop(StopReason::Superseded));

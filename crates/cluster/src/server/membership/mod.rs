@@ -9,8 +9,10 @@
 //! | `damage` | gives up the role in a slot whose damage is not repaired in time |
 //! | `renewal` | replaces damaged copies by new ones, below format level 6 |
 //! | `surplus_copies` | drops copies that have moved away |
+//! | `unfinished_copies` | drops copies that have no room to finish |
 //! | `stopping` | gives up all roles before the process ends |
 //! | `loads`, `load_report` | reports each slot's bytes and operations |
+//! | `wait_report` | reports the slots in which this server waits |
 //! | `state` | the state, and what other folders may ask of it |
 //!
 //! **Owns** `Membership`, each primary's `Moves` and each copy's `Damage`. Only this folder changes
@@ -33,6 +35,8 @@ mod requested_changes;
 mod state;
 mod stopping;
 mod surplus_copies;
+mod unfinished_copies;
+mod wait_report;
 
 pub(super) use damage::Damage;
 pub use renewal::{DamageInquiry, Renewal};

@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::coordinator_machine::Coordinator;
-use super::status::group::{GroupStatus, NodeRole, NodeStatus};
-use super::status::{ServerStatus, Status};
+use super::group::{GroupStatus, NodeRole, NodeStatus};
+use super::{ServerStatus, Status};
+use crate::coordinator::Coordinator;
 use crate::map::feature::Feature;
 use crate::map::listed::Standing;
 use crate::map::zone::host_of;

@@ -1,6 +1,6 @@
 //! Counts the slots that do not have the members that the ring asks for.
 
-use super::coordinator_machine::Coordinator;
+use crate::coordinator::Coordinator;
 use crate::types::SlotId;
 
 /// The slots that do not have the members that the ring asks for, by their next step. A slot is in one list only.

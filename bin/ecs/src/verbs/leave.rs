@@ -1,0 +1,32 @@
+//! `leave`, which needs the word `lose_data` if the server has the last whole copy of a slot (R114).
+
+use std::thread;
+use std::time::Duration;
+
+use cluster::coordinator::{Command, Preference};
+
+use super::command;
+use crate::host::Host;
+use crate::reply::{Reply, find_server};
+
+/// The pause between two looks for the reports of restarted servers.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// The most such pauses. A server that restarts again and again must not hold up the command.
+const LOOK_COUNT_MAX: usize = 40;
+
+/// Returns the reply to a `leave` without that word. If the only other members of a slot have just
+/// restarted, they first get time to report whether their copies lack writes.
+pub(super) fn answer(host: &Host, name: &str) -> Reply {
+    for _ in 0..LOOK_COUNT_MAX {
+        let is_early = host.peek_leader(|coordinator, now| {
+            let server = find_server(coordinator, now, name, Preference::Running);
+            server.is_ok_and(|server| coordinator.awaits_wait_reports(now, server))
+        });
+        if is_early != Some(true) {
+            break;
+        }
+        thread::sleep(LOOK_EVERY);
+    }
+    command(host, "leave", name, Command::Leave)
+}

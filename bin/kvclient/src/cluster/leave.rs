@@ -1,0 +1,54 @@
+//! `cluster leave`: takes a server off the ring. It asks first only if that loses data.
+//!
+//! ```text
+//! leave SERVER ──▶ done
+//!      └── refused, because slots wait for its whole copies ──▶ the loss ──▶ yes? ──▶ done
+//! ```
+//!
+//! The ECS gets the id of the server that was shown, so an address cannot come to mean another.
+
+use client::Coordinator;
+use cluster::coordinator::{Loss, Plan};
+use terminal::exit_status::Status;
+
+use super::confirmation::confirm;
+use super::recover::{are, holders, slots_of, sum};
+use super::{ask, order, request_json};
+use crate::answer::Answer;
+
+/// Has the server called `name` leave. If that loses data, it does so only if the operator agrees.
+pub(super) fn run(ecs: &mut Coordinator, name: &str, is_agreed: bool) -> Result<Answer, Answer> {
+    let done = "leaves the ring; it stops when it has handed over all its slots";
+    let refusal = match order(ecs, &format!("leave {name}"), done) {
+        Err(refusal) if is_about_loss(&refusal) => refusal,
+        outcome => return outcome,
+    };
+    let plan: Plan = request_json(ecs, &format!("plan leave {name}"))?;
+    let Some(loss) = plan.loss else { return Err(refusal) };
+
+    let mut lines = shown(&loss);
+    if !is_agreed {
+        confirm(&lines, "Lost data cannot be restored.")?;
+    }
+    ask(ecs, &format!("leave {} lose_data", loss.lost.server))?;
+    lines.push(format!(
+        "done: {} leaves the ring, and the slots are served from what is left",
+        loss.lost.server
+    ));
+    Ok(Answer::table(lines, None))
+}
+
+fn is_about_loss(refusal: &Answer) -> bool {
+    refusal.status == Status::Refused && refusal.lines.iter().any(|line| line.contains(Loss::CAUSE))
+}
+
+fn shown(loss: &Loss) -> Vec<String> {
+    let slots = are(sum(&loss.partial));
+    let mut lines = vec![format!("{slots} not served, and would lose the last whole copy")];
+    let lost = std::slice::from_ref(&loss.lost);
+    lines.extend(holders("lost for good, according to you:", lost, false));
+    lines.extend(holders("have copies of them, which lack writes:", &loss.found, false));
+    lines.push(format!("{slots} served from what is left of them: {}", slots_of(&loss.partial)));
+    lines.push(String::new());
+    lines
+}

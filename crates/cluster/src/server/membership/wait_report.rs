@@ -1,0 +1,35 @@
+//! Reports the slots in which this server waits for other copies (R114). The report travels in
+//! requests to the ECS that are sent anyway.
+//!
+//! A report has all waits, and is made when they have changed. Every request carries it until one of
+//! them is answered, because the ECS drops a request that a later one has overtaken (R9). On a new
+//! connection the ECS knows of no wait.
+
+use crate::map::feature::Feature;
+use crate::message::WaitReport;
+use crate::server::server_machine::Server;
+use crate::types::Number;
+
+/// The last report on this connection.
+#[derive(Debug, Default)]
+pub(super) struct ReportedWaits {
+    waits: Vec<WaitReport>,
+    /// The first request that has carried it.
+    first_request: Number,
+}
+
+impl Server {
+    /// Returns the report for the request that is being sent, if the ECS may lack it.
+    pub(super) fn next_wait_report(&mut self) -> Option<Vec<WaitReport>> {
+        if !self.map.allows(Feature::WaitReports) {
+            return None;
+        }
+        let report = |(&slot, &wait)| WaitReport { slot, term: self.map.slot(slot).term, wait };
+        let waits: Vec<WaitReport> = self.copy_waits().iter().map(report).collect();
+        let ecs = &mut self.membership.ecs;
+        if waits != ecs.waits.waits {
+            ecs.waits = ReportedWaits { waits, first_request: ecs.last };
+        }
+        (!ecs.is_settled(ecs.waits.first_request)).then(|| ecs.waits.waits.clone())
+    }
+}
