@@ -26,7 +26,7 @@ fn restarted_replica() -> Host {
     restarted(held(1, B, &[ME], None), |_| {})
 }
 
-fn wait_with_ecs(host: &mut Host, seconds: u64) {
+pub fn wait_with_ecs(host: &mut Host, seconds: u64) {
     for _ in 0..10 * seconds {
         host.settle();
         host.hear_ecs();
@@ -128,7 +128,7 @@ fn a_wrong_copy_stays_until_its_files_are_set_aside_r103() {
 }
 
 /// Returns a former replica that is committed up to 1.2, and has since copied 1.4 from `B`.
-fn catching_up() -> Host {
+pub fn catching_up() -> Host {
     let (mut host, _) = replica(held(1, B, &[ME], None));
     host.change(vec![], vec![(slot(0), Slot { term: Epoch(2), ..held(2, B, &[], Some(ME)) })]);
     let link = host.greet(B);
