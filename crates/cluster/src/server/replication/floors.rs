@@ -40,9 +40,8 @@ const WAITS_MAX: u32 = 10;
 /// An age is divided by this while a server is full.
 const FULL_SPEEDUP: u32 = 12;
 
-/// The age of a slot's requests beyond the lasting ones is divided by this.
-/// That is two minutes by default, or four times as
-/// long as a router repeats a request.
+/// The age of a slot's requests beyond the lasting ones is divided by this. That is two minutes by
+/// default, which is longer than a router repeats any request.
 const CROWDED_SPEEDUP: u32 = 30;
 
 /// The client that a filler names. Real clients draw their ids at random.
