@@ -77,7 +77,6 @@ mod sweep;
 pub mod txn;
 mod types;
 mod update;
-mod wait;
 mod write;
 
 pub use backup_label::BackupLabel;
@@ -112,7 +111,7 @@ pub use mutants::{
     Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
-pub use server::{DamageInquiry, Renewal, UnfinishedCopy};
+pub use server::{DamageInquiry, Renewal, UnfinishedCopy, Wait};
 pub use server::{
     Identity, ListMark, ListState, Notice, Role, Server, SlotStatus, TransactionCounts,
     Verification, Waits,
@@ -126,7 +125,6 @@ pub use types::{
     Time, Version,
 };
 pub use update::{Compute, Current, NewState, Purpose, Records, Update, Updated};
-pub use wait::Wait;
 pub use write::Write;
 
 // What only the other crates of the workspace use.

@@ -34,11 +34,11 @@ use std::time::Duration;
 use crate::capabilities::Capabilities;
 use crate::map::Delta;
 use crate::map::marks::LogEnd;
+use crate::server::Wait;
 use crate::types::{
     Bytes, Epoch, Incarnation, Lsn, Number, Record, Request, ServerId, Session, SlotId, SlotLoad,
     Time, Version,
 };
-use crate::wait::Wait;
 
 /// A message between servers.
 #[derive(Clone, Debug, PartialEq, Eq)]

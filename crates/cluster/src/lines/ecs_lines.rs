@@ -11,8 +11,8 @@ use super::{delta, text};
 use crate::gossip::settings::UNANIMOUS_SUSPECT_COUNT_MAX;
 use crate::map::marks::LogEnd;
 use crate::message::{Change, CopyReport, FromEcs, ToEcs, WaitReport};
+use crate::server::Wait;
 use crate::types::{Epoch, Incarnation, Number, ServerId, SlotId, SlotLoad, Version, millis};
-use crate::wait::Wait;
 
 /// The word of each finding about a copy.
 const REPORTS: [(CopyReport, &[u8]); 6] = [

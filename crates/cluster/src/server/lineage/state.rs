@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use super::aside::Aside;
 use super::comparisons::Comparisons;
+use super::wait::Wait;
 use crate::map::feature::Feature;
 use crate::map::slot_set::SlotSet;
 use crate::message::Change;
 use crate::server::server_machine::Server;
 use crate::types::{Epoch, SlotId, Time};
-use crate::wait::Wait;
 
 /// How long to wait before a change that the ECS has not made is requested again.
 const ASK_AGAIN: Duration = Duration::from_secs(1);

@@ -4,9 +4,9 @@ use super::verdict::{
     Compared, Contents, Facts, Marked, Member, Others, Outsider, Position, Primary, Verdict,
     verdict,
 };
+use super::wait::Wait;
 use crate::message::CopyReport;
 use crate::mutants::Planted;
-use crate::wait::Wait;
 
 const POSITIONS: [Position; 3] = [Position::Before, Position::Equal, Position::Beyond];
 const MARKS: [Marked; 5] =

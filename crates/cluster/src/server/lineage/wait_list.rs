@@ -6,11 +6,11 @@ use std::time::Duration;
 use super::facts::OtherSlots;
 use super::notice::Notice;
 use super::standing::CopyStanding;
+use super::wait::Wait;
 use crate::event::Action;
 use crate::server::replication::Replica;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{SlotId, Time};
-use crate::wait::Wait;
 
 /// How often the list is made anew, while any copy may wait. Verdicts change with time alone.
 const LIST_EVERY: Duration = Duration::from_millis(250);
