@@ -100,7 +100,7 @@ pub use map::{Delta, DeltaError, Map};
 pub use message::{
     Beacon, Change, CommitPoint, CopyReport, FromEcs, Heartbeat, ListRequest, Listing, Message,
     RecordName, RepairMessage, RequestEntry, SlotMessage, State, SyncTimes, Terms, ToEcs, Vitals,
-    WaitReport,
+    Wait, WaitReport,
 };
 #[cfg(feature = "mutants")]
 pub use mutant::is_planted;
@@ -111,7 +111,7 @@ pub use mutants::{
     Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
-pub use server::{DamageInquiry, Renewal, UnfinishedCopy, Wait};
+pub use server::{DamageInquiry, Renewal, UnfinishedCopy};
 pub use server::{
     Identity, ListMark, ListState, Notice, Role, Server, SlotStatus, TransactionCounts,
     Verification, Waits,

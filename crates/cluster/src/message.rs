@@ -31,10 +31,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::capabilities::Capabilities;
 use crate::map::Delta;
 use crate::map::marks::LogEnd;
-use crate::server::Wait;
 use crate::types::{
     Bytes, Epoch, Incarnation, Lsn, Number, Record, Request, ServerId, Session, SlotId, SlotLoad,
     Time, Version,
@@ -386,6 +387,21 @@ pub enum ToEcs {
         /// All slots in which it waits, if they have changed. This needs format level 8.
         waits: Option<Vec<WaitReport>>,
     },
+}
+
+/// What a copy waits for (R100 to R103). A primary does not serve a slot while its copy waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Wait {
+    /// A restarted member waits for the slot's other copies, for the rejoin grace at most.
+    RejoinGrace,
+    /// A member's copy is unfinished. It waits without a limit, until the servers of the other
+    /// copies return or are told to leave.
+    WholeCopy,
+    /// A restarted primary waits to give way to a better copy.
+    BetterCopy,
+    /// A copy that is no member's is replaced only when its server has set its files aside.
+    SetAside,
 }
 
 /// A server's word that it waits in a slot (R114).

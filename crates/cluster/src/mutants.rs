@@ -374,6 +374,8 @@ pub const LINEAGE_MUTANTS: &[(&str, &str)] = &[
     ("an image of a catch-up counts as whole", "R101"),
     ("a finished copy looks unfinished", "R101"),
     ("a primary that gave way not checked", "R101"),
+    ("a copy that has parted later takes over", "R101"),
+    ("an earlier point forgotten", "R101"),
     ("a folder aside without the files", "R103"),
 ];
 

@@ -192,17 +192,23 @@ pub(super) fn report(slot: &Slot, server: ServerId, report: CopyReport) -> Optio
 }
 
 /// Returns the servers that may take a slot over from its primary, the best first. Unless an
-/// operator has marked the primary wrong, only whole copies that are ahead may.
+/// operator has marked the primary wrong, only whole copies that are ahead of the earliest point may.
 pub(super) fn successors(slot: &Slot) -> Vec<ServerId> {
     let is_wrong =
         slot.primary_id().and_then(|id| slot.marks.state_of(id)) == Some(CopyState::Wrong);
+    // A copy that has parted from the primary later shares the history that is to be replaced.
+    let rivals =
+        slot.marks.copies.iter().filter(|it| it.state == CopyState::Ahead && it.is_whole());
+    let earliest = rivals.map(|mark| mark.log_end).min();
+    let is_first = |mark: &Mark| {
+        Some(mark.log_end) == earliest || mutant!("a copy that has parted later takes over")
+    };
     let is_fit = |mark: &&Mark| match mark.state {
-        CopyState::Ahead => is_wrong || mark.is_whole() && !mark.is_report_old,
+        CopyState::Ahead => is_wrong || mark.is_whole() && !mark.is_report_old && is_first(mark),
         CopyState::Differs => is_wrong,
         CopyState::Absent | CopyState::Unchecked | CopyState::Wrong => false,
     };
     let mut fit: Vec<&Mark> = slot.marks.copies.iter().filter(is_fit).collect();
-    // A copy that has parted from the primary later shares more of its history.
     fit.sort_by_key(|mark| (Reverse((slot.is_member(mark.server), mark.is_whole())), mark.log_end));
     fit.into_iter().map(|mark| mark.server).collect()
 }
@@ -226,7 +232,12 @@ pub(super) fn give_way(map: &Map, slot: &Slot, asker: Life, successor: Life) -> 
             _ => true,
         });
         // These have the successor's history, and perhaps more of it. It has them checked anew.
-        for mark in next.marks.copies.iter_mut().filter(|mark| mark.state != CopyState::Wrong) {
+        // But the successor's log says nothing about a copy that has parted from an earlier point.
+        let is_checked_anew = |mark: &&mut Mark| {
+            mark.state != CopyState::Wrong
+                && (mark.log_end >= ahead.log_end || mutant!("an earlier point forgotten"))
+        };
+        for mark in next.marks.copies.iter_mut().filter(is_checked_anew) {
             // One that was ahead of a later point has writes of the replaced history, and lacks the
             // successor's. It stays, but takes over only on an operator's command.
             let is_foreign = mark.state == CopyState::Ahead && mark.log_end > ahead.log_end;
@@ -236,15 +247,25 @@ pub(super) fn give_way(map: &Map, slot: &Slot, asker: Life, successor: Life) -> 
             mark.state = CopyState::Absent;
         }
     }
-    // An unfinished primary has named its commit point as the end of its log, and may have more.
-    let is_checked =
-        map.allows(Feature::Verdicts) && !mutant!("a primary that gave way not checked");
-    if is_checked && next.marks.of(asker.0).is_none() {
-        let with_holes = Mark { learned_in: slot.epoch, ..Mark::new(asker.0, CopyState::Absent) };
-        next.marks.copies.push(with_holes);
+    let is_discarded = slot.marks.state_of(asker.0) == Some(CopyState::Wrong);
+    if !is_discarded && map.allows(Feature::Verdicts) {
+        mark_replaced(slot, &mut next);
     }
     next.backups.retain(|id| next.marks.state_of(*id) == Some(CopyState::Differs));
     Some(next)
+}
+
+/// Has the successor check all copies of a history that no operator has given up. Its primary may be
+/// an image, and may not have known of their writes. They lack the successor's, so they have holes.
+fn mark_replaced(before: &Slot, next: &mut Slot) {
+    let marked = before.marks.copies.iter().map(|mark| mark.server);
+    for server in before.members().chain(marked) {
+        let is_forgotten = next.marks.of(server).is_none() && next.primary_id() != Some(server);
+        if is_forgotten && !mutant!("a primary that gave way not checked") {
+            let absent = Mark::new(server, CopyState::Absent);
+            next.marks.copies.push(Mark { learned_in: before.epoch, ..absent });
+        }
+    }
 }
 
 /// An operator says that a server's copy is wrong, if it is one side of a dispute.

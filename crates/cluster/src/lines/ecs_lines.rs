@@ -10,8 +10,7 @@ use super::words::Words;
 use super::{delta, text};
 use crate::gossip::settings::UNANIMOUS_SUSPECT_COUNT_MAX;
 use crate::map::marks::LogEnd;
-use crate::message::{Change, CopyReport, FromEcs, ToEcs, WaitReport};
-use crate::server::Wait;
+use crate::message::{Change, CopyReport, FromEcs, ToEcs, Wait, WaitReport};
 use crate::types::{Epoch, Incarnation, Number, ServerId, SlotId, SlotLoad, Version, millis};
 
 /// The word of each finding about a copy.

@@ -43,7 +43,7 @@ mod server_machine;
 mod slot_status;
 mod txn;
 
-pub use lineage::{Notice, UnfinishedCopy, Wait};
+pub use lineage::{Notice, UnfinishedCopy};
 pub use membership::{DamageInquiry, Renewal};
 pub use repair::Verification;
 pub(crate) use replication::{Newest, Replica};

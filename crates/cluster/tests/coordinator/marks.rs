@@ -138,6 +138,46 @@ fn a_primary_that_gave_way_is_checked_too_and_never_takes_the_slot_back_unasked_
     });
 }
 
+/// Returns a cluster whose second server is ahead of an early point and away, and whose third is
+/// ahead of a later point.
+fn ahead_of_two_points() -> (Play, [ServerId; 3]) {
+    let (mut play, [a, b, c]) = cluster();
+    lose(&mut play, b);
+    play.start(a);
+    ask_for_checks(&mut play, a);
+    lose(&mut play, c);
+    play.start(a);
+    let log_end = LogEnd { lsn: Lsn::new(9, 1), is_unproven: false };
+    play.ask(a, vec![Change::AskForChecks { slot: slot(0), epoch: first(&play).epoch, log_end }]);
+    for server in [b, c] {
+        play.start(server);
+        report(&mut play, server, CopyReport::Ahead);
+    }
+    play.cut(b);
+    play.wait(ms(5000));
+    (play, [a, b, c])
+}
+
+#[test]
+fn a_copy_of_the_old_history_does_not_take_over_while_the_better_one_is_away_r101() {
+    assert_holds_unless_planted("a copy that has parted later takes over", || {
+        let (mut play, [a, _, _]) = ahead_of_two_points();
+        give_way(&mut play, a);
+        first(&play).primary_id() == Some(a)
+    });
+}
+
+#[test]
+fn a_copy_that_is_ahead_of_an_earlier_point_stays_ahead_of_the_successor_r101() {
+    assert_holds_unless_planted("an earlier point forgotten", || {
+        let (mut play, [a, b, c]) = ahead_of_two_points();
+        play.command(Command::Discard(a));
+        give_way(&mut play, a);
+        assert_eq!(first(&play).primary_id(), Some(c));
+        state_of(&play, b) == Some(CopyState::Ahead)
+    });
+}
+
 #[test]
 fn a_former_member_of_the_replaced_history_cannot_bring_it_back_r101() {
     let (mut play, [a, b, c]) = cluster();

@@ -28,13 +28,13 @@ fn transactions_lists_crowds_caches_and_scans_are_right_in_a_pinned_database_r10
 
 /// Defects of pinned databases and of the groups that they use, with a seed of `--pinned` for each.
 const PINNED_SEEDS: [(&str, u64); 9] = [
-    ("a form changed before a replica has the map", 8),
-    ("a blocked client that keeps its old name", 16),
+    ("a form changed before a replica has the map", 101),
+    ("a blocked client that keeps its old name", 12),
     ("a member that leaves without the later ones of its connection", 2),
     ("the reply of another member", 2),
     ("a commit before the last part", 2),
     ("later parts lost at a failover", 4),
-    ("a request pushed out by other clients", 7),
+    ("a request pushed out by other clients", 8),
     ("a scan that skips the rest of a part", 1),
     ("a copy complete while a chunk is under way", 1),
 ];

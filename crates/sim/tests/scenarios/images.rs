@@ -8,15 +8,13 @@ use sim::run;
 
 /// Defects that whole clusters find, each with its seed from `simulate --images mutants`.
 const FOUND_BY: &[(&str, u64)] = &[
-    ("an outdated member stays", 1),
-    ("an image of an unfinished copy taken for whole", 3_457_336_176_841_235_073),
-    ("a restarted only member serves at once", 128),
-    ("a member's last pending record proves its log", 1_577_251_624_072_540_051),
-    ("absent copies not checked", 22),
-    ("a copy with new writes gives way", 22),
-    ("a difference not reported", 1),
-    ("a wrong copy dropped before it is set aside", 1),
-    ("a folder aside without the files", 1),
+    ("an outdated member stays", 2),
+    ("a restarted only member serves at once", 45),
+    ("absent copies not checked", 12),
+    ("a copy with new writes gives way", 2),
+    ("a difference not reported", 3),
+    ("a wrong copy dropped before it is set aside", 2),
+    ("a folder aside without the files", 10),
 ];
 
 /// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
@@ -32,6 +30,14 @@ fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
         161,
         // An unfinished and unverified primary has an old replica, and a whole copy is ahead.
         4567,
+        // An unfinished primary serves after a leave, takes no write, and the good copy returns.
+        1_259_680_311_200_210_728,
+        // A server restarts during a dispute, with leftovers in another slot.
+        1_259_680_311_200_211_279,
+        // The copy that is ahead of the earlier point is away.
+        1_259_680_311_200_214_318,
+        // An image gives way while the only copy of its history's last write is away.
+        3_810_880_815_028_118_837,
         // Two copies are ahead, of different points.
         307,
         // An old primary has a replica that is an image from the middle of a copy.

@@ -28,7 +28,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a grant of a newer map used", 78),
     ("epoch unchecked in prepares", 613),
     ("epoch unchecked in acknowledgements", 1),
-    ("requests to the ECS unnumbered", 1380),
+    ("requests to the ECS unnumbered", 60),
     ("settled before the map is in force", 1),
     ("acknowledgement before a backup's", 1),
     ("commit without a member not yet removed", 1),

@@ -17,7 +17,7 @@ use crate::coordinator::recover::{Holder, runs};
 use crate::map::json_ids;
 use crate::map::listed::{Slot, Standing};
 use crate::map::marks::{CopyState, Mark};
-use crate::server::Wait;
+use crate::message::Wait;
 use crate::types::{ServerId, SlotId, Time, millis};
 
 /// How long a restarted server may take to report a wait, besides the failure timeout after which

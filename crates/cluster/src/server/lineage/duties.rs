@@ -8,7 +8,7 @@ use super::notice::Notice;
 use super::standing::CopyStanding;
 use super::verdict::{Position, Verdict, verdict};
 use crate::event::Action;
-use crate::map::marks::{LogEnd, Mark};
+use crate::map::marks::{CopyState, LogEnd};
 use crate::message::{Change, CopyReport};
 use crate::server::server_machine::{Context, Server};
 use crate::types::{ServerId, SlotId, Time};
@@ -81,9 +81,10 @@ impl Server {
     }
 
     /// Returns whether this server's unchecked copy has a committed record that the primary lacks.
+    /// A copy that was ahead before a restart says nothing about the disks of today's primaries.
     fn shows_old_disk(&self, slot: SlotId, cx: &Context<'_>) -> bool {
         let Some(replica) = self.replica(slot) else { return false };
-        self.map.slot(slot).marks.of(self.me()).is_some_and(Mark::awaits_report)
+        self.map.slot(slot).marks.state_of(self.me()) == Some(CopyState::Unchecked)
             && self.position_outside(replica, cx.storage) == Position::Beyond
     }
 

@@ -116,10 +116,11 @@ impl Server {
 
         // The ECS chooses among the whole copies that are ahead, so each must cover this one.
         let rivals = marks.iter().filter(|mark| mark.state == CopyState::Ahead && mark.is_whole());
-        let points = rivals.map(|mark| mark.log_end);
+        // A new write is of the term that has named the point, or of a later one. Below level 8 the map
+        // lacks that term, and the point may leave out an unproven last record.
+        let points = rivals.map(|mark| mark.log_term.lsn(0).max(Lsn(mark.log_end.0 + 1)));
         let point = if mutant!("the latest point counts") { points.max() } else { points.min() };
-        // An unproven last record was left out of the point. A new write is of a later epoch.
-        let against_rival = point.map(|at| position(replica.last_write(storage), Lsn(at.0 + 1)));
+        let against_rival = point.map(|point| position(replica.last_write(storage), point));
 
         let is_answered =
             !self.membership.is_resigning(slot) || mutant!("a term begun while giving way");

@@ -17,7 +17,7 @@
 //! | `committed` | tells members of each other's committed records, and where a log ends |
 //! | `aside` | has the files set aside before a copy is dropped |
 //! | `comparisons` | remembers which replicas differ from their primaries |
-//! | `wait`, `wait_list` | list the copies that wait, for the status and the log |
+//! | `waits` | lists the copies that wait, for the status and the log |
 //! | `notice` | what the host logs |
 //! | `state` | the state that belongs to no single copy |
 //!
@@ -37,11 +37,9 @@ mod state;
 mod verdict;
 #[cfg(test)]
 mod verdict_tests;
-mod wait;
-mod wait_list;
+mod waits;
 
 pub use notice::Notice;
 pub(super) use standing::CopyStanding;
 pub use standing::UnfinishedCopy;
 pub(super) use state::Lineage;
-pub use wait::Wait;

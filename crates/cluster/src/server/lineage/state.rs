@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use super::aside::Aside;
 use super::comparisons::Comparisons;
-use super::wait::Wait;
 use crate::map::feature::Feature;
 use crate::map::slot_set::SlotSet;
-use crate::message::Change;
+use crate::message::{Change, Wait};
 use crate::server::server_machine::Server;
 use crate::types::{Epoch, SlotId, Time};
 

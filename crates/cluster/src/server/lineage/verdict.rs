@@ -3,8 +3,7 @@
 //! All facts are booleans and small enums, so `verdict_tests` can go through every combination.
 //! `docs/internals/lineage.md` has the rules as a table, in the order of this file.
 
-use super::wait::Wait;
-use crate::message::CopyReport;
+use crate::message::{CopyReport, Wait};
 
 /// Where one log ends, compared with a point in another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

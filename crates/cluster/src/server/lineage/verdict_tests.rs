@@ -4,8 +4,7 @@ use super::verdict::{
     Compared, Contents, Facts, Marked, Member, Others, Outsider, Position, Primary, Verdict,
     verdict,
 };
-use super::wait::Wait;
-use crate::message::CopyReport;
+use crate::message::{CopyReport, Wait};
 use crate::mutants::Planted;
 
 const POSITIONS: [Position; 3] = [Position::Before, Position::Equal, Position::Beyond];

@@ -465,3 +465,22 @@ fn a_restarted_primary_gives_way_only_when_its_members_have_reported_r101() {
         },
     );
 }
+
+#[test]
+fn a_primary_that_has_dropped_tombstones_names_its_last_record_whatever_a_member_has_pending_r100()
+{
+    assert_holds_unless_planted("a member's last pending record proves its log", || {
+        let (mut host, _) = replica(held(1, B, &[ME], None));
+        let last = record(1, 2, "b", 9);
+        let committed = RepairMessage::Committed(last.lsn).into();
+        host.storage.raise_tombstone_floors(&[(slot(0), last.lsn)]);
+        host.change(vec![], vec![(slot(0), led(2, &[B], vec![]))]);
+        host.wait(Duration::from_millis(20));
+        host.connect_all();
+        host.echo(host.out(B));
+        let report = State { records: vec![last], is_last: true, ..State::default() };
+        host.tell(host.out(B), 2, SlotMessage::State(report));
+        host.wait(Duration::from_millis(20));
+        host.sent().contains(&committed)
+    });
+}

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use cluster::{
-    Change, CopyReport, CopyState, Epoch, Event, FromEcs, Lsn, Mark, Slot, SlotMessage, Standing,
-    Wait,
+    Change, CopyReport, CopyState, Epoch, Event, FromEcs, Lsn, Mark, RepairMessage, Slot,
+    SlotMessage, Standing, Wait,
 };
 
 use super::{
@@ -87,6 +87,24 @@ fn a_learner_that_was_promoted_without_hearing_of_it_serves_after_the_rejoin_gra
         let has_waited = !is_serving(&host) && wait_of(&host) == Some(Wait::RejoinGrace);
         wait_with_ecs(&mut host, 6);
         has_waited && is_serving(&host) && wait_of(&host).is_none()
+    });
+}
+
+#[test]
+fn the_pending_records_of_a_server_that_its_folder_lists_as_a_learner_prove_nothing_r100() {
+    assert_holds_unless_planted("an image of an unfinished copy taken for whole", || {
+        let (mut host, _) = replica(held(1, B, &[ME], None));
+        learn(&mut host, Some(Epoch(1).lsn(2)));
+        // Its connection broke before its promotion, and it was catching up again.
+        let last = record(3, 5, "d", 9);
+        let link = host.greet(B);
+        host.tell(link, 3, SlotMessage::Prepare { commit: None, record: last.clone() });
+        host.restart_as_image(vec![(slot(0), Slot { term: Epoch(1), ..held(4, B, &[ME], None) })]);
+        host.wait(Duration::from_millis(20));
+        let link = host.greet(B);
+        host.tell(link, 4, RepairMessage::Committed(last.lsn).into());
+        wait_with_ecs(&mut host, 1);
+        host.asked().contains(&Change::Resign { slot: slot(0), epoch: Epoch(4) })
     });
 }
 
