@@ -65,8 +65,8 @@ fn a_step_fits_into_unpack_with_one_tag_and_with_keys_that_the_script_has_made()
     let make = "for n = 1, 2600 do redis.call('set', '{tag}' .. n, n) end";
     let steps = "local first = redis.call('scan', 0)
         return {#first[2], #redis.call('scan', first[1])[2]}";
-    assert_eq!(eval(client, &format!("{make} {steps}"), &[]), ":2500 :100");
-    assert_eq!(eval(client, steps, &[]), ":2500 :100");
+    assert_eq!(eval(client, &format!("{make} {steps}"), &[]), ":250 :250");
+    assert_eq!(eval(client, steps, &[]), ":250 :250");
 }
 
 #[test]
