@@ -73,9 +73,12 @@ fn assert_red(cluster: &Cluster, server: &Server) {
 /// Discards the copies of `server`, and waits until it has set them aside.
 fn discard(server: &Server) {
     let address = server.address().to_string();
+    // A server that has given other slots away has a folder from then, which the operator deletes.
+    let before = folders_aside(server);
     let asked = kvclient(server, &["cluster", "discard", &address]);
     assert!(asked.code() == 1 && asked.stderr.contains("nothing was done"), "{asked:?}");
-    assert!(folders_aside(server).is_empty());
+    assert_eq!(folders_aside(server), before);
+    before.iter().for_each(|folder| fs::remove_dir_all(folder).unwrap());
     kvclient_succeeds(server, &["cluster", "discard", "--yes", &address]);
     eventually("the files are set aside", || !folders_aside(server).is_empty());
 }

@@ -8,7 +8,8 @@ use std::time::Duration;
 use harness::resp::Resp;
 use harness::shim::Shim;
 use harness::wait::DEADLINE;
-use harness::{Cluster, Server, eventually};
+use harness::{Cluster, Server, eventually, eventually_some};
+use rustix::process::Signal;
 
 use crate::redis::groups::count;
 
@@ -40,20 +41,40 @@ fn jobs_of(workers: &mut [Resp]) -> BTreeSet<String> {
     })
 }
 
+/// Pushes large jobs, holds the syncs, and has a worker ask for each job. Returns the workers if some
+/// of them wait for the memory of others. A sync that begins early holds the later pops before they
+/// claim any: then all get their jobs, and this returns `None`.
+fn crowd_behind_sync(server: &Server, shim: &Shim, jobs: &BTreeSet<String>) -> Option<Vec<Resp>> {
+    let mut producer = Resp::connect(server.address());
+    for job in jobs {
+        let padded = job.clone() + &" ".repeat(1_000_000);
+        assert!(producer.ask(&["RPUSH", "queue", &padded]).starts_with(b":"));
+    }
+    let mut workers: Vec<_> = jobs.iter().map(|_| Resp::connect(server.address())).collect();
+    workers.iter_mut().for_each(|worker| assert_eq!(worker.ask(&["PING"]), b"+PONG\r\n"));
+
+    // The paused server finds all pops at once.
+    shim.hold_syncs(true);
+    server.pause();
+    workers.iter_mut().for_each(|worker| worker.send(&["BLPOP", "queue", "0"]));
+    server.signal(Signal::CONT);
+    expect_silence(&mut workers[0], Duration::from_secs(1));
+    if count(server, "reply_waiting") > 0 {
+        return Some(workers);
+    }
+    shim.hold_syncs(false);
+    assert_eq!(jobs_of(&mut workers), *jobs);
+    None
+}
+
 #[test]
 fn workers_that_wait_18_seconds_for_a_sync_are_not_taken_for_slow_readers_r78() {
     let shim = Shim::new();
     let server = shim.launch().with_flags(["--max-memory=960MiB".to_owned()]).start();
-    let mut producer = Resp::connect(server.address());
     let jobs: BTreeSet<_> = (0..24).map(|number| format!("job{number}")).collect();
-    for job in &jobs {
-        let padded = job.clone() + &" ".repeat(1_000_000);
-        assert!(producer.ask(&["RPUSH", "queue", &padded]).starts_with(b":"));
-    }
-
-    shim.hold_syncs(true);
-    let mut workers: Vec<_> = jobs.iter().map(|_| worker_at(&server, "queue")).collect();
-    eventually("some wait for the memory of others", || count(&server, "reply_waiting") > 0);
+    let mut workers = eventually_some("some wait for the memory of others", || {
+        crowd_behind_sync(&server, &shim, &jobs)
+    });
     expect_silence(&mut workers[0], Duration::from_secs(18));
     shim.hold_syncs(false);
     assert_eq!(jobs_of(&mut workers), jobs);

@@ -160,6 +160,7 @@ fn the_status_names_what_the_next_format_level_brings() {
         "keyspace",
         "repairs",
         "checks",
+        "reports",
         "new",
     ];
     for (level, waiting) in features.into_iter().enumerate() {

@@ -352,8 +352,7 @@ fn a_copy_that_was_named_as_a_learner_is_checked_again_when_another_is_ahead_r10
         assert_eq!(first(&play).learner.map(|life| life.0), Some(b));
         play.start(c);
         report(&mut play, c, CopyReport::Ahead);
-        give_way(&mut play, a);
-        state_of(&play, b).is_some()
+        state_of(&play, b) == Some(CopyState::Unchecked)
     });
 }
 

@@ -38,6 +38,10 @@ fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
         1_259_680_311_200_214_318,
         // An image gives way while the only copy of its history's last write is away.
         3_810_880_815_028_118_837,
+        // An unfinished primary serves after a leave, takes a write, and restarts.
+        4_394_884_496_179_554_218,
+        // A server is the unverified only member of one slot, and has a copy that differs in another.
+        4_394_884_496_179_556_408,
         // Two copies are ahead, of different points.
         307,
         // An old primary has a replica that is an image from the middle of a copy.

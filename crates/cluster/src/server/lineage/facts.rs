@@ -10,7 +10,7 @@ use crate::map::marks::{CopyState, LogEnd, Mark};
 use crate::server::replication::Replica;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
-use crate::types::{Lsn, ServerId, SlotId, Time};
+use crate::types::{Epoch, Lsn, ServerId, SlotId, Time};
 
 /// What the server's other slots show about the primaries' disks.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -116,9 +116,7 @@ impl Server {
 
         // The ECS chooses among the whole copies that are ahead, so each must cover this one.
         let rivals = marks.iter().filter(|mark| mark.state == CopyState::Ahead && mark.is_whole());
-        // A new write is of the term that has named the point, or of a later one. Below level 8 the map
-        // lacks that term, and the point may leave out an unproven last record.
-        let points = rivals.map(|mark| mark.log_term.lsn(0).max(Lsn(mark.log_end.0 + 1)));
+        let points = rivals.map(|mark| replica.last_old_write(mark));
         let point = if mutant!("the latest point counts") { points.max() } else { points.min() };
         let against_rival = point.map(|point| position(replica.last_write(storage), point));
 
@@ -218,6 +216,20 @@ impl Replica {
             || self.commit_point() == Lsn(0))
             && !mutant!("an image of an unfinished copy taken for whole");
         if may_have_holes { self.last_committed(storage) } else { self.log_end(storage) }
+    }
+
+    /// Returns the highest lsn in this primary's copy that is no new write since a rival has parted.
+    fn last_old_write(&self, rival: &Mark) -> Lsn {
+        if rival.log_term > Epoch(0) {
+            // A new write is of the term that has named the point, or of a later one.
+            rival.log_term.lsn(0).max(rival.log_end)
+        } else if self.standing.extent() == Extent::Unfinished {
+            // Below level 8 the map lacks that term. These records came from another primary.
+            Lsn(u64::MAX)
+        } else {
+            // The point may leave out an unproven last record.
+            Lsn(rival.log_end.0 + 1)
+        }
     }
 
     /// Returns the lsn of this copy's newest write, committed or not.

@@ -257,11 +257,8 @@ fn of_primary(member: Member, primary: Primary) -> Verdict {
 /// Returns whether an operator has marked a primary wrong, or a whole copy has all its writes and
 /// more.
 fn must_give_way(member: Member, primary: Primary) -> bool {
-    // An unfinished copy has not served, so its records came from another primary.
     let is_covered = primary.against_rival.is_some_and(|position| {
-        position != Position::Beyond
-            || member.is_unfinished
-            || mutant!("a copy with new writes gives way")
+        position != Position::Beyond || mutant!("a copy with new writes gives way")
     });
     // Until it has met and compared with its members, it may be an image from before their writes.
     let knows_its_writes = (member.is_confirmed || primary.is_reconciled)

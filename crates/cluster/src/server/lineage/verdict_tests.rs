@@ -176,11 +176,10 @@ fn a_primary_with_new_writes_gives_way_only_on_an_operator_s_command_r101() {
     assert_always(
         |facts, verdict| match facts {
             Facts::Primary(member, primary) if verdict == Verdict::GiveWay => {
-                let has_no_new_write = member.is_unfinished
-                    || matches!(primary.against_rival, Some(Position::Before | Position::Equal));
+                let has_no_new_write =
+                    matches!(primary.against_rival, Some(Position::Before | Position::Equal));
                 let knows_that = member.is_confirmed || primary.is_reconciled;
-                member.mark == Marked::Wrong
-                    || primary.against_rival.is_some() && has_no_new_write && knows_that
+                member.mark == Marked::Wrong || has_no_new_write && knows_that
             }
             _ => verdict != Verdict::GiveWay,
         },

@@ -224,8 +224,19 @@ impl Server {
             } else if self.ask_for_listing(slot, cx) {
                 self.repairs.comparisons.asked.insert(slot, cx.now);
             } else {
-                self.repairs.comparisons.postponed.push(slot);
+                self.postpone_comparison(slot);
             }
+        }
+    }
+
+    /// Has a slot asked about later. An unverified primary may never find another member, so a
+    /// verification does not wait for it: the next one, of the other slots, would never begin.
+    fn postpone_comparison(&mut self, slot: SlotId) {
+        let is_replica = self.is_replica(slot);
+        let comparisons = &mut self.repairs.comparisons;
+        comparisons.postponed.push(slot);
+        if !is_replica && comparisons.verification.left.remove(&slot.index()) {
+            comparisons.verification.skipped.insert(slot.index());
         }
     }
 
