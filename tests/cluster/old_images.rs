@@ -132,7 +132,7 @@ impl Imaged {
     }
 
     /// Asserts that no old value is served until the cluster is healthy, and that no copy has one then.
-    fn assert_image_loses(mut self) {
+    fn assert_image_loses(&mut self) {
         eventually("all slots have their copies", || {
             self.cluster.running().for_each(|it| self.new.assert_nothing_else_is_served(it));
             let status = self.cluster.status();
@@ -144,6 +144,10 @@ impl Imaged {
             status.slots.complete == usize::from(SLOT_COUNT) && self.cluster.running().all(is_back)
         });
         self.new.assert_in_all_copies(&mut self.cluster);
+    }
+
+    /// Asserts that no server has set its files aside.
+    fn assert_nothing_is_aside(&self) {
         for server in &self.cluster.servers {
             assert_eq!(
                 folders_aside(server),
@@ -192,6 +196,7 @@ fn an_old_image_that_returns_after_its_removal_catches_up_r100() {
     });
     imaged.restore();
     imaged.assert_image_loses();
+    imaged.assert_nothing_is_aside();
 }
 
 #[test]
@@ -205,6 +210,7 @@ fn an_old_image_that_returns_as_a_member_catches_up_r100() {
         server.log().contains("this server lacks acknowledged writes")
     });
     imaged.assert_image_loses();
+    imaged.assert_nothing_is_aside();
 }
 
 #[test]

@@ -345,7 +345,7 @@ fn a_copy_that_was_ahead_of_a_replaced_history_does_not_bring_it_back_r101() {
 #[test]
 fn a_copy_that_was_named_as_a_learner_is_checked_again_when_another_is_ahead_r101() {
     assert_holds_unless_planted("a former learner is not checked again", || {
-        let (mut play, [a, b, c]) = restarted_alone();
+        let (mut play, [_, b, c]) = restarted_alone();
         play.start(b);
         report(&mut play, b, CopyReport::Behind);
         play.wait(ms(200));
