@@ -232,10 +232,12 @@ pub(super) fn give_way(map: &Map, slot: &Slot, asker: Life, successor: Life) -> 
             _ => true,
         });
         // These have the successor's history, and perhaps more of it. It has them checked anew.
-        // But the successor's log says nothing about a copy that has parted from an earlier point.
+        // But its log says nothing about a copy that has parted from an earlier point, and a log with
+        // holes nothing about another copy that is ahead.
         let is_checked_anew = |mark: &&mut Mark| {
-            mark.state != CopyState::Wrong
-                && (mark.log_end >= ahead.log_end || mutant!("an earlier point forgotten"))
+            let is_covered = mark.log_end >= ahead.log_end
+                && (ahead.is_whole() || mark.state != CopyState::Ahead);
+            mark.state != CopyState::Wrong && (is_covered || mutant!("an earlier point forgotten"))
         };
         for mark in next.marks.copies.iter_mut().filter(is_checked_anew) {
             // One that was ahead of a later point has writes of the replaced history, and lacks the

@@ -42,6 +42,8 @@ fn old_images_and_cut_files_lose_nothing_or_raise_an_alarm_r101() {
         4_394_884_496_179_554_218,
         // A server is the unverified only member of one slot, and has a copy that differs in another.
         4_394_884_496_179_556_408,
+        // A discarded primary has two successors with holes, and the worse one takes over.
+        2_384_448_980_335_198_178,
         // Two copies are ahead, of different points.
         307,
         // An old primary has a replica that is an image from the middle of a copy.
