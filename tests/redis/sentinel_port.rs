@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use crate::server::memory_limit::try_connect;
 use harness::resp::Resp;
 use harness::secrets::Secrets;
 use harness::{Server, Setup, eventually, eventually_some};
@@ -105,4 +106,19 @@ fn clients_are_sent_to_a_server_that_has_room_r72() {
         assert_eq!(client.last_of("PING"), "+PONG");
         clients.push(client);
     }
+}
+
+#[test]
+fn clients_are_sent_past_a_server_whose_memory_allows_no_more_connections_r72() {
+    let flags = ["--sentinel-port=0", "--max-memory=64MiB", "--sync=never"];
+    let cluster = Setup::steady(2).with_servers(&flags).start();
+    let sentinel = &mut Resp::connect(sentinel_address(&cluster.servers[0]));
+    let first_port = eventually_some("there is a master", || port_in(&sentinel.last_of(ASK)));
+    let first = cluster.servers.iter().find(|it| it.address().port() == first_port).unwrap();
+    let mut clients = Vec::new();
+    eventually("the other server is named", || {
+        clients.extend(std::iter::from_fn(|| try_connect(first)));
+        port_in(&sentinel.last_of(ASK)).is_some_and(|port| port != first_port)
+    });
+    assert!((200..300).contains(&clients.len()), "{}", clients.len());
 }

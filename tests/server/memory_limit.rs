@@ -247,6 +247,27 @@ fn connections_near_the_limit_are_refused_and_take_no_memory_from_the_open_ones_
 }
 
 #[test]
+fn the_limit_of_connections_that_the_memory_sets_is_shown_and_logged_r78() {
+    let server = Server::start(&["--max-memory", "64MiB"]);
+    // The program has room for 128, and half of the other 32 MiB for 170 more.
+    let limit = 298;
+    let mut clients = vec![Resp::connect(server.address())];
+    assert_eq!(clients[0].last_of("CONFIG GET maxclients"), format!("maxclients {limit}"));
+    assert!(clients[0].words("INFO clients").contains(&format!("maxclients:{limit}\r")));
+    assert_eq!(info(&server, "connections_max"), limit);
+    eventually("all places are taken", || {
+        clients.extend(std::iter::from_fn(|| try_connect(&server)));
+        clients.len() >= limit
+    });
+    assert_eq!(clients.len(), limit);
+    assert!(try_connect(&server).is_none());
+    assert_eq!(clients[0].last_of("CONFIG GET maxclients"), format!("maxclients {limit}"));
+    let log = server.log();
+    assert!(log.contains(&format!("the memory allows {limit} connections, not ")), "{log}");
+    assert!(log.contains(": the memory allows only "), "{log}");
+}
+
+#[test]
 fn connections_that_end_near_the_limit_make_room_for_new_ones_r78() {
     let (server, mut clients) = server_full_of_connections();
     let count = clients.len();

@@ -60,7 +60,11 @@ const METRICS: &[Metric] = &[
         "1 while puts are refused because the memory is full.",
     ),
     plain("connections", "ringcask_connections", "Open connections of clients and other servers."),
-    plain("connections_max", "ringcask_connections_max", "Limit of open connections on each port."),
+    plain(
+        "connections_max",
+        "ringcask_connections_max",
+        "Limit of open connections: that of each port, or what the memory allows if that is less.",
+    ),
     plain("connections_accepted", "ringcask_connections_accepted_total", "Accepted connections."),
     plain(
         "connections_refused",

@@ -14,8 +14,8 @@ use bitcask::{Lsn, Recovery, SlotId, Store};
 use cluster::lines::Secret;
 use crossbeam_channel::Sender;
 use execution::{
-    EventSubscribers, Evictor, FieldRemover, IdleTimeouts, KeyCountCache, Port, ServerContext,
-    ServerFacts, SharedRounds, info::sync_name,
+    ConnectionLimit, EventSubscribers, Evictor, FieldRemover, IdleTimeouts, KeyCountCache, Port,
+    ServerContext, ServerFacts, SharedRounds, info::sync_name,
 };
 use net::{HttpServer, Listener, Server};
 use node::descriptors::{connection_count_max, refusal_count};
@@ -120,6 +120,8 @@ impl Running {
         // The keys that have expired before this start do not count for `INFO`.
         drop(store.all_key_counts());
         drop(store.take_expired_counts());
+        let memory = Arc::default();
+        let redis = redis_state(args, &sizes).with_ports(ConnectionLimit::new(&facts, &memory));
         let context = Arc::new(ServerContext {
             rounds: SharedRounds::new(&store),
             expired_count: 0.into(),
@@ -130,10 +132,10 @@ impl Running {
             limits,
             call_context: call_context(args, limits),
             idle_timeouts: IdleTimeouts::new(args.idle_timeout_s),
-            redis: Arc::new(redis_state(args, &sizes)),
+            redis: Arc::new(redis),
             key_counts: KeyCountCache::default(),
             databases: execution::DatabaseUse::default(),
-            memory: Arc::default(),
+            memory,
             counts: Counts::default(),
             latencies: Latencies::default(),
             facts,
@@ -144,6 +146,10 @@ impl Running {
         let memory_watch =
             MemoryWatch::start(&sizes, &context.store, context.facts.listeners(), &context.memory)
                 .map_err(no_thread)?;
+        let fitting_count = context.connection_count_max();
+        if fitting_count < count_max {
+            log::info!("the memory allows {fitting_count} connections, not {count_max}");
+        }
         let (server, node, threads) =
             start_node(args, secret, listener, &context, &recovery, is_ending, ends)?;
         let (dir, sync) = (args.dir.display(), sync_name(args.sync));

@@ -24,9 +24,6 @@ const QUICK_CHECK_EVERY: Duration = Duration::from_millis(100);
 /// What another server's failover may take beyond the failure timeout, with an election of the ECS.
 const FAILOVER_MARGIN: Duration = Duration::from_secs(2);
 
-/// New clients are sent elsewhere while less than this part of the connections is free.
-const SPARE_PART: u64 = 10;
-
 /// Does a thread's work once, and returns the pause until the next time.
 type Round = fn(&ServerContext, &Node, &Exchange) -> Duration;
 
@@ -45,21 +42,16 @@ impl Watchers {
         addresses: SentinelAddresses,
         failure_timeout: Duration,
     ) -> io::Result<Self> {
-        let connections =
-            context.facts.redis_connections.as_ref().unwrap_or(&context.facts.connections);
-        let connections = Arc::clone(connections);
-        let count_max = context.facts.connection_count_max as u64;
-        let has_room = move || connections.read().open < count_max - count_max / SPARE_PART;
         let (id, run_number) = node.identity();
         let run_id = id.0 ^ u128::from(run_number);
         let sentinel = context.redis.sentinel();
         let (stop, stopped) = bounded(0);
         if node.cluster().is_none() {
-            sentinel.begin(run_id, addresses, Duration::MAX, has_room);
+            sentinel.begin(run_id, addresses, Duration::MAX);
             sentinel.note_ready(now_ms());
             return Ok(Self { stop, threads: Vec::new() });
         }
-        sentinel.begin(run_id, addresses, failure_timeout + FAILOVER_MARGIN, has_room);
+        sentinel.begin(run_id, addresses, failure_timeout + FAILOVER_MARGIN);
         let spawn = |name: &str, round: Round| {
             let context = Arc::clone(context);
             let node = Arc::clone(node);

@@ -38,6 +38,7 @@ mod wire;
 
 pub use cache::rounds::Evictor;
 pub use clients::session::{Port, RespSession};
+pub use context::connection_limit::ConnectionLimit;
 pub use context::database_use::DatabaseUse;
 pub use context::facts::ServerFacts;
 pub use context::idle_timeouts::IdleTimeouts;

@@ -149,9 +149,8 @@ fn admit<S: Service>(
     count(&shared.counters.accepted);
     let Ok(local) = set_socket_options(&socket, &shared.config) else { return };
     let socket = Arc::new(Socket::from(socket));
-    let limit = shared.connection_count_max();
     let Some(registered) = shared.register(&socket) else {
-        let refusal = Refusal::TooManyConnections { limit };
+        let refusal = shared.refuse_at_limit(local);
         return refuse_at_once(&socket, shared, &**service, refusal);
     };
     let connection = Connection {
@@ -268,9 +267,7 @@ fn pass_probation<S: Service>(
         return false;
     }
     let refusal = match thread_kind {
-        ThreadKind::Own => {
-            Refusal::TooManyConnections { limit: place.shared.connection_count_max() }
-        }
+        ThreadKind::Own => place.shared.refuse_at_limit(connection.peer.local),
         ThreadKind::Reserved => Refusal::NoThread,
     };
     refuse(socket, counters, service, refusal, cycle.first_byte());

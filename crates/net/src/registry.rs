@@ -16,11 +16,12 @@ use crate::config::Config;
 use crate::counters::Counters;
 use crate::ending::Ending;
 use crate::input_budget::InputBudget;
+use crate::refusal::Refusal;
 use crate::reply_budget::ReplyBudget;
 use crate::threads;
 
-/// Least time between two warnings about handshakes. Clients with wrong settings try again and again.
-const TLS_WARNING_EVERY: Duration = Duration::from_secs(10);
+/// Least time between two warnings of a kind. Clients that are refused try again and again.
+const WARNING_EVERY: Duration = Duration::from_secs(10);
 
 /// Connections that have lost their places and whose threads have yet to refuse them. Each still
 /// holds a descriptor, so no further one loses its place until one of them has ended.
@@ -40,6 +41,7 @@ pub(crate) struct Shared {
     pub(crate) reply_budget: Arc<ReplyBudget>,
     pub(crate) tls: Option<Acceptor>,
     tls_warned_at: Mutex<Option<Instant>>,
+    limit_warned_at: Mutex<Option<Instant>>,
     connected: Mutex<Connections>,
     emptied: Condvar,
     /// Whether the system had no thread for the latest connection.
@@ -84,6 +86,7 @@ impl Shared {
             is_stopping: AtomicBool::new(false),
             tls,
             tls_warned_at: Mutex::default(),
+            limit_warned_at: Mutex::default(),
             connected: Mutex::default(),
             emptied: Condvar::new(),
             lacks_threads: AtomicBool::new(false),
@@ -147,13 +150,24 @@ impl Shared {
 
     /// Logs why a connection did not begin TLS, as a warning unless there just was one.
     pub(crate) fn note_tls_failure(&self, remote: SocketAddr, why: &dyn std::fmt::Display) {
-        let mut warned_at = self.tls_warned_at.lock().unwrap_or_else(PoisonError::into_inner);
         // A stop cuts handshakes short itself.
-        if self.is_draining() || warned_at.is_some_and(|at| at.elapsed() < TLS_WARNING_EVERY) {
+        if self.is_draining() || !take_warning(&self.tls_warned_at) {
             return log::debug!("{remote}: no TLS handshake: {why}");
         }
-        *warned_at = Some(Instant::now());
         log::warn!("{remote}: no TLS handshake: {why}");
+    }
+
+    /// Returns the refusal of a connection for which there is no place, and logs it unless another
+    /// one was just logged.
+    pub(crate) fn refuse_at_limit(&self, local: SocketAddr) -> Refusal {
+        let limit = self.connection_count_max();
+        if !self.is_draining() && take_warning(&self.limit_warned_at) {
+            let is_by_memory = limit < self.config.connection_count_max;
+            let cause = if is_by_memory { "the memory" } else { "its limit" };
+            let port = local.port();
+            log::warn!("refusing connections at port {port}: {cause} allows only {limit}");
+        }
+        Refusal::TooManyConnections { limit }
     }
 
     /// Refuses the connection that has been on probation longest.
@@ -207,6 +221,16 @@ impl Shared {
     fn lock(&self) -> MutexGuard<'_, Connections> {
         self.connected.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Returns whether a warning is due, and notes that it is given.
+fn take_warning(warned_at: &Mutex<Option<Instant>>) -> bool {
+    let mut warned_at = warned_at.lock().unwrap_or_else(PoisonError::into_inner);
+    let is_due = warned_at.is_none_or(|at| at.elapsed() >= WARNING_EVERY);
+    if is_due {
+        *warned_at = Some(Instant::now());
+    }
+    is_due
 }
 
 impl Connections {

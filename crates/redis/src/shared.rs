@@ -8,6 +8,7 @@ use crate::connection::clients::Clients;
 use crate::connection::monitors::Monitors;
 use crate::connection::stats::Stats;
 use crate::functions::KnownCatalog;
+use crate::host::{ConnectionRoom, Ports};
 use crate::memory_limits::{ClientBudget, MemoryTurn};
 use crate::peers::key_counts::ReportedCounts;
 use crate::peers::receivers::RecentReceivers;
@@ -42,6 +43,8 @@ impl Appearance {
 pub struct Shared {
     pub(crate) appearance: Appearance,
     pub(crate) sentinel: Sentinel,
+    /// `None` if connections have no limit.
+    ports: Option<Box<dyn Ports>>,
     pub(crate) key_counts: ReportedCounts,
     pub(crate) clients: Arc<Clients>,
     pub(crate) monitors: Arc<Monitors>,
@@ -85,6 +88,19 @@ impl Shared {
         let scripts = ScriptCache::within(scripts_len);
         let forwarded_sources = ScriptCache::within(scripts_len);
         Self { client_budget, tracking, scripts, forwarded_sources, ..self }
+    }
+
+    /// Tells the server how to find the room for connections.
+    #[must_use]
+    pub fn with_ports(self, ports: impl Ports + 'static) -> Self {
+        Self { ports: Some(Box::new(ports)), ..self }
+    }
+
+    /// Returns the room at the port of this number, or at the one to which Sentinel sends clients.
+    #[must_use]
+    pub fn connection_room(&self, port: Option<u16>) -> ConnectionRoom {
+        let unlimited = ConnectionRoom { count_max: usize::MAX, free_count: usize::MAX };
+        self.ports.as_ref().map_or(unlimited, |ports| ports.room(port))
     }
 
     /// Returns the bytes that are counted for transactions, watched keys and subscriptions.

@@ -133,7 +133,9 @@ impl Watcher {
             ..self.limit.read()
         };
         let allowance = self.machine.step(reading);
+        let lasting_count = self.new_connection_count(&allowance, open_count, 1);
         let figures = MemoryFigures {
+            connection_count_max: to_usize(open_count).saturating_add(lasting_count),
             limit_len: self.limit.len,
             keys_len: reading.keys_len,
             keys_len_max: allowance.keys_len_max,
@@ -151,19 +153,25 @@ impl Watcher {
         spare::SPARE.set_len(to_usize(allowance.spare_len));
         redis::memory_limits::limit_requests(to_usize(allowance.request_len_max));
         let buffer_len = to_usize(allowance.request_len_max / BUFFER_PART);
-        let own_count = OWN_CONNECTION_COUNT.saturating_sub(open_count);
-        let counted_count = own_count + allowance.allowances_len_max / CONNECTION_LEN;
-        let fitting_count = allowance.connections_len_max / self.limit.connection_len();
-        let mut fitting_count = fitting_count.div_ceil(CONNECTIONS_PART);
-        if !self.limit.counts_mappings() {
-            // A process near its limit may hold memory that it has freed, and must stay reachable.
-            fitting_count = fitting_count.max(own_count / CONNECTIONS_PART);
-        }
-        let new_count = to_usize(fitting_count.min(counted_count));
+        let new_count = self.new_connection_count(allowance, open_count, CONNECTIONS_PART);
         for listener in &self.listeners {
             listener.limit_memory(buffer_len, new_count / self.listeners.len());
         }
         self.store.limit_cache(to_usize(allowance.cache_len_max));
+    }
+
+    /// Returns how many connections may join the open ones, if they get this `part` of the room by
+    /// which the process may grow.
+    fn new_connection_count(&self, allowance: &Allowance, open_count: u64, part: u64) -> usize {
+        let own_count = OWN_CONNECTION_COUNT.saturating_sub(open_count);
+        let counted_count = own_count + allowance.allowances_len_max / CONNECTION_LEN;
+        let fitting_count = allowance.connections_len_max / self.limit.connection_len();
+        let mut fitting_count = fitting_count.div_ceil(part);
+        if !self.limit.counts_mappings() {
+            // A process near its limit may hold memory that it has freed, and must stay reachable.
+            fitting_count = fitting_count.max(own_count / part);
+        }
+        to_usize(fitting_count.min(counted_count))
     }
 
     fn log_change(&mut self, figures: MemoryFigures, process_len: u64) {

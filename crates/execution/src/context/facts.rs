@@ -28,7 +28,7 @@ pub struct ServerFacts {
     pub backup_dir: Option<PathBuf>,
     /// When writes are synced.
     pub sync: SyncPolicy,
-    /// The most connections of one port.
+    /// The most connections of one port, if the memory allows them.
     pub connection_count_max: usize,
     /// The connections of the main port.
     pub connections: Arc<Counters>,

@@ -13,6 +13,8 @@ pub struct MemoryFigures {
     pub keys_len_max: u64,
     /// The same without what a recent burst has taken. Eviction goes by it.
     pub lasting_keys_len_max: u64,
+    /// How many connections the memory allows, at all ports together.
+    pub connection_count_max: usize,
     /// Whether the server refuses new data.
     pub is_full: bool,
 }

@@ -6,6 +6,7 @@
 //! | `facts` | what does not change while the server runs |
 //! | `idle_timeouts` | how long connections may be idle |
 //! | `memory` | the last reading of the memory |
+//! | `connection_limit` | how many more connections the flags and the memory allow |
 //! | `process_usage` | what the process uses of the machine |
 //! | `database_use` | what the ECS is told of each database |
 //! | `key_count_cache` | the last counts of keys |
@@ -15,6 +16,7 @@
 //!
 //! **May call** no other folder.
 
+pub(crate) mod connection_limit;
 pub(crate) mod database_use;
 pub(crate) mod facts;
 pub(crate) mod idle_timeouts;

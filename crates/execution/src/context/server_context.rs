@@ -52,3 +52,11 @@ pub struct ServerContext {
     /// Users and TLS.
     pub security: Arc<Security>,
 }
+
+impl ServerContext {
+    /// Returns the true limit of connections: that of the flag, or that of the memory if it is lower.
+    #[must_use]
+    pub fn connection_count_max(&self) -> usize {
+        self.redis.connection_room(None).count_max
+    }
+}

@@ -49,7 +49,7 @@ fn of_server(context: &ServerContext) -> Vec<InfoPair<'static>> {
         pair("authentication", if context.security.authenticates() { "yes" } else { "no" }),
         // Connections and their buffers.
         pair("connections", connections.open.to_string()),
-        pair("connections_max", facts.connection_count_max.to_string()),
+        pair("connections_max", context.connection_count_max().to_string()),
         pair("connections_accepted", connections.accepted.to_string()),
         pair("connections_refused", connections.refused.to_string()),
         pair("connections_timed_out", connections.timed_out.to_string()),

@@ -81,7 +81,7 @@ impl Status for ServerHandle {
             is_cluster: self.is_cluster(),
             port: facts.address.port(),
             uptime_s: facts.started_at.elapsed().as_secs(),
-            connection_count_max: facts.connection_count_max,
+            connection_count_max: self.context.connection_count_max(),
             refused_count: facts.connections.read().refused,
             request_count: Kind::ALL.iter().map(|(kind, _)| counts.total(*kind)).sum(),
         }

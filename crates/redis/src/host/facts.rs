@@ -45,6 +45,15 @@ pub struct Facts {
     pub request_count: u64,
 }
 
+/// How many connections a port can take.
+#[derive(Clone, Copy, Debug)]
+pub struct ConnectionRoom {
+    /// The limit of the flag, or that of the memory if it is lower.
+    pub count_max: usize,
+    /// How many more connections fit now.
+    pub free_count: usize,
+}
+
 /// How a server was set up, as far as Redis clients can ask.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ServerSettings {

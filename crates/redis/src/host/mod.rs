@@ -6,8 +6,9 @@
 //! | [`Servers`] | commands that ask all servers, also from inside a script: `SCAN`, `DBSIZE`, `PUBSUB` |
 //! | [`Status`] | commands that describe this server: `INFO`, `CLUSTER`, `WAIT` |
 //! | [`Caches`] | eviction, tracking and keyspace notifications |
+//! | [`Ports`] | Sentinel and logins, which need to know how many connections still fit |
 //!
-//! The crate `execution` implements all four. `facts` has the values that they return.
+//! The crate `execution` implements all five. `facts` has the values that they return.
 //!
 //! **Owns** nothing.
 //!
@@ -20,7 +21,8 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 pub use facts::{
-    CURSOR_END, Facts, KeyPage, Member, MemoryUsage, ProcessorTimes, ServerSettings, Traffic,
+    CURSOR_END, ConnectionRoom, Facts, KeyPage, Member, MemoryUsage, ProcessorTimes,
+    ServerSettings, Traffic,
 };
 
 pub use crate::blocking::holds::AwaitedKey;
@@ -147,6 +149,12 @@ impl fmt::Debug for dyn Servers + Send + Sync + '_ {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Servers")
     }
+}
+
+/// A server's ports for clients.
+pub trait Ports: fmt::Debug + Send + Sync {
+    /// Returns the room at the port of this number, or at the one to which Sentinel sends clients.
+    fn room(&self, port: Option<u16>) -> ConnectionRoom;
 }
 
 /// What a server knows without asking another.

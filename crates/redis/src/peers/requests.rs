@@ -60,7 +60,7 @@ impl Shared {
         out: &mut Writer<'_>,
     ) -> Option<()> {
         match name {
-            CANDIDATE => write_text(&self.sentinel.candidate()?.to_text(), out),
+            CANDIDATE => write_text(&self.candidate()?.to_text(), out),
             KEY_COUNTS => {
                 self.key_counts.take_report(args)?;
                 out.array(0);

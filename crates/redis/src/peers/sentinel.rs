@@ -3,7 +3,6 @@
 //! Each look-up asks all servers, so a killed master is not named again, and a cluster without
 //! Sentinel clients sends nothing.
 
-use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -19,6 +18,9 @@ use crate::shared::Shared;
 
 /// The channels on which a change of the master is announced, in that order.
 const CHANNELS: [&[u8]; 3] = [b"+sdown", b"+odown", b"+switch-master"];
+
+/// New clients are sent elsewhere while no more than this part of the connections is free.
+const SPARE_PART: usize = 10;
 
 /// What go-redis and node-redis subscribe to besides. No such event happens here.
 const OTHER_NAMES: [&[u8]; 8] = [
@@ -56,17 +58,11 @@ pub struct Sentinel {
     pub(crate) subscriptions: Arc<Registry>,
 }
 
+#[derive(Debug)]
 struct Own {
     run_id: u128,
     addresses: SentinelAddresses,
     readiness: Readiness,
-    has_room: Box<dyn Fn() -> bool + Send>,
-}
-
-impl fmt::Debug for Own {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Own").field("readiness", &self.readiness).finish_non_exhaustive()
-    }
 }
 
 /// The result of a look-up.
@@ -84,15 +80,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Sentinel {
     /// Says that this server takes Redis clients at `addresses`. It counts as ready for `lapse_max`
     /// after each call of [`note_ready`](Self::note_ready).
-    pub fn begin(
-        &self,
-        run_id: u128,
-        addresses: SentinelAddresses,
-        lapse_max: Duration,
-        has_room: impl Fn() -> bool + Send + 'static,
-    ) {
-        let readiness = Readiness::new(lapse_max);
-        *lock(&self.own) = Some(Own { run_id, addresses, readiness, has_room: Box::new(has_room) });
+    pub fn begin(&self, run_id: u128, addresses: SentinelAddresses, lapse_max: Duration) {
+        *lock(&self.own) = Some(Own { run_id, addresses, readiness: Readiness::new(lapse_max) });
     }
 
     /// Says that this server is ready, at this time of day.
@@ -113,17 +102,6 @@ impl Sentinel {
     fn is_used(&self) -> bool {
         self.is_used.load(Relaxed)
     }
-
-    /// Returns this server's answer to a look-up.
-    pub(super) fn candidate(&self) -> Option<Candidate> {
-        self.is_used.store(true, Relaxed);
-        lock(&self.own).as_ref().map(|own| Candidate {
-            run_id: own.run_id,
-            addresses: own.addresses.clone(),
-            has_room: (own.has_room)(),
-            ready_since_ms: own.readiness.since_ms(Instant::now()),
-        })
-    }
 }
 
 impl Exchange {
@@ -133,7 +111,7 @@ impl Exchange {
         let begun_at = Instant::now();
         let answers = self.texts_of_peers(CANDIDATE, &[]);
         let peers: Vec<_> = answers.iter().filter_map(|text| Candidate::parse(text)).collect();
-        let all: Vec<_> = peers.iter().cloned().chain(sentinel.candidate()).collect();
+        let all: Vec<_> = peers.iter().cloned().chain(self.shared.candidate()).collect();
         // The lock keeps announcements in order. Their delivery never waits.
         let mut named = lock(&sentinel.named);
         if let Some(new) = choose(all.iter()).map(|master| &master.addresses.server)
@@ -163,6 +141,18 @@ impl Shared {
     #[doc(hidden)]
     pub fn sentinel(&self) -> &Sentinel {
         &self.sentinel
+    }
+
+    /// Returns this server's answer to a look-up.
+    pub(super) fn candidate(&self) -> Option<Candidate> {
+        self.sentinel.is_used.store(true, Relaxed);
+        let room = self.connection_room(None);
+        lock(&self.sentinel.own).as_ref().map(|own| Candidate {
+            run_id: own.run_id,
+            addresses: own.addresses.clone(),
+            has_room: room.free_count > room.count_max / SPARE_PART,
+            ready_since_ms: own.readiness.since_ms(Instant::now()),
+        })
     }
 
     /// Returns whether Sentinel clients would take a message for a change of their master. They
