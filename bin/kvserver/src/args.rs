@@ -104,7 +104,7 @@ pub struct Args {
 
     /// If the folder of a standalone server has both pinned and spread keys of these databases, serve the spread ones
     #[arg(long, value_name = "DATABASES", value_delimiter = ',', conflicts_with = "bootstrap")]
-    #[arg(value_parser = clap::value_parser!(u8).range(..i64::from(names::DATABASE_COUNT)))]
+    #[arg(value_parser = clap::value_parser!(u8).range(..i64::from(names::STORED_DATABASE_COUNT)))]
     pub unpin: Vec<u8>,
 
     /// On SIGTERM, let the other copies take over and keep the place on the ring, for a restart [default: hand all slots over and leave the ring]

@@ -79,7 +79,9 @@ pub const SYSTEM_DATABASE: u8 = u8::MAX;
 #[doc(hidden)]
 pub const PINNED: u8 = 128;
 /// The stored number of the last database that can be pinned.
-const PINNED_LAST: u8 = PINNED + 15;
+const PINNED_LAST: u8 = PINNED + 63;
+/// The keys and clearings of this database and of all higher ones need `RCMANI9`.
+pub(crate) const FIRST_HIGH_DATABASE: u8 = 16;
 
 /// Returns the database of a stored number, if that is the number of a pinned one.
 #[doc(hidden)]

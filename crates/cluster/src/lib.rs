@@ -90,7 +90,7 @@ pub use event::{
 };
 pub use heartbeats::Heartbeats;
 pub use map::feature::Feature;
-pub use map::forms::Forms;
+pub use map::forms::{Forms, SharedForms};
 pub use map::level::{Guarded, Level};
 pub use map::listed::{Server as ServerInfo, Slot, Standing};
 pub use map::marks::{CopyState, LogEnd, Mark, Marks};

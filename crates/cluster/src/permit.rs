@@ -16,7 +16,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 use std::time::Duration;
 
-use crate::map::forms::Forms;
+use crate::map::forms::{Forms, SharedForms};
 use crate::rules::safe_reads;
 use crate::types::{SlotId, Time};
 
@@ -35,7 +35,7 @@ pub struct Permits {
     /// A bit for each slot that was read since the state machine last looked.
     were_read: Box<[AtomicU64]>,
     /// The forms of the databases in the state machine's map.
-    forms: AtomicU64,
+    forms: SharedForms,
 }
 
 #[derive(Debug, Default)]
@@ -61,7 +61,7 @@ impl Permits {
             slots: (0..slot_count).map(|_| Permit::default()).collect(),
             are_awaited: (0..slot_count).map(|_| AtomicBool::new(false)).collect(),
             were_read: (0..slot_count.div_ceil(WORD_LEN)).map(|_| AtomicU64::new(0)).collect(),
-            forms: AtomicU64::new(0),
+            forms: SharedForms::default(),
         }
     }
 
@@ -69,12 +69,12 @@ impl Permits {
     /// the read (R106).
     #[must_use]
     #[inline]
-    pub fn forms(&self) -> Forms {
-        Forms::from_bits(self.forms.load(Ordering::SeqCst))
+    pub fn forms(&self) -> &SharedForms {
+        &self.forms
     }
 
     pub(crate) fn set_forms(&self, forms: Forms) {
-        self.forms.store(forms.to_bits(), Ordering::SeqCst);
+        self.forms.set(forms);
     }
 
     fn slot(&self, slot: SlotId) -> Option<&Permit> {

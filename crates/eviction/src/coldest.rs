@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::planner::Task;
-use crate::settings::Pool;
+use crate::settings::{Databases, Pool};
 use crate::victims::Candidate;
 
 /// So many keys are told for each pool. An excess of more keys is divided well enough by shares.
@@ -24,7 +24,16 @@ struct ColdKey {
 
 /// A server's coldest keys, for each pool from which it has had to evict in its last round.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ColdKeys(BTreeMap<u32, Vec<ColdKey>>);
+pub struct ColdKeys(BTreeMap<u64, Vec<ColdKey>>);
+
+/// Returns the number by which servers name a pool: the bits of its plain databases, which are all
+/// that version 0.1.14 knows. A pool without any has those of its other databases.
+fn name_of(pool: Pool) -> u64 {
+    match pool.databases.0 & Databases::PLAIN.0 {
+        0 => pool.databases.0,
+        plain => plain,
+    }
+}
 
 impl ColdKeys {
     /// Notes the coldest keys of a sample that are no victims.
@@ -42,7 +51,7 @@ impl ColdKeys {
         let mut keys: Vec<_> = left.map(cold_key).collect();
         keys.sort_unstable_by_key(|key| Reverse(key.rank));
         keys.truncate(COUNT_MAX);
-        self.0.insert(pool.databases.0, keys);
+        self.0.insert(name_of(pool), keys);
     }
 
     /// Returns whether a victim must go although other servers have these keys. None must while one
@@ -55,7 +64,7 @@ impl ColdKeys {
     ) -> bool {
         let rank = victim.rank(task.pool.rule.policy, now_ms);
         let colder_len = |other: &&Self| {
-            let keys = other.0.get(&task.pool.databases.0)?;
+            let keys = other.0.get(&name_of(task.pool))?;
             Some(keys.iter().filter(|key| key.rank > rank).map(|key| key.len).sum::<u64>())
         };
         others.iter().map(colder_len).sum::<Option<u64>>().is_some_and(|len| len < task.excess_len)

@@ -9,11 +9,11 @@
 //! ```
 
 use bitcask::Usage;
-use names::DATABASE_COUNT;
+use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 use serde::{Deserialize, Serialize};
 
 use crate::coldest::ColdKeys;
-use crate::policy::Reach;
+use crate::policy::{Policy, Reach};
 use crate::settings::{Databases, Pool, Settings};
 
 /// Caches may have so many hundredths of the room.
@@ -90,9 +90,44 @@ pub(crate) fn share(whole: u64, part: u64, all: u64) -> u64 {
     (u128::from(whole) * u128::from(part)).div_ceil(all.into()).try_into().unwrap_or(u64::MAX)
 }
 
-/// What each database takes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Amounts(pub [Amount; DATABASE_COUNT as usize]);
+impl Amount {
+    /// Returns the part that a policy may evict.
+    pub(crate) fn evictable(self, policy: Policy) -> Self {
+        match policy.reach() {
+            Reach::None => Self::default(),
+            Reach::Expiring => Self {
+                key_count: self.expiring_count,
+                len: self.expiring_len,
+                memory_len: self.expiring_memory_len,
+                ..self
+            },
+            Reach::All => self,
+        }
+    }
+}
+
+/// What each database takes. Its JSON ends with the [listed](Self::listed) ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<Amount>", into = "Vec<Amount>")]
+pub struct Amounts(pub [Amount; STORED_DATABASE_COUNT as usize]);
+
+impl Default for Amounts {
+    fn default() -> Self {
+        Self([Amount::default(); STORED_DATABASE_COUNT as usize])
+    }
+}
+
+impl From<Vec<Amount>> for Amounts {
+    fn from(listed: Vec<Amount>) -> Self {
+        Self(std::array::from_fn(|index| listed.get(index).copied().unwrap_or_default()))
+    }
+}
+
+impl From<Amounts> for Vec<Amount> {
+    fn from(amounts: Amounts) -> Self {
+        amounts.listed().copied().collect()
+    }
+}
 
 impl Amounts {
     /// Returns the engine's usage of each database in this form.
@@ -101,26 +136,23 @@ impl Amounts {
         Self(std::array::from_fn(|index| databases.get(index).copied().unwrap_or_default().into()))
     }
 
+    /// Returns the amounts up to the highest database with data, but at least those of the plain
+    /// databases. Version 0.1.14 reads exactly these, and a cluster with such a server has no others.
+    pub(crate) fn listed(&self) -> impl Iterator<Item = &Amount> {
+        let last = self.0.iter().rposition(|amount| *amount != Amount::default());
+        self.0.iter().take(last.map_or(0, |last| last + 1).max(DATABASE_COUNT.into()))
+    }
+
     /// Returns what some databases take together.
     #[must_use]
     pub fn of(&self, databases: Databases) -> Amount {
-        (0..).zip(self.0).filter(|(it, _)| databases.has(*it)).map(|(_, amount)| amount).sum()
+        databases.iter().filter_map(|database| self.0.get(usize::from(database))).copied().sum()
     }
 
     /// Returns what a pool's policy may evict.
     #[must_use]
     pub fn evictable(&self, pool: Pool) -> Amount {
-        let all = self.of(pool.databases);
-        match pool.rule.policy.reach() {
-            Reach::None => Amount::default(),
-            Reach::Expiring => Amount {
-                key_count: all.expiring_count,
-                len: all.expiring_len,
-                memory_len: all.expiring_memory_len,
-                ..all
-            },
-            Reach::All => all,
-        }
+        self.of(pool.databases).evictable(pool.rule.policy)
     }
 }
 
@@ -248,7 +280,10 @@ impl Report {
             evicted_count,
             slots_digest: None,
             coldest: None,
-            expiring_lens: primary.0.map(|it| [it.expiring_len, it.expiring_memory_len]).into(),
+            expiring_lens: primary
+                .listed()
+                .map(|it| [it.expiring_len, it.expiring_memory_len])
+                .collect(),
         }
     }
 

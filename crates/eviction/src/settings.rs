@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use names::DATABASE_COUNT;
+use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 use serde::{Deserialize, Serialize};
 
 use crate::policy::Policy;
@@ -14,11 +14,14 @@ pub const LEASE: Duration = Duration::from_secs(1);
 
 /// A set of databases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Databases(pub u32);
+pub struct Databases(pub u64);
 
 impl Databases {
-    /// All that clients can select.
-    pub const ALL: Self = Self((1 << DATABASE_COUNT) - 1);
+    /// All that servers store.
+    pub const ALL: Self = Self(u64::MAX);
+
+    /// Those that plain connections can select.
+    pub const PLAIN: Self = Self((1 << DATABASE_COUNT) - 1);
 
     /// Returns whether a database is in the set.
     #[must_use]
@@ -29,12 +32,12 @@ impl Databases {
 
     /// Returns the databases in rising order.
     pub fn iter(self) -> impl Iterator<Item = u8> {
-        (0..DATABASE_COUNT).filter(move |database| self.has(*database))
+        names::databases_in(self.0)
     }
 
     /// Returns the databases for which `is_member` holds.
     pub fn of(is_member: impl Fn(u8) -> bool) -> Self {
-        Self((0..DATABASE_COUNT).filter(|it| is_member(*it)).map(|it| 1 << it).sum())
+        Self((0..STORED_DATABASE_COUNT).filter(|it| is_member(*it)).map(|it| 1 << it).sum())
     }
 }
 
@@ -126,7 +129,7 @@ impl Settings {
 
     /// Returns all pools.
     pub fn pools(&self) -> impl Iterator<Item = Pool> {
-        let first_shared = (0..DATABASE_COUNT).find(|it| !self.databases.contains_key(it));
+        let first_shared = (0..STORED_DATABASE_COUNT).find(|it| !self.databases.contains_key(it));
         self.databases.keys().copied().chain(first_shared).map(|database| self.pool_of(database))
     }
 
@@ -158,7 +161,7 @@ impl Settings {
     #[must_use]
     pub fn protects_more_than(&self, earlier: &Self, now_ms: u64) -> bool {
         let is_paused = |settings: &Self| settings.paused_until_ms > now_ms;
-        (0..DATABASE_COUNT).any(|database| {
+        (0..STORED_DATABASE_COUNT).any(|database| {
             let reach = |settings: &Self| settings.rule_of(database).policy.reach();
             let begins_pause = is_paused(self) && !is_paused(earlier);
             reach(self) < reach(earlier)
@@ -201,7 +204,7 @@ mod tests {
         let settings = Settings::from_stored(Some(stored)).unwrap();
         assert_eq!(settings.to_stored(), stored);
         let pools: Vec<_> = settings.pools().map(|it| (it.databases.0, it.rule.len_max)).collect();
-        assert_eq!(pools, [(1, 0), (0xfffe, 9)]);
+        assert_eq!(pools, [(1, 0), (!1, 9)]);
     }
 
     #[test]

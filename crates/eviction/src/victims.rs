@@ -2,11 +2,11 @@
 
 use std::cmp::Reverse;
 
-use bitcask::{Sampled, SlotId, Store};
+use bitcask::{Sampled, SlotId, Store, Usage};
 
 use crate::planner::Task;
 use crate::policy::{Policy, Reach};
-use crate::report::{Amounts, share};
+use crate::report::{Amount, share};
 
 /// So many keys are sampled for each that goes. It is Redis's `maxmemory-samples`.
 const SAMPLE_FACTOR: u64 = 5;
@@ -108,8 +108,7 @@ impl Task {
         let mut progress = SampleProgress::default();
         let mut sample = Vec::new();
         for (slot, random) in slots {
-            let key_count =
-                store.with_usage_in(slot, Amounts::of_usage).evictable(self.pool).key_count;
+            let key_count = store.with_usage_in(slot, |usage| self.evictable_in(usage)).key_count;
             let count =
                 self.slot_sample_count(key_count, progress).try_into().unwrap_or(usize::MAX);
             if count > 0 {
@@ -121,6 +120,13 @@ impl Task {
             progress.taken_count = sample.len() as u64;
         }
         sample
+    }
+
+    /// Returns what the task may evict of what some databases take.
+    fn evictable_in(&self, usage: &[(u8, Usage)]) -> Amount {
+        let in_pool = usage.iter().filter(|(database, _)| self.pool.databases.has(*database));
+        let all: Amount = in_pool.map(|(_, usage)| Amount::from(*usage)).sum();
+        all.evictable(self.pool.rule.policy)
     }
 
     /// Returns the keys of a sample that go now, slot by slot. They may free less than the task
@@ -161,7 +167,7 @@ mod tests {
     use bitcask::Lsn;
 
     use super::*;
-    use crate::{Amount, Databases, Pool, Rule};
+    use crate::{Databases, Pool, Rule};
 
     #[test]
     fn a_slot_with_half_of_all_keys_gives_half_of_a_sample_wherever_it_comes_r94() {

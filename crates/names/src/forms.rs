@@ -10,7 +10,7 @@ use std::borrow::Cow;
 use bitcask::reserved::{DATABASE, PINNED, PREFIX, pinned_database};
 use hashring::{SLOT_COUNT, SlotId};
 
-use crate::{DATABASE_COUNT, key_in, of_key};
+use crate::{DATABASE_COUNT, STORED_DATABASE_COUNT, key_in, of_key};
 
 /// How the keys of a database are placed on the ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub enum Form {
 
 /// The set of databases that are pinned, with a bit for each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Pinned(pub u16);
+pub struct Pinned(pub u64);
 
 impl Pinned {
     /// All databases are spread.
@@ -33,7 +33,7 @@ impl Pinned {
     #[must_use]
     #[inline]
     pub fn has(self, database: u8) -> bool {
-        database < DATABASE_COUNT && self.0 >> database & 1 == 1
+        database < STORED_DATABASE_COUNT && self.0 >> database & 1 == 1
     }
 
     /// Returns the form of a database.
@@ -46,7 +46,7 @@ impl Pinned {
     /// Returns the set in which a user's database has this form.
     #[must_use]
     pub fn with(self, database: u8, form: Form) -> Self {
-        let bit = 1_u16.checked_shl(database.into()).unwrap_or(0);
+        let bit = 1_u64.checked_shl(database.into()).unwrap_or(0);
         match form {
             Form::Spread => Self(self.0 & !bit),
             Form::Pinned => Self(self.0 | bit),
@@ -61,7 +61,7 @@ impl Pinned {
 
     /// Returns the pinned databases in order.
     pub fn iter(self) -> impl Iterator<Item = u8> {
-        (0..DATABASE_COUNT).filter(move |database| self.has(*database))
+        databases_in(self.0)
     }
 
     /// Returns the name of a key in a database.
@@ -82,6 +82,16 @@ impl FromIterator<u8> for Pinned {
     fn from_iter<I: IntoIterator<Item = u8>>(databases: I) -> Self {
         databases.into_iter().fold(Self::NONE, |set, database| set.with(database, Form::Pinned))
     }
+}
+
+/// Returns the databases that have a bit in `mask`, in rising order. It visits no others.
+#[inline]
+pub fn databases_in(mut mask: u64) -> impl Iterator<Item = u8> + Clone {
+    std::iter::from_fn(move || {
+        let lowest = mask.trailing_zeros();
+        mask &= mask.checked_sub(1)?;
+        lowest.try_into().ok()
+    })
 }
 
 fn pinned_name(database: u8, key: &[u8]) -> Vec<u8> {
@@ -107,17 +117,23 @@ pub fn database_and_form(name: &[u8]) -> Option<(u8, Form)> {
 pub fn in_other_form(name: &[u8]) -> Option<Cow<'_, [u8]>> {
     match database_and_form(name)? {
         (_, Form::Pinned) => Some(Pinned::NONE.rename(name)),
-        (DATABASE_COUNT.., Form::Spread) => None,
+        (STORED_DATABASE_COUNT.., Form::Spread) => None,
         (database, Form::Spread) => Some(pinned_name(database, key_in(name)?.1).into()),
     }
 }
 
 /// Returns the slot of a pinned database on a full ring. They lie as far apart as they can, so
-/// that they have different primaries.
+/// that they have different primaries. Each further 16 databases halve the gaps between the others.
 #[must_use]
 pub fn pinned_slot(database: u8) -> SlotId {
     let distance = SLOT_COUNT / u16::from(DATABASE_COUNT);
-    let index = u16::from(database % DATABASE_COUNT) * distance + distance / 2;
+    let quarter_count = match database / DATABASE_COUNT {
+        0 => 2,
+        1 => 0,
+        2 => 1,
+        _ => 3,
+    };
+    let index = u16::from(database % DATABASE_COUNT) * distance + quarter_count * distance / 4;
     SlotId::new(index).unwrap_or(SlotId::FIRST)
 }
 
@@ -128,8 +144,8 @@ mod tests {
 
     #[test]
     fn all_keys_and_pages_of_a_pinned_database_lie_in_one_slot_whatever_their_tags_r105() {
-        let pinned = Pinned::from_iter([0, 3, 15]);
-        for (database, index) in [(0, 128), (3, 896), (15, 3968)] {
+        let pinned = Pinned::from_iter([0, 3, 15, 16, 33, 63]);
+        for (database, index) in [(0, 128), (3, 896), (15, 3968), (16, 0), (33, 320), (63, 4032)] {
             for key in [&b""[..], b"k", b"{tag}k", b"{other}k"] {
                 let name = pinned.name(database, key);
                 assert_eq!(name[PREFIX.len()..], [&[b'd', 128 + database], key].concat());
@@ -141,8 +157,16 @@ mod tests {
     }
 
     #[test]
+    fn the_slots_of_all_pinned_databases_lie_at_equal_distances_r120() {
+        let mut indexes: Vec<_> =
+            Pinned(u64::MAX).iter().map(|it| pinned_slot(it).index()).collect();
+        indexes.sort_unstable();
+        assert!(indexes.into_iter().eq((0..SLOT_COUNT).step_by(64)));
+    }
+
+    #[test]
     fn a_name_shows_its_form_and_can_be_converted_to_the_other() {
-        for database in 0..DATABASE_COUNT {
+        for database in 0..STORED_DATABASE_COUNT {
             let set = Pinned::from_iter([database]);
             let (spread, pinned) = (Pinned::NONE.name(database, b"k"), set.name(database, b"k"));
             assert_eq!(spread, of_key(database, b"k"));
@@ -156,7 +180,7 @@ mod tests {
             );
         }
         let system = of_key(SYSTEM_DATABASE, b"k");
-        assert_eq!(Pinned(u16::MAX).rename(&system), system);
+        assert_eq!(Pinned(u64::MAX).rename(&system), system);
         assert_eq!(in_other_form(&system), None);
     }
 }

@@ -4,7 +4,7 @@
 //!
 //! | after the prefix | what it is | its slot is that of |
 //! |---|---|---|
-//! | `d`, a database 1, a key | a key of databases 1 to 15, or the empty key of database 0 | its `{tag}`, or else of the key |
+//! | `d`, a database 1, a key | a key of databases 1 to 63, or the empty key of database 0 | its `{tag}`, or else of the key |
 //! | `d`, 128 + a database, a key | a key of a [pinned](Form::Pinned) database | the database |
 //! | `d`, 255, a key | what servers keep for the whole cluster, such as functions | its `{tag}`, or else of the key |
 //! | `p`, an id 16, a number 1 to 8 | a page of a collection | the id's first 12 bits |
@@ -37,7 +37,7 @@ pub use field_expiry::{Deadlines, FieldExpiry};
 #[doc(hidden)]
 pub use self::{
     cut::{Cut, Subtree},
-    forms::{Form, Pinned, database_and_form, in_other_form, pinned_slot},
+    forms::{Form, Pinned, database_and_form, databases_in, in_other_form, pinned_slot},
     head_summary::summarize_head,
     paged_string::{PagedString, ReadPage, StringLayout},
     token_cache::cached_token_of,
@@ -47,8 +47,12 @@ pub use self::{
 #[doc(hidden)]
 pub type Name = smallvec::SmallVec<[u8; 36]>;
 
-/// The number of databases.
+/// The number of databases that one connection can see. Plain connections see the first ones.
 pub const DATABASE_COUNT: u8 = 16;
+
+/// The number of databases that servers store. Only applications use those from [`DATABASE_COUNT`]
+/// on (R120).
+pub const STORED_DATABASE_COUNT: u8 = 64;
 
 /// Returns the name of a key in a spread database.
 #[must_use]

@@ -164,7 +164,7 @@ pub struct CallContext {
     pub slot_len_max: usize,
     /// The bits of the databases that have their own channels (R104).
     #[doc(hidden)]
-    pub own_channels: u16,
+    pub own_channels: u64,
     /// The number of its connection.
     pub(crate) client_id: i64,
     /// Whether that connection's cache needs to hear nothing of its own writes (R95).

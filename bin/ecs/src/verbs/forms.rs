@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::coordinator::{Answer, Command, FormRefusal};
 use cluster::{Feature, Level};
-use names::{DATABASE_COUNT, Form};
+use names::{Form, STORED_DATABASE_COUNT};
 
 use super::decide;
 use crate::host::{Host, Unanswered};
@@ -16,8 +16,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(5);
 
 /// Returns the reply to the command that gives the database in `word` a form.
 pub(super) fn answer(host: &Host, verb: &str, word: &str, form: Form) -> Reply {
-    let Some(database) = word.parse().ok().filter(|number| *number < DATABASE_COUNT) else {
-        let last = DATABASE_COUNT - 1;
+    let Some(database) = word.parse().ok().filter(|number| *number < STORED_DATABASE_COUNT) else {
+        let last = STORED_DATABASE_COUNT - 1;
         return Ok(format!("{verb}_error {} the databases are 0 to {last}", printable(word)));
     };
     Ok(match change(host, database, form)? {
@@ -33,8 +33,9 @@ fn change(host: &Host, database: u8, form: Form) -> Result<Option<String>, Unans
     if forms.closed.is_none() && forms.pinned.form_of(database) == form {
         return Ok(None);
     }
-    if !level.allows(Feature::PinnedDatabases) {
-        let needed = Level::COPY_MARKS.0;
+    let feature = Feature::of_pinning(database);
+    if !level.allows(feature) {
+        let needed = Level::needed_for(feature).0;
         return Ok(Some(format!(
             "this needs format level {needed}, and the cluster has level {}",
             level.0

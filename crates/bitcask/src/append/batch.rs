@@ -13,8 +13,8 @@ use crate::found::Found;
 use crate::keydir::entry::{Entry, EntryInfo};
 use crate::lsn::Lsn;
 use crate::reserved::{
-    Space, cleared_database, has_expiring_fields, is_buffered_list, is_paged_string, is_pinned,
-    is_reserved,
+    FIRST_HIGH_DATABASE, Space, cleared_database, has_expiring_fields, is_buffered_list,
+    is_paged_string, is_pinned, is_reserved,
 };
 use crate::slot_id::{Generation, SlotId};
 use crate::write::{Op, Request, Write};
@@ -80,10 +80,12 @@ impl Batch {
         self.has_put |= head.kind == Kind::Put;
         let space = Space::of(head.key);
         self.version = self.version.max(match space {
-            Space::Internal if matches!(cleared_database(head.key), Some(1..)) => {
-                Version::PagedStrings
-            }
-            Space::Internal => Version::ReservedKeys,
+            Space::Internal => match cleared_database(head.key) {
+                Some(FIRST_HIGH_DATABASE..) => Version::HighDatabases,
+                Some(1..) => Version::PagedStrings,
+                _ => Version::ReservedKeys,
+            },
+            Space::Database(FIRST_HIGH_DATABASE..) => Version::HighDatabases,
             Space::Database(_) if is_pinned(head.key) => Version::PinnedDatabases,
             Space::Database(0) if is_reserved(head.key) => Version::PagedStrings,
             Space::Database(0) if !is_reserved(value) => Version::Plain,

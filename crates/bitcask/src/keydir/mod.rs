@@ -10,6 +10,7 @@
 //!
 //! **May call** `rules/`, the types of `format/`, and the timers of `background/`. It does no I/O.
 
+mod by_database;
 mod cache_budget;
 mod changed_slots;
 pub(crate) mod entry;

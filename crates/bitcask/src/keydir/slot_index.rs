@@ -5,6 +5,9 @@ use super::Slot;
 use super::changed_slots::{WORD_COUNT, WORD_LEN, slots_in};
 use crate::slot_id::{SLOT_COUNT, SlotId};
 
+/// The sets of the index: five, and one for each of the 64 databases that servers use.
+const SET_COUNT: u32 = 5 + 64;
+
 /// What a slot may have.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Holding {
@@ -19,7 +22,7 @@ pub(crate) enum Holding {
 }
 
 impl Holding {
-    /// Returns the number of its set. The highest databases share one, which only adds slots.
+    /// Returns the number of its set. Databases above 63 share the last, which only adds slots.
     fn number(self) -> u32 {
         match self {
             Self::Anchors => 0,
@@ -27,7 +30,7 @@ impl Holding {
             Self::Requests => 2,
             Self::RisenCommitPoint => 3,
             Self::ExpiringValues => 4,
-            Self::Values(database) => (5 + u32::from(database)).min(u32::BITS - 1),
+            Self::Values(database) => (5 + u32::from(database)).min(SET_COUNT - 1),
         }
     }
 }
@@ -36,7 +39,7 @@ impl Holding {
 #[derive(Clone, Copy, Debug, Default)]
 struct Known {
     /// A bit for each set that has the slot.
-    sets: u32,
+    sets: u128,
     /// None of its values expires before this time.
     unexpired_until_ms: u64,
 }
@@ -52,7 +55,7 @@ impl Known {
             (Holding::RisenCommitPoint, slot.risen_commit_point().is_some()),
             (Holding::ExpiringValues, until_ms.is_some()),
         ] {
-            sets |= u32::from(is_held) << holding.number();
+            sets |= u128::from(is_held) << holding.number();
         }
         for database in slot.table.used_databases() {
             sets |= 1 << Holding::Values(database).number();
@@ -73,7 +76,7 @@ impl SlotIndex {
     pub(super) fn update(&mut self, id: SlotId, slot: &Slot) {
         if self.known.is_empty() {
             self.known = vec![Known::default(); SLOT_COUNT.into()];
-            self.sets = vec![[0; WORD_COUNT]; u32::BITS as usize];
+            self.sets = vec![[0; WORD_COUNT]; SET_COUNT as usize];
         }
         let index = usize::from(id.index());
         let Some(known) = self.known.get_mut(index) else { return };

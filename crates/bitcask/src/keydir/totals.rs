@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use smallvec::SmallVec;
-
+use super::by_database::{ByDatabase, sum_of};
 use super::slot_index::{Holding, SlotIndex};
 use super::{Keydir, Slot, Walk};
 use crate::slot_id::{SLOT_COUNT, SlotId};
@@ -100,7 +99,7 @@ pub(super) struct KeptKeyCounts {
 /// A slot's live keys, by database.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SlotKeyCounts {
-    pub(super) databases: SmallVec<[KeyCounts; 1]>,
+    pub(super) databases: ByDatabase<KeyCounts>,
     /// None of them expires before this time.
     pub(super) until_ms: u64,
     /// The keys that have expired, whether they are still in the table or not. It falls if some that
@@ -111,27 +110,23 @@ pub(super) struct SlotKeyCounts {
 impl SlotKeyCounts {
     /// Adds live keys of a database, none of which expires before `until_ms`.
     pub(super) fn add(&mut self, database: u8, counts: KeyCounts, until_ms: u64) {
-        let index = usize::from(database);
-        self.databases.resize(self.databases.len().max(index + 1), KeyCounts::default());
-        if let Some(sum) = self.databases.get_mut(index) {
-            sum.live += counts.live;
-            sum.expiring += counts.expiring;
-        }
+        let sum = self.databases.get_mut(database);
+        sum.live += counts.live;
+        sum.expiring += counts.expiring;
         self.until_ms = self.until_ms.min(until_ms);
     }
 
     fn add_to(&self, sums: &mut Vec<KeyCounts>) {
-        if sums.len() < self.databases.len() {
-            sums.resize(self.databases.len(), KeyCounts::default());
-        }
-        for (sum, counts) in sums.iter_mut().zip(&self.databases) {
+        for (database, counts) in self.databases.as_slice() {
+            let sum = sum_of(sums, *database);
             sum.live += counts.live;
             sum.expiring += counts.expiring;
         }
     }
 
-    fn take_from(&self, sums: &mut [KeyCounts]) {
-        for (sum, counts) in sums.iter_mut().zip(&self.databases) {
+    fn take_from(&self, sums: &mut Vec<KeyCounts>) {
+        for (database, counts) in self.databases.as_slice() {
+            let sum = sum_of(sums, *database);
             sum.live -= counts.live;
             sum.expiring -= counts.expiring;
         }
@@ -215,7 +210,7 @@ impl Keydir {
         // Read first, so that a key which is replaced during the walk does not count twice.
         let expired_count = self.lock_changed(slot).table.expired_count();
         let mut counts =
-            SlotKeyCounts { databases: SmallVec::new(), until_ms: u64::MAX, expired_count };
+            SlotKeyCounts { databases: ByDatabase::default(), until_ms: u64::MAX, expired_count };
         let mut walk = Walk::new(slot);
         while let Some((mut locked, at)) = walk.step(self) {
             locked.unmarked_table().count_all_live(at, now_ms, &mut counts);

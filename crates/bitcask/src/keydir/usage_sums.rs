@@ -1,8 +1,7 @@
 //! Sums of the slots' ledgers. Eviction asks for them many times a second, so they are kept as the
 //! other [totals](super::totals) are, and only the slots that have changed are visited (R98).
 
-use smallvec::SmallVec;
-
+use super::by_database::{ByDatabase, sum_of};
 use super::totals::lock;
 use super::{Keydir, Usage};
 use crate::slot_id::{SLOT_COUNT, SlotId};
@@ -21,7 +20,7 @@ pub struct UsageSums {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Measuring {
     /// A bit for each database whose keys count their uses.
-    pub(crate) counted_databases: u32,
+    pub(crate) counted_databases: u64,
     pub(crate) is_memory_short: bool,
 }
 
@@ -36,7 +35,7 @@ pub(super) struct KeptUsage {
 
 #[derive(Clone, Debug, Default)]
 struct Share {
-    databases: SmallVec<[Usage; 1]>,
+    databases: ByDatabase<Usage>,
     is_selected: bool,
 }
 
@@ -44,9 +43,8 @@ impl UsageSums {
     /// Adds a share to the sums that it belongs to, or subtracts it.
     fn apply(&mut self, share: &Share, operation: fn(&mut Usage, Usage)) {
         let apply_to = |sums: &mut Vec<Usage>| {
-            sums.resize(sums.len().max(share.databases.len()), Usage::default());
-            for (sum, usage) in sums.iter_mut().zip(&share.databases) {
-                operation(sum, *usage);
+            for (database, usage) in share.databases.as_slice() {
+                operation(sum_of(sums, *database), *usage);
             }
         };
         apply_to(&mut self.all);
@@ -86,7 +84,7 @@ impl Keydir {
         self.changed.usage.drain(|slot| {
             let Some(share) = shares.get_mut(usize::from(slot.index())) else { return };
             sums.apply(share, Usage::subtract);
-            share.databases = SmallVec::from_slice(self.lock_changed(slot).table.usage());
+            share.databases = ByDatabase::from_slice(self.lock_changed(slot).table.usage());
             share.is_selected = is_selected(slot);
             sums.apply(share, Usage::add);
         });

@@ -64,7 +64,7 @@ impl Store {
     /// Brings the [usage](Self::usage) up to date, for which it reads the anchors of new
     /// collections and the heads of changed ones. `summarize` parses a value that may be a head. The
     /// databases with a bit in `counted_databases` count uses from now on.
-    pub fn measure(&self, counted_databases: u32, summarize: Summarize) {
+    pub fn measure(&self, counted_databases: u64, summarize: Summarize) {
         let is_memory_short = self.engine.memory_pressure.wants_memory();
         let measuring = Measuring { counted_databases, is_memory_short };
         let measure = |slot| self.measure_slot(slot, measuring, summarize);
@@ -126,8 +126,8 @@ impl Store {
         self.engine.keydir.usage(version, is_selected)
     }
 
-    /// Gives `look` what each database takes in one measured slot, which is locked meanwhile.
-    pub fn with_usage_in<T>(&self, slot: SlotId, look: impl FnOnce(&[Usage]) -> T) -> T {
+    /// Gives `look` what each database in use takes in one measured slot, which is locked meanwhile.
+    pub fn with_usage_in<T>(&self, slot: SlotId, look: impl FnOnce(&[(u8, Usage)]) -> T) -> T {
         look(self.engine.keydir.lock(slot).table.usage())
     }
 

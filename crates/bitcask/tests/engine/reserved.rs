@@ -186,6 +186,10 @@ fn a_database_a_page_an_anchor_or_a_head_raises_the_version_also_in_backups() {
         (plain.clone(), &buffered_list, b"RCMANI7\n"),
         ([&key("d")[..], b"\x80k"].concat(), &plain, b"RCMANI8\n"),
         ([&key("d")[..], b"\x8fk"].concat(), &paged_string, b"RCMANI8\n"),
+        ([&key("d")[..], b"\x0fk"].concat(), &plain, b"RCMANI5\n"),
+        ([&key("d")[..], b"\x10k"].concat(), &plain, b"RCMANI9\n"),
+        ([&key("d")[..], b"\x90k"].concat(), &plain, b"RCMANI9\n"),
+        ([&key("d")[..], b"\xbfk"].concat(), &paged_string, b"RCMANI9\n"),
     ] {
         let (world, vote) = (SimWorld::new(1), key("v"));
         let config = Config { value_len_max: 5, ..config() };

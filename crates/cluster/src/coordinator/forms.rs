@@ -74,8 +74,8 @@ impl Coordinator {
             slot.primary.is_some() && slot.members().all(|member| self.is_seen(now, member))
         };
         if forms.closed.is_some()
-            || database >= names::DATABASE_COUNT
-            || !self.map.allows(Feature::PinnedDatabases)
+            || database >= names::STORED_DATABASE_COUNT
+            || !self.map.allows(Feature::of_pinning(database))
             || !self.map.slots().all(|(_, slot)| can_count(slot))
         {
             return Answer::NotNow;
@@ -161,7 +161,8 @@ impl Coordinator {
     /// Pins the databases of `--pin` in the decision that founds the cluster, when no key exists.
     pub(super) fn draft_first_forms(&self, draft: &mut Draft<'_>) {
         let pinned = self.settings.pinned;
-        if pinned != Pinned::NONE && draft.level().allows(Feature::PinnedDatabases) {
+        let is_allowed = |database| draft.level().allows(Feature::of_pinning(database));
+        if pinned != Pinned::NONE && pinned.iter().all(is_allowed) {
             draft.set_forms(Forms { pinned, closed: None, change_count: 1 });
         }
     }

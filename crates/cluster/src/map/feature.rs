@@ -80,6 +80,16 @@ pub enum Feature {
     Verdicts,
     /// Servers tell the ECS which of their copies wait (R100, R101).
     WaitReports,
+    /// Applications, and the databases above 15 (R116, R120).
+    Applications,
+}
+
+impl Feature {
+    /// Returns what a cluster needs to change the form of a database.
+    #[must_use]
+    pub fn of_pinning(database: u8) -> Self {
+        if database < names::DATABASE_COUNT { Self::PinnedDatabases } else { Self::Applications }
+    }
 }
 
 impl Level {
@@ -87,7 +97,14 @@ impl Level {
     #[must_use]
     #[inline]
     pub fn allows(self, feature: Feature) -> bool {
-        self >= match feature {
+        self >= Self::needed_for(feature)
+    }
+
+    /// Returns the lowest level that allows a feature.
+    #[must_use]
+    #[inline]
+    pub fn needed_for(feature: Feature) -> Self {
+        match feature {
             Feature::Transactions => Self::TRANSACTIONS,
             Feature::Collections => Self::COLLECTIONS,
             Feature::Zones | Feature::StopMarks | Feature::ReadsAtRunTime => Self::ZONES,
@@ -119,7 +136,10 @@ impl Level {
             | Feature::ForwardedRights
             | Feature::LargeSlots
             | Feature::Conditions => Self::COPY_MARKS,
-            Feature::CommandCounts | Feature::Verdicts | Feature::WaitReports => Self::VERDICTS,
+            Feature::CommandCounts
+            | Feature::Verdicts
+            | Feature::WaitReports
+            | Feature::Applications => Self::VERDICTS,
         }
     }
 }

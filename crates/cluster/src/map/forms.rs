@@ -1,7 +1,9 @@
 //! Which databases are pinned, and which one is closed because its form is about to change (R106).
 
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
+
 use bitcask::reserved::is_reserved;
-use names::{DATABASE_COUNT, Pinned, database_and_form};
+use names::{Form, Pinned, STORED_DATABASE_COUNT, database_and_form};
 use serde::{Deserialize, Serialize};
 
 /// The forms of all databases.
@@ -25,9 +27,23 @@ impl Forms {
         if self.pinned == Pinned::NONE && self.closed.is_none() && !is_reserved(name) {
             return true;
         }
-        let Some((database, form)) = database_and_form(name) else { return true };
-        (self.closed != Some(database) || mutant!("a closed database that takes requests"))
-            && (self.pinned.form_of(database) == form || mutant!("a name of the other form taken"))
+        is_admitted(name, |form| self.open_in(form))
+    }
+
+    /// Returns a bit for each database that is open, and has this form.
+    #[inline]
+    fn open_in(self, form: Form) -> u64 {
+        let of_form = match form {
+            _ if mutant!("a name of the other form taken") => u64::MAX,
+            Form::Spread => !self.pinned.0,
+            Form::Pinned => self.pinned.0,
+        };
+        match self.closed {
+            Some(closed) if !mutant!("a closed database that takes requests") => {
+                of_form & !(1 << closed)
+            }
+            _ => of_form,
+        }
     }
 
     /// Returns whether a name is left over from an earlier form of its database, so that no request
@@ -38,21 +54,81 @@ impl Forms {
             self.closed != Some(database) && self.pinned.form_of(database) != form
         })
     }
+}
 
-    /// Returns the forms as one number, which threads can share without a lock.
-    pub(crate) fn to_bits(self) -> u64 {
-        let closed = self.closed.map_or(0, |database| u64::from(database) + 1);
-        u64::from(self.change_count) << 32 | closed << 16 | u64::from(self.pinned.0)
+/// Returns whether a name is that of no user's key, or has its database's bit in the word of its form.
+#[inline]
+fn is_admitted(name: &[u8], open_in: impl FnOnce(Form) -> u64) -> bool {
+    match database_and_form(name) {
+        Some((database @ ..STORED_DATABASE_COUNT, form)) => open_in(form) >> database & 1 == 1,
+        _ => true,
+    }
+}
+
+/// [`Forms`] that one thread sets, and all threads read.
+///
+/// They do not fit into one word. So each question that a request asks has a word of its own (R120).
+#[derive(Debug)]
+pub struct SharedForms {
+    /// A bit for each database that is open and spread.
+    open_spread: AtomicU64,
+    /// A bit for each database that is open and pinned.
+    open_pinned: AtomicU64,
+    pinned: AtomicU64,
+    /// The count of changes in the upper half. The lowest byte is one above the closed database.
+    changes: AtomicU64,
+}
+
+impl Default for SharedForms {
+    /// Returns the forms of a new cluster: all databases are open and spread.
+    fn default() -> Self {
+        Self {
+            open_spread: u64::MAX.into(),
+            open_pinned: 0.into(),
+            pinned: 0.into(),
+            changes: 0.into(),
+        }
+    }
+}
+
+impl SharedForms {
+    /// Returns what [`Forms::admits`] says of a name. It reads one word.
+    #[must_use]
+    #[inline]
+    pub fn admits(&self, name: &[u8]) -> bool {
+        is_admitted(name, |form| match form {
+            Form::Spread => self.open_spread.load(SeqCst),
+            Form::Pinned => self.open_pinned.load(SeqCst),
+        })
     }
 
+    /// Returns the pinned databases.
+    #[must_use]
     #[inline]
-    pub(crate) fn from_bits(bits: u64) -> Self {
-        let [pinned_low, pinned_high, closed, _, count @ ..] = bits.to_le_bytes();
-        Self {
-            pinned: Pinned(u16::from_le_bytes([pinned_low, pinned_high])),
-            closed: closed.checked_sub(1),
-            change_count: u32::from_le_bytes(count),
-        }
+    pub fn pinned(&self) -> Pinned {
+        Pinned(self.pinned.load(SeqCst))
+    }
+
+    /// Returns all forms. During a change, the pinned databases may be newer than the rest.
+    #[must_use]
+    #[inline]
+    pub fn get(&self) -> Forms {
+        let [closed, _, _, _, count @ ..] = self.changes.load(SeqCst).to_le_bytes();
+        let change_count = u32::from_le_bytes(count);
+        Forms { pinned: self.pinned(), closed: closed.checked_sub(1), change_count }
+    }
+
+    pub(crate) fn set(&self, forms: Forms) {
+        let closed = forms.closed.map_or(0, |database| u64::from(database) + 1);
+        let spread = forms.open_in(Form::Spread);
+        let pinned = forms.open_in(Form::Pinned);
+        // What closes does so first, so that no database is ever open in both forms.
+        self.open_spread.fetch_and(spread, SeqCst);
+        self.open_pinned.fetch_and(pinned, SeqCst);
+        self.pinned.store(forms.pinned.0, SeqCst);
+        self.changes.store(u64::from(forms.change_count) << 32 | closed, SeqCst);
+        self.open_spread.store(spread, SeqCst);
+        self.open_pinned.store(pinned, SeqCst);
     }
 }
 
@@ -74,7 +150,9 @@ impl TryFrom<Listed> for Forms {
     type Error = String;
 
     fn try_from(Listed { pinned, closed, changes }: Listed) -> Result<Self, String> {
-        if let Some(database) = pinned.iter().chain(&closed).find(|it| **it >= DATABASE_COUNT) {
+        if let Some(database) =
+            pinned.iter().chain(&closed).find(|it| **it >= STORED_DATABASE_COUNT)
+        {
             return Err(format!("there is no database {database}"));
         }
         Ok(Self { pinned: pinned.into_iter().collect(), closed, change_count: changes })
@@ -86,14 +164,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn forms_keep_their_json_and_fit_into_one_number() {
+    fn forms_keep_their_json() {
         for (closed, text) in [(None, "null"), (Some(0), "0"), (Some(15), "15")] {
             let forms = Forms { pinned: Pinned::from_iter([0, 15]), closed, change_count: 7 };
             let json = format!(r#"{{"pinned":[0,15],"closed":{text},"changes":7}}"#);
             assert_eq!(serde_json::to_string(&forms).unwrap(), json);
             assert_eq!(serde_json::from_str::<Forms>(&json).unwrap(), forms);
-            assert!(serde_json::from_str::<Forms>(&json.replace("15", "16")).is_err());
-            assert_eq!(Forms::from_bits(forms.to_bits()), forms);
+            assert!(serde_json::from_str::<Forms>(&json.replace("15", "63")).is_ok());
+            assert!(serde_json::from_str::<Forms>(&json.replace("15", "64")).is_err());
+        }
+    }
+
+    #[test]
+    fn shared_forms_admit_the_present_form_of_each_open_database_r120() {
+        let shared = SharedForms::default();
+        assert!(shared.admits(b"k") && !shared.admits(&Pinned(1).name(0, b"k")));
+        for (pinned, closed) in [([0, 63], None), ([16, 63], Some(63)), ([15, 32], Some(0))] {
+            let forms = Forms { pinned: Pinned::from_iter(pinned), closed, change_count: 7 };
+            shared.set(forms);
+            assert_eq!((shared.get(), shared.pinned()), (forms, forms.pinned));
+            for database in 0..STORED_DATABASE_COUNT {
+                let name = forms.pinned.name(database, b"k");
+                assert_eq!(shared.admits(&name), closed != Some(database), "{database}");
+                assert!(!shared.admits(&names::in_other_form(&name).unwrap()), "{database}");
+            }
+            assert!(shared.admits(&names::of_key(names::SYSTEM_DATABASE, b"k")));
         }
     }
 
@@ -101,7 +196,7 @@ mod tests {
     fn only_names_of_the_present_form_of_an_open_database_are_admitted_r106() {
         let pinned = Pinned::from_iter([0, 2]);
         let forms = Forms { pinned, closed: Some(2), change_count: 2 };
-        let all = Pinned(u16::MAX);
+        let all = Pinned(u64::MAX);
         for (set, database, is_admitted) in [
             (pinned, 0, true),
             (Pinned::NONE, 0, false),
@@ -124,7 +219,7 @@ mod tests {
             databases.map(|database| forms.is_left_over(&set.name(database, b"k")))
         };
         assert_eq!(left_over(Pinned::NONE), [true, false, false, false]);
-        assert_eq!(left_over(Pinned(u16::MAX)), [false, true, false, false]);
+        assert_eq!(left_over(Pinned(u64::MAX)), [false, true, false, false]);
         assert!(!forms.is_left_over(&names::PagesId(1).page(1)));
     }
 }

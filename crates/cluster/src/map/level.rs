@@ -10,7 +10,7 @@
 //! | 5 | 0.1.11 | keyspace notifications, expiring fields of hashes, and the commands of Redis 7.4 |
 //! | 6 | 0.1.13 | repairs of single records, comparisons of copies, limits of memory, and the turns of blocked clients |
 //! | 7 | 0.1.14 | marks of copies that are absent, ahead or different |
-//! | 8 | 0.1.15 | reports of slots that wait, and copies that are set aside |
+//! | 8 | 0.1.15 | reports of slots that wait, copies that are set aside, and applications |
 //!
 //! Older programs ignore unknown names in JSON, so they would drop a map's level. Wherever a change
 //! with a level is stored or pushed, it has a [`Guarded`] form, on which they fail and show why:
@@ -49,7 +49,7 @@ impl Level {
     pub const REPAIRS: Self = Self(6);
     /// Marks of copies that are absent, ahead or different.
     pub const COPY_MARKS: Self = Self(7);
-    /// Reports of slots that wait, and copies that are set aside.
+    /// Reports of slots that wait, copies that are set aside, and applications.
     pub const VERDICTS: Self = Self(8);
     /// The highest that this version knows.
     pub const OWN: Self = Self::VERDICTS;

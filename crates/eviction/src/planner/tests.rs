@@ -34,8 +34,8 @@ fn each_primary_takes_its_share_of_the_excess_and_a_pool_without_victims_is_refu
         (4000, Policy::AllkeysLru, &[][..], 0),
         (0, Policy::AllkeysLru, &[], 0),
         (3600, Policy::AllkeysLru, &[100], 0),
-        (3600, Policy::VolatileLru, &[], 0xfffe),
-        (3600, Policy::Noeviction, &[], 0xfffe),
+        (3600, Policy::VolatileLru, &[], !1),
+        (3600, Policy::Noeviction, &[], !1),
     ] {
         let (own, other) = (report(1, [500, 10]), report(2, [500, 30]));
         let settings = settings(len_max, policy);
@@ -48,7 +48,7 @@ fn each_primary_takes_its_share_of_the_excess_and_a_pool_without_victims_is_refu
 fn an_empty_cache_is_watched_and_a_protected_database_is_not_r93() {
     let settings = settings(0, Policy::AllkeysLru);
     let plan = Planner::default().step(0, &settings, report(1, [5, 0]), vec![], &[1]);
-    assert_eq!(plan.admissions.watched.0, 0xfffe);
+    assert_eq!(plan.admissions.watched.0, !1);
 }
 
 #[test]
@@ -133,6 +133,28 @@ fn the_report_of_version_0_1_13_is_read_r93() {
 }
 
 #[test]
+fn a_report_has_the_form_of_version_0_1_14_until_a_database_above_15_has_data_r120() {
+    let settings = settings(150, Policy::AllkeysLru);
+    for (database, listed_count) in [(1, 16), (15, 16), (16, 17), (63, 64)] {
+        let mut primary = Amounts::default();
+        primary.0[database] = [4, 1, 400, 80].into();
+        let own = Report::new(1, &settings, &Holdings { primary, ..Holdings::default() });
+        let mut planner = Planner::default();
+        let others = vec![report(2, [0, 0])];
+        let plan = planner.step(0, &settings, own.clone(), others, &[1, 2]);
+        assert_eq!(lens(&plan), [250], "{database}");
+        planner.choose(&plan.tasks[0], &[], 0);
+
+        let sent = Report { coldest: Some(planner.coldest().clone()), ..own };
+        let json: serde_json::Value = serde_json::from_slice(&sent.to_bytes()).unwrap();
+        assert_eq!(json["primary"].as_array().unwrap().len(), listed_count);
+        assert_eq!(json["expiring_lens"].as_array().unwrap().len(), listed_count);
+        assert_eq!(json["coldest"].to_string(), r#"{"65534":[]}"#);
+        assert_eq!(Report::from_bytes(&sent.to_bytes()), Some(sent));
+    }
+}
+
+#[test]
 fn a_primary_keeps_hot_keys_while_another_has_colder_ones_but_not_for_ever_r94() {
     let settings = settings(150, Policy::AllkeysLru);
     let round = |planner: &mut Planner, [own, other]: [u128; 2], coldness, told: ColdKeys| {
@@ -158,7 +180,7 @@ fn a_refusal_lasts_for_two_seconds_while_a_primary_has_not_reported_r93() {
     let mut planner = Planner::default();
     let own = report(1, [0, 10]);
     planner.step(0, &settings, own.clone(), vec![report(2, [0, 30])], &[1, 2]);
-    for (now_ms, refused) in [(1999, 0xfffe), (2000, 0)] {
+    for (now_ms, refused) in [(1999, !1), (2000, 0)] {
         let plan = planner.step(now_ms, &settings, own.clone(), vec![], &[1, 3]);
         assert_eq!(plan.admissions.refused.0, refused);
     }

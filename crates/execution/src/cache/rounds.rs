@@ -261,5 +261,7 @@ fn targets_of(checkpoint: &[u8]) -> Databases {
     let checkpoint: serde_json::Value = serde_json::from_slice(checkpoint).unwrap_or_default();
     let chosen =
         checkpoint.get("databases").and_then(|it| it.as_object()).filter(|it| !it.is_empty());
-    Databases::of(|database| chosen.is_none_or(|map| map.values().any(|it| *it == database)))
+    chosen.map_or(Databases::PLAIN, |map| {
+        Databases::of(|database| map.values().any(|it| *it == database))
+    })
 }

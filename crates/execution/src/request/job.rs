@@ -417,7 +417,7 @@ impl RoutedRequest for Job<'_> {
     }
 
     fn follow_forms(&mut self, server: &impl ServerView) -> bool {
-        if !self.request.rename(server.permits().forms().pinned) {
+        if !self.request.rename(server.permits().forms().pinned()) {
             return false;
         }
         (self.route, self.choice) = route_of(&self.request, server, self.budget);

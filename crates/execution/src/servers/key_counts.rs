@@ -36,8 +36,9 @@ fn primary_counts(node: &Node) -> Vec<KeyCounts> {
     for_all_databases(node.own_key_counts_by_database())
 }
 
+/// Adds the plain databases that the counts lack. Higher ones are listed only once they are used.
 fn for_all_databases(mut counts: Vec<KeyCounts>) -> Vec<KeyCounts> {
-    counts.resize(DATABASE_COUNT.into(), KeyCounts::default());
+    counts.resize(counts.len().max(DATABASE_COUNT.into()), KeyCounts::default());
     counts
 }
 

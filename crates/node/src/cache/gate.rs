@@ -1,6 +1,6 @@
 //! Tells requests what the last round of eviction has decided about writes that add data (R93).
 
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use cluster::Time;
@@ -24,11 +24,11 @@ const GROWTH_LEN_PER_NS: u64 = 2;
 /// [`Admissions`] that all threads read.
 #[derive(Debug, Default)]
 pub(super) struct Gate {
-    refused: AtomicU32,
-    slowed: AtomicU32,
-    stopped: AtomicU32,
+    refused: AtomicU64,
+    slowed: AtomicU64,
+    stopped: AtomicU64,
     /// It includes the slowed and the stopped ones.
-    watched: AtomicU32,
+    watched: AtomicU64,
     crowded_memory_len: AtomicU64,
     /// The keys cannot reach that limit before this [`Time`].
     uncrowded_until: AtomicU64,
@@ -79,7 +79,7 @@ impl Node {
     /// Returns how long they must [wait](Self::await_admission) at most, if at all.
     pub fn admission_wait(&self, database: u8) -> Option<Duration> {
         let gate = &self.cache.gate;
-        let has = |databases: &AtomicU32| Databases(databases.load(Relaxed)).has(database);
+        let has = |databases: &AtomicU64| Databases(databases.load(Relaxed)).has(database);
         // A store stays full until the next reading of memory, also when its keys have shrunk.
         let is_crowded = || self.store.is_memory_full() || self.are_keys_crowded();
         if has(&gate.stopped) || has(&gate.watched) && is_crowded() {

@@ -7,7 +7,7 @@
 use bitcask::{ScanHash, SlotId, Store};
 use cluster::lines::Welcome;
 use hashring::{Ring, SLOT_COUNT};
-use names::{DATABASE_COUNT, Form, Pinned, database_and_form, pinned_slot, token_of};
+use names::{Form, Pinned, STORED_DATABASE_COUNT, database_and_form, pinned_slot, token_of};
 
 use super::standalone;
 use crate::storage::adapter::engine_slot;
@@ -44,7 +44,7 @@ impl Layout {
     pub fn of(store: &Store, unpinned: &[u8]) -> Self {
         let mut layout = Self { slot_count: slot_count_of(store), ..Self::default() };
         let ring = Ring::new(layout.slot_count);
-        for database in 0..DATABASE_COUNT {
+        for database in 0..STORED_DATABASE_COUNT {
             let own_slot = engine_slot(ring.slot_of(pinned_slot(database).first_token()));
             if !has_key(store, own_slot, database, Form::Pinned) {
                 continue;
@@ -96,7 +96,7 @@ fn slot_count_of(store: &Store) -> u16 {
 
 /// Returns whether a sample of the store's keys lie in the slots that they have on `ring`.
 fn fits(store: &Store, ring: &Ring) -> bool {
-    (0..DATABASE_COUNT).all(|database| {
+    (0..STORED_DATABASE_COUNT).all(|database| {
         store.slots_with_keys(database).into_iter().all(|slot| {
             let (names, _) = store.keys_from(database, slot, ScanHash::FIRST, SAMPLE_COUNT);
             names.iter().all(|name| engine_slot(ring.slot_of(token_of(name))) == slot)

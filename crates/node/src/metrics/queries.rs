@@ -127,10 +127,13 @@ impl Node {
         awaited.count()
     }
 
-    /// Returns how many keys each database has in these slots.
+    /// Returns how many keys each database has in these slots: all plain ones, and the others up to
+    /// the highest that was used.
     pub fn key_counts_of(&self, slots: &BTreeSet<bitcask::SlotId>) -> Vec<usize> {
-        let count = |database| self.store.key_counts_in(database, slots.iter().copied()).live;
-        (0..names::DATABASE_COUNT).map(count).collect()
+        let all = self.store.key_counts_by_database(slots.iter().copied());
+        let mut counts: Vec<_> = all.iter().map(|counts| counts.live).collect();
+        counts.resize(counts.len().max(names::DATABASE_COUNT.into()), 0);
+        counts
     }
 
     /// Returns about how many bytes each database has in the slots that this server leads.

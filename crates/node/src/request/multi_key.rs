@@ -360,7 +360,7 @@ impl<'a> MultiKeyJob<'a> {
     pub fn new(request: MultiKey<'a>, server: &impl ServerView) -> Self {
         let mut job = Self {
             request,
-            pinned: server.permits().forms().pinned,
+            pinned: server.permits().forms().pinned(),
             slot: SlotId::FIRST,
             now_ms: wall_clock::now_ms(),
             event_classes: server.write_rules().event_classes,
@@ -472,7 +472,7 @@ impl RoutedRequest for MultiKeyJob<'_> {
     }
 
     fn follow_forms(&mut self, server: &impl ServerView) -> bool {
-        let pinned = server.permits().forms().pinned;
+        let pinned = server.permits().forms().pinned();
         let has_changed = std::mem::replace(&mut self.pinned, pinned) != pinned;
         if has_changed {
             self.name_keys(server);

@@ -82,7 +82,7 @@ impl Node {
         KeyRead { slot, key, begun_at }: KeyRead<'_>,
         read: impl FnOnce() -> Option<T>,
     ) -> Option<T> {
-        let read = || read().filter(|_| self.forms().admits(key));
+        let read = || read().filter(|_| self.permits.forms().admits(key));
         with_permit(&self.permits, slot, begun_at, read, || self.await_slot_sync(slot), clock::now)
     }
 }
@@ -92,7 +92,7 @@ impl Node {
     /// Returns the forms of the databases in this server's map. It takes no lock.
     #[inline]
     pub fn forms(&self) -> Forms {
-        self.permits.forms()
+        self.permits.forms().get()
     }
 
     /// Does the same as [`read_by_permit`](Self::read_by_permit) for so much of a long string.

@@ -58,7 +58,7 @@ pub(crate) struct Disk {
     is_cutting: AtomicBool,
     swept_count: AtomicU64,
     /// About how many bytes the pages of each database have in the slots that this server leads.
-    pages_lens: [AtomicU64; names::DATABASE_COUNT as usize],
+    pages_lens: [AtomicU64; names::STORED_DATABASE_COUNT as usize],
     field_remover: OnceLock<Box<dyn RemoveFields>>,
 }
 
@@ -75,7 +75,7 @@ impl Disk {
             metadata: metadata.map(|metadata| Arc::new(Mutex::new(metadata))),
             is_cutting: AtomicBool::new(false),
             swept_count: AtomicU64::new(0),
-            pages_lens: Default::default(),
+            pages_lens: std::array::from_fn(|_| AtomicU64::new(0)),
             field_remover: OnceLock::new(),
         }
     }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use bitcask::Store;
 use cluster::{CutSweep, Epoch, Lsn, Owner, Reply, SlotId, Sweep, Time, Update};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
-use names::{Cut, DATABASE_COUNT, FieldExpiry, PagesId};
+use names::{Cut, FieldExpiry, PagesId, STORED_DATABASE_COUNT};
 
 use crate::node::Node;
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
@@ -184,7 +184,7 @@ impl Sweeper<'_> {
     /// Estimates what the pages of each database take. Only their owners tell whose they are, and this
     /// thread has read those anyway.
     fn post_pages_lens(&self) {
-        let mut lens = [0; DATABASE_COUNT as usize];
+        let mut lens = [0; STORED_DATABASE_COUNT as usize];
         for (slot, collections) in &self.live {
             let page_len = self.node.store.mean_page_len(engine_slot(*slot));
             for live in collections.values() {

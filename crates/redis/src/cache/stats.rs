@@ -1,6 +1,6 @@
 //! What a server's last round of eviction has found. `INFO` shows that, and waits for nobody.
 
-use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -43,7 +43,7 @@ pub(crate) struct Status {
 pub struct EvictionStats {
     status: Mutex<Status>,
     posted: Condvar,
-    own_channels: AtomicU16,
+    own_channels: AtomicU64,
     /// When the first client has asked for the settings.
     first_wait_at: OnceLock<Instant>,
 }
@@ -69,14 +69,14 @@ impl EvictionStats {
 
     /// Sets the databases that have their own channels. The server has just read the settings.
     pub fn set_own_channels(&self, databases: Databases) {
-        self.own_channels.store(databases.0.try_into().unwrap_or_default(), Relaxed);
+        self.own_channels.store(databases.0, Relaxed);
         self.lock().was_read = true;
         self.posted.notify_all();
     }
 
     /// Returns the bits of the databases that have their own channels.
     #[inline]
-    pub fn own_channels(&self) -> u16 {
+    pub fn own_channels(&self) -> u64 {
         self.own_channels.load(Relaxed)
     }
 

@@ -78,7 +78,7 @@ fn marked_name(name: &'static str, cx: &CallContext) -> Arg<'static> {
         marked += ",t";
     }
     if cx.pinned != Pinned::NONE {
-        marked += &format!(",p{}", cx.pinned.0);
+        marked += &format!(",p{}", cx.pinned.0.cast_signed());
     }
     marked.into_bytes().into()
 }
@@ -94,11 +94,12 @@ fn marked_context(marks: &[u8], mut cx: CallContext) -> Option<CallContext> {
                 cx.is_noloop = true;
             }
             b"t" => cx.is_no_touch = true,
-            [b'p', bits @ ..] => cx.pinned = Pinned(parse_integer(bits)?.try_into().ok()?),
+            [b'p', bits @ ..] => cx.pinned = Pinned(parse_integer(bits)?.cast_unsigned()),
             _ => return None,
         }
     }
-    let is_known = cx.database < names::DATABASE_COUNT || cx.database == names::SYSTEM_DATABASE;
+    let is_known =
+        cx.database < names::STORED_DATABASE_COUNT || cx.database == names::SYSTEM_DATABASE;
     is_known.then_some(cx)
 }
 

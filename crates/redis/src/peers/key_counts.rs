@@ -57,8 +57,9 @@ impl Exchange {
 impl Shared {
     /// Adds the other servers' last counts to `sums`, by database.
     #[doc(hidden)]
-    pub fn add_reported_key_counts(&self, sums: &mut [KeyCounts]) {
+    pub fn add_reported_key_counts(&self, sums: &mut Vec<KeyCounts>) {
         for report in self.key_counts.lock().values() {
+            sums.resize(sums.len().max(report.len()), KeyCounts::default());
             for (sum, counts) in sums.iter_mut().zip(report) {
                 sum.live = sum.live.saturating_add(counts.live);
                 sum.expiring = sum.expiring.saturating_add(counts.expiring);

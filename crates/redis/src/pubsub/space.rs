@@ -22,24 +22,26 @@ pub(crate) struct ChannelSpace {
 }
 
 impl ChannelSpace {
-    /// Returns the subscriptions of this kind in all databases.
+    /// Returns the subscriptions of this kind in all plain databases.
     pub(crate) const fn everywhere(kind: Kind) -> Self {
-        Self { kind, databases: Databases::ALL }
+        Self { kind, databases: Databases::PLAIN }
     }
 
     /// Returns the word by which servers name it.
     pub(crate) fn to_word(self) -> Cow<'static, [u8]> {
-        if self.databases == Databases::ALL {
+        if self.databases == Databases::PLAIN {
             return self.kind.prefix().into();
         }
-        [self.kind.prefix(), format!("@{}", self.databases.0).as_bytes()].concat().into()
+        [self.kind.prefix(), format!("@{}", self.databases.0.cast_signed()).as_bytes()]
+            .concat()
+            .into()
     }
 
     pub(crate) fn of_word(word: &[u8]) -> Option<Self> {
         let mut parts = word.splitn(2, |byte| *byte == b'@');
         let kind = Kind::of_prefix(parts.next()?)?;
         let Some(bits) = parts.next() else { return Some(Self::everywhere(kind)) };
-        Some(Self { kind, databases: Databases(parse_integer(bits)?.try_into().ok()?) })
+        Some(Self { kind, databases: Databases(parse_integer(bits)?.cast_unsigned()) })
     }
 }
 
@@ -47,8 +49,8 @@ impl CallContext {
     /// Returns the subscriptions of a kind that its database reaches.
     #[inline]
     pub(crate) fn channel_space(&self, kind: Kind) -> ChannelSpace {
-        let own = Databases(self.own_channels.into());
+        let own = Databases(self.own_channels);
         let bits = if own.has(self.database) { 1 << self.database } else { !own.0 };
-        ChannelSpace { kind, databases: Databases(bits & Databases::ALL.0) }
+        ChannelSpace { kind, databases: Databases(bits & Databases::PLAIN.0) }
     }
 }

@@ -240,8 +240,12 @@ impl Cluster {
         let server = &self.servers[index];
         let mut primary = Amounts::default();
         for slot in slots_of(&server.map, index) {
-            let more = self.data.store.with_usage_in(engine_slot(slot), Amounts::of_usage);
-            primary.0[0] = [primary.0[0], more.0[0]].into_iter().sum();
+            self.data.store.with_usage_in(engine_slot(slot), |all| {
+                for (database, usage) in all {
+                    let sum = &mut primary.0[usize::from(*database)];
+                    *sum = [*sum, (*usage).into()].into_iter().sum();
+                }
+            });
         }
         let evicted_count = server.evicted_count;
         let holdings = Holdings { primary, held: primary, evicted_count, ..Holdings::default() };

@@ -24,6 +24,7 @@
 //! | `RCMANI6` | they may also have hashes with expiring fields, which earlier programs cannot read |
 //! | `RCMANI7` | they may also have strings in pages, which earlier programs would take for damaged collections, and clearings of further databases |
 //! | `RCMANI8` | they may also have keys of pinned databases, which earlier programs would place in other slots |
+//! | `RCMANI9` | they may also have keys of databases above 15, which earlier programs would leave out of counts, copies and backups |
 //!
 //! A folder has the lowest [`Version`] that its records need. The manifest is written anew and synced before the
 //! first record that needs a higher one is appended. The version never falls.
@@ -46,6 +47,8 @@ const MAGIC_WITH_EXPIRING_FIELDS: &[u8; 8] = b"RCMANI6\n";
 const MAGIC_WITH_PAGED_STRINGS: &[u8; 8] = b"RCMANI7\n";
 /// The magic of version 8.
 const MAGIC_WITH_PINNED_DATABASES: &[u8; 8] = b"RCMANI8\n";
+/// The magic of version 9.
+const MAGIC_WITH_HIGH_DATABASES: &[u8; 8] = b"RCMANI9\n";
 /// The magic of version 1.
 const OLD_MAGIC: &[u8; 8] = b"RCMANI1\n";
 const HEADER_LEN: usize = 28;
@@ -111,6 +114,7 @@ pub(crate) fn parse(bytes: &[u8]) -> std::result::Result<Parsed, (usize, &'stati
             MAGIC_WITH_EXPIRING_FIELDS => Version::ExpiringFields,
             MAGIC_WITH_PAGED_STRINGS => Version::PagedStrings,
             MAGIC_WITH_PINNED_DATABASES => Version::PinnedDatabases,
+            MAGIC_WITH_HIGH_DATABASES => Version::HighDatabases,
             _ => return None,
         };
         let store_id = reader.u128()?;
@@ -166,6 +170,7 @@ pub(crate) fn encode(store_id: u128, state: &State) -> (Vec<u8>, u64) {
         Version::ExpiringFields => MAGIC_WITH_EXPIRING_FIELDS,
         Version::PagedStrings => MAGIC_WITH_PAGED_STRINGS,
         Version::PinnedDatabases => MAGIC_WITH_PINNED_DATABASES,
+        Version::HighDatabases => MAGIC_WITH_HIGH_DATABASES,
     };
     let mut bytes = encode_header(magic, store_id).to_vec();
     for edit in state.edits() {
@@ -243,7 +248,7 @@ mod tests {
     #[test]
     fn a_manifest_of_each_known_version_is_read_and_one_of_an_unknown_version_refused() {
         let edit = Edit::Begun(FileId(3));
-        let unknown = b"RCMANI9\n";
+        let unknown = b"RCMANIA\n";
         for (magic, is_read) in [
             (OLD_MAGIC, true),
             (MAGIC, true),
@@ -252,6 +257,8 @@ mod tests {
             (MAGIC_WITH_COLLECTIONS, true),
             (MAGIC_WITH_EXPIRING_FIELDS, true),
             (MAGIC_WITH_PAGED_STRINGS, true),
+            (MAGIC_WITH_PINNED_DATABASES, true),
+            (MAGIC_WITH_HIGH_DATABASES, true),
             (unknown, false),
         ] {
             let mut bytes = encode_header(magic, 9).to_vec();

@@ -58,6 +58,8 @@ pub(crate) enum Version {
     PagedStrings = 7,
     /// Keys of pinned databases.
     PinnedDatabases = 8,
+    /// Keys and clearings of the databases above 15.
+    HighDatabases = 9,
 }
 
 /// How far a manifest has come. No edit lowers it, and it does not depend on how the edits are

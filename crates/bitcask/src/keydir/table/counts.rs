@@ -1,17 +1,15 @@
 //! Counts a part's values by database, and finds those that have expired.
 
-use smallvec::SmallVec;
-
 use super::{ScanHash, Table};
+use crate::keydir::by_database::ByDatabase;
 use crate::keydir::entry::Entry;
 use crate::keydir::totals::SlotKeyCounts;
 use crate::reserved::Space;
 use crate::stats::KeyCounts;
 
-/// A part's values by the number of their database, up to the highest that was ever used. Cleared
-/// ones are not counted.
+/// A part's values by the number of their database. Cleared ones are not counted.
 #[derive(Debug, Default)]
-pub(super) struct DatabaseCounts(SmallVec<[Database; 1]>);
+pub(super) struct DatabaseCounts(ByDatabase<Database>);
 
 /// A part's values in one database.
 #[derive(Clone, Copy, Debug, Default)]
@@ -26,19 +24,17 @@ struct Database {
 
 impl DatabaseCounts {
     fn get(&self, number: u8) -> Database {
-        self.0.get(usize::from(number)).copied().unwrap_or_default()
+        self.0.get(number)
     }
 
+    #[inline]
     fn get_mut(&mut self, number: u8) -> &mut Database {
-        let index = usize::from(number);
-        if self.0.len() <= index {
-            self.0.resize(index + 1, Database::default());
-        }
-        self.0.get_mut(index).unwrap_or_else(|| unreachable!("it was just added"))
+        self.0.get_mut(number)
     }
 
-    fn numbers(&self) -> impl Iterator<Item = u8> + use<> {
-        (0..=u8::MAX).take(self.0.len())
+    /// Returns the database that has this index among those in use.
+    fn at(&self, index: usize) -> Option<(u8, Database)> {
+        self.0.as_slice().get(index).copied()
     }
 
     pub(super) fn value_count(&self, number: u8) -> usize {
@@ -75,7 +71,7 @@ impl DatabaseCounts {
 
     /// Forgets a database's values, and returns how many there were.
     pub(super) fn reset(&mut self, number: u8) -> usize {
-        self.0.get_mut(usize::from(number)).map_or(0, |it| std::mem::take(it).value_count)
+        self.0.take(number).value_count
     }
 
     /// Notes that a value may expire as early as `at_ms`.
@@ -87,7 +83,7 @@ impl DatabaseCounts {
     }
 
     pub(super) fn memory_len(&self) -> usize {
-        if self.0.spilled() { self.0.capacity() * size_of::<Database>() } else { 0 }
+        self.0.memory_len()
     }
 }
 
@@ -131,12 +127,12 @@ impl Table {
         now_ms: u64,
         all: &mut SlotKeyCounts,
     ) {
-        for database in self.parts.at(from).databases.numbers() {
+        for index in 0.. {
+            let Some((database, known)) = self.parts.at(from).databases.at(index) else { break };
             let (counts, until_ms) = self.count_live(from, database, now_ms);
             all.add(database, counts, until_ms);
             if self.parts.is_start(from) {
-                let value_count = self.parts.at(from).databases.value_count(database);
-                all.expired_count += value_count.saturating_sub(counts.live) as u64;
+                all.expired_count += known.value_count.saturating_sub(counts.live) as u64;
             }
         }
     }
@@ -150,8 +146,8 @@ impl Table {
         count_max: usize,
         keys: &mut Vec<Vec<u8>>,
     ) {
-        for database in self.parts.at(from).databases.numbers() {
-            let known = self.parts.at(from).databases.get(database);
+        for index in 0.. {
+            let Some((database, known)) = self.parts.at(from).databases.at(index) else { break };
             if known.expiring_count == 0 || now_ms < known.unexpired_until_ms {
                 continue;
             }
@@ -178,17 +174,22 @@ impl Table {
 
     /// Returns a time before which no value expires, if any has an expiry time.
     pub(in crate::keydir) fn unexpired_until_ms(&self) -> Option<u64> {
-        let all = self.parts.all().iter().flat_map(|part| &part.databases.0);
-        all.filter(|it| it.expiring_count > 0).map(|it| it.unexpired_until_ms).min()
+        let expiring = self.database_counts().filter(|(_, it)| it.expiring_count > 0);
+        expiring.map(|(_, it)| it.unexpired_until_ms).min()
     }
 
     /// Adds the bytes of each database's records to `lens`, by its number. Pages are left out.
     pub(crate) fn add_database_lens(&self, lens: &mut [u64]) {
-        for part in self.parts.all() {
-            for (sum, database) in lens.iter_mut().zip(&part.databases.0) {
+        for (number, database) in self.database_counts() {
+            if let Some(sum) = lens.get_mut(usize::from(*number)) {
                 *sum += database.len;
             }
         }
+    }
+
+    /// Returns the counts of all parts.
+    fn database_counts(&self) -> impl Iterator<Item = &(u8, Database)> {
+        self.parts.all().iter().flat_map(|part| part.databases.0.as_slice())
     }
 
     /// Returns the mean bytes of a page.
@@ -198,7 +199,6 @@ impl Table {
 
     /// Returns the databases that have values, expired or not. One may come several times.
     pub(in crate::keydir) fn used_databases(&self) -> impl Iterator<Item = u8> {
-        let all = self.parts.all().iter().flat_map(|part| part.databases.0.iter().zip(0..=u8::MAX));
-        all.filter(|(database, _)| database.value_count > 0).map(|(_, number)| number)
+        self.database_counts().filter(|(_, it)| it.value_count > 0).map(|(number, _)| *number)
     }
 }

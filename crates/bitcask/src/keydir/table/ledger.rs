@@ -19,6 +19,7 @@ use foldhash::quality::FixedState;
 use super::editor::id_in;
 use super::usage::Usage;
 use super::{ScanHash, Table};
+use crate::keydir::by_database::ByDatabase;
 use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
 use crate::reserved::{PREFIX, Space};
@@ -64,7 +65,7 @@ struct Owner {
 /// The usage of a slot's databases.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    databases: Vec<Usage>,
+    databases: ByDatabase<Usage>,
     collections: HashMap<u128, Collection>,
     /// By the hashes of their keys.
     owners: HashMap<u64, Owner>,
@@ -90,11 +91,7 @@ fn hash_of(key: &[u8]) -> u64 {
 
 impl Ledger {
     fn database(&mut self, number: u8) -> &mut Usage {
-        let index = usize::from(number);
-        if self.databases.len() <= index {
-            self.databases.resize(index + 1, Usage::default());
-        }
-        self.databases.get_mut(index).unwrap_or_else(|| unreachable!("it was just added"))
+        self.databases.get_mut(number)
     }
 
     fn owner(&self, key: &[u8]) -> Option<&Owner> {
@@ -308,8 +305,8 @@ impl Table {
         }
     }
 
-    /// Returns what each database takes, if there is a ledger.
-    pub(crate) fn usage(&self) -> &[Usage] {
-        self.sums.ledger.as_ref().map_or(&[], |ledger| &ledger.databases)
+    /// Returns what each database in use takes, if there is a ledger.
+    pub(crate) fn usage(&self) -> &[(u8, Usage)] {
+        self.sums.ledger.as_ref().map_or(&[], |ledger| ledger.databases.as_slice())
     }
 }

@@ -47,7 +47,7 @@ pub(super) struct Progress {
     /// Whether the table's ledger counts the entries.
     pub(super) is_in_ledger: bool,
     /// A bit for each database whose stamps count uses.
-    pub(super) counted_databases: u32,
+    pub(super) counted_databases: u64,
 }
 
 impl Part {

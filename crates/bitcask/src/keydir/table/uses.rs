@@ -87,7 +87,7 @@ fn counted_stamp(count: u8, now_s: u32) -> u16 {
     u16::from_be_bytes([count, minute_of(now_s)])
 }
 
-fn has_bit(databases: u32, space: Space) -> bool {
+fn has_bit(databases: u64, space: Space) -> bool {
     matches!(space, Space::Database(number) if databases.checked_shr(number.into()).unwrap_or(0) & 1 == 1)
 }
 
@@ -166,7 +166,7 @@ impl Table {
 
     /// Lets a part's stamps of these databases count uses, and those of all others tell the last
     /// one. Where that is a change, all keys start again as new ones.
-    pub(crate) fn count_uses_of(&mut self, at: ScanHash, databases: u32, now_s: u32) {
+    pub(crate) fn count_uses_of(&mut self, at: ScanHash, databases: u64, now_s: u32) {
         let part = self.parts.at_mut(at);
         let changed =
             std::mem::replace(&mut part.progress.counted_databases, databases) ^ databases;

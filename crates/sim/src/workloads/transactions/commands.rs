@@ -233,7 +233,7 @@ impl Workload {
         }
         let mut jobs = Vec::new();
         for Drawn { number, request, budget, may_join, .. } in drawn {
-            let cx = context_of(*number, host.permits().forms().pinned);
+            let cx = context_of(*number, host.permits().forms().pinned());
             let mut job = Job::with_budget(host, budget, None, self.parse(&request.commands, cx));
             job.choice.may_share &= may_join;
             job.blocked_client = request.is_abandoned.then(|| EndWatch(Arc::new(|| true)));

@@ -141,7 +141,7 @@ impl<'t> ModelServer<'t> {
             Some(bytes.len())
         );
         let tag = Tag::read(&args.remove(0)).unwrap();
-        let cx = context_of(drawn.number, self.permits().forms().pinned);
+        let cx = context_of(drawn.number, self.permits().forms().pinned());
         let (request, is_update) =
             redis::Request::read_forwarded(args, cx, &self.workload.shared).unwrap();
         (Job::with_budget(self, drawn.budget, None, request), Attempt { is_update, ..tag.attempt })
