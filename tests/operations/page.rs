@@ -170,7 +170,8 @@ fn the_page_and_the_metrics_show_the_form_and_the_policy_of_each_database() {
     }
 
     let Some(mut browser) = open(&cluster) else { return };
-    let rows = "document.querySelector('#databases').textContent";
+    // The cells behind these have the connections and the rates.
+    let rows = "[...document.querySelectorAll('#databases td:nth-child(-n+5)')].map((cell) => cell.textContent).join('')";
     browser
         .wait_until(&format!(r"/^0spread2\d+.Ballkeys-lru1pinned3\d+.Bnoeviction$/.test({rows})"));
 }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use access::Security;
 use cluster::Standing;
 use cluster::coordinator::{
-    DatabaseStatus, GroupStatus, NodeRole, NodeStatus, ServerStatus, Status, ZoneStatus,
+    Activity, ApplicationStatus, DatabaseStatus, GroupStatus, NodeRole, NodeStatus, ServerStatus,
+    Status, ZoneStatus,
 };
 use net::MetricsText;
 
@@ -59,6 +60,55 @@ const SERVERS: [OfServer; 9] = [
         "ringcask_cluster_server_operations_per_second",
         |server| server.operations_a_second,
         "Operations a second that the server answers as primary, averaged over about a minute.",
+    ),
+];
+
+/// A figure of an application.
+type OfApplication = (&'static str, fn(&ApplicationStatus) -> f64, &'static str);
+
+/// These are no counters, because a sum over servers falls when one of them restarts. The servers
+/// have the counters.
+const APPLICATIONS: [OfApplication; 9] = [
+    ("ringcask_cluster_application_keys", |it| it.keys as f64, "Keys of an application."),
+    (
+        "ringcask_cluster_application_bytes",
+        |it| it.bytes as f64,
+        "Bytes of one copy of an application's data, as its limit counts them.",
+    ),
+    (
+        "ringcask_cluster_application_max_bytes",
+        |it| it.max_bytes as f64,
+        "An application's limit of data, or 0 if it has none of its own.",
+    ),
+    (
+        "ringcask_cluster_application_connections",
+        |it| it.connections as f64,
+        "An application's connections to all servers.",
+    ),
+    (
+        "ringcask_cluster_application_requests_per_second",
+        |it| Activity::per_second(it.recent.requests),
+        "An application's commands a second, averaged over ten seconds.",
+    ),
+    (
+        "ringcask_cluster_application_errors_per_second",
+        |it| Activity::per_second(it.recent.errors),
+        "An application's error replies a second, averaged over ten seconds.",
+    ),
+    (
+        "ringcask_cluster_application_slow_commands_per_second",
+        |it| Activity::per_second(it.recent.slow_commands),
+        "An application's slow commands a second, averaged over ten seconds.",
+    ),
+    (
+        "ringcask_cluster_application_evictions_per_second",
+        |it| Activity::per_second(it.recent.evictions),
+        "An application's evicted keys a second, averaged over ten seconds.",
+    ),
+    (
+        "ringcask_cluster_application_warnings",
+        |it| it.warnings.len() as f64,
+        "Warnings of kvclient cluster status about an application.",
     ),
 ];
 
@@ -206,6 +256,7 @@ pub(crate) fn metrics(
         add_cluster(&mut text, status);
         add_pinned(&mut text, status);
         add_databases(&mut text, status);
+        add_applications(&mut text, status);
     }
     text.into_text()
 }
@@ -239,6 +290,15 @@ fn add_databases(text: &mut MetricsText, status: &Status) {
             let labels =
                 [("database", &*number), ("form", database.form()), ("policy", &database.policy)];
             text.sample(&labels, figure(database));
+        }
+    }
+}
+
+fn add_applications(text: &mut MetricsText, status: &Status) {
+    for (name, figure, help) in APPLICATIONS {
+        text.metric(name, help);
+        for application in &status.applications {
+            text.sample(&[("application", &application.name)], figure(application));
         }
     }
 }

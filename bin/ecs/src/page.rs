@@ -2,7 +2,7 @@
 //!
 //! It is one page with its style and script, and loads nothing from elsewhere. The script asks for `/status.json` every two seconds: the
 //! reply to `status`, with each server's free disk, rate of requests, keys and last backup. A follower shows only the group.
-//! Nothing can be changed through this port.
+//! Nothing can be changed through this port. It has no login, so it shows no key and no argument of a command (R124).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

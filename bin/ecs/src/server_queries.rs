@@ -119,11 +119,11 @@ impl ServerQueries {
         })
     }
 
-    /// Returns the `info` of the server at `address` by name, if it answers.
-    pub(crate) fn info(&self, address: &str) -> Option<BTreeMap<String, String>> {
-        let text = self.text(address, "info").ok()?;
+    /// Returns the `info` of the server at `address` by name, or the reason for the failure.
+    pub(crate) fn info(&self, address: &str) -> Result<BTreeMap<String, String>, QueryError> {
+        let text = self.text(address, "info")?;
         let mut words = text.split(' ').map(str::to_owned);
-        Some(std::iter::from_fn(|| words.next().zip(words.next())).collect())
+        Ok(std::iter::from_fn(|| words.next().zip(words.next())).collect())
     }
 
     /// Has the server at `address` promise to ignore the ECS's groups below a generation. Returns whether

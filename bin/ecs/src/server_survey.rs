@@ -14,7 +14,7 @@ use cluster::{Incarnation, ServerId};
 use crate::error::Error;
 use crate::host::Host;
 use crate::server_facts::{ServerFacts, room};
-use crate::server_queries::ServerQueries;
+use crate::server_queries::{Cause, ServerQueries};
 
 /// How often the thread looks for servers that have started.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -54,20 +54,12 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
         let every = ask_every(runs.len());
         let (mut before, mut fresh) = (std::mem::take(&mut answers), BTreeMap::new());
         for run in runs {
-            let old = before.remove(&run);
+            let mut old = before.remove(&run);
             let is_due = old.as_ref().is_none_or(|old| old.answered_at.elapsed() >= every);
-            let info = (is_due || is_report_due).then(|| queries.info(&run.2)).flatten();
-            let mut new = info.map(|info| {
-                // Servers have had this field as long as they know that request.
-                let databases = if info.contains_key("votes_cast") {
-                    queries.json(&run.2, "databases").ok()
-                } else {
-                    None
-                };
-                let mut facts = ServerFacts::new(&run.2, &info, old.as_ref());
-                facts.databases = databases;
-                facts
-            });
+            let mut new = None;
+            if is_due || is_report_due {
+                new = ask_facts(&queries, &run.2, &mut old);
+            }
             if is_page_open && let Some(new) = &mut new {
                 new.key_counts = queries.json(&run.2, "keycounts").ok();
             }
@@ -88,6 +80,32 @@ pub(crate) fn start(host: &Arc<Host>) -> Result<(), Error> {
     let started =
         thread::Builder::new().name("survey".into()).spawn(move || while look().is_some() {});
     started.map(drop).map_err(|cause| Error::System { what: "start a thread", cause })
+}
+
+/// Asks a server for its facts. If it has no connection left, that is noted in the `old` ones.
+fn ask_facts(
+    queries: &ServerQueries,
+    address: &str,
+    old: &mut Option<ServerFacts>,
+) -> Option<ServerFacts> {
+    let info = match queries.info(address) {
+        Ok(info) => info,
+        Err(error) if error.cause == Cause::Busy => {
+            let old = old.get_or_insert_with(|| ServerFacts::new(address, &BTreeMap::new(), None));
+            old.connections.note_refusal();
+            return None;
+        }
+        Err(_) => return None,
+    };
+    let mut facts = ServerFacts::new(address, &info, old.as_ref());
+    // Servers have had this field as long as they know that request.
+    if info.contains_key("votes_cast") {
+        facts.databases = queries.json(address, "databases").ok();
+    }
+    if facts.databases.iter().flatten().any(|database| database.application.is_some()) {
+        facts.applications = queries.json(address, "applications").unwrap_or_default();
+    }
+    Some(facts)
 }
 
 /// Asks the servers that lack copies for their space, and tells the coordinator (R115). Each is asked
@@ -112,7 +130,7 @@ fn report_spaces(queries: &ServerQueries, host: &Weak<Host>, asked_at: &mut Inst
 
 fn ask_space(queries: &ServerQueries, address: &str) -> Option<Space> {
     // The free space comes first. A copy that grows between the answers would otherwise count twice.
-    let space = ServerFacts::new(address, &queries.info(address)?, None).space()?;
+    let space = ServerFacts::new(address, &queries.info(address).ok()?, None).space()?;
     Some(Space { copies: queries.json(address, "copies").ok()?, ..space })
 }
 

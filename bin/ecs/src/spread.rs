@@ -33,7 +33,7 @@ pub(crate) fn plan(host: &Host) -> Reply {
 fn free_space(host: &Host) -> Result<BTreeMap<ServerId, u64>, Unanswered> {
     let servers = host.look(WAIT_MAX, |_, it, now| it.witnesses(now))?;
     let facts = servers.into_iter().filter_map(|(id, address)| {
-        let info = host.queries.info(&address)?;
+        let info = host.queries.info(&address).ok()?;
         Some((id, ServerFacts::new(&address, &info, None)))
     });
     Ok(room(&facts.collect()))

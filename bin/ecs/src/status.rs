@@ -26,7 +26,10 @@ pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswer
         server.lacks_records = facts.lacks_records;
         server.aside.clone_from(&facts.aside);
         status.hints.extend_from_slice(&facts.warnings);
+        server.usage = facts.connections.usage();
+        status.hints.extend(server.usage.and_then(|usage| usage.warning(&server.address)));
     }
+    status.add_applications(facts.values().flat_map(|it| &it.applications));
     let has_reported = |server: &ServerStatus| {
         server.primary == 0 || facts.get(&server.id).is_some_and(|it| it.databases.is_some())
     };

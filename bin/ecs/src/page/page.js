@@ -4,8 +4,12 @@
 
 const REFRESH_MS = 2000;
 const ANSWER_MS = 8000;
-const HEADS = ['Server', 'State', 'Share', 'Data', 'Free disk', 'Requests/s', 'Slots'];
-const DATABASE_HEADS = ['Database', 'Form', 'Keys', 'Data', 'Policy'];
+// The seconds that the `recent` counts of an application or a database cover.
+const RECENT_S = 10;
+const HEADS = ['Server', 'State', 'Share', 'Data', 'Free disk', 'Memory', 'Connections', 'Requests/s', 'Slots'];
+const ACTIVITY_HEADS = ['Connections', 'Requests/s', 'Errors/s', 'Slow/s', 'Evictions/s'];
+const APPLICATION_HEADS = ['Application', 'State', 'Data', 'Keys', ...ACTIVITY_HEADS];
+const DATABASE_HEADS = ['Database', 'Form', 'Keys', 'Data', 'Policy', ...ACTIVITY_HEADS];
 const NODE_HEADS = ['Node', 'State', 'Role', 'Decisions behind', 'Version'];
 // Class and advice of each state of a server.
 const STATES = {
@@ -14,6 +18,7 @@ const STATES = {
   'disk failed': ['bad', 'Look at the disk, then start the server again on the same folder.'],
   'disk full': ['warn', 'Free some space or add a server. Until then it refuses puts.'],
   'memory full': ['warn', 'Raise its --max-memory, add a server or delete keys. Until then it refuses puts.'],
+  'no connection left': ['warn', 'It refuses new clients. Look for an application or a client that leaks connections.'],
   'away': ['bad', 'Start it again, or remove it with kvclient cluster leave.'],
   'leaving': ['rest', 'It hands its data over, and ends.'],
   'standby': ['rest', 'It waits until it is wanted.'],
@@ -45,7 +50,8 @@ function stateOf(server) {
   if (standing !== 'serving') return standing;
   if (!server.is_seen) return 'silent';
   if (server.is_memory_full) return 'memory full';
-  return server.is_full ? 'disk full' : 'serving';
+  if (server.is_full) return 'disk full';
+  return server.usage?.is_refusing ? 'no connection left' : 'serving';
 }
 
 // Returns class, headline and explanation.
@@ -83,6 +89,11 @@ function verdict({ slots, servers, slot_count: all, replica_count: copies, ...st
   const served = `All ${count(all, 'slot')} have their ${copies === 1 ? 'copy' : `${copies} copies`}.`;
   const troubled = servers.filter((server) => ['bad', 'warn'].includes(STATES[stateOf(server)][0]));
   if (troubled.length > 0) return ['warn', `All data is served, ${count(troubled.length, 'server')} in trouble`, served];
+  const needy = (status.applications ?? []).filter((one) => one.warnings.length > 0).map((one) => one.name);
+  if (needy.length > 0) {
+    const who = needy.length === 1 ? `application ${needy[0]} needs` : `${needy.length} applications need`;
+    return ['warn', `All data is served, ${who} care`, served];
+  }
   const silent = status.group?.nodes.filter((node) => !node.is_seen) ?? [];
   if (silent.length > 0) return ['warn', `All data is served, ${count(silent.length, 'node')} of the ECS silent`, served];
   for (const zone of [...status.zones].sort((one, other) => other.slots_at_risk - one.slots_at_risk)) {
@@ -145,6 +156,60 @@ function withZone(name, { address, zone }) {
   return zone && zone !== host ? make('span', {}, name, make('small', {}, `zone ${zone}`)) : name;
 }
 
+// Returns a figure, with its limit below if it has one.
+function withLimit(value, max, write) {
+  return make('span', { class: 'figure' }, write(value), max ? make('small', {}, `of ${write(max)}`) : '');
+}
+
+// Returns the cells of a server's memory and connections.
+function usageCells(usage) {
+  if (!usage) return ['unknown', 'unknown'];
+  const memory = usage.memory_bytes === null ? 'unknown' : withLimit(usage.memory_bytes, usage.max_memory_bytes, bytes);
+  return [memory, withLimit(usage.connections, usage.max_connections, number)];
+}
+
+// Returns the rate of a recent count. A low one has a decimal, so that a single command shows.
+function rateOf(recent) {
+  return (recent / RECENT_S).toLocaleString('en', { maximumFractionDigits: recent < 10 * RECENT_S ? 1 : 0 });
+}
+
+// Returns the cells under ACTIVITY_HEADS, for an application or a database.
+function activityCells({ connections, recent }) {
+  const withMean = (some, us, attributes) => {
+    const ms = us / some / 1000;
+    const mean = `${ms.toLocaleString('en', { maximumFractionDigits: ms < 10 ? 2 : 0 })} ms each`;
+    return some > 0 ? make('span', { class: 'figure' }, make('span', attributes, rateOf(some)), make('small', {}, mean)) : '0';
+  };
+  return [
+    number(connections),
+    withMean(recent.requests, recent.request_us, {}),
+    make('span', recent.errors > 0 ? { class: 'notable' } : {}, rateOf(recent.errors)),
+    withMean(recent.slow_commands, recent.slow_us, { class: 'notable' }),
+    rateOf(recent.evictions),
+  ];
+}
+
+function applicationRow(one) {
+  const isWell = one.warnings.length === 0;
+  const name = make('span', {}, one.name, make('small', {}, `${one.is_pinned ? 'pinned' : 'spread'}, ${one.policy}`));
+  const state = make('span', { class: `figure state ${isWell ? 'good' : 'warn'}` }, isWell ? 'well' : 'needs care');
+  const text = bytes(one.bytes) + (one.max_bytes > 0 ? ` of ${bytes(one.max_bytes)}` : '');
+  const data = make('span', { class: 'figure' }, text);
+  if (one.max_bytes > 0) {
+    // A cache lives at its limit, so only the others change their colour.
+    const colours = one.is_cache ? {} : { high: 0.8 * one.max_bytes, optimum: 0 };
+    data.append(make('meter', { max: one.max_bytes, value: one.bytes, ...colours, 'aria-label': text }));
+  }
+  const keys = make('span', { class: 'figure' }, number(one.keys));
+  if (one.largest_bytes > 0) keys.append(make('small', {}, `largest ${bytes(one.largest_bytes)}`));
+  return rowOf(APPLICATION_HEADS, [name, state, data, keys, ...activityCells(one)], { 'data-application': one.name });
+}
+
+function showApplications(applications) {
+  find('users').hidden = applications.length === 0;
+  find('applications').replaceChildren(...applications.map(applicationRow));
+}
+
 function row(server, all, free) {
   const [kind, advice] = STATES[server.state];
   const silence = silenceOf(server);
@@ -152,7 +217,7 @@ function row(server, all, free) {
   if (advice) state.append(make('small', {}, advice));
   const cells = [
     withZone(`${server.label}. ${server.name}`, server), state, percent(server.owned, all), bytes(server.bytes),
-    free === undefined ? 'unknown' : bytes(free), number(server.rate), number(server.primary + server.backup),
+    free === undefined ? 'unknown' : bytes(free), ...usageCells(server.usage), number(server.rate), number(server.primary + server.backup),
   ];
   return rowOf(HEADS, cells, { 'data-state': server.state });
 }
@@ -186,15 +251,19 @@ function hintOf(hint) {
   return make('li', {}, ...parts.map((part, index) => (index % 2 ? make('code', {}, part) : part)));
 }
 
-// Returns a line for each database that has keys or is pinned. Each server counts those of the slots that it leads.
+// Returns a line for the applications, and one for each other database that has keys or is pinned.
+// Each server counts those of the slots that it leads.
 function keyLines(servers, status) {
   const counts = servers.filter((server) => server.primary > 0).map((server) => status.key_counts[server.id]);
   if (counts.includes(undefined) || status.slots.without_primary > 0) return ['Keys: not all servers have counted theirs.'];
-  const totals = (counts[0] ?? []).map((_, database) => sum(counts, (one) => one[database]));
+  const applications = status.applications ?? [];
+  const totals = (counts[0] ?? []).map((_, database) => sum(counts, (one) => one[database] ?? 0));
   const lines = totals.flatMap((total, database) => {
+    if (applications.some((one) => one.databases.includes(database))) return [];
     const isPinned = (status.pinned ?? []).some((one) => one.database === database);
     return total > 0 || isPinned ? [`Database ${database}${isPinned ? ', pinned' : ''}: ${count(total, 'key')}`] : [];
   });
+  if (applications.length > 0) lines.unshift(`Applications: ${count(sum(applications, (one) => one.keys), 'key')}`);
   return lines.length > 0 ? lines : ['No keys.'];
 }
 
@@ -245,12 +314,15 @@ function showCluster(status) {
   find('moves').replaceChildren(...status.moves.map((move) => moveOf(move, names)));
   find('copying').hidden = status.moves.length === 0;
   find('servers').replaceChildren(...servers.map((server) => row(server, all, status.free_disk_bytes[server.id])));
-  showDatabases(status.databases ?? []);
+  showApplications(status.applications ?? []);
+  showDatabases((status.databases ?? []).filter((one) => !one.application));
   find('state').classList.remove('old');
 }
 
 function showDatabases(databases) {
-  const cellsOf = (one) => [String(one.database), one.is_pinned ? 'pinned' : 'spread', number(one.keys), bytes(one.bytes), one.policy];
+  const cellsOf = (one) => [
+    String(one.database), one.is_pinned ? 'pinned' : 'spread', number(one.keys), bytes(one.bytes), one.policy, ...activityCells(one),
+  ];
   find('in-use').hidden = databases.length === 0;
   find('databases').replaceChildren(...databases.map((one) => rowOf(DATABASE_HEADS, cellsOf(one))));
 }
@@ -291,7 +363,8 @@ async function keepRefreshing() {
   setTimeout(keepRefreshing, REFRESH_MS);
 }
 
-for (const [id, heads] of [['heads', HEADS], ['database-heads', DATABASE_HEADS], ['node-heads', NODE_HEADS]]) {
+const TABLES = { 'application-heads': APPLICATION_HEADS, 'heads': HEADS, 'database-heads': DATABASE_HEADS, 'node-heads': NODE_HEADS };
+for (const [id, heads] of Object.entries(TABLES)) {
   find(id).append(...heads.map((head) => make('th', { role: 'columnheader', scope: 'col' }, head)));
 }
 find('pause').addEventListener('click', () => {

@@ -4,6 +4,7 @@
 //!
 //! **May call** no other folder.
 
+mod connections;
 mod memory;
 pub(crate) mod pinned;
 
@@ -14,8 +15,9 @@ use std::time::Instant;
 
 use access::CertificateTerms;
 use cluster::SKEW_MAX_MS;
-use cluster::coordinator::{AsideFolder, DatabaseStatus, Space};
+use cluster::coordinator::{ApplicationStatus, AsideFolder, DatabaseStatus, Space};
 
+use connections::Connections;
 use memory::ServerMemory;
 pub(crate) use memory::room;
 
@@ -46,6 +48,9 @@ pub(crate) struct ServerFacts {
     pub(crate) key_counts: Option<Vec<u64>>,
     /// Its share of the databases. `None` from a server before version 0.1.14.
     pub(crate) databases: Option<Vec<DatabaseStatus>>,
+    /// Its part of the applications.
+    pub(crate) applications: Vec<ApplicationStatus>,
+    pub(crate) connections: Connections,
 }
 
 impl ServerFacts {
@@ -53,7 +58,8 @@ impl ServerFacts {
     pub(crate) fn new(address: &str, info: &Info, before: Option<&Self>) -> Self {
         let counts = ["gets", "puts", "deletes"].map(|name| number(info, name).unwrap_or(0));
         let request_count = counts.into_iter().fold(0, u64::saturating_add);
-        let request_rate = before.map_or(0, |before| {
+        // A server that has only refused the ECS so far has told no count.
+        let request_rate = before.filter(|it| it.program.is_some()).map_or(0, |before| {
             let ms = u64::try_from(before.answered_at.elapsed().as_millis()).unwrap_or(u64::MAX);
             request_count.saturating_sub(before.request_count).saturating_mul(1000) / ms.max(1)
         });
@@ -74,6 +80,11 @@ impl ServerFacts {
             last_backup_at_s: number(info, "last_backup_at_s"),
             key_counts: None,
             databases: None,
+            applications: Vec::new(),
+            connections: Connections::new(
+                info,
+                before.map(|it| it.connections).unwrap_or_default(),
+            ),
         }
     }
 

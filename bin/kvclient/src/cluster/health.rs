@@ -91,6 +91,14 @@ fn verdict(found: &coordinator::Status) -> String {
     if found.is_ecs_growing() {
         line += "; but the ECS's new nodes do not vote yet";
     }
+    // These change no exit code: they say nothing of whether the next server may go.
+    for server in found.servers.iter().filter(|it| it.usage.is_some_and(|it| it.is_refusing)) {
+        line += &format!("; but {} is at its limit of connections", printable(&server.address));
+    }
+    for application in found.applications.iter().filter(|it| !it.warnings.is_empty()) {
+        let name = printable(&application.name);
+        line += &format!("; but application {name} needs care, as `cluster status` says");
+    }
     line
 }
 

@@ -7,6 +7,7 @@
 //!
 //! **May call** the ECS and the servers, through the crate `client`, and the crate `transfer` for Redis's protocol.
 
+mod activity;
 pub(crate) mod cache;
 mod confirmation;
 mod discard;

@@ -7,7 +7,7 @@ use cluster::{Level, Standing};
 
 use super::plan::{copies, decided_line, next_lines, spawned_lines};
 use super::table::{Names, add_part, bar, bytes, percent, seen, table};
-use super::{nodes, printable};
+use super::{activity, nodes, printable};
 use terminal::show::{count, number};
 
 /// The most pairs of differing servers that the summary line names. The hints have all.
@@ -29,7 +29,8 @@ pub(super) fn lines(status: &Status, hints: Vec<String>) -> Vec<String> {
         add_part(&mut lines, nodes::node_table(group).into_iter().chain([nodes::verdict(group)]));
     }
     add_part(&mut lines, zones(status, &names));
-    add_part(&mut lines, databases(status));
+    add_part(&mut lines, activity::applications(status));
+    add_part(&mut lines, activity::databases(status));
     add_part(&mut lines, pinned_databases(status, &names));
     add_part(&mut lines, versions(status));
     add_part(&mut lines, level_obstacles(status));
@@ -82,23 +83,6 @@ fn zones(status: &Status, names: &Names) -> Vec<String> {
     table(&["<zone", ">ECS voters", "<servers"], rows)
 }
 
-/// Returns a table of the databases that are in use, if there are any.
-fn databases(status: &Status) -> Vec<String> {
-    if status.databases.is_empty() {
-        return Vec::new();
-    }
-    let rows = status.databases.iter().map(|database| {
-        vec![
-            database.database.to_string(),
-            database.form().to_owned(),
-            number(database.keys),
-            bytes(database.bytes),
-            printable(&database.policy),
-        ]
-    });
-    table(&["<database", "<form", ">keys", ">data", "<policy"], rows)
-}
-
 /// Returns a table of the pinned databases, if there are any.
 fn pinned_databases(status: &Status, names: &Names) -> Vec<String> {
     if status.pinned.is_empty() {
@@ -106,8 +90,10 @@ fn pinned_databases(status: &Status, names: &Names) -> Vec<String> {
     }
     let rows = status.pinned.iter().map(|pinned| {
         let mut members = pinned.members.iter().map(|id| names.of(*id));
+        let owner = status.applications.iter().find(|it| it.databases.contains(&pinned.database));
+        let owner = owner.map(|it| format!(" ({})", printable(&it.name))).unwrap_or_default();
         vec![
-            pinned.database.to_string(),
+            format!("{}{owner}", pinned.database),
             pinned.slot.to_string(),
             bytes(pinned.bytes),
             members.next().unwrap_or_else(|| "none".to_owned()),

@@ -90,6 +90,10 @@ pub use recover::{Holder, Recovery};
 pub use register::Objection;
 pub use scale::{Decided, Next};
 pub use server_names::Preference;
+pub use status::activity::{Activity, ServerUse};
+pub use status::applications::{
+    ApplicationStatus, Gathered, LargeCollection, ShareStatus, SlowCommand,
+};
 pub use status::databases::DatabaseStatus;
 pub use status::group::{GroupStatus, NodeRole, NodeStatus};
 pub use status::health::Health;

@@ -73,6 +73,7 @@ pub(crate) fn write_databases(
         policy: shared.cache.rule_of(database).policy.name().to_owned(),
         writes: writes.count.load(Relaxed),
         voted_writes: writes.batch_count.load(Relaxed),
+        ..DatabaseStatus::default()
     };
     let mut shares: Vec<DatabaseStatus> = (0..).zip(figures).map(share_of).collect();
     shares.retain(|share| share.is_pinned || share.keys > 0 || share.writes > 0);

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Status;
+use super::activity::Activity;
 
 /// The status names a spread database that needs votes only after so many writes.
 const JUDGED_WRITE_COUNT_MIN: u64 = 1000;
@@ -24,6 +25,19 @@ pub struct DatabaseStatus {
     pub writes: u64,
     /// Those of them that were batches from the start, which in a spread database need votes.
     pub voted_writes: u64,
+    /// The application that it belongs to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub application: Option<String>,
+    /// The connections of Redis's clients that have selected it. This field and the next two lack
+    /// the share of a server before version 0.1.15.
+    #[serde(default)]
+    pub connections: u64,
+    /// What has happened in it since the servers' starts.
+    #[serde(default)]
+    pub total: Activity,
+    /// What has happened in it in the last [ten seconds](Activity::RECENT_S).
+    #[serde(default)]
+    pub recent: Activity,
 }
 
 impl DatabaseStatus {
@@ -35,6 +49,10 @@ impl DatabaseStatus {
 
     fn hint(&self) -> Option<String> {
         let Self { database, writes, voted_writes, .. } = *self;
+        // An application's form cannot change while it has keys.
+        if self.application.is_some() {
+            return None;
+        }
         if self.is_pinned || writes < JUDGED_WRITE_COUNT_MIN || voted_writes <= writes / 2 {
             return None;
         }
@@ -56,7 +74,11 @@ impl Status {
                 sum.bytes = sum.bytes.saturating_add(share.bytes);
                 sum.writes = sum.writes.saturating_add(share.writes);
                 sum.voted_writes = sum.voted_writes.saturating_add(share.voted_writes);
+                sum.connections = sum.connections.saturating_add(share.connections);
+                sum.total.add(&share.total);
+                sum.recent.add(&share.recent);
                 sum.policy.clone_from(&share.policy);
+                sum.application = sum.application.or_else(|| share.application.clone());
             }
             self.hints.extend(sum.hint());
             if is_pinned || sum.keys > 0 {
@@ -69,6 +91,13 @@ impl Status {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_share_of_a_released_server_is_still_read() {
+        let json = r#"{"database":1,"is_pinned":false,"keys":2,"bytes":3,"policy":"noeviction","writes":4,"voted_writes":0}"#;
+        let share: DatabaseStatus = serde_json::from_str(json).unwrap();
+        assert_eq!((share.keys, share.total), (2, Activity::default()));
+    }
 
     #[test]
     fn a_spread_database_is_named_when_over_half_of_a_thousand_writes_need_votes() {

@@ -17,6 +17,8 @@
 //!
 //! **May call** `coordinator/` and `map/`.
 
+pub(super) mod activity;
+pub(super) mod applications;
 pub(super) mod databases;
 pub(super) mod group;
 pub(super) mod health;
@@ -30,6 +32,8 @@ use std::collections::BTreeMap;
 use hashring::Ring;
 use serde::{Deserialize, Serialize};
 
+use self::activity::ServerUse;
+use self::applications::ApplicationStatus;
 use self::databases::DatabaseStatus;
 use self::group::GroupStatus;
 use self::pinned::PinnedStatus;
@@ -117,6 +121,9 @@ pub struct Status {
     /// The databases that have keys or are pinned. Empty until all primaries have reported theirs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub databases: Vec<DatabaseStatus>,
+    /// The applications, by name. The host fills this in, from version 0.1.15 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub applications: Vec<ApplicationStatus>,
 }
 
 impl Status {
@@ -191,6 +198,9 @@ pub struct ServerStatus {
     /// The folders in which it has set files aside. The host fills this in.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aside: Vec<AsideFolder>,
+    /// Its memory and its connections, if it answers. The host fills this in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usage: Option<ServerUse>,
 }
 
 /// A folder with the files of copies that a server has replaced (R103).
@@ -428,6 +438,7 @@ impl Coordinator {
             shortages,
             pinned,
             databases: Vec::new(),
+            applications: Vec::new(),
         }
     }
 
@@ -544,6 +555,7 @@ impl Coordinator {
                 operations_a_second: held.rate / 60,
                 program: None,
                 aside: Vec::new(),
+                usage: None,
             }
         });
         servers.collect()

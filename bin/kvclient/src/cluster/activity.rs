@@ -1,0 +1,78 @@
+//! The tables of `cluster status` that tell who uses the cluster: applications and plain databases.
+
+use cluster::coordinator::{Activity, Status};
+use terminal::show::number;
+
+use super::printable;
+use super::table::{bytes, table};
+
+const ACTIVITY_HEADS: [&str; 5] =
+    [">connections", ">requests/s", ">errors/s", ">slow/s", ">evictions/s"];
+
+/// Returns the rate of a recent count. A low one has a decimal, so that a single command shows.
+fn rate(recent_count: u64) -> String {
+    if (1..10 * Activity::RECENT_S).contains(&recent_count) {
+        format!("{:.1}", Activity::per_second(recent_count))
+    } else {
+        number(recent_count / Activity::RECENT_S)
+    }
+}
+
+fn with_activity(mut cells: Vec<String>, connections: u64, recent: &Activity) -> Vec<String> {
+    cells.push(number(connections));
+    cells
+        .extend([recent.requests, recent.errors, recent.slow_commands, recent.evictions].map(rate));
+    cells
+}
+
+/// Returns a table of the applications, if there are any.
+pub(super) fn applications(status: &Status) -> Vec<String> {
+    if status.applications.is_empty() {
+        return Vec::new();
+    }
+    let rows = status.applications.iter().map(|application| {
+        let data = match application.max_bytes {
+            0 => bytes(application.bytes),
+            max_bytes => format!("{} of {}", bytes(application.bytes), bytes(max_bytes)),
+        };
+        let cells = vec![
+            printable(&application.name),
+            application.form().to_owned(),
+            number(application.keys),
+            data,
+            printable(&application.policy),
+        ];
+        with_activity(cells, application.connections, &application.recent)
+    });
+    table(&[["<application", "<form", ">keys", ">data", "<policy"], ACTIVITY_HEADS].concat(), rows)
+}
+
+/// Returns a table of the databases that are in use and belong to no application, if there are any.
+pub(super) fn databases(status: &Status) -> Vec<String> {
+    let plain = status.databases.iter().filter(|database| database.application.is_none());
+    let rows = plain.map(|database| {
+        let cells = vec![
+            database.database.to_string(),
+            database.form().to_owned(),
+            number(database.keys),
+            bytes(database.bytes),
+            printable(&database.policy),
+        ];
+        with_activity(cells, database.connections, &database.recent)
+    });
+    let rows: Vec<_> = rows.collect();
+    if rows.is_empty() {
+        return Vec::new();
+    }
+    table(&[["<database", "<form", ">keys", ">data", "<policy"], ACTIVITY_HEADS].concat(), rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_single_command_shows_in_a_rate() {
+        assert_eq!([0, 1, 99, 100, 35_000].map(rate), ["0", "0.1", "9.9", "10", "3,500"]);
+    }
+}

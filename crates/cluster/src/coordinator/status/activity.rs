@@ -1,0 +1,112 @@
+//! What the status says of the load: the requests of a database, and the use of a server.
+
+use serde::{Deserialize, Serialize};
+
+/// The status warns from so many hundredths of a limit or a share on.
+pub(super) const WARNING_PERCENT: u64 = 80;
+
+/// Returns how many hundredths of `max` are used. Anything is all of nothing.
+pub(super) fn percent_of(used: u64, max: u64) -> u64 {
+    let all_or_none = if used > 0 { 100 } else { 0 };
+    let percent = (u128::from(used) * 100).checked_div(max.into()).unwrap_or(all_or_none);
+    percent.try_into().unwrap_or(u64::MAX)
+}
+
+/// What has happened in some databases during some time (R124).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Activity {
+    /// The commands that Redis's clients have sent.
+    pub requests: u64,
+    /// How long their connections have waited for them.
+    pub request_us: u64,
+    /// The replies that were errors.
+    pub errors: u64,
+    /// The entries that the slow log has got.
+    pub slow_commands: u64,
+    /// How long these have taken.
+    pub slow_us: u64,
+    /// The commands and logins that were refused at a limit or a share.
+    pub refusals: u64,
+    /// The keys that were evicted.
+    pub evictions: u64,
+}
+
+impl Activity {
+    /// The seconds that a field named `recent` covers.
+    pub const RECENT_S: u64 = 10;
+
+    /// Returns the rate of a recent count.
+    #[must_use]
+    pub fn per_second(recent_count: u64) -> f64 {
+        recent_count as f64 / Self::RECENT_S as f64
+    }
+
+    /// Adds the counts of other databases, or of another server.
+    pub fn add(&mut self, more: &Self) {
+        for (sum, count) in [
+            (&mut self.requests, more.requests),
+            (&mut self.request_us, more.request_us),
+            (&mut self.errors, more.errors),
+            (&mut self.slow_commands, more.slow_commands),
+            (&mut self.slow_us, more.slow_us),
+            (&mut self.refusals, more.refusals),
+            (&mut self.evictions, more.evictions),
+        ] {
+            *sum = sum.saturating_add(count);
+        }
+    }
+}
+
+/// A server's memory and connections.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ServerUse {
+    /// The memory of its process, if the system tells it.
+    pub memory_bytes: Option<u64>,
+    /// Its limit of memory. A server before version 0.1.13 has none.
+    pub max_memory_bytes: Option<u64>,
+    /// Its open connections.
+    pub connections: u64,
+    /// Its limit of connections.
+    pub max_connections: u64,
+    /// Whether it has lately refused a connection, because it had too many.
+    pub is_refusing: bool,
+}
+
+impl ServerUse {
+    /// Returns a warning if the server at `address` has all the connections that it can take, or
+    /// nearly so.
+    #[must_use]
+    pub fn warning(&self, address: &str) -> Option<String> {
+        let Self { connections, max_connections, is_refusing, .. } = *self;
+        let advice = "`kvclient app list` and CLIENT LIST show whose they are";
+        if is_refusing {
+            return Some(format!(
+                "{address} is at its limit of connections, and refuses new ones: {advice}"
+            ));
+        }
+        let is_near = percent_of(connections, max_connections) >= WARNING_PERCENT;
+        (max_connections > 0 && is_near).then(|| {
+            format!(
+                "{address} has {connections} of at most {max_connections} connections: {advice}"
+            )
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_is_named_from_four_fifths_of_its_connections_on() {
+        let warning = |connections, is_refusing| {
+            ServerUse { connections, max_connections: 100, is_refusing, ..ServerUse::default() }
+                .warning("a:1")
+        };
+        assert_eq!(warning(79, false), None);
+        assert!(warning(80, false).unwrap().starts_with("a:1 has 80 of at most 100 connections"));
+        assert!(warning(3, true).unwrap().starts_with("a:1 is at its limit of connections"));
+    }
+}

@@ -1,0 +1,263 @@
+//! What the status says of each application, and the replies to `APP STATS`, `SLOWLOG` and `LARGEST`.
+//!
+//! Each server reports its own part of an application in the form of the whole, and
+//! [`ApplicationStatus::add_up`] makes the whole of the parts. The ECS does that for the status, and
+//! any server does it for `APP STATS` (R124).
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::Status;
+use super::activity::{Activity, WARNING_PERCENT, percent_of};
+
+/// The status names an application whose slow commands take this long on average, if together they
+/// take half of the time. A slow disk alone makes many commands slow, but none so long.
+const WARNING_SLOW_US: u64 = 200_000;
+
+/// An application, or one server's part of it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ApplicationStatus {
+    /// The application's name.
+    pub name: String,
+    /// The stored numbers of the databases that it calls 0, 1, and so on.
+    pub databases: Vec<u8>,
+    /// Whether its database 0 is pinned.
+    pub is_pinned: bool,
+    /// Its policy of eviction.
+    pub policy: String,
+    /// Whether that policy evicts. Such an application lives at its limit.
+    pub is_cache: bool,
+    /// The keys of all its databases.
+    pub keys: u64,
+    /// The bytes of one copy of its data, as its limit counts them.
+    pub bytes: u64,
+    /// Its limit of data; zero if it has none of its own.
+    pub max_bytes: u64,
+    /// About how many bytes its largest collection has.
+    pub largest_bytes: u64,
+    /// The connections that have logged in to it.
+    pub connections: u64,
+    /// What has happened in its databases since the servers' starts.
+    pub total: Activity,
+    /// What has happened there in the last [ten seconds](Activity::RECENT_S).
+    pub recent: Activity,
+    /// Each of its shares, at the server where it has used the most of it.
+    pub shares: Vec<ShareStatus>,
+    /// Sentences for the operator. A server's part has none.
+    pub warnings: Vec<String>,
+}
+
+/// How much an application holds of something that a server divides among all (R123).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ShareStatus {
+    /// What is divided, such as `connections` or `loaded scripts`.
+    pub of: String,
+    /// The server's address.
+    pub server: String,
+    /// What the application holds: a number of connections, or else bytes.
+    pub used: u64,
+    /// The most that it may hold now.
+    pub max: u64,
+}
+
+impl ShareStatus {
+    /// Returns how many hundredths of the share are used.
+    #[must_use]
+    pub fn percent(&self) -> u64 {
+        percent_of(self.used, self.max)
+    }
+}
+
+/// What all servers have answered to a subcommand of `APP`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gathered<T> {
+    /// The answers, put together.
+    pub items: Vec<T>,
+    /// The addresses of the servers that have not answered. Their parts are missing.
+    #[serde(default)]
+    pub silent_servers: Vec<String>,
+}
+
+/// An entry of a server's slow log. In its texts, a byte that is not UTF-8 is written as `\xff`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SlowCommand {
+    /// The address of the server to which the command was sent.
+    pub server: String,
+    /// When the command arrived, in milliseconds since 1970.
+    pub at_ms: u64,
+    /// How long its connection waited for it.
+    pub took_us: u64,
+    /// Its database, by the application's number.
+    pub database: u8,
+    /// The user of its connection.
+    pub user: String,
+    /// The client's address.
+    pub client: String,
+    /// The name that the client has given itself.
+    pub client_name: String,
+    /// The command with its arguments, shortened as in `SLOWLOG GET`.
+    pub args: Vec<String>,
+}
+
+/// One of an application's largest collections or strings.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LargeCollection {
+    /// Its database, by the application's number.
+    pub database: u8,
+    /// Its key. A byte that is not UTF-8 is written as `\xff`.
+    pub key: String,
+    /// About how many bytes its pages have.
+    pub bytes: u64,
+}
+
+impl ApplicationStatus {
+    /// Returns the applications of which these are the servers' parts, by name.
+    #[must_use]
+    pub fn add_up<'p>(parts: impl Iterator<Item = &'p Self>) -> Vec<Self> {
+        let mut by_name = BTreeMap::<&str, Self>::new();
+        for part in parts {
+            by_name
+                .entry(&part.name)
+                .and_modify(|sum| sum.add(part))
+                .or_insert_with(|| part.clone());
+        }
+        by_name.into_values().map(|sum| Self { warnings: sum.find_warnings(), ..sum }).collect()
+    }
+
+    /// Returns the name of its form.
+    #[must_use]
+    pub fn form(&self) -> &'static str {
+        if self.is_pinned { "pinned" } else { "spread" }
+    }
+
+    fn add(&mut self, part: &Self) {
+        self.keys = self.keys.saturating_add(part.keys);
+        self.bytes = self.bytes.saturating_add(part.bytes);
+        self.largest_bytes = self.largest_bytes.max(part.largest_bytes);
+        self.connections = self.connections.saturating_add(part.connections);
+        self.total.add(&part.total);
+        self.recent.add(&part.recent);
+        for share in &part.shares {
+            match self.shares.iter_mut().find(|known| known.of == share.of) {
+                Some(known) if known.percent() < share.percent() => known.clone_from(share),
+                Some(_) => {}
+                None => self.shares.push(share.clone()),
+            }
+        }
+    }
+
+    fn find_warnings(&self) -> Vec<String> {
+        let Self { name, recent, .. } = self;
+        let mut warnings = Vec::new();
+        let percent = percent_of(self.bytes, self.max_bytes);
+        if self.max_bytes > 0 && !self.is_cache && percent >= WARNING_PERCENT {
+            warnings.push(format!(
+                "application {name} has {percent} % of its limit of data, at which its writes are refused: delete keys, or raise the limit with `kvclient app set {name} --maxmemory`"
+            ));
+        }
+        for share in self.shares.iter().filter(|share| share.percent() >= WARNING_PERCENT) {
+            warnings.push(self.share_warning(share));
+        }
+        if recent.refusals > 0 {
+            warnings.push(format!(
+                "application {name} is refused at a limit or a share ({} times in {} s): `kvclient app show {name}` tells which",
+                recent.refusals,
+                Activity::RECENT_S
+            ));
+        }
+        let mean_slow_us = recent.slow_us.checked_div(recent.slow_commands).unwrap_or(0);
+        if mean_slow_us >= WARNING_SLOW_US && recent.slow_us >= Activity::RECENT_S * 500_000 {
+            warnings.push(format!(
+                "application {name} has slow commands that take {} ms on average: `kvclient app show {name}` lists them",
+                mean_slow_us / 1000
+            ));
+        }
+        warnings
+    }
+
+    fn share_warning(&self, share: &ShareStatus) -> String {
+        let advice = match &*share.of {
+            "connections" => "look for a leak, or raise the server's limit",
+            "loaded scripts" => "pass values to scripts as arguments, not in their text",
+            "disk" | "memory for keys" => "delete keys, or give the servers more",
+            _ => "look for transactions that stay open, and for many subscriptions",
+        };
+        format!(
+            "application {} has {} % of its share of the {} at {}: {advice}",
+            self.name,
+            share.percent(),
+            share.of,
+            share.server
+        )
+    }
+}
+
+impl Status {
+    /// Adds up the servers' parts of all applications, and warns of those that need care.
+    pub fn add_applications<'p>(&mut self, parts: impl Iterator<Item = &'p ApplicationStatus>) {
+        self.applications = ApplicationStatus::add_up(parts);
+        self.hints.extend(self.applications.iter().flat_map(|it| &it.warnings).cloned());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shop() -> ApplicationStatus {
+        ApplicationStatus { name: "shop".into(), ..ApplicationStatus::default() }
+    }
+
+    fn share(server: &str, used: u64) -> Vec<ShareStatus> {
+        vec![ShareStatus { of: "connections".into(), server: server.into(), used, max: 100 }]
+    }
+
+    #[test]
+    fn parts_are_added_by_name_and_the_fullest_share_stands_for_all() {
+        let total = Activity { requests: 5, ..Activity::default() };
+        let parts = [
+            ApplicationStatus { bytes: 1, max_bytes: 9, total, shares: share("a", 7), ..shop() },
+            ApplicationStatus { name: "pages".into(), keys: 3, ..shop() },
+            ApplicationStatus { bytes: 2, max_bytes: 9, total, shares: share("b", 8), ..shop() },
+            ApplicationStatus { max_bytes: 9, shares: share("c", 2), ..shop() },
+        ];
+        let total = Activity { requests: 10, ..total };
+        let sum =
+            ApplicationStatus { bytes: 3, max_bytes: 9, total, shares: share("b", 8), ..shop() };
+        assert_eq!(ApplicationStatus::add_up(parts.iter()), [parts[1].clone(), sum]);
+    }
+
+    #[test]
+    fn each_warning_begins_at_its_threshold_r124() {
+        let data =
+            |bytes, max_bytes, is_cache| ApplicationStatus { bytes, max_bytes, is_cache, ..shop() };
+        let lately = |refusals, slow_commands, slow_us| {
+            let recent = Activity { refusals, slow_commands, slow_us, ..Activity::default() };
+            ApplicationStatus { recent, ..shop() }
+        };
+        for (application, expected) in [
+            (data(79, 100, false), None),
+            (data(80, 100, false), Some("has 80 % of its limit of data")),
+            (data(100, 100, true), None),
+            (data(100, 0, false), None),
+            (ApplicationStatus { shares: share("a:1", 79), ..shop() }, None),
+            (
+                ApplicationStatus { shares: share("a:1", 80), ..shop() },
+                Some("has 80 % of its share of the connections at a:1"),
+            ),
+            (lately(1, 0, 0), Some("is refused at a limit")),
+            (lately(0, 25, 5_000_000), Some("take 200 ms on average")),
+            (lately(0, 26, 5_000_000), None),
+            (lately(0, 1, 4_999_999), None),
+        ] {
+            let warnings = application.find_warnings();
+            assert_eq!(warnings.len(), expected.iter().len(), "{application:?}");
+            assert!(expected.is_none_or(|text| warnings[0].contains(text)), "{warnings:?}");
+        }
+    }
+}
