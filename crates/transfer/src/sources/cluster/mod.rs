@@ -1,7 +1,7 @@
 //! Reads the keys of a whole cluster as they were at one moment.
 //!
 //! ```text
-//!   running servers ──▶ cut ──▶ pulled_copy ──▶ pulled_share, pulled_keys, bodies
+//!   running servers ──▶ cut ──▶ pulled_copy ──▶ shares, pulled_share, pulled_keys, bodies
 //!   the folders of `backup --cluster` ──▶ backup_source ──▶ stored
 //! ```
 //!
@@ -24,4 +24,5 @@ pub mod cut;
 pub mod pulled_copy;
 mod pulled_keys;
 pub mod pulled_share;
+mod shares;
 pub mod stored;

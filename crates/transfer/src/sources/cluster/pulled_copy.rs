@@ -8,10 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::io::{self, Write};
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use client::{Client, Error, Limits};
-use hashring::SLOT_COUNT;
 use indicatif::ProgressBar;
 
 use crate::connections::redis_connection::RedisConnection;
@@ -26,7 +23,8 @@ use terminal::progress;
 use super::bodies::Bodies;
 use super::cut::{self, Part};
 use super::pulled_share::{Delivery, Holder, Share};
-use crate::formats::backup_manifest::{Slots, all_slots, are_all};
+use super::shares::{bits_of, share_out};
+use crate::formats::backup_manifest::Slots;
 
 /// A consistent copy of all data. Each key comes once, and whole; otherwise reading fails.
 pub struct PulledCopy {
@@ -95,9 +93,7 @@ impl PulledCopy {
         prefix: &[u8],
     ) -> Result<(), String> {
         let whole: Vec<&Slots> = holders.iter().flat_map(|holder| &holder.part.slots).collect();
-        let sharing =
-            if holders.iter().all(|it| it.is_new) { Sharing::Even } else { Sharing::First };
-        let shares = share_out(&whole, sharing).ok_or_else(|| self.problems.join("\n"))?;
+        let shares = share_out(&whole).ok_or_else(|| self.problems.join("\n"))?;
         for (mut holder, slots) in holders.into_iter().zip(shares) {
             if slots.is_empty() {
                 self.release(holder.part);
@@ -269,66 +265,4 @@ fn servers_of(client: &mut Client) -> Result<BTreeSet<String>, Error> {
         return Ok(client.server().into_iter().map(str::to_owned).collect());
     }
     Ok(client.keyrange_read()?.iter().map(|range| range.server.to_string()).collect())
-}
-
-/// Which of the copies that have a slot is read for it.
-#[derive(Clone, Copy)]
-enum Sharing {
-    /// The one with the fewest slots so far.
-    Even,
-    /// The first. On a ring of fewer slots, an older server sends a slot if any of its bits is set.
-    First,
-}
-
-/// Gives each slot to one of the copies that have it whole, and all to one if it has them. Returns
-/// `None` if a slot is in none.
-fn share_out(whole: &[&Slots], sharing: Sharing) -> Option<Vec<Slots>> {
-    let mut shares = vec![Slots::new(); whole.len()];
-    if let Some((share, _)) = shares.iter_mut().zip(whole).find(|(_, slots)| are_all(slots)) {
-        *share = all_slots();
-        return Some(shares);
-    }
-    for slot in all_slots() {
-        let mut holders = shares.iter_mut().zip(whole).filter(|(_, slots)| slots.contains(&slot));
-        let (share, _) = match sharing {
-            Sharing::Even => holders.min_by_key(|(share, _)| share.len()),
-            Sharing::First => holders.next(),
-        }?;
-        share.insert(slot);
-    }
-    Some(shares)
-}
-
-/// Returns a bit for each slot, the lowest first, in Base64.
-fn bits_of(slots: &Slots) -> String {
-    let byte = |first: u16| (0..8).map(|bit| u8::from(slots.contains(&(first + bit))) << bit).sum();
-    BASE64.encode((0..SLOT_COUNT).step_by(8).map(byte).collect::<Vec<u8>>())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_slot_is_read_once_and_all_servers_share_the_work() {
-        let [low, middle, high] = [0..3000, 1000..3500, 2000..SLOT_COUNT].map(Slots::from_iter);
-        let whole = [&low, &middle, &high];
-        let shares = share_out(&whole, Sharing::Even).unwrap();
-        assert!(shares.iter().zip(whole).all(|(share, slots)| share.is_subset(slots)));
-        assert_eq!(shares.iter().map(Slots::len).sum::<usize>(), usize::from(SLOT_COUNT));
-        assert_eq!(shares.into_iter().flatten().collect::<Slots>(), all_slots());
-        assert!(shares_len(&whole).iter().all(|len| (1000..2000).contains(len)));
-        assert_eq!(share_out(&[&low, &middle], Sharing::Even), None);
-        assert_eq!(share_out(&[], Sharing::Even), None);
-    }
-
-    #[test]
-    fn a_copy_with_all_slots_is_read_alone_r49() {
-        let most = Slots::from_iter(1..SLOT_COUNT);
-        assert_eq!(shares_len(&[&most, &all_slots(), &all_slots()]), [0, 4096, 0]);
-    }
-
-    fn shares_len(whole: &[&Slots]) -> Vec<usize> {
-        share_out(whole, Sharing::Even).unwrap().iter().map(Slots::len).collect()
-    }
 }

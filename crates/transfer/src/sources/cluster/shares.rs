@@ -1,0 +1,87 @@
+//! Decides which server is read for which slots. It has no I/O.
+//!
+//! Servers always name 4,096 slots. On a ring of fewer, several of them stand for one slot of the
+//! ring, which a server sends whole or not at all. So slots are shared out in *blocks* that divide
+//! no slot of the ring.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use hashring::SLOT_COUNT;
+
+use crate::formats::backup_manifest::{Slots, all_slots, are_all};
+
+/// Gives all slots to one copy if it has them whole. Otherwise each block goes to the copy with the
+/// fewest so far. Returns `None` if a slot is in no copy.
+pub(super) fn share_out(whole: &[&Slots]) -> Option<Vec<Slots>> {
+    let mut shares = vec![Slots::new(); whole.len()];
+    if let Some((share, _)) = shares.iter_mut().zip(whole).find(|(_, slots)| are_all(slots)) {
+        *share = all_slots();
+        return Some(shares);
+    }
+    let block_len = block_len(whole);
+    for first in (0..SLOT_COUNT).step_by(block_len.into()) {
+        let holders = shares.iter_mut().zip(whole).filter(|(_, slots)| slots.contains(&first));
+        let (share, _) = holders.min_by_key(|(share, _)| share.len())?;
+        share.extend(first..first + block_len);
+    }
+    Some(shares)
+}
+
+/// Returns the largest power of two whose blocks each copy has whole or not at all. A ring's number
+/// of slots is a power of two as well, so a block consists of whole slots of the ring.
+fn block_len(whole: &[&Slots]) -> u16 {
+    let is_border =
+        |slot: &u16| whole.iter().any(|it| it.contains(slot) != it.contains(&(slot - 1)));
+    let borders = (1..SLOT_COUNT).filter(is_border);
+    1 << borders.fold(SLOT_COUNT, |bits, border| bits | border).trailing_zeros()
+}
+
+/// Returns a bit for each slot, the lowest first, in Base64.
+pub(super) fn bits_of(slots: &Slots) -> String {
+    let byte = |first: u16| (0..8).map(|bit| u8::from(slots.contains(&(first + bit))) << bit).sum();
+    BASE64.encode((0..SLOT_COUNT).step_by(8).map(byte).collect::<Vec<u8>>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_slot_is_read_once_and_all_servers_share_the_work() {
+        let [low, middle, high] = [0..3000, 1000..3500, 2000..SLOT_COUNT].map(Slots::from_iter);
+        let whole = [&low, &middle, &high];
+        let shares = share_out(&whole).unwrap();
+        assert!(shares.iter().zip(whole).all(|(share, slots)| share.is_subset(slots)));
+        assert_eq!(shares.iter().map(Slots::len).sum::<usize>(), usize::from(SLOT_COUNT));
+        assert_eq!(shares.into_iter().flatten().collect::<Slots>(), all_slots());
+        assert!(shares_len(&whole).iter().all(|len| (1000..2000).contains(len)));
+        assert_eq!(share_out(&[&low, &middle]), None);
+        assert_eq!(share_out(&[]), None);
+    }
+
+    #[test]
+    fn on_a_ring_of_16_slots_all_servers_share_the_work_in_any_order() {
+        let of_ring = |runs: [std::ops::Range<u16>; 2]| -> Slots {
+            runs.into_iter().flat_map(|run| run.start * 256..run.end * 256).collect()
+        };
+        let [a, b, c] = [[6..13, 13..16], [0..8, 13..16], [0..6, 8..13]].map(of_ring);
+        for whole in [[&a, &b, &c], [&b, &a, &c], [&c, &a, &b], [&a, &c, &b]] {
+            for share in share_out(&whole).unwrap() {
+                // A server goes by the first of the bits that stand for a slot of the ring.
+                let read_count = share.iter().filter(|slot| *slot % 256 == 0).count();
+                assert!((4..=6).contains(&read_count), "{read_count}");
+                assert_eq!(share.len(), read_count * 256);
+            }
+        }
+    }
+
+    #[test]
+    fn a_copy_with_all_slots_is_read_alone_r49() {
+        let most = Slots::from_iter(1..SLOT_COUNT);
+        assert_eq!(shares_len(&[&most, &all_slots(), &all_slots()]), [0, 4096, 0]);
+    }
+
+    fn shares_len(whole: &[&Slots]) -> Vec<usize> {
+        share_out(whole).unwrap().iter().map(Slots::len).collect()
+    }
+}
