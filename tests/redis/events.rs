@@ -2,6 +2,7 @@
 //! differential test has the events of each command.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -108,6 +109,41 @@ fn a_subscriber_at_any_server_hears_each_write_once_whichever_way_it_takes_r70()
             assert_eq!(subscriber.last_of("PING"), "pong ");
         }
     }
+}
+
+#[test]
+fn classes_come_and_go_under_load_and_no_subscriber_is_disconnected_r70() {
+    const WRITER_COUNT: usize = 6;
+    let cluster = settled(Setup::steady(3));
+    switch(&cluster.servers[0], "K$");
+    let mut listener = subscriber(&cluster.servers[1], "PSUBSCRIBE __keyspace@0__:*");
+    let is_over = AtomicBool::new(false);
+    let write = |index: usize| {
+        let mut client = Resp::connect(cluster.servers[index % 3].address());
+        let mut count = 0_usize;
+        while count == 0 || !is_over.load(Relaxed) {
+            let requests = format!("MULTI,SET key{index} v,LPUSH list x,LPOP list,EXEC");
+            count += usize::from(client.last_of(&requests) == "+OK :1 x");
+        }
+        count
+    };
+    let set_count: usize = thread::scope(|scope| {
+        let writers: Vec<_> = (0..WRITER_COUNT).map(|it| scope.spawn(move || write(it))).collect();
+        for (server, letters) in cluster.servers.iter().cycle().zip(["KA", "K$"].repeat(20)) {
+            switch(server, letters);
+        }
+        is_over.store(true, Relaxed);
+        writers.into_iter().map(|writer| writer.join().unwrap()).sum()
+    });
+
+    // The events of one key come in order, so no event of the list is on its way after `set`.
+    assert_eq!(ask(&cluster.servers[0], "SET list mark"), "+OK");
+    for _ in 0..=set_count {
+        while !listener.gist().ends_with(" set") {}
+    }
+    // Classes that are off reach nobody.
+    assert_eq!(ask(&cluster.servers[2], "DEL list,LPUSH list x,SET list v"), "+OK");
+    assert_hears(&mut listener, &[("0:list", "set")]);
 }
 
 #[test]

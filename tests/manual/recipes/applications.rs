@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use harness::eventually;
 use harness::resp::Resp;
+use harness::{eventually, eventually_some};
 
 use super::production::Login;
 
@@ -196,57 +196,50 @@ impl Cache {
 
 /// Hears of each job that a [`Queue`] stores.
 pub(super) struct Subscriber {
-    login: Login,
     client: Resp,
     heard: BTreeSet<usize>,
-    /// Set while the guide warns that subscribers may be disconnected once.
-    is_warned: Arc<AtomicBool>,
-    disconnect_count: usize,
 }
 
 impl Subscriber {
     /// The events that it needs: those of strings, on the channels of keys.
     pub(super) const LETTERS: &str = "$K";
 
-    pub(super) fn new(login: Login, is_warned: Arc<AtomicBool>) -> Self {
-        let client = Self::subscribe(&login);
-        Self { login, client, heard: BTreeSet::new(), is_warned, disconnect_count: 0 }
-    }
-
-    fn subscribe(login: &Login) -> Resp {
-        let mut client = login.open();
-        let pattern = format!("__keyspace@{}__:job:*", login.database);
-        assert!(client.last_of(&format!("PSUBSCRIBE {pattern}")).ends_with(" :1"));
-        client
+    /// Subscribes, and returns when events of all primaries arrive. Until then the server may
+    /// disconnect it, because notifications have only just been switched on.
+    pub(super) fn new(login: &Login) -> Self {
+        let probes: Vec<_> = (0..BATCH_COUNT).map(|number| format!("probe:{number}")).collect();
+        let mut writer = login.open();
+        let mut round = 0;
+        let client = eventually_some("events arrive", || {
+            round += 1;
+            let mut client = login.open();
+            let prefix = format!("__keyspace@{}__", login.database);
+            for pattern in [format!("{prefix}:job:*"), format!("{prefix}:probe:*:{round}")] {
+                client.try_ask(&["PSUBSCRIBE", &pattern]).ok()?;
+            }
+            for probe in &probes {
+                let requests = format!("SET {probe}:{round} v,DEL {probe}:{round}");
+                assert_eq!(writer.last_of(&requests), ":1");
+            }
+            probes.iter().all(|_| client.try_reply().is_ok()).then_some(client)
+        });
+        Self { client, heard: BTreeSet::new() }
     }
 
     pub(super) fn turn(&mut self) {
-        match self.client.try_reply() {
-            Ok(message) => {
-                let message = String::from_utf8(message).unwrap();
-                if let Some(channel) = message.strip_suffix("\r\n$3\r\nset\r\n") {
-                    self.heard.insert(channel.rsplit(':').next().unwrap().parse().unwrap());
-                }
-            }
-            Err(error) => {
-                assert!(self.is_warned.swap(false, Relaxed), "the subscriber is cut off: {error}");
-                eprintln!("the subscriber was disconnected, as the guide has warned");
-                self.disconnect_count += 1;
-                self.client = Self::subscribe(&self.login);
-            }
+        let message = self.client.try_reply().expect("the subscriber stays connected");
+        let message = String::from_utf8(message).unwrap();
+        if let Some(channel) = message.strip_suffix("\r\n$3\r\nset\r\n") {
+            self.heard.insert(channel.rsplit(':').next().unwrap().parse().unwrap());
         }
     }
 
-    /// Reads on until it has heard of all jobs from `first` to `last`, except for one gap for each
-    /// time that it was disconnected.
-    pub(super) fn hear_all(&mut self, first: usize, last: usize) {
-        let gap_count = |heard: &BTreeSet<usize>| {
-            let is_gap =
-                |it: &usize| !heard.contains(it) && (*it == first || heard.contains(&(it - 1)));
-            (first..=last).filter(is_gap).count()
-        };
-        while !self.heard.contains(&last) || gap_count(&self.heard) > self.disconnect_count {
-            self.turn();
+    /// Reads on until it has heard of all these jobs.
+    pub(super) fn hear_all(&mut self, jobs: Range<usize>) {
+        for job in jobs {
+            while !self.heard.contains(&job) {
+                self.turn();
+            }
         }
     }
 }

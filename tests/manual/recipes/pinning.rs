@@ -63,7 +63,7 @@ fn pin_queue(site: &Site, shell: &mut Shell<'_>, commands: &mut VecDeque<String>
     let keys = ColdKeys { database: 2, count: 300 };
     keys.write(&mut site.client(2));
     let queue = Busy::start(Queue::with_backlog(site.client(2), site.client(2)), Queue::turn);
-    site.adding_events(|| shell.run_until(commands, "--finish"));
+    shell.run_until(commands, "--finish");
     queue.wait_for_progress();
     let queue = queue.stop();
 
@@ -98,7 +98,7 @@ pub(super) fn pin_sessions_that_fill_most_of_the_limit(site: &mut Site) {
     let commands = &mut page().section("Pin a database that has keys").commands();
     shell.run_through(commands, "old=2 new=3");
     shell.run("old=4 new=5");
-    site.adding_events(|| shell.run_until(commands, "--finish"));
+    shell.run_until(commands, "--finish");
     site.wait_for_evictions();
     shell.run_all(commands.drain(..));
     shell.wait_for_followers();

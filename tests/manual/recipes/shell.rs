@@ -9,7 +9,7 @@ use std::{env, fs};
 
 use harness::binaries::{binary, top};
 use harness::wait::DEADLINE;
-use harness::{Ended, folder, run_fed};
+use harness::{Ended, eventually_some, folder, run_fed};
 use tempfile::TempDir;
 
 use super::production::Place;
@@ -88,7 +88,11 @@ impl<'p> Shell<'p> {
             self.redises.push(redis);
             return String::new();
         }
-        let output = self.try_run(command).succeeded().stdout;
+        // A change of form gives the servers seconds to answer, which a busy machine may exceed.
+        let ended = eventually_some("the command asks for no further try", || {
+            Some(self.try_run(command)).filter(|ended| !ended.stderr.contains("try again when"))
+        });
+        let output = ended.succeeded().stdout;
         // Without `-e`, redis-cli exits with 0 after an error.
         assert!(!output.starts_with("ERR"), "{command}: {output}");
         output

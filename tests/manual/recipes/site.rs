@@ -7,9 +7,6 @@
 //! | [`CHAT`] | channels of its own |
 //! | [`CACHE`] | a full and busy cache, under the cluster's limit and its `allkeys-lru` |
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-
 use harness::eventually;
 use harness::resp::Resp;
 
@@ -25,7 +22,6 @@ pub(super) const DATA_LEN_MAX: usize = 2 << 20;
 
 pub(super) struct Site {
     subscriber: Busy<Subscriber>,
-    is_subscriber_warned: Arc<AtomicBool>,
     queue: Busy<Queue>,
     cache: Busy<Cache>,
     protected: Vec<ColdKeys>,
@@ -46,13 +42,10 @@ impl Site {
         }
         let [producer, worker] = [0, 1].map(|index| production.connect(index, "jobs", QUEUE));
         let queue = Queue::with_backlog(producer, worker);
-        let is_warned = Arc::new(AtomicBool::new(false));
-        let subscriber =
-            Subscriber::new(production.login(2, "jobs", QUEUE), Arc::clone(&is_warned));
+        let subscriber = Subscriber::new(&production.login(2, "jobs", QUEUE));
         let cache = Cache::new(production.connect(2, "jobs", CACHE));
         let site = Self {
             subscriber: Busy::start(subscriber, Subscriber::turn),
-            is_subscriber_warned: is_warned,
             queue: Busy::start(queue, Queue::turn),
             cache: Busy::start(cache, Cache::turn),
             protected: Vec::new(),
@@ -79,14 +72,6 @@ impl Site {
 
     pub(super) fn protected(&self) -> &[ColdKeys] {
         &self.protected
-    }
-
-    /// Runs steps that add classes of events. The guide warns that they may disconnect a subscriber once.
-    pub(super) fn adding_events(&self, steps: impl FnOnce()) {
-        self.is_subscriber_warned.store(true, Relaxed);
-        steps();
-        self.wait_for_neighbours();
-        self.is_subscriber_warned.store(false, Relaxed);
     }
 
     /// Waits until each of the other applications has gone on without an error.
@@ -132,6 +117,6 @@ impl Site {
         let mut queue = self.queue.stop();
         self.cache.stop();
         queue.assert_kept();
-        subscriber.hear_all(Queue::BACKLOG_COUNT, queue.waiting.end - 1);
+        subscriber.hear_all(Queue::BACKLOG_COUNT..queue.waiting.end);
     }
 }

@@ -73,6 +73,8 @@ pub enum Feature {
     LargeSlots,
     /// The commands that delete or set on a condition, such as `DELEX` and `XACKDEL`.
     Conditions,
+    /// An update announces more classes of events than are on, and its primary chooses (R70).
+    WideAnnouncements,
     /// A reply tells how many commands its transaction or script has executed.
     CommandCounts,
     /// A finished copy proves that by its commit point, and a copy that loses against another history
@@ -139,6 +141,7 @@ impl Level {
             Feature::CommandCounts
             | Feature::Verdicts
             | Feature::WaitReports
+            | Feature::WideAnnouncements
             | Feature::Applications => Self::VERDICTS,
         }
     }

@@ -209,7 +209,12 @@ impl Server {
                 self.push_expiry(slot, key, storage, &mut events);
             }
         }
-        events.append(&announcement.events);
+        if announcement.events.has_gap() {
+            events.lose();
+        }
+        // The update may have announced more classes than are on.
+        let wanted = classes.with(Classes::CHANGED, true);
+        announcement.events.iter().for_each(|event| events.push(event, wanted));
         events
     }
 

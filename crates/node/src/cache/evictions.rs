@@ -47,7 +47,7 @@ impl Node {
 
     /// Does that for some keys of each slot.
     fn evict_at_once(self: &Arc<Self>, by_slot: &[&[Candidate]], until_ms: u64) -> bool {
-        let classes = self.event_classes();
+        let classes = self.classes_to_announce();
         // A tombstone is final, so a clock that has jumped forward must not call a value expired.
         let now_ms = wall_clock::merge_ms();
         let chunks = by_slot.iter().flat_map(|all| all.chunks(UPDATE_COUNT_MAX));

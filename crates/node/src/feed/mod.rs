@@ -22,6 +22,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
+use cluster::Feature;
 use cluster::feed::{Classes, Events, Feed, Setting};
 
 use crate::node::Node;
@@ -78,9 +79,27 @@ impl Node {
         self.notifications.subscribers.get_or_init(|| Box::new(subscribers));
     }
 
-    /// Returns the classes of events that updates must announce.
+    /// Returns the classes of events that are on.
     #[inline]
     pub fn event_classes(&self) -> Classes {
         Classes(self.notifications.classes.load(Ordering::Acquire))
+    }
+
+    /// Returns the classes of events that an update must announce if it begins now.
+    ///
+    /// While subscribers get any class, these are all classes, and the primary keeps those that are
+    /// on at the commit. So a class that is added meanwhile leaves no gap (R70). `new` is announced
+    /// only while it is on, because it costs a read of each key.
+    #[inline]
+    pub(crate) fn classes_to_announce(&self) -> Classes {
+        let on = self.event_classes();
+        if on.with(Classes::CHANGED, false).is_empty()
+            || !self.borrow_map().allows(Feature::WideAnnouncements)
+        {
+            return on;
+        }
+        Classes::ALL
+            .with(Classes::NEW, on.has(Classes::NEW))
+            .with(Classes::CHANGED, on.has(Classes::CHANGED))
     }
 }

@@ -150,7 +150,7 @@ impl ServerView for Node {
     #[inline]
     fn write_rules(&self) -> WriteRules {
         WriteRules {
-            event_classes: self.event_classes(),
+            event_classes: self.classes_to_announce(),
             refused: self.refused_databases(),
             has_full_disk: self.knows_of_full_disk(),
         }
