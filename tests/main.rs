@@ -6,6 +6,7 @@
 
 #![cfg(test)]
 
+mod applications;
 mod cluster;
 mod exclusive;
 mod manual;

@@ -477,6 +477,7 @@ fn call_context(args: &Args, limits: Limits) -> redis::CallContext {
     cx.has_newer_commands = false;
     cx.has_forwarded_rights = false;
     cx.has_conditions = false;
+    cx.has_applications = false;
     cx.has_redis_74_replies = false;
     if args.bootstrap.is_some() {
         cx.slot_len_max = cluster::txn::CHANGES_LEN_MAX;

@@ -13,7 +13,7 @@ use node::wall_clock::now_ms;
 use redis::Exchange;
 use redis::host::SentinelAddresses;
 
-use crate::monitoring::why_not_ready;
+use crate::monitoring::{knows_applications, why_not_ready};
 
 /// Pause between two checks of a ready server.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
@@ -85,6 +85,7 @@ fn check(context: &ServerContext, node: &Node, exchange: &Exchange) -> Duration 
     let has_failed = context.store.poison_cause().is_some();
     // The fields of `info` are written only when a slot cannot be read.
     let is_ready = !has_failed
+        && knows_applications(context, node)
         && (node.serves_all_slots() || why_not_ready(has_failed, &node.info()).is_none());
     if is_ready {
         context.redis.sentinel().note_ready(now_ms());

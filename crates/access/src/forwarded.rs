@@ -18,7 +18,7 @@ pub(crate) fn user_with(text: &str) -> Result<Arc<User>, String> {
     if let Some(user) = parsed.get(text) {
         return Ok(Arc::clone(user));
     }
-    let rights = Rights::parse(text.split_whitespace())?;
+    let rights = Rights::parse_stored(text)?;
     let user = Arc::new(User { name: String::new(), password: None, rights });
     if parsed.len() >= KEPT_COUNT_MAX {
         parsed.clear();

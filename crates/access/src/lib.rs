@@ -10,6 +10,7 @@
 //!
 //! `docs/reference/security.md` describes it for operators.
 
+pub mod application_password;
 mod checker;
 mod client_flags;
 mod description;
@@ -38,6 +39,7 @@ pub use restrictions::DENIABLE_COMMANDS;
 pub use rights::Need;
 pub use security::Security;
 pub use server_flags::{ServerFlags, TlsFiles, TlsMode};
+pub use text_file::read as read_text_file;
 pub use tls::Terms as CertificateTerms;
 pub use users::CLUSTER_USER;
 pub use users_file::DEFAULT_USER;

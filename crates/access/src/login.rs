@@ -1,17 +1,22 @@
 //! Who is at the other end of one connection.
 //!
 //! Changes of the file of users also hold for open connections. One whose user was removed or got another password must log in again.
+//!
+//! The caller checks the passwords of applications, and then [enters](Login::enter_application) one.
+//! A connection that was meant for an application never falls back to the default user (R119).
 
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use names::Numbering;
 use protocol::{AUTH_REQUIRED, Credentials, TOO_MANY_CONNECTIONS};
 
+use crate::application_password;
 use crate::checker::Verdict;
 use crate::description::Description;
 use crate::password::Password;
-use crate::rights::Need;
+use crate::rights::{Need, Rights};
 use crate::users::Users;
 use crate::users_file::User;
 
@@ -68,12 +73,31 @@ pub struct Login {
     version: Option<u64>,
     /// Whether a login was not checked. The rest of a batch must not guess without waiting.
     was_turned_away: bool,
+    /// The application that it belongs to. An administrator who has entered one stays `proven`.
+    application: Option<Arc<Entered>>,
+    /// Whether it must log in, although the process may let in connections that have not.
+    is_locked_out: bool,
+}
+
+/// An application as a user.
+#[derive(Debug)]
+struct Entered {
+    user: Arc<User>,
+    numbering: Numbering,
 }
 
 impl Login {
     pub(crate) fn new(users: Option<Arc<Users>>, remote: SocketAddr) -> Self {
-        let mut login =
-            Self { users, remote, proven: None, user: None, version: None, was_turned_away: false };
+        let mut login = Self {
+            users,
+            remote,
+            proven: None,
+            user: None,
+            version: None,
+            was_turned_away: false,
+            application: None,
+            is_locked_out: false,
+        };
         login.refresh();
         login
     }
@@ -84,11 +108,91 @@ impl Login {
         Self::new(None, remote)
     }
 
-    /// Returns whether the process has users.
+    /// Returns whether its permissions must be checked: the process has users, or the connection is
+    /// meant for an application.
     #[must_use]
     #[inline]
     pub fn has_users(&self) -> bool {
-        self.users.is_some() || self.user.is_some()
+        self.users.is_some() || self.user.is_some() || self.is_locked_out
+    }
+
+    /// Returns whether the process has a file of users.
+    #[must_use]
+    pub fn has_file_of_users(&self) -> bool {
+        self.users.is_some()
+    }
+
+    /// Returns the databases of its application, or the plain ones.
+    #[must_use]
+    #[inline]
+    pub fn numbering(&self) -> Numbering {
+        self.application.as_ref().map_or(Numbering::PLAIN, |entered| entered.numbering)
+    }
+
+    /// Returns whether no `db=` limits it. Only then does it reach the databases of applications.
+    #[must_use]
+    pub fn has_all_databases(&self) -> bool {
+        self.user
+            .as_ref()
+            .map_or(!self.has_users(), |it| it.rights.restrictions.allow_all_databases())
+    }
+
+    /// Makes it a connection of the application whose password it has shown.
+    pub fn enter_application(&mut self, name: &str, numbering: Numbering) {
+        self.proven = None;
+        self.use_application(name, numbering);
+    }
+
+    /// Gives it an application's permissions in place of its own. An administrator keeps them only
+    /// for as long as it is one.
+    pub fn use_application(&mut self, name: &str, numbering: Numbering) {
+        let rights = Rights::of_application(numbering);
+        let user = Arc::new(User { name: name.to_owned(), password: None, rights });
+        self.application = Some(Arc::new(Entered { user, numbering }));
+        self.is_locked_out = false;
+        self.find_user();
+    }
+
+    /// Notes a refused login with an application's password. The connection must log in again.
+    pub fn refuse_application(&mut self, why: &str) {
+        application_password::note_refusal(self.remote, why);
+        self.lock_out();
+    }
+
+    /// Takes away all permissions until the next login.
+    pub fn lock_out(&mut self) {
+        self.become_user(None);
+        self.is_locked_out = true;
+        self.user = None;
+    }
+
+    /// Leaves any application, and takes the permissions of this user or of the default one.
+    fn become_user(&mut self, proven: Option<Arc<User>>) {
+        self.proven = proven;
+        self.application = None;
+        self.is_locked_out = false;
+        self.find_user();
+    }
+
+    /// Looks up whose permissions the connection has now.
+    #[cold]
+    fn find_user(&mut self) {
+        self.version = self.users.as_ref().map(|users| users.version());
+        let own = self.users.as_ref().and_then(|users| match &self.proven {
+            Some(proven) => users.find_same(proven),
+            None => users.anonymous(),
+        });
+        let may_use_applications = |user: &Arc<User>| {
+            user.rights.is_admin && user.rights.restrictions.allow_all_databases()
+        };
+        self.user = match &self.application {
+            _ if self.is_locked_out => None,
+            None => own,
+            Some(_) if self.proven.is_some() && !own.as_ref().is_some_and(may_use_applications) => {
+                None
+            }
+            Some(entered) => Some(Arc::clone(&entered.user)),
+        };
     }
 
     /// Returns the rights that another server must check for this user's scripts, as text. `None`:
@@ -124,17 +228,13 @@ impl Login {
     /// Takes over changes of the users. Call it when requests arrive.
     #[inline]
     pub fn refresh(&mut self) {
-        let Some(users) = &self.users else { return };
-        let version = users.version();
-        if self.version.replace(version) != Some(version) {
-            self.user = match &self.proven {
-                Some(proven) => users.find_same(proven),
-                None => users.anonymous(),
-            };
+        if self.users.as_ref().is_some_and(|users| self.version != Some(users.version())) {
+            self.find_user();
         }
     }
 
-    /// Logs in. After a failure the connection keeps its user. `has_ended` tells whether the client
+    /// Logs in. After a failure the connection keeps its user, unless the password was meant for
+    /// an application. `has_ended` tells whether the client
     /// has ended its side of the connection, so that no work is done for one that has gone.
     ///
     /// # Errors
@@ -144,6 +244,10 @@ impl Login {
         credentials: &Credentials,
         has_ended: &dyn Fn() -> bool,
     ) -> Result<(), LoginError> {
+        if self.is_for_application(credentials) {
+            self.refuse_application("it is unknown, or came in the line protocol");
+            return Err(LoginError::Wrong);
+        }
         let users = self.users.as_ref().ok_or(LoginError::NoUsers)?;
         if self.was_turned_away {
             return Err(LoginError::Unchecked);
@@ -159,9 +263,25 @@ impl Login {
             let name = user.as_ref().map_or("an unknown user", |user| &user.name);
             return Err(self.refuse(users, name, verdict));
         }
-        (self.proven, self.version) = (user, None);
-        self.refresh();
+        self.become_user(user);
         Ok(())
+    }
+
+    /// Returns whether a password is an application's. A mistyped one counts too where any password
+    /// would do, or the application would silently write into the plain databases.
+    #[must_use]
+    pub fn is_for_application(&self, credentials: &Credentials) -> bool {
+        let takes_any = |users: &Arc<Users>| {
+            users.find(&credentials.user).is_some_and(|user| user.password.is_none())
+        };
+        application_password::has_shape(&credentials.password)
+            || credentials.password.starts_with(application_password::PREFIX.as_bytes())
+                && self.users.as_ref().is_none_or(takes_any)
+    }
+
+    /// Logs in as the default user of a process without users.
+    pub fn log_in_as_everybody(&mut self) {
+        self.become_user(None);
     }
 
     /// Logs a refusal. Those that cost no hash can be thousands a second, so they share their lines.
@@ -179,10 +299,13 @@ impl Login {
         if is_unchecked { LoginError::Unchecked } else { LoginError::Wrong }
     }
 
-    /// Forgets the user, as on a new connection.
+    /// Forgets the user, as on a new connection. One of an application must then log in.
     pub fn log_out(&mut self) {
-        (self.proven, self.version) = (None, None);
-        self.refresh();
+        if self.application.is_some() || self.is_locked_out {
+            self.lock_out();
+        } else {
+            self.become_user(None);
+        }
     }
 
     /// Checks that the connection has a right.
@@ -226,6 +349,11 @@ impl Login {
     #[must_use]
     pub fn known_users(&self) -> Vec<Description> {
         match &self.users {
+            _ if self.application.is_some() => {
+                let with_password =
+                    |user| Description { has_password: true, ..Description::of(user) };
+                self.user.as_deref().map(with_password).into_iter().collect()
+            }
             None => vec![Description::of_everybody()],
             Some(users) if self.check(Need::Admin).is_ok() => {
                 users.all().iter().map(|user| Description::of(user)).collect()

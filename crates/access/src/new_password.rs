@@ -6,7 +6,7 @@ use crate::error::Error;
 use crate::password::Password;
 use crate::password_input::read_new_password;
 use crate::rights::Rights;
-use crate::{text_file, users_file};
+use crate::{application_password, text_file, users_file};
 
 /// A user's new password, hashed.
 #[derive(Debug)]
@@ -25,7 +25,13 @@ impl<'a> NewPassword<'a> {
         users_file::check_name(name).map_err(Error::Invalid)?;
         let parsed = Rights::parse(rights.iter().map(String::as_str)).map_err(Error::Invalid)?;
         parsed.warning().map_or(Ok(()), |why| Err(Error::Invalid(why)))?;
-        let hash = Password::hash(read_new_password()?.as_bytes()).map_err(Error::Invalid)?;
+        let password = read_new_password()?;
+        if application_password::has_shape(password.as_bytes()) {
+            let why =
+                "this is the shape of an application's password, with which no user can log in";
+            return Err(Error::Invalid(why.to_owned()));
+        }
+        let hash = Password::hash(password.as_bytes()).map_err(Error::Invalid)?;
         Ok(Self { name, hash, rights })
     }
 

@@ -48,9 +48,10 @@ impl Restrictions {
         Ok(())
     }
 
-    /// Adds a list of numbers and ranges to the only databases that are allowed.
-    pub(crate) fn limit_to(&mut self, list: &str) -> Result<(), String> {
-        let highest = names::DATABASE_COUNT - 1;
+    /// Adds a list of numbers and ranges to the only databases that are allowed. The numbers must be
+    /// below `database_count`.
+    pub(crate) fn limit_to(&mut self, list: &str, database_count: u8) -> Result<(), String> {
+        let highest = database_count - 1;
         for part in list.split(',') {
             let (first, last) = part.split_once('-').unwrap_or((part, part));
             match (first.parse::<u8>(), last.parse()) {
@@ -75,6 +76,10 @@ impl Restrictions {
 
     pub(crate) fn allow_command(&self, name: &str) -> bool {
         self.denied.binary_search(&name).is_err()
+    }
+
+    pub(crate) fn allow_all_databases(&self) -> bool {
+        self.databases.is_empty()
     }
 
     pub(crate) fn allow_database(&self, database: u8) -> bool {

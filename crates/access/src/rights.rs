@@ -41,6 +41,25 @@ pub(crate) struct Rights {
 impl Rights {
     /// Returns the rights that these words name, or what is wrong with one.
     pub(crate) fn parse<'a>(words: impl Iterator<Item = &'a str>) -> Result<Self, String> {
+        Self::parse_within(words, names::DATABASE_COUNT)
+    }
+
+    /// Returns the rights in a text that a server has written. It may name any stored database.
+    pub(crate) fn parse_stored(text: &str) -> Result<Self, String> {
+        Self::parse_within(text.split_whitespace(), names::STORED_DATABASE_COUNT)
+    }
+
+    /// Returns the rights of an application: all keys of its databases, and no others.
+    pub(crate) fn of_application(numbering: names::Numbering) -> Self {
+        let databases: Vec<_> = numbering.iter().map(|database| database.to_string()).collect();
+        // A numbering has only databases that exist. Without rights nothing would be allowed.
+        Self::parse_stored(&format!("read write db={}", databases.join(","))).unwrap_or_default()
+    }
+
+    fn parse_within<'a>(
+        words: impl Iterator<Item = &'a str>,
+        database_count: u8,
+    ) -> Result<Self, String> {
         let mut rights = Self::default();
         for word in words {
             rights.text.extend([word, " "]);
@@ -55,7 +74,7 @@ impl Rights {
                 (_, Some(("read", prefix))) => rights.read_prefixes.push(parse_prefix(prefix)?),
                 (_, Some(("write", prefix))) => rights.write_prefixes.push(parse_prefix(prefix)?),
                 (_, Some(("deny", list))) => rights.restrictions.deny(list)?,
-                (_, Some(("db", list))) => rights.restrictions.limit_to(list)?,
+                (_, Some(("db", list))) => rights.restrictions.limit_to(list, database_count)?,
                 _ => {
                     let known = "read, write, admin, read=PREFIX, write=PREFIX, deny=COMMANDS or db=NUMBERS";
                     return Err(format!("`{}` is no right: expected {known}", word.escape_debug()));

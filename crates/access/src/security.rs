@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use tls::{Acceptor, Connector, Terms};
 
+use crate::application_password;
 use crate::error::Error;
 use crate::login::Login;
 use crate::reload::Watch;
@@ -89,6 +90,7 @@ impl Security {
     #[must_use]
     pub fn refused_login_count(&self) -> u64 {
         self.users.as_deref().map_or(0, Users::refused_count)
+            + application_password::refused_count()
     }
 
     /// Returns what encrypts the connections of a listener.

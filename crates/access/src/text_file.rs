@@ -10,7 +10,10 @@ use crate::error::Error;
 const FILE_LEN_MAX: u64 = 4 << 20;
 
 /// Returns the text of a file, with LF as line end.
-pub(crate) fn read(path: &Path) -> Result<String, Error> {
+///
+/// # Errors
+/// The file cannot be read, is too long, or has an unknown encoding.
+pub fn read(path: &Path) -> Result<String, Error> {
     File::open(path).and_then(decode).map_err(|cause| Error::File { path: path.to_owned(), cause })
 }
 

@@ -10,6 +10,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `policy`, `settings` | Redis's policies; the rules of the cluster and of single databases |
+//! | `application` | an application's entry in the settings |
 //! | `report` | what a server tells the others about its data, disk and memory |
 //! | `planner` | decides how much this server evicts, and what becomes of writes |
 //! | `victims` | decides how many keys are sampled, and which of them go |
@@ -18,6 +19,7 @@
 #[macro_use]
 extern crate mutant;
 
+mod application;
 mod coldest;
 mod planner;
 mod policy;
@@ -25,6 +27,7 @@ mod report;
 mod settings;
 mod victims;
 
+pub use application::{Application, Kind, Stage};
 pub use coldest::ColdKeys;
 pub use planner::{Admissions, Plan, Planner, Task};
 pub use policy::Policy;

@@ -1,4 +1,5 @@
-//! The limit and the policy of the cluster, and those of single databases. They are stored as JSON.
+//! The limit and the policy of the cluster, those of single databases, and the applications. They are
+//! stored as JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,6 +7,7 @@ use std::time::Duration;
 use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 use serde::{Deserialize, Serialize};
 
+use crate::application::Application;
 use crate::policy::Policy;
 
 /// How long a server may evict by the settings that it has read, from before that read. A change
@@ -50,7 +52,7 @@ pub struct Rule {
     pub policy: Policy,
 }
 
-/// Databases that share a rule: one that has its own, or all others.
+/// Databases that share a rule: those of an application, one that has its own, or all others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pool {
     /// The databases.
@@ -59,7 +61,8 @@ pub struct Pool {
     pub rule: Rule,
 }
 
-/// The settings of a cluster's databases: all that decides about eviction, and their channels.
+/// The settings of a cluster's databases: all that decides about eviction, their channels, and the
+/// applications that they belong to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Settings {
@@ -77,6 +80,16 @@ pub struct Settings {
     /// The databases whose clients' messages reach only each other (R104).
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub own_channels: BTreeSet<u8>,
+    /// The applications by their names (R116). They need format level 8.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub applications: BTreeMap<String, Application>,
+    /// The stored database at which the search for a new application's databases begins.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub next_database: u8,
+}
+
+fn is_zero(number: &u8) -> bool {
+    *number == 0
 }
 
 impl Settings {
@@ -95,13 +108,35 @@ impl Settings {
         serde_json::to_vec(self).unwrap_or_default()
     }
 
+    /// Returns the application that has a stored database, with its name.
+    #[must_use]
+    pub fn application_of(&self, database: u8) -> Option<(&str, &Application)> {
+        let found = self.applications.iter().find(|(_, entry)| entry.databases.contains(&database));
+        found.map(|(name, entry)| (name.as_str(), entry))
+    }
+
     /// Returns the rule that holds for a database.
     #[must_use]
     pub fn rule_of(&self, database: u8) -> Rule {
-        match self.databases.get(&database) {
-            Some(own) if !mutant!("a database's own policy ignored") => *own,
-            _ => self.cluster,
+        self.own_pool_of(database).map_or(self.cluster, |pool| pool.rule)
+    }
+
+    /// Returns whether a database has another rule than the cluster's: its own, or its application's.
+    #[must_use]
+    pub fn has_own_rule(&self, database: u8) -> bool {
+        self.own_pool_of(database).is_some()
+    }
+
+    /// Returns the pool of a database, unless that is the cluster's.
+    fn own_pool_of(&self, database: u8) -> Option<Pool> {
+        if let Some((_, entry)) = self.application_of(database)
+            && let Some(rule) = entry.rule
+        {
+            return Some(Pool { databases: entry.mask(), rule });
         }
+        let rule = *self.databases.get(&database)?;
+        let rule = if mutant!("a database's own policy ignored") { self.cluster } else { rule };
+        Some(Pool { databases: Databases(1_u64.checked_shl(database.into())?), rule })
     }
 
     /// Returns the settings under which nothing is evicted from these databases, because a move fills
@@ -110,27 +145,44 @@ impl Settings {
     pub fn sparing(&self, spared: Databases) -> Self {
         let mut settings = self.clone();
         for database in spared.iter().filter(|database| self.rule_of(*database).policy.evicts()) {
-            settings.databases.insert(database, Rule::default());
+            let mut entries = settings.applications.values_mut();
+            match entries.find(|entry| entry.rule.is_some() && entry.mask().has(database)) {
+                Some(entry) => entry.rule = Some(Rule::default()),
+                None => _ = settings.databases.insert(database, Rule::default()),
+            }
         }
         settings
+    }
+
+    /// Returns the databases of the applications that have their own rule.
+    fn ruled_by_applications(&self) -> Databases {
+        let ruled = self.applications.values().filter(|entry| entry.rule.is_some());
+        Databases(ruled.fold(0, |bits, entry| bits | entry.mask().0))
+    }
+
+    /// Returns the pool of all databases without a rule of their own.
+    fn cluster_pool(&self) -> Pool {
+        let single = Databases::of(|database| self.databases.contains_key(&database));
+        let databases = Databases(!(single.0 | self.ruled_by_applications().0));
+        Pool { databases, rule: self.cluster }
     }
 
     /// Returns the pool of a database.
     #[must_use]
     pub fn pool_of(&self, database: u8) -> Pool {
-        let has_own = |database| self.databases.contains_key(&database);
-        let databases = if has_own(database) {
-            Databases::of(|other| other == database)
-        } else {
-            Databases::of(|other| !has_own(other))
-        };
-        Pool { databases, rule: self.rule_of(database) }
+        self.own_pool_of(database).unwrap_or_else(|| self.cluster_pool())
     }
 
-    /// Returns all pools.
+    /// Returns all pools: those of single databases, those of applications, and the cluster's.
     pub fn pools(&self) -> impl Iterator<Item = Pool> {
-        let first_shared = (0..STORED_DATABASE_COUNT).find(|it| !self.databases.contains_key(it));
-        self.databases.keys().copied().chain(first_shared).map(|database| self.pool_of(database))
+        let ruled = self.ruled_by_applications();
+        let single = self.databases.keys().filter(move |database| !ruled.has(**database));
+        let of_applications = self
+            .applications
+            .values()
+            .filter_map(|entry| Some(Pool { databases: entry.mask(), rule: entry.rule? }));
+        let of_cluster = Some(self.cluster_pool()).filter(|pool| pool.databases.0 != 0);
+        single.map(|database| self.pool_of(*database)).chain(of_applications).chain(of_cluster)
     }
 
     /// Returns whether any limit or policy is set, so that servers must make rounds.
@@ -148,7 +200,8 @@ impl Settings {
     /// Returns the databases whose policies go by how often keys are used.
     #[must_use]
     pub fn counted_databases(&self) -> Databases {
-        Databases::of(|database| self.rule_of(database).policy.counts_uses())
+        let counted = self.pools().filter(|pool| pool.rule.policy.counts_uses());
+        Databases(counted.fold(0, |bits, pool| bits | pool.databases.0))
     }
 
     /// Returns the databases that have their own channels.

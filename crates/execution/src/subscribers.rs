@@ -34,8 +34,8 @@ impl node::Subscribers for EventSubscribers {
         });
     }
 
-    fn disconnect(&self) {
-        self.redis.disconnect_event_subscribers();
+    fn disconnect(&self, letters: Classes) {
+        self.redis.disconnect_event_subscribers(&|letter| letters.has(letter));
         self.end_tracking();
     }
 

@@ -20,6 +20,7 @@ mod cut;
 mod field_expiry;
 mod forms;
 mod head_summary;
+mod numbering;
 mod paged_string;
 mod token_cache;
 
@@ -39,6 +40,7 @@ pub use self::{
     cut::{Cut, Subtree},
     forms::{Form, Pinned, database_and_form, databases_in, in_other_form, pinned_slot},
     head_summary::summarize_head,
+    numbering::Numbering,
     paged_string::{PagedString, ReadPage, StringLayout},
     token_cache::cached_token_of,
 };

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 
 use bitcask::reserved::DATABASE_PREFIX_LEN;
 use names::cursors::ScanOrder;
-use names::{PagedString, Pinned};
+use names::{Numbering, PagedString, Pinned};
 use resp::{Arg, Protocol, Writer, parse_integer};
 
 use crate::command::{Command, PutArgs, Run, RunOne, Wait};
@@ -16,6 +16,7 @@ use crate::execution::change::{Change, PresentValue};
 use crate::execution::run_time::RunTime;
 use crate::flag::{Flag, Group};
 use crate::key_indexes::KeyIndexes;
+use crate::pubsub::space::OwnChannels;
 use crate::table;
 use crate::types::collection::{CUT_COUNT_MIN, LEAF_LEN_MAX};
 use crate::types::string::{CHUNK_LEN, PLAIN_LEN_MAX};
@@ -42,6 +43,7 @@ pub type Outcome<T> = Result<T, Failure>;
 impl Failure {
     pub(crate) const NOT_AN_INTEGER: Self =
         Self(Cow::Borrowed("ERR value is not an integer or out of range"));
+    pub(crate) const NO_SUCH_DATABASE: Self = Self(Cow::Borrowed("ERR DB index is out of range"));
     pub(crate) const SYNTAX: Self = Self(Cow::Borrowed("ERR syntax error"));
     pub(crate) const WRONG_TYPE: Self = Self(Cow::Borrowed(WRONG_TYPE));
     pub(crate) const RESERVED_VALUE: Self =
@@ -67,6 +69,9 @@ impl Failure {
         Self(Cow::Borrowed("ERR this command needs Ringcask 0.1.13 or later on all servers"));
     const NO_CONDITIONS: Self =
         Self(Cow::Borrowed("ERR this command needs Ringcask 0.1.14 or later on all servers"));
+    const NO_APPLICATIONS: Self = Self(Cow::Borrowed(
+        "ERR applications need Ringcask 0.1.15 or later on all servers, and format level 8",
+    ));
 
     /// Returns the error for a key or a value of more than `len_max` bytes.
     #[cold]
@@ -110,8 +115,11 @@ pub struct CallContext {
     pub protocol: Protocol,
     /// Whether a script that passes the short time limit runs again with a longer one.
     pub may_run_long: bool,
-    /// The number of its database.
+    /// The stored number of its database.
     pub database: u8,
+    /// The stored databases that its client calls 0, 1, and so on (R121).
+    #[doc(hidden)]
+    pub numbering: Numbering,
     /// The databases that are pinned, which decides the names of their keys (R105).
     #[doc(hidden)]
     pub pinned: Pinned,
@@ -146,6 +154,9 @@ pub struct CallContext {
     /// Whether all servers know the commands and options that delete or set on a condition (R48).
     #[doc(hidden)]
     pub has_conditions: bool,
+    /// Whether all servers know applications (R48).
+    #[doc(hidden)]
+    pub has_applications: bool,
     /// The order in which the keys of a slot are scanned (R108).
     #[doc(hidden)]
     pub scan_order: ScanOrder,
@@ -162,9 +173,9 @@ pub struct CallContext {
     /// has a limit.
     #[doc(hidden)]
     pub slot_len_max: usize,
-    /// The bits of the databases that have their own channels (R104).
+    /// The plain databases that have their own channels (R104).
     #[doc(hidden)]
-    pub own_channels: u64,
+    pub own_channels: OwnChannels,
     /// The number of its connection.
     pub(crate) client_id: i64,
     /// Whether that connection's cache needs to hear nothing of its own writes (R95).
@@ -199,6 +210,7 @@ impl CallContext {
             protocol,
             may_run_long: false,
             database: 0,
+            numbering: Numbering::PLAIN,
             pinned: Pinned::NONE,
 
             // A single server has all that any format level allows.
@@ -213,12 +225,13 @@ impl CallContext {
             has_redis_74_replies: true,
             has_forwarded_rights: true,
             has_conditions: true,
+            has_applications: true,
             scan_order: ScanOrder::NEWEST,
             chunk_len: CHUNK_LEN,
             plain_len_max: PLAIN_LEN_MAX,
             cut_count_min: CUT_COUNT_MIN,
             slot_len_max: usize::MAX,
-            own_channels: 0,
+            own_channels: OwnChannels::NONE,
 
             // The connection fills in its own facts.
             client_id: 0,
@@ -419,23 +432,24 @@ impl<'a> Call<'a> {
         ))
     }
 
-    /// Returns an argument as the number of a database.
+    /// Returns the stored database that an argument names by the client's number.
     pub(crate) fn database(&self, index: usize) -> Outcome<u8> {
-        match u8::try_from(self.small_integer(index)?) {
-            Ok(0) => Ok(0),
-            Ok(number @ ..names::DATABASE_COUNT) => self.cx.check_level().map(|()| number),
-            _ => Err("ERR DB index is out of range".into()),
+        let number = u8::try_from(self.small_integer(index)?).ok();
+        match number.and_then(|number| self.cx.numbering.stored(number)) {
+            Some(0) => Ok(0),
+            Some(stored) => self.cx.check_level().map(|()| stored),
+            None => Err(Failure::NO_SUCH_DATABASE),
         }
     }
 
-    /// Returns the databases that its arguments name, whatever the format level.
+    /// Returns the stored databases that its arguments name, whatever the format level.
     pub(crate) fn named_databases(&self) -> impl Iterator<Item = u8> {
         let indexes =
             self.command.names_database.into_iter().flat_map(move |is_at| {
                 (1..self.args.len()).filter(move |index| is_at(self, *index))
             });
         let numbers = indexes.filter_map(|index| parse_integer(self.arg(index))?.try_into().ok());
-        numbers.filter(|number| *number < names::DATABASE_COUNT)
+        numbers.filter_map(|number| self.cx.numbering.stored(number))
     }
 
     /// Returns how long it waits if it finds nothing; `None` if it does not block.
@@ -536,8 +550,12 @@ impl<'a> Call<'a> {
     /// Checks that all servers know its command (R48).
     #[inline]
     pub(crate) fn check_level(&self) -> Outcome<()> {
-        if !self.command.is_any(&[Flag::Conditional, Flag::Newer, Flag::NeedsRedis74]) {
+        let newer = [Flag::ManagesApplications, Flag::Conditional, Flag::Newer, Flag::NeedsRedis74];
+        if !self.command.is_any(&newer) {
             return Ok(());
+        }
+        if self.command.is(Flag::ManagesApplications) && !self.cx.has_applications {
+            return Err(Failure::NO_APPLICATIONS);
         }
         if self.command.is(Flag::Conditional) && !self.cx.has_conditions {
             return Err(Failure::NO_CONDITIONS);

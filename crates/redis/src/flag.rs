@@ -100,6 +100,13 @@ pub(crate) enum Flag {
     NoTouch,
     /// Its first argument is the name of a function.
     Function,
+    /// An application may give it, although it needs an administrator or all databases. It then
+    /// sees and changes only what is its own (R122).
+    Confined,
+    /// It is `APP`: it needs format level 8, and a user whom no `db=` limits.
+    ManagesApplications,
+    /// Its arguments may have the digest of a password, so the slow log leaves it out.
+    Secret,
 }
 
 impl Flag {

@@ -17,6 +17,7 @@
 //! | `types/` | lists, hashes, sets, sorted sets and streams as records; the tree in their pages |
 //! | `script/` | Lua |
 //! | `queries/` | `SCAN`, `INFO` and their like inside a script or a transaction |
+//! | `applications/` | logins of applications, and the command `APP` |
 //! | `cache/`, `tracking/` | limits of data and eviction; clients' own caches |
 //! | `functions/` | libraries of functions |
 //! | `events/` | keyspace notifications |
@@ -38,6 +39,7 @@
 #[macro_use]
 extern crate mutant;
 
+mod applications;
 mod blocking;
 #[doc(hidden)]
 pub mod cache;
@@ -113,9 +115,11 @@ pub use names::FieldExpiry;
 // What only the other crates of the workspace use.
 #[doc(hidden)]
 pub use self::{
+    applications::{Directory, LocalApplication},
     events::KeyEvent,
     execution::run,
-    system_keys::{EVICTION_KEY, peeked_value},
+    pubsub::space::OwnChannels,
+    system_keys::{EVICTION_KEY, LibraryKeys, peeked_value},
     tracking::registry::VersionOf,
     types::stream::group::NAME_LEN_MAX as STREAM_NAME_LEN_MAX,
 };

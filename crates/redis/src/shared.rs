@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use names::Numbering;
+
+use crate::applications::Directory;
 use crate::blocking::wait::BlockedClients;
 use crate::cache::EvictionStats;
 use crate::connection::clients::Clients;
@@ -31,17 +34,13 @@ pub struct Appearance {
     pub client_id_base: i64,
 }
 
-impl Appearance {
-    /// Returns `cluster` or `standalone`, for `INFO` and `HELLO`.
-    pub(crate) fn mode(&self) -> &'static str {
-        if self.is_cluster_mode { "cluster" } else { "standalone" }
-    }
-}
-
 /// The state that all of a server's Redis connections share.
 #[derive(Debug, Default)]
 pub struct Shared {
     pub(crate) appearance: Appearance,
+    /// The applications, as this server has last read them.
+    #[doc(hidden)]
+    pub applications: Directory,
     pub(crate) sentinel: Sentinel,
     /// `None` if connections have no limit.
     ports: Option<Box<dyn Ports>>,
@@ -69,6 +68,21 @@ impl Shared {
     pub fn load_script(&self, source: &[u8]) {
         self.scripts.add(source);
     }
+
+    /// Returns whether the clients with this numbering are told that they talk to a Redis Cluster.
+    pub(crate) fn is_cluster_mode(&self, numbering: Numbering) -> bool {
+        match numbering.home() {
+            Some(home) => {
+                self.applications.of_database(home).is_some_and(|it| it.entry().has_cluster_clients)
+            }
+            None => self.appearance.is_cluster_mode,
+        }
+    }
+
+    /// Returns `cluster` or `standalone`, for `INFO` and `HELLO`.
+    pub(crate) fn mode(&self, numbering: Numbering) -> &'static str {
+        if self.is_cluster_mode(numbering) { "cluster" } else { "standalone" }
+    }
 }
 
 #[doc(hidden)]
@@ -77,6 +91,13 @@ impl Shared {
     #[must_use]
     pub fn new(appearance: Appearance) -> Self {
         Self { appearance, ..Self::default() }
+    }
+
+    /// Keeps a script that an application's client has loaded at another server, if there is space.
+    pub fn load_script_of(&self, application: &str, source: &[u8]) {
+        if let Some(application) = self.applications.by_name(application) {
+            application.scripts.add(source);
+        }
     }
 
     /// Limits what connections hold between their commands to `clients_len` bytes, and the known

@@ -5,11 +5,12 @@
 //!
 //! | key | value |
 //! |---|---|
-//! | `e` | the settings of eviction |
-//! | `f` | all libraries of functions |
+//! | `e` | the settings of eviction, with the applications |
+//! | `f` | the plain clients' libraries of functions |
 //! | `v` | a random text that changes with `f` |
+//! | `f:NAME`, `v:NAME` | the same for an application |
 
-use names::SYSTEM_DATABASE;
+use names::{Numbering, SYSTEM_DATABASE};
 use resp::{Protocol, Reply, Writer, read_reply};
 
 use crate::call::{Call, CallContext, Failure, Outcome};
@@ -25,7 +26,28 @@ use crate::host::{Connection, Retries};
 /// The key of the settings of eviction.
 pub const EVICTION_KEY: &[u8] = b"e";
 pub(crate) const LIBRARIES_KEY: &[u8] = b"f";
-pub(crate) const LIBRARIES_VERSION_KEY: &[u8] = b"v";
+const LIBRARIES_VERSION_KEY: &[u8] = b"v";
+
+/// The two keys of one catalog of functions.
+#[derive(Clone, Debug)]
+pub struct LibraryKeys {
+    /// The key of the libraries.
+    pub libraries: Vec<u8>,
+    /// The key of the text that changes with them.
+    pub version: Vec<u8>,
+}
+
+impl LibraryKeys {
+    /// Returns the keys of an application, or those of the plain clients.
+    #[must_use]
+    pub fn of(application: Option<&str>) -> Self {
+        let suffix = application.map_or(String::new(), |name| format!(":{name}"));
+        Self {
+            libraries: [LIBRARIES_KEY, suffix.as_bytes()].concat(),
+            version: [LIBRARIES_VERSION_KEY, suffix.as_bytes()].concat(),
+        }
+    }
+}
 
 /// A change gives up after so many others have come between its read and its write.
 const TRY_COUNT_MAX: usize = 100;
@@ -36,7 +58,7 @@ pub(crate) static PEEK: Command =
         .with_all(&[Flag::AnyType, Flag::NoTouch]);
 
 /// `exchange <old value> key value …` sets the keys if the first has the old value, which is empty
-/// for none. It works on a full disk, because the change may be the one that frees it. Only
+/// for none. An empty new value deletes its key. It works on a full disk, because the change may be the one that frees it. Only
 /// libraries cannot grow there.
 pub(crate) static EXCHANGE: Command =
     command("exchange", -4, &[Write], (2, -1, 2), Keys(exchange), Origin::INTERNAL, "");
@@ -61,9 +83,12 @@ fn exchange(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) 
             let mut old_len = 0;
             keyspace.look_at(&name, &mut |current| {
                 old_len = current.map_or(0, |current| current.value.len());
+                if value.is_empty() {
+                    return current.map_or(Change::Same, |_| Change::Absent);
+                }
                 Change::Value { value: value.to_vec(), expires_at_ms: None }
             })?;
-            if **key == *LIBRARIES_KEY && value.len() > old_len {
+            if key.starts_with(LIBRARIES_KEY) && value.len() > old_len {
                 keyspace.guard.drains.note_addition();
             }
         }
@@ -76,6 +101,7 @@ fn exchange(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) 
 fn own_context(database: u8, cx: CallContext) -> CallContext {
     CallContext {
         database,
+        numbering: Numbering::PLAIN,
         protocol: Protocol::Resp2,
         key_len_max: usize::MAX,
         is_noloop: false,

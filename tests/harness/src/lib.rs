@@ -2,6 +2,7 @@
 //!
 //! | module | what it gives |
 //! |---|---|
+//! | [`applications`] | applications, added by the command `APP` |
 //! | [`binaries`] | paths of the project's binaries, built once for each run of the tests |
 //! | [`browser`] | a Chromium that shows a page |
 //! | [`cluster`] | an `ecs` and several servers: [`Cluster`] |
@@ -39,6 +40,7 @@
     reason = "it is test code, which says what it expects by failing"
 )]
 
+pub mod applications;
 pub mod binaries;
 pub mod browser;
 pub mod cluster;

@@ -8,6 +8,11 @@ use crate::map::Map;
 use crate::txn::codec::wire;
 use crate::types::{ServerId, Version};
 
+/// Each class of events, and the letter that stands for it in a setting if an application wants it
+/// (R122). Redis has none of those letters, so the setting's formats have room for them.
+const APPLICATION_LETTERS: [[u8; 2]; 11] =
+    [*b"gG", *b"$O", *b"lL", *b"sS", *b"hH", *b"zZ", *b"xX", *b"eV", *b"tU", *b"dD", *b"nN"];
+
 /// A value of `notify-keyspace-events`. A newer one compares as greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Setting {
@@ -15,7 +20,8 @@ pub struct Setting {
     pub made_at_ms: u64,
     /// The map at that time. A primary of a later map may have written without it.
     pub map_version: Version,
-    /// Its letters, with `K` and `E` for the two kinds of channels, and one for clients' caches.
+    /// Its letters, with `K` and `E` for the two kinds of channels, one for clients' caches, and
+    /// those for the classes that applications want.
     pub letters: Classes,
 }
 
@@ -27,8 +33,25 @@ impl Setting {
     pub fn classes(self) -> Classes {
         let channels = Classes::of(*b"KE").0;
         let for_subscribers = if self.letters.0 & channels == 0 { 0 } else { self.letters.0 };
-        Classes(for_subscribers & !channels)
+        let for_plain =
+            Self::with_application_classes(Classes(for_subscribers), Classes::default());
+        Classes(for_plain.0 & !channels | Self::application_classes(self.letters).0)
             .with(Classes::CHANGED, self.letters.has(Classes::CHANGED))
+    }
+
+    /// Returns the classes that a setting with these letters announces for applications.
+    #[must_use]
+    pub fn application_classes(letters: Classes) -> Classes {
+        let wanted = APPLICATION_LETTERS.iter().filter(|[_, letter]| letters.has(*letter));
+        Classes::of(wanted.map(|[class, _]| *class))
+    }
+
+    /// Returns the letters of a setting that announces exactly these classes for applications.
+    #[must_use]
+    pub fn with_application_classes(letters: Classes, classes: Classes) -> Classes {
+        let with_class =
+            |all: Classes, [class, letter]: &[u8; 2]| all.with(*letter, classes.has(*class));
+        APPLICATION_LETTERS.iter().fold(letters, with_class)
     }
 
     /// Returns a setting with these letters that is no older.

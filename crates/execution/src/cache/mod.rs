@@ -4,6 +4,7 @@
 //! | file | what it does |
 //! |---|---|
 //! | `rounds` | the thread `evict`: reads the settings, and applies the plan of each round |
+//! | `application_events` | has the keyspace events announced that applications want |
 //! | `holdings` | measures this server's data, disk and memory |
 //! | `sampling` | samples keys, and asks their other copies how they are used |
 //! | `questions` | what servers ask each other for all that |
@@ -13,6 +14,7 @@
 //!
 //! **May call** `request/` to read keys, and `context/`.
 
+mod application_events;
 mod holdings;
 pub(crate) mod questions;
 pub(crate) mod rounds;

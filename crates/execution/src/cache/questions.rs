@@ -5,16 +5,20 @@
 //! | `eviction-report` | the server's report, or nothing while it makes no rounds. It then begins |
 //! | `eviction-changed` | nothing. The server reads the settings now |
 //! | `eviction-paused <time 8>` | nothing. The server evicts no key before that time, in milliseconds |
+//! | `settings-confirmed` | from format level 8 on: the server's id 16, and the revision 8 that it confirms (R117) |
 //! | `coldness { <slot 2> <length 2> <name> } …` | four bytes for each: its coldness there, or all ones |
 //! | `hot-key` | nothing, or the share 1, the length of the server's address 1, that, and a name |
 //! | `tracking-used` | `1` if a client has lately tracked keys there |
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cluster::ServerId;
 use eviction::Report;
 use names::token_of;
 use node::{Node, engine_slot};
 use redis::cache::HotKey;
+use redis::host::Unconfirmed;
 use resp::{Arg, Protocol, Reply, Writer, read_reply};
 
 use super::holdings;
@@ -23,6 +27,7 @@ use crate::context::server_context::ServerContext;
 const REPORT: &[u8] = b"eviction-report";
 const CHANGED: &[u8] = b"eviction-changed";
 const PAUSED: &[u8] = b"eviction-paused";
+const CONFIRMED: &[u8] = b"settings-confirmed";
 const COLDNESS: &[u8] = b"coldness";
 const HOT_KEY: &[u8] = b"hot-key";
 const TRACKING_USED: &[u8] = b"tracking-used";
@@ -58,6 +63,7 @@ pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) ->
             context.rounds.pause_until(u64::from_be_bytes(*time.first_chunk()?));
             Vec::new()
         }
+        (CONFIRMED, [_]) => confirmation(context, node),
         (COLDNESS, [_, names]) => coldness_of_all(context, names)?,
         (HOT_KEY, [_]) => {
             own_hot_key(context, node).map_or_else(Vec::new, |hot| encode_hot_key(&hot))
@@ -80,6 +86,37 @@ pub(super) fn ask_reports(node: &Arc<Node>) -> Vec<Report> {
 pub(crate) fn wake_all(context: &ServerContext, node: &Arc<Node>) {
     ask(node, &[CHANGED]);
     context.rounds.wake();
+}
+
+/// Returns this server's id, and the revision of the settings that it confirms. No change has
+/// revision 0, so that stands for none.
+fn confirmation(context: &ServerContext, node: &Node) -> Vec<u8> {
+    let revision = context.redis.applications.confirmed_revision().unwrap_or(0);
+    [&node.identity().0.0.to_be_bytes()[..], &revision.to_be_bytes()].concat()
+}
+
+/// Returns the servers in the map that do not confirm a revision of the settings.
+pub(crate) fn unconfirmed(
+    context: &ServerContext,
+    node: &Arc<Node>,
+    revision: u64,
+) -> Vec<Unconfirmed> {
+    let mut answers = ask(node, &[CONFIRMED]);
+    answers.push(confirmation(context, node));
+    let parse = |answer: &Vec<u8>| {
+        let (id, rest) = answer.split_first_chunk()?;
+        Some((ServerId(u128::from_be_bytes(*id)), u64::from_be_bytes(*rest.first_chunk()?)))
+    };
+    let confirmed: BTreeMap<_, _> = answers.iter().filter_map(parse).collect();
+    let primaries = node.live_primaries();
+    let map = node.map();
+    let behind =
+        map.servers().iter().filter(|(id, _)| confirmed.get(id).is_none_or(|it| *it < revision));
+    let describe = behind.map(|(id, server)| Unconfirmed {
+        address: server.address.to_string(),
+        is_serving: confirmed.contains_key(id) || primaries.contains_key(id),
+    });
+    describe.collect()
 }
 
 /// Has all servers evict nothing before `until_ms`.

@@ -1,21 +1,21 @@
 //! The thread `evict`.
 //!
-//! It makes rounds while any limit or policy is set. Otherwise it reads the settings only at its
-//! start, when its own copy of them has changed, or when another server wakes it.
+//! It reads the settings at least twice a second, and at once when another server wakes it. It gives
+//! them to the applications (R117), and makes rounds while any limit or policy is set.
 
 use std::io;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use bitcask::Lsn;
 use cluster::Feature;
-use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use crossbeam_channel::{Sender, bounded};
 use eviction::{Admissions, Databases, LEASE, Plan, Planner, Settings, Tightness};
-use names::{DATABASE_COUNT, SYSTEM_DATABASE, token_of};
-use node::{Node, engine_slot, wall_clock};
-use redis::EVICTION_KEY;
+use names::{Numbering, SYSTEM_DATABASE};
+use node::{Node, wall_clock};
+use redis::{EVICTION_KEY, OwnChannels};
 
+use super::application_events::ApplicationEvents;
 use super::{holdings, questions, sampling, tracking};
 use crate::context::server_context::ServerContext;
 use crate::request::reads::peek;
@@ -28,12 +28,8 @@ const QUICK_SERVER_COUNT_MAX: usize = 6;
 /// The pause while the other servers are about to report, after a change of the settings.
 const STARTING_PAUSE: Duration = Duration::from_millis(10);
 
-/// The pause without any limit or policy. The time of uses must advance each second.
+/// The pause without any limit or policy. A server that has missed a change learns of it so soon.
 const DORMANT_PAUSE: Duration = Duration::from_millis(500);
-
-/// While a database has its own channels, a server has all read the settings this often. One that
-/// was out of reach may have missed a change.
-const REMIND_EVERY: Duration = Duration::from_secs(5);
 
 /// An eviction ends so long before its lease, because clocks run at slightly different speeds.
 const LEASE_MARGIN: Duration = Duration::from_millis(100);
@@ -60,9 +56,7 @@ impl Evictor {
             context: Arc::clone(context),
             node: Arc::clone(node),
             planner: Planner::default(),
-            is_read_due: true,
-            reminded_at: Instant::now(),
-            stored_version: None,
+            application_events: ApplicationEvents::default(),
             is_memory_short: false,
             can_evict: false,
             moving: Databases::default(),
@@ -72,7 +66,7 @@ impl Evictor {
         let thread = thread::Builder::new().name("evict".into()).spawn(move || {
             while stopped.try_recv().is_err_and(|error| error.is_empty()) {
                 let pause = rounds.step();
-                rounds.is_read_due |= woken.recv_timeout(pause) != Err(RecvTimeoutError::Timeout);
+                woken.recv_timeout(pause).unwrap_or_default();
             }
         })?;
         Ok(Self { context: Arc::clone(context), stop, thread })
@@ -93,12 +87,7 @@ struct Rounds {
     context: Arc<ServerContext>,
     node: Arc<Node>,
     planner: Planner,
-    /// Whether the settings may differ from the default ones.
-    is_read_due: bool,
-    /// When this server has last had all servers read them.
-    reminded_at: Instant,
-    /// The version of this server's own copy of the settings.
-    stored_version: Option<Lsn>,
+    application_events: ApplicationEvents,
     is_memory_short: bool,
     /// Whether the last round has found keys to evict.
     can_evict: bool,
@@ -112,12 +101,7 @@ impl Rounds {
     fn step(&mut self) -> Duration {
         self.context.rounds.advance_use_time(&self.context.store);
         tracking::end_if_unused(&self.context, &self.node, &mut self.tracking_checked_at);
-        let name = names::of_key(SYSTEM_DATABASE, EVICTION_KEY);
-        let slot = engine_slot(self.node.slot_of(token_of(&name)));
-        let version = self.context.store.entry(slot, &name).map(|entry| entry.lsn);
-        self.is_read_due |= std::mem::replace(&mut self.stored_version, version) != version;
-        self.remind_of_own_channels();
-        if !self.is_read_due || self.node.is_ending() {
+        if self.node.is_ending() {
             return DORMANT_PAUSE;
         }
         if !self.node.map().allows(Feature::Eviction) {
@@ -129,7 +113,7 @@ impl Rounds {
         let stored = peek(&self.context, &self.node, SYSTEM_DATABASE, EVICTION_KEY);
         let settings = stored.ok().and_then(|value| Settings::from_stored(value.as_deref()).ok());
         if let Some(settings) = &settings {
-            self.apply_own_channels(settings);
+            self.apply_applications(settings);
             self.node.note_limit_of_data(settings.pools().any(|pool| pool.rule.len_max > 0));
         }
         match settings {
@@ -147,26 +131,17 @@ impl Rounds {
         }
     }
 
-    fn remind_of_own_channels(&mut self) {
-        let has_any = self.context.redis.cache.own_channels() != 0;
-        if has_any && self.reminded_at.elapsed() >= REMIND_EVERY && !self.node.is_ending() {
-            self.reminded_at = Instant::now();
-            questions::wake_all(&self.context, &self.node);
-        }
-    }
-
-    fn apply_own_channels(&mut self, settings: &Settings) {
-        // A restore may bring the setting into a cluster with older servers. It waits for them.
+    /// Lets the applications and the channels go by the settings.
+    fn apply_applications(&mut self, settings: &Settings) {
+        // The events come first, because the server then confirms the settings.
+        self.application_events.follow(settings, &self.node);
+        // A restore may bring own channels into a cluster with older servers. They wait for those.
         let is_allowed = self.node.map().allows(Feature::OwnChannels);
-        let databases =
-            if is_allowed { settings.with_own_channels() } else { Databases::default() };
-        self.context.redis.cache.set_own_channels(databases);
+        let own_channels = if is_allowed { OwnChannels::of(settings) } else { OwnChannels::NONE };
+        self.context.redis.apply_settings(settings, own_channels);
     }
 
     fn end_rounds(&mut self, settings: &Settings) {
-        let is_applied =
-            settings.own_channels.is_empty() || self.node.map().allows(Feature::OwnChannels);
-        self.is_read_due = !is_applied;
         if self.context.rounds.replace_measured_settings(None).is_some() {
             self.context.store.stop_measuring();
             self.planner = Planner::default();
@@ -193,7 +168,7 @@ impl Rounds {
         let mut plan = self.planner.step(wall_clock::now_ms(), settings, own, others, &primaries);
         let is_paused = context.rounds.is_paused(wall_clock::now_ms());
         let is_moving = self.moving != Databases::default();
-        if (plan.needs_eviction() || is_moving) && self.finds_new_move(&plan) || is_paused {
+        if (plan.needs_eviction() || is_moving) && self.finds_new_move(&plan, stored) || is_paused {
             plan.pause();
         }
         self.apply(&plan, disk);
@@ -222,14 +197,16 @@ impl Rounds {
     }
 
     /// Looks for the checkpoints of moves. Returns whether the plan may have missed one.
-    fn finds_new_move(&mut self, plan: &Plan) -> bool {
+    fn finds_new_move(&mut self, plan: &Plan, settings: &Settings) -> bool {
         let has_keys = |database: &u8| plan.totals.of(Databases(1 << database)).key_count > 0;
-        let checkpoints = (0..DATABASE_COUNT)
-            .filter(has_keys)
-            .map(|database| peek(&self.context, &self.node, database, CHECKPOINT_KEY));
-        let Ok(checkpoints) = checkpoints.collect::<Result<Vec<_>, _>>() else { return true };
-        let targets = checkpoints.iter().flatten().map(|checkpoint| targets_of(checkpoint));
-        let moving = Databases(targets.fold(0, |all, targets| all | targets.0));
+        let mut moving = Databases::default();
+        for database in Databases::ALL.iter().filter(has_keys) {
+            match peek(&self.context, &self.node, database, CHECKPOINT_KEY) {
+                Ok(Some(checkpoint)) => moving.0 |= targets_of(&checkpoint, database, settings).0,
+                Ok(None) => {}
+                Err(_) => return true,
+            }
+        }
         let is_new = moving.0 & !self.moving.0 != 0;
         if is_new {
             let numbers: Vec<u8> = moving.iter().collect();
@@ -256,12 +233,21 @@ impl Rounds {
     }
 }
 
-/// Returns the databases that the move with this checkpoint fills. Without a choice, these are all.
-fn targets_of(checkpoint: &[u8]) -> Databases {
+/// Returns the stored databases that the move with a checkpoint in `database` fills. Without a choice,
+/// these are all that its connections can select.
+fn targets_of(checkpoint: &[u8], database: u8, settings: &Settings) -> Databases {
     let checkpoint: serde_json::Value = serde_json::from_slice(checkpoint).unwrap_or_default();
+    // Plain connections can write into an adopted database too.
+    let is_of_application =
+        checkpoint.get("application").is_some() || !Databases::PLAIN.has(database);
+    let numbering = if is_of_application {
+        settings.application_of(database).and_then(|(_, entry)| entry.numbering())
+    } else {
+        Some(Numbering::PLAIN)
+    };
+    let Some(numbering) = numbering else { return Databases::default() };
     let chosen =
         checkpoint.get("databases").and_then(|it| it.as_object()).filter(|it| !it.is_empty());
-    chosen.map_or(Databases::PLAIN, |map| {
-        Databases::of(|database| map.values().any(|it| *it == database))
-    })
+    let is_chosen = |number: u8| chosen.is_none_or(|map| map.values().any(|it| *it == number));
+    Databases::of(|stored| numbering.number_of(stored).is_some_and(is_chosen))
 }

@@ -99,8 +99,9 @@ impl RespSession {
     fn follow_forms(&mut self) {
         let forms = self.connection.server.node.forms();
         if forms.change_count != self.form_change_count {
+            let new_count = forms.change_count.wrapping_sub(self.form_change_count);
             self.form_change_count = forms.change_count;
-            self.session.follow_forms(forms.pinned);
+            self.session.follow_changed_forms(forms.pinned, new_count);
         }
     }
 
@@ -228,7 +229,7 @@ impl net::Session for RespSession {
     /// Answers all whole requests in `input`.
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
         // The format level never falls, so the map is only asked until it allows everything.
-        if !self.session.cx.has_forwarded_rights {
+        if !self.session.cx.has_applications {
             if !await_map(&self.connection.server.node) {
                 // The rest of a pipeline must not run without its `MULTI` or `SELECT`.
                 replies.buffer().extend(error(NO_MAP));
@@ -237,13 +238,13 @@ impl net::Session for RespSession {
             let server = &self.connection.server;
             set_level(&mut self.session.cx, &server.node.map());
             if server.node.map().allows(Feature::OwnChannels) {
-                server.context.redis.cache.await_first_read();
+                server.context.redis.applications.await_first_read();
             }
             if self.session.cx.has_newer_commands {
                 self.reader.allow_payloads(redis::REPLY_LEN_MAX.min(lone_request_len_max()));
             }
         }
-        self.session.cx.own_channels = self.connection.server.context.redis.cache.own_channels();
+        self.session.follow_directory();
         self.follow_forms();
         self.session.input_len = input.len();
         let mut rest = input;

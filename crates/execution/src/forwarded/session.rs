@@ -129,7 +129,7 @@ impl ForwardedSession {
             return None;
         }
         let mut cx = present_context(self.context.call_context, &self.node);
-        cx.own_channels = self.context.redis.cache.own_channels();
+        cx.own_channels = self.context.redis.applications.own_channels();
         Some(cx)
     }
 

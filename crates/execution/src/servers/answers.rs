@@ -6,7 +6,7 @@
 //! | `dbsize [database]` | how many keys the server is the primary of |
 //! | `slotsizes [database]` | from format level 6 on: the [counts](super::exact_count) of single slots |
 //! | `emptyslots [database]` | from format level 6 on: the slots that a [scan](super::scans) may skip |
-//! | `script\|load <source>` | `OK` |
+//! | `script\|load <source> [application]` | `OK` |
 //!
 //! Database 0 is not named, so that older servers understand the question.
 
@@ -55,6 +55,10 @@ pub(crate) fn answer_question(
         }
         (b"script|load", [_, source]) => {
             context.redis.load_script(source);
+            out.simple("OK");
+        }
+        (b"script|load", [_, source, application]) => {
+            context.redis.load_script_of(str::from_utf8(application).ok()?, source);
             out.simple("OK");
         }
         // The cursor of the next page comes first.

@@ -5,7 +5,7 @@ use cluster::{Feature, ServerId};
 use names::{Pinned, token_of};
 use node::request_counts::Kind;
 use redis::cache::HotKey;
-use redis::host::{Caches, HostPort, MemoryUsage, Servers, Status};
+use redis::host::{Caches, HostPort, MemoryUsage, Servers, Status, Unconfirmed};
 use redis::{Exchange, Facts, Failure, KeyPage, Member, Request};
 
 use super::handle::ServerHandle;
@@ -68,6 +68,12 @@ impl Servers for ServerHandle {
     fn spread_script(&self, source: &[u8]) {
         let slots = self.node.live_primaries().into_values();
         questions::ask(self, slots, &[b"script|load"[..].into(), source.into()]);
+    }
+
+    fn spread_script_of(&self, application: &str, source: &[u8]) {
+        let slots = self.node.live_primaries().into_values();
+        let words = [b"script|load", source, application.as_bytes()].map(Into::into);
+        questions::ask(self, slots, &words);
     }
 }
 
@@ -172,6 +178,10 @@ impl Caches for ServerHandle {
 
     fn wake_evictors(&self) {
         cache::questions::wake_all(&self.context, &self.node);
+    }
+
+    fn unconfirmed(&self, revision: u64) -> Vec<Unconfirmed> {
+        cache::questions::unconfirmed(&self.context, &self.node, revision)
     }
 
     fn announce_pause(&self, until_ms: u64) {

@@ -47,7 +47,7 @@ impl Node {
         if feed.find_silence(clock::now())
             && let Some(subscribers) = self.notifications.subscribers.get()
         {
-            subscribers.disconnect();
+            subscribers.disconnect(feed.setting().letters);
         }
         drop(feed);
         let Some(frame) = frame else { return };
@@ -114,7 +114,7 @@ impl Node {
         let Some(subscribers) = self.notifications.subscribers.get() else { return };
         match verdict {
             Verdict::Deliver => subscribers.deliver(&frame.collected.events, frame.setting.letters),
-            Verdict::Gap => subscribers.disconnect(),
+            Verdict::Gap => subscribers.disconnect(feed.setting().letters),
             Verdict::Late => {}
         }
     }

@@ -33,8 +33,8 @@ pub trait Subscribers: fmt::Debug + Send + Sync {
     /// Gives them events, on the kinds of channels among the setting's `letters`. It never waits.
     fn deliver(&self, events: &Events, letters: Classes);
 
-    /// Disconnects them, because events may be lost.
-    fn disconnect(&self);
+    /// Disconnects them, because events may be lost. The setting has these `letters`.
+    fn disconnect(&self, letters: Classes);
 
     /// Disconnects the clients with caches, because changes are no longer announced for them.
     fn end_tracking(&self) {}

@@ -73,7 +73,23 @@ impl Node {
     /// # Errors
     /// [`SettingError`].
     pub fn change_notifications(self: &Arc<Self>, letters: Classes) -> Result<(), SettingError> {
-        self.change_setting(|old| letters.with(Classes::CHANGED, old.has(Classes::CHANGED)))
+        self.change_setting(|old| {
+            Setting::with_application_classes(letters, Setting::application_classes(old))
+                .with(Classes::CHANGED, old.has(Classes::CHANGED))
+        })
+    }
+
+    /// Has exactly these classes announced for applications, and waits until all primaries go by that.
+    ///
+    /// # Errors
+    /// [`SettingError`].
+    pub fn announce_for_applications(
+        self: &Arc<Self>,
+        classes: Classes,
+    ) -> Result<(), SettingError> {
+        // This server may have missed a change of the other letters, which must stay.
+        self.tell_all(SETTING, &self.notification_setting().to_bytes());
+        self.change_setting(|old| Setting::with_application_classes(old, classes))
     }
 
     /// Has all changed keys announced for clients' caches, or no longer. It waits until all

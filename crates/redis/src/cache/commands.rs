@@ -1,6 +1,6 @@
 //! `CACHE`, which only Ringcask has: the rules of single databases, pauses, and hot keys.
 
-use eviction::{Policy, Rule, parse_len};
+use eviction::{Databases, Policy, Pool, Rule, Settings, parse_len};
 use resp::Writer;
 
 use super::settings;
@@ -10,6 +10,7 @@ use crate::command::{Command, command};
 use crate::connection::session::Context;
 use crate::flag::Flag::{Admin, NoScript, Write};
 use crate::flag::{Flag, Group, Origin};
+use crate::host::Servers;
 
 const ORIGIN: Origin = Group::Server.since("7.4.0");
 
@@ -17,9 +18,9 @@ const ORIGIN: Origin = Group::Server.since("7.4.0");
 pub(crate) static COMMANDS: &[Command] = &[
     command("cache|hotkeys", 2, &[NoScript], (0, 0, 0), Session(hot_keys), ORIGIN, "Names the keys that take most of a server's requests").with_all(&[Flag::Newer, Flag::NeedsRead]),
     command("cache|pause", 3, &[Write, NoScript], (0, 0, 0), Session(pause), ORIGIN, "Evicts nothing for some milliseconds").with_all(&[Flag::Newer, Flag::NeedsFullWrite]),
-    command("cache|reset", 3, &[Admin, NoScript], (0, 0, 0), Session(reset), ORIGIN, "Lets a database have the cluster's limit and policy").with(Flag::Newer),
-    command("cache|set", 5, &[Admin, NoScript], (0, 0, 0), Session(set), ORIGIN, "Gives a database its own limit and policy").with(Flag::Newer),
-    command("cache|status", 2, &[Admin, NoScript], (0, 0, 0), Session(status), ORIGIN, "Returns all limits and policies, with the bytes that count for each").with(Flag::Newer),
+    command("cache|reset", 3, &[Admin, NoScript], (0, 0, 0), Session(reset), ORIGIN, "Lets a database have the cluster's limit and policy").with(Flag::Newer).names_database(|_, index| index == 1),
+    command("cache|set", 5, &[Admin, NoScript], (0, 0, 0), Session(set), ORIGIN, "Gives a database its own limit and policy").with(Flag::Newer).names_database(|_, index| index == 1),
+    command("cache|status", 2, &[Admin, NoScript], (0, 0, 0), Session(status), ORIGIN, "Returns all limits and policies, with the bytes that count for each").with_all(&[Flag::Newer, Flag::Confined]),
 ];
 
 /// The longest pause. A program that needs more repeats the command, so its death ends the pause.
@@ -30,17 +31,35 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     let database = call.database(1)?;
     let len_max = parse_len(call.arg(2)).ok_or("ERR argument must be a memory value")?;
     let policy = Policy::parse(call.arg(3)).map_err(|why| format!("ERR {why}"))?;
-    settings::change(cx, |it| _ = it.databases.insert(database, Rule { len_max, policy }))?;
+    change_rule(database, Some(Rule { len_max, policy }), cx)?;
     let user = &cx.session.registration.info.user;
     log::info!("database {database} has maxmemory {len_max} and {}, by user {user}", policy.name());
     out.simple("OK");
     Ok(())
 }
 
+/// Gives a database its own rule or the cluster's, unless its application has a rule for it.
+fn change_rule(database: u8, rule: Option<Rule>, cx: &mut Context<'_>) -> Outcome<()> {
+    let change = |settings: &mut Settings, _: &dyn Servers| {
+        if let Some((name, entry)) = settings.application_of(database)
+            && entry.rule.is_some()
+        {
+            let advice = format!("use `kvclient app set {name}`");
+            return Err(format!("ERR database {database} has the rule of {name}; {advice}").into());
+        }
+        match rule {
+            Some(rule) => settings.databases.insert(database, rule),
+            None => settings.databases.remove(&database),
+        };
+        Ok(())
+    };
+    settings::try_change(cx, change).map(drop)
+}
+
 /// `CACHE RESET database`.
 fn reset(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let database = call.database(1)?;
-    settings::change(cx, |settings| _ = settings.databases.remove(&database))?;
+    change_rule(database, None, cx)?;
     let user = &cx.session.registration.info.user;
     log::info!("database {database} has the cluster's maxmemory and policy, by user {user}");
     out.simple("OK");
@@ -78,12 +97,12 @@ fn status(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
     out.array(3);
     out.integer((status.is_paused || settings.paused_until_ms > call.cx.now_ms).into());
     write_number(Some(status.evicted_count), out);
-    out.array(settings.pools().count());
-    for pool in settings.pools() {
-        let own = pool.databases.iter().find(|it| settings.databases.contains_key(it));
-        let amount = status.totals.map(|totals| totals.of(pool.databases));
+    let rows = status_rows(&settings, call, cx);
+    out.array(rows.len());
+    for (database, pool) in rows {
+        let amount = status.totals.as_ref().map(|totals| totals.of(pool.databases));
         out.array(5);
-        out.integer(own.map_or(-1, i64::from));
+        out.integer(database.map_or(-1, i64::from));
         write_number(Some(pool.rule.len_max), out);
         out.bulk(pool.rule.policy.name());
         write_number(amount.map(|amount| amount.len), out);
@@ -92,14 +111,27 @@ fn status(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
     Ok(())
 }
 
+/// Returns the pools that a client may know, each with its database unless it is the cluster's. For
+/// an application, its own pool is the cluster's.
+fn status_rows(settings: &Settings, call: &Call<'_>, cx: &Context<'_>) -> Vec<(Option<u8>, Pool)> {
+    if let Some(home) = call.cx.numbering.home() {
+        return vec![(None, settings.pool_of(home))];
+    }
+    let inquiry = cx.inquiry();
+    let known = Databases::PLAIN.iter().filter(|it| inquiry.check_database(*it).is_ok());
+    let (own, shared): (Vec<u8>, Vec<u8>) = known.partition(|it| settings.has_own_rule(*it));
+    let own_rows = own.into_iter().map(|database| (Some(database), settings.pool_of(database)));
+    own_rows.chain(shared.first().map(|database| (None, settings.pool_of(*database)))).collect()
+}
+
 /// `CACHE HOTKEYS`: the server, the database, the key and its share, for each that the user may read.
-fn hot_keys(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hot_keys(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let all = cx.servers().caches().hot_keys();
     let inquiry = cx.inquiry();
     let shown = all.iter().filter_map(|hot| {
         let (database, key) = names::users_key_in(&hot.name)?;
         let may_know = inquiry.may_read(key) && inquiry.check_database(database).is_ok();
-        may_know.then_some((hot, database, key))
+        may_know.then_some((hot, call.cx.numbering.number_of(database)?, key))
     });
     let shown: Vec<_> = shown.collect();
     out.array(shown.len());

@@ -6,7 +6,7 @@ use eviction::{LEASE, Settings};
 
 use crate::call::{CallContext, Outcome};
 use crate::connection::session::Context;
-use crate::host::Connection;
+use crate::host::{Connection, Servers};
 use crate::system_keys::{self, EVICTION_KEY};
 
 fn parse(value: Option<&[u8]>) -> Outcome<Settings> {
@@ -24,13 +24,25 @@ pub(crate) fn read(connection: &mut dyn Connection, cx: CallContext) -> Outcome<
 
 /// Changes the settings. When it returns, no server evicts a key that they keep (R93).
 pub(crate) fn change(cx: &mut Context<'_>, change: impl Fn(&mut Settings)) -> Outcome<()> {
+    let infallible = |settings: &mut Settings, _: &dyn Servers| {
+        change(settings);
+        Ok(())
+    };
+    try_change(cx, infallible).map(drop)
+}
+
+/// Changes the settings like [`change`], unless `change` fails. Returns the new settings.
+pub(crate) fn try_change(
+    cx: &mut Context<'_>,
+    mut change: impl FnMut(&mut Settings, &dyn Servers) -> Outcome<()>,
+) -> Outcome<Settings> {
     let call_cx = cx.session.cx;
     call_cx.check_newer_commands()?;
     let (old, new) = system_keys::until_written(|| {
         let stored = system_keys::read(cx.connection, call_cx, EVICTION_KEY)?;
         let old = parse(stored.as_deref())?;
         let mut new = old.clone();
-        change(&mut new);
+        change(&mut new, cx.servers())?;
         if new == old {
             return Ok(Some((old, new)));
         }
@@ -57,9 +69,9 @@ pub(crate) fn change(cx: &mut Context<'_>, change: impl Fn(&mut Settings)) -> Ou
     });
     if new.is_lease_open {
         let stored = new.to_stored();
-        let pair = [EVICTION_KEY, &Settings { is_lease_open: false, ..new }.to_stored()];
+        let pair = [EVICTION_KEY, &Settings { is_lease_open: false, ..new.clone() }.to_stored()];
         // If this fails, the next change only waits again.
         drop(system_keys::write_if(cx.connection, call_cx, Some(&stored), &[pair]));
     }
-    Ok(())
+    Ok(new)
 }

@@ -3,11 +3,12 @@
 //! A key that has a value during a whole scan is returned, whatever is written meanwhile, and while servers join and leave. Keys that
 //! the user may not read are left out.
 
-use std::ops::{ControlFlow, Range};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bitcask::reserved::clearing_of;
 use bitcask::{SLOT_COUNT, ScanHash};
+use eviction::Databases;
 use names::cursors::{at_scan_hash, scan_hash_in};
 use resp::{Writer, parse_integer};
 
@@ -272,28 +273,36 @@ fn random_key(cx: &mut Inquiry<'_>, of: CallContext) -> Outcome<Option<Vec<u8>>>
 }
 
 fn flushall(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let count = if call.cx.has_collections { names::DATABASE_COUNT } else { 1 };
-    flush(call, 0..count, cx).map(|()| out.simple("OK"))
+    let mask = if call.cx.has_collections { call.cx.numbering.mask() } else { 1 };
+    flush(call, Databases(mask), cx).map(|()| out.simple("OK"))
 }
 
 fn flushdb(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    flush(call, call.cx.database..call.cx.database + 1, cx).map(|()| out.simple("OK"))
+    flush(call, Databases(1 << call.cx.database), cx).map(|()| out.simple("OK"))
 }
 
-/// Deletes all keys of some databases, slot by slot: what others write meanwhile may stay.
-fn flush(call: &Call<'_>, databases: Range<u8>, cx: &mut Context<'_>) -> Outcome<()> {
+fn flush(call: &Call<'_>, databases: Databases, cx: &mut Context<'_>) -> Outcome<()> {
     match call.args_from(1) {
         [] => {}
         [mode] if is_flush_mode(mode) => {}
         _ => return Err(Failure::SYNTAX),
     }
     log_flush(call, cx);
-    cx.invalidate_all();
+    delete_all_keys(databases, call.cx, cx)
+}
+
+/// Deletes all keys of some databases, slot by slot: what others write meanwhile may stay.
+pub(crate) fn delete_all_keys(
+    databases: Databases,
+    call_cx: CallContext,
+    cx: &mut Context<'_>,
+) -> Outcome<()> {
+    cx.invalidate_all(databases);
     let shared = Arc::clone(&cx.session.shared);
     let _turn = shared.flush_turn.take();
     let mut has_deleted = false;
-    let flushed = databases.into_iter().try_for_each(|database| {
-        let cleared = CallContext { database, ..call.cx };
+    let flushed = databases.iter().try_for_each(|database| {
+        let cleared = CallContext { database, ..call_cx };
         let Some(slot_count) = cx.servers().clearable_slot_count(database) else {
             return delete_keys(cleared, cx, &mut has_deleted);
         };

@@ -1,4 +1,6 @@
 //! `CLIENT`: this connection's name and replies, and the other connections of all servers.
+//!
+//! A client sees and ends only the connections within its [`Reach`].
 
 use std::collections::BTreeSet;
 
@@ -9,9 +11,10 @@ use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Session;
 use crate::command::{Command, command};
 use crate::connection::clients::ClientInfo;
+use crate::connection::reach::Reach;
 use crate::connection::session::{Context, ReplyMode};
 use crate::flag::Flag::{Admin, Loading, NoScript, Stale};
-use crate::flag::Group;
+use crate::flag::{Flag, Group};
 use crate::memory_limits::check_request;
 use crate::peers::requests::{CLIENT_KILL, CLIENT_LIST, CLIENT_UNBLOCK};
 use crate::shared::Shared;
@@ -21,14 +24,14 @@ pub(super) static COMMANDS: &[Command] = &[
     command("client|getname", 2, &[NoScript, Loading, Stale], (0, 0, 0), Session(getname), Group::Connection.since("2.6.9"), "Returns the name of the connection"),
     command("client|id", 2, &[NoScript, Loading, Stale], (0, 0, 0), Session(id), Group::Connection.since("5.0.0"), "Returns the number of the connection"),
     command("client|info", 2, &[NoScript, Loading, Stale], (0, 0, 0), Session(info), Group::Connection.since("6.2.0"), "Describes the connection"),
-    command("client|kill", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(kill), Group::Connection.since("2.4.0"), "Closes connections"),
-    command("client|list", -2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(list), Group::Connection.since("2.4.0"), "Describes all connections"),
-    command("client|no-evict", 3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(no_evict), Group::Connection.since("7.0.0"), "Has no effect"),
+    command("client|kill", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(kill), Group::Connection.since("2.4.0"), "Closes connections").with(Flag::Confined),
+    command("client|list", -2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(list), Group::Connection.since("2.4.0"), "Describes all connections").with(Flag::Confined),
+    command("client|no-evict", 3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(no_evict), Group::Connection.since("7.0.0"), "Has no effect").with(Flag::Confined),
     command("client|no-touch", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(no_touch), Group::Connection.since("7.2.0"), "Lets the connection's reads count as no uses of their keys"),
     command("client|reply", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(reply), Group::Connection.since("3.2.0"), "Switches replies on and off"),
     command("client|setinfo", 4, &[NoScript, Loading, Stale], (0, 0, 0), Session(setinfo), Group::Connection.since("7.2.0"), "Tells the name and version of the client"),
     command("client|setname", 3, &[NoScript, Loading, Stale], (0, 0, 0), Session(setname), Group::Connection.since("2.6.9"), "Names the connection"),
-    command("client|unblock", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(unblock), Group::Connection.since("5.0.0"), "Ends the wait of a blocking command"),
+    command("client|unblock", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(unblock), Group::Connection.since("5.0.0"), "Ends the wait of a blocking command").with(Flag::Confined),
 ];
 
 /// Returns whether the text has only visible ASCII characters.
@@ -125,14 +128,24 @@ fn no_touch(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outc
     Ok(())
 }
 
-fn lines_of<'c>(clients: impl IntoIterator<Item = &'c ClientInfo>, shared: &Shared) -> String {
+fn lines_of<'c>(
+    clients: impl IntoIterator<Item = &'c ClientInfo>,
+    reach: &Reach,
+    shared: &Shared,
+) -> String {
     let mut lines = Vec::new();
-    clients.into_iter().for_each(|info| info.write(shared.blocked.contains(info.id), &mut lines));
+    clients
+        .into_iter()
+        .for_each(|info| info.write(reach, shared.blocked.contains(info.id), &mut lines));
     String::from_utf8_lossy(&lines).into_owned()
 }
 
 fn info(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    out.verbatim(&lines_of([&cx.session.registration.info], &cx.session.shared));
+    out.verbatim(&lines_of(
+        [&cx.session.registration.info],
+        &cx.session.reach(),
+        &cx.session.shared,
+    ));
     Ok(())
 }
 
@@ -157,15 +170,16 @@ fn unblock(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
     if args.len() > 2 {
         return Err(call.wrong_subcommand());
     }
-    let was_blocked = unblock_here(&cx.session.shared, args)?
-        || call.cx.has_peer_questions
-            && cx.servers().exchange().sum_of_peers(CLIENT_UNBLOCK, args) > 0;
+    let reach = cx.session.reach();
+    let (name, words) = reach.request(CLIENT_UNBLOCK, args);
+    let was_blocked = unblock_here(&cx.session.shared, &reach, args)?
+        || call.cx.has_peer_questions && cx.servers().exchange().sum_of_peers(name, &words) > 0;
     out.integer(was_blocked.into());
     Ok(())
 }
 
 /// Ends the wait of one of this server's clients. Returns whether there was one.
-pub(crate) fn unblock_here(shared: &Shared, args: &[Arg<'_>]) -> Outcome<bool> {
+pub(crate) fn unblock_here(shared: &Shared, reach: &Reach, args: &[Arg<'_>]) -> Outcome<bool> {
     let (id, options) = args.split_first().ok_or(Failure::SYNTAX)?;
     let end = match options {
         [] => End::TimedOut,
@@ -173,7 +187,8 @@ pub(crate) fn unblock_here(shared: &Shared, args: &[Arg<'_>]) -> Outcome<bool> {
         [reason] if reason.eq_ignore_ascii_case(b"error") => End::Unblocked,
         _ => return Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR".into()),
     };
-    Ok(shared.blocked.end(parse_integer(id).ok_or(Failure::NOT_AN_INTEGER)?, end))
+    let id = parse_integer(id).ok_or(Failure::NOT_AN_INTEGER)?;
+    Ok(shared.clients.get(id).is_some_and(|it| reach.covers(&it)) && shared.blocked.end(id, end))
 }
 
 /// `CLIENT LIST [TYPE type | ID id …]`.
@@ -183,17 +198,19 @@ fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     let len = 3 * cx.session.shared.clients.list_len();
     check_request(len)?;
     cx.reserve(len)?;
-    let mut lines = list_here(&cx.session.shared, args)?;
+    let reach = cx.session.reach();
+    let mut lines = list_here(&cx.session.shared, &reach, args)?;
     if call.cx.has_peer_questions {
-        lines.extend(cx.servers().exchange().texts_of_peers(CLIENT_LIST, args));
+        let (name, words) = reach.request(CLIENT_LIST, args);
+        lines.extend(cx.servers().exchange().texts_of_peers(name, &words));
     }
     out.verbatim(&lines);
     Ok(())
 }
 
 /// Returns the lines of `CLIENT LIST` for this server's clients.
-pub(crate) fn list_here(shared: &Shared, args: &[Arg<'_>]) -> Outcome<String> {
-    let mut found = shared.clients.list();
+pub(crate) fn list_here(shared: &Shared, reach: &Reach, args: &[Arg<'_>]) -> Outcome<String> {
+    let mut found = shared.clients.list(reach);
     match args {
         [] => {}
         [option, kind] if option.eq_ignore_ascii_case(b"type") => retain_type(&mut found, kind)?,
@@ -204,7 +221,7 @@ pub(crate) fn list_here(shared: &Shared, args: &[Arg<'_>]) -> Outcome<String> {
         }
         _ => return Err(Failure::SYNTAX),
     }
-    Ok(lines_of(&found, shared))
+    Ok(lines_of(&found, reach, shared))
 }
 
 /// The clients of this server that `CLIENT KILL` means.
@@ -215,8 +232,8 @@ struct Selection {
     has_target: bool,
 }
 
-fn select(shared: &Shared, args: &[Arg<'_>]) -> Outcome<Selection> {
-    let mut found = shared.clients.list();
+fn select(shared: &Shared, reach: &Reach, args: &[Arg<'_>]) -> Outcome<Selection> {
+    let mut found = shared.clients.list(reach);
     let is_at = |address: std::net::SocketAddr, text: &[u8]| address.to_string().as_bytes() == text;
     let has_filters = args.len() > 1;
     let mut skips_own = has_filters;
@@ -253,7 +270,8 @@ fn select(shared: &Shared, args: &[Arg<'_>]) -> Outcome<Selection> {
     Ok(Selection { found, skips_own, has_target })
 }
 
-fn disconnect(shared: &Shared, id: i64) {
+/// Closes a connection, also if its client is blocked.
+pub(crate) fn disconnect(shared: &Shared, id: i64) {
     shared.clients.kill(id);
     shared.blocked.end(id, End::Closed);
 }
@@ -263,7 +281,8 @@ fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     let args = call.args_from(1);
     let own_id = cx.session.registration.info.id;
     cx.reserve(cx.session.shared.clients.list_len())?;
-    let Selection { mut found, skips_own, has_target } = select(&cx.session.shared, args)?;
+    let reach = cx.session.reach();
+    let Selection { mut found, skips_own, has_target } = select(&cx.session.shared, &reach, args)?;
     found.retain(|it| it.id != own_id || !skips_own);
     for info in &found {
         if info.id == own_id {
@@ -274,7 +293,8 @@ fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     }
     let mut killed_count = count(found.len());
     if has_target && killed_count == 0 && call.cx.has_peer_questions {
-        killed_count = cx.servers().exchange().sum_of_peers(CLIENT_KILL, args);
+        let (name, words) = reach.request(CLIENT_KILL, args);
+        killed_count = cx.servers().exchange().sum_of_peers(name, &words);
     }
     match killed_count {
         _ if args.len() > 1 => out.integer(killed_count),
@@ -285,8 +305,8 @@ fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
 }
 
 /// Executes the `CLIENT KILL` of another server's client. Returns how many it has disconnected.
-pub(crate) fn kill_for_peer(shared: &Shared, args: &[Arg<'_>]) -> Outcome<usize> {
-    let found = select(shared, args)?.found;
+pub(crate) fn kill_for_peer(shared: &Shared, reach: &Reach, args: &[Arg<'_>]) -> Outcome<usize> {
+    let found = select(shared, reach, args)?.found;
     for info in &found {
         disconnect(shared, info.id);
     }

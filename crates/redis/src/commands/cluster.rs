@@ -116,7 +116,7 @@ fn countkeysinslot(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) 
     let slot =
         slot.filter(|slot| *slot < HASH_SLOT_COUNT).ok_or(Failure::from("ERR Invalid slot"))?;
     let mut key_count = 0;
-    walk(&mut cx.inquiry(), (0, 0, PAGE_COUNT), |page, _| {
+    walk(&mut cx.inquiry(), (call.cx.numbering.home().unwrap_or(0), 0, PAGE_COUNT), |page, _| {
         key_count += page.keys.iter().filter(|key| usize::from(hash_slot(key)) == slot).count();
         ControlFlow::Continue(())
     })?;

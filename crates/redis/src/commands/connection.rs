@@ -1,6 +1,6 @@
 //! Commands that begin and end a connection: `PING`, `HELLO`, `AUTH`, `SELECT` and their like.
 
-use access::{DEFAULT_USER, LoginError};
+use access::{DEFAULT_USER, LoginError, application_password};
 use protocol::Credentials;
 use resp::{Protocol, Writer, parse_integer};
 
@@ -8,7 +8,7 @@ use super::client::set_name;
 use crate::call::{Call, Failure, Outcome};
 use crate::command::Run::{Plain, Session};
 use crate::command::{Command, command};
-use crate::connection::session::{Context, ReplyMode};
+use crate::connection::session::{self, Context, ReplyMode};
 use crate::flag::Flag::{AllowBusy, Fast, Loading, NoAuth, NoScript, Stale};
 use crate::flag::{Flag, Group};
 
@@ -26,7 +26,8 @@ pub(super) static COMMANDS: &[Command] = &[
 /// Redis's error at its limit of connections.
 pub const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
 
-const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+pub(crate) const WRONG_PASSWORD: &str =
+    "WRONGPASS invalid username-password pair or user is disabled.";
 
 const NO_PASSWORD: &str = "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
 
@@ -46,7 +47,14 @@ fn ping(call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
 }
 
 fn select(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    set_database(cx, call.database(1)?);
+    let database = call.database(1).inspect_err(|failure| {
+        if let Some(application) = cx.session.application()
+            && *failure == Failure::NO_SUCH_DATABASE
+        {
+            application.warn_of_missing_database(call.integer(1).unwrap_or_default());
+        }
+    })?;
+    set_database(cx, database);
     out.simple("OK");
     Ok(())
 }
@@ -63,12 +71,9 @@ fn quit(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()>
 }
 
 fn reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    cx.session.subscriptions = None;
-    cx.session.monitoring = None;
-    cx.session.end_tracking();
+    cx.session.end_listening();
     cx.session.cx.is_no_touch = false;
     cx.session.registration.change(|info| {
-        info.is_monitor = false;
         info.is_no_evict = false;
         info.is_no_touch = false;
     });
@@ -77,6 +82,7 @@ fn reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()
     let session = &mut *cx.session;
     (session.queue, session.reply_mode) = (Default::default(), ReplyMode::On);
     session.login.log_out();
+    session.leave_application();
     session.names_claim.shrink(session.registration.info.name.len());
     session.registration.change(|info| (info.name, info.user) = (Vec::new(), DEFAULT_USER.into()));
     out.simple("RESET");
@@ -103,8 +109,9 @@ fn hello(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     };
     take_hello_options(call, cx)?;
     let (number, mut out) = (set_protocol(cx, protocol), Writer::new(out.buffer(), protocol));
+    let session = &*cx.session;
     let mode =
-        if cx.session.is_sentinel { "sentinel" } else { cx.session.shared.appearance.mode() };
+        if session.is_sentinel { "sentinel" } else { session.shared.mode(session.cx.numbering) };
     out.map(7);
     let version = call.cx.redis_version();
     ["server", "redis", "version", version, "proto"].iter().for_each(|text| out.bulk(text));
@@ -140,10 +147,13 @@ fn take_hello_options(call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
 /// `AUTH [user] password`.
 fn auth(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     match call.args_from(1) {
-        [password] if cx.session.login.has_users() => {
-            log_in(cx, DEFAULT_USER.as_bytes(), password)?
+        [password] => {
+            let is_for_application = password.starts_with(application_password::PREFIX.as_bytes());
+            if !is_for_application && !cx.session.login.has_file_of_users() {
+                return Err(NO_PASSWORD.into());
+            }
+            log_in(cx, DEFAULT_USER.as_bytes(), password)?;
         }
-        [_] => return Err(NO_PASSWORD.into()),
         [user, password] => log_in(cx, user, password)?,
         _ => return Err(Failure::SYNTAX),
     }
@@ -151,28 +161,61 @@ fn auth(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     Ok(())
 }
 
-/// Logs in. Without users, everybody is the user `default`, with any password.
-fn log_in(
-    Context { session, connection }: &mut Context<'_>,
-    user: &[u8],
-    password: &[u8],
-) -> Outcome<()> {
-    if !session.login.has_users() && user == DEFAULT_USER.as_bytes() {
-        return Ok(());
-    }
+/// Logs in to an application, or as a user of the file.
+fn log_in(cx: &mut Context<'_>, user: &[u8], password: &[u8]) -> Outcome<()> {
     let credentials = Credentials::new(String::from_utf8_lossy(user), password);
-    match session.login.log_in(&credentials, &|| connection.has_client_ended()) {
-        Ok(()) => session.registration.change(|info| info.user.clone_from(&credentials.user)),
-        Err(LoginError::Unchecked) => {
-            // Client libraries connect again after this error, and take most others for a wrong password.
-            session.is_closing = true;
-            return Err(TOO_MANY_CLIENTS.into());
+    let outcome = if cx.session.login.is_for_application(&credentials) {
+        cx.session.log_in_to_application(&credentials)
+    } else {
+        log_in_as_user(cx, &credentials)
+    };
+    cx.session.follow_login();
+    outcome
+}
+
+/// Logs in as a user. Without users, everybody is the user `default`, with any password.
+fn log_in_as_user(
+    Context { session, connection }: &mut Context<'_>,
+    credentials: &Credentials,
+) -> Outcome<()> {
+    let outcome = if !session.login.has_file_of_users() && credentials.user == DEFAULT_USER {
+        session.login.log_in_as_everybody();
+        Ok(())
+    } else {
+        session.login.log_in(credentials, &|| connection.has_client_ended())
+    };
+    match outcome {
+        Ok(()) => {
+            session.leave_application();
+            session.registration.change(|info| info.user.clone_from(&credentials.user));
+            Ok(())
         }
-        Err(LoginError::Wrong | LoginError::NoUsers) => return Err(WRONG_PASSWORD.into()),
+        Err(LoginError::Unchecked) => Err(session.turn_away()),
+        Err(LoginError::Wrong | LoginError::NoUsers) => Err(WRONG_PASSWORD.into()),
     }
-    session.follow_subscriptions();
-    if let Some(monitoring) = &session.monitoring {
-        monitoring.set_login(&session.login);
+}
+
+impl session::Session {
+    /// Closes the connection after its reply, and returns the error for that. Client libraries
+    /// connect again after it, and take most others for a wrong password.
+    pub(crate) fn turn_away(&mut self) -> Failure {
+        self.is_closing = true;
+        TOO_MANY_CLIENTS.into()
     }
-    Ok(())
+
+    /// Gives the connection's new user to all that sends it messages.
+    pub(crate) fn follow_login(&mut self) {
+        self.follow_subscriptions();
+        if let Some(monitoring) = &self.monitoring {
+            monitoring.set_login(&self.login);
+        }
+    }
+
+    /// Ends its subscriptions, its tracking and its `MONITOR`.
+    pub(crate) fn end_listening(&mut self) {
+        self.subscriptions = None;
+        self.monitoring = None;
+        self.end_tracking();
+        self.registration.change(|info| info.is_monitor = false);
+    }
 }

@@ -95,7 +95,7 @@ impl Execution {
     /// Gives a call its script or its library. No command of a transaction changes a library.
     fn attach(&mut self, call: &mut Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
         if !call.command.is(Flag::Function) {
-            return self.attach_script(call, &cx.session.shared.scripts);
+            return self.attach_script(call, cx.session.scripts());
         }
         cx.session.attach_library(call, cx.connection)?;
         self.count_source(call)

@@ -3,7 +3,7 @@
 //! **Owns** the arguments, replies and error texts of commands.
 //!
 //! **May call** `types/` for collections, `execution/` for other keys, and `connection/`,
-//! `blocking/`, `cache/`, `events/`, `functions/`, `peers/`, `pubsub/`, `script/`, `queries/` and
+//! `applications/`, `blocking/`, `cache/`, `events/`, `functions/`, `peers/`, `pubsub/`, `script/`, `queries/` and
 //! `tracking/` for the commands about them. It reaches the server through `host/`.
 
 pub(crate) mod abort_on_error;
@@ -39,11 +39,12 @@ mod strings;
 pub(crate) mod transactions;
 
 use crate::command::Command;
-use crate::{cache, functions, tracking};
+use crate::{applications, cache, functions, tracking};
 
 /// The rows of all families.
 pub(crate) static FAMILIES: &[&[Command]] = &[
     all_keys::COMMANDS,
+    applications::commands::COMMANDS,
     bits::COMMANDS,
     cache::commands::COMMANDS,
     client::COMMANDS,

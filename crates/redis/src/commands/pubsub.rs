@@ -9,7 +9,7 @@ use resp::{Arg, Writer};
 use crate::call::{Call, CallContext, Failure, Outcome, count};
 use crate::command::Run::{Keys, Session};
 use crate::command::{Command, command};
-use crate::connection::permissions::check_channel;
+use crate::connection::permissions::{check_channel, check_own_channels};
 use crate::connection::session::Context;
 use crate::events::channels::is_for_events;
 use crate::execution::keyspace::Keyspace;
@@ -20,6 +20,7 @@ use crate::pubsub::envelope::NO_COUNT;
 use crate::pubsub::subscriptions::Kind::{self, Channel, Pattern, Shard};
 use crate::pubsub::subscriptions::{Message, Subscriptions, subscription_len};
 use crate::queries::Inquiry;
+use crate::tracking::INVALIDATIONS_CHANNEL;
 
 /// The flags of commands that change subscriptions.
 const LISTENS: &[Flag] = &[Flag::ForSubscribers];
@@ -142,6 +143,9 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
         } else if kind != Shard && is_for_sentinels(name) {
             Need::Login
         } else {
+            if **name != *INVALIDATIONS_CHANNEL {
+                check_own_channels(&cx.session.login, call)?;
+            }
             Need::Read(kind.literal_part(name))
         };
         check_channel(&cx.session.login, need)?;
@@ -159,7 +163,7 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
     let budget = Arc::clone(&cx.session.shared.client_budget);
     let len = names.iter().map(|name| subscription_len(name)).sum();
     change(cx, |own| own.claim.grow(len, &budget))?;
-    change_each(cx, names, |own, name| own.add(kind, name, call.cx.database));
+    change_each(cx, names, |own, name| own.add(kind, name, call.cx.subscribing_database()));
     Ok(())
 }
 

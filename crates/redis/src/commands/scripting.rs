@@ -22,7 +22,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("evalsha", -3, &[NoScript, Stale, SkipMonitor, NoMandatoryKeys, MovableKeys], (0, 0, 0), Keys(eval), Group::Scripting.since("2.6.0"), "Runs a Lua script that the server knows").with_all(SCRIPT).with(Flag::Hashed),
     command("evalsha_ro", -3, &[ReadOnly, NoScript, Stale, SkipMonitor, NoMandatoryKeys, MovableKeys], (0, 0, 0), Keys(eval), Group::Scripting.since("7.0.0"), "Runs a Lua script that the server knows and that only reads").with_all(SCRIPT).with(Flag::Hashed),
     command("script|exists", -3, &[NoScript], (0, 0, 0), Session(exists), Group::Scripting.since("2.6.0"), "Tells which scripts the server knows"),
-    command("script|flush", -2, &[NoScript], (0, 0, 0), Session(flush), Group::Scripting.since("2.6.0"), "Lets the server forget all scripts").with_all(&[Flag::NeedsAdmin, Flag::FlushesScripts]),
+    command("script|flush", -2, &[NoScript], (0, 0, 0), Session(flush), Group::Scripting.since("2.6.0"), "Lets the server forget all scripts").with_all(&[Flag::NeedsAdmin, Flag::FlushesScripts, Flag::Confined]),
     command("script|kill", 2, &[NoScript, Flag::AllowBusy], (0, 0, 0), Session(kill), Group::Scripting.since("2.6.0"), "Ends the long scripts of all servers").with(Flag::NeedsAdmin),
     command("script|load", 3, &[NoScript, Stale], (0, 0, 0), Session(load), Group::Scripting.since("2.6.0"), "Gives the server a Lua script").with_all(&[Flag::NeedsRead, Flag::LoadsScript]),
 ];
@@ -39,7 +39,7 @@ pub(crate) fn eval(
 fn load(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let source = call.arg(1);
     check(source, &call.cx)?;
-    let scripts = &cx.session.shared.scripts;
+    let scripts = cx.session.scripts();
     let sha = scripts.add(source).ok_or_else(|| {
         let len_max = scripts.loaded_len_max;
         format!(
@@ -48,13 +48,16 @@ fn load(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         )
     })?;
     // Clients may use it at another server. One that lacks it asks for the source.
-    cx.servers().spread_script(source);
+    match cx.session.application() {
+        Some(application) => cx.servers().spread_script_of(&application.name, source),
+        None => cx.servers().spread_script(source),
+    }
     out.bulk(sha);
     Ok(())
 }
 
 fn exists(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let (hashes, scripts) = (call.args_from(1), &cx.session.shared.scripts);
+    let (hashes, scripts) = (call.args_from(1), cx.session.scripts());
     out.array(hashes.len());
     hashes.iter().for_each(|sha| out.integer(scripts.get(sha).is_some().into()));
     Ok(())
@@ -66,7 +69,7 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
         [mode] if is_flush_mode(mode) => {}
         _ => return Err("ERR SCRIPT FLUSH only support SYNC|ASYNC option".into()),
     }
-    cx.session.shared.scripts.clear();
+    cx.session.scripts().clear();
     out.simple("OK");
     Ok(())
 }

@@ -112,6 +112,13 @@ impl Queue {
         self.has_refused_watch |= !self.watched.is_empty();
     }
 
+    /// Forgets the watched keys.
+    pub(crate) fn end_watches(&mut self) {
+        self.watched.clear();
+        self.watched_claim = Claim::default();
+        self.has_refused_watch = false;
+    }
+
     /// Notes a command that is well-formed, but not allowed.
     pub(crate) fn note_refusal(&mut self, command: &Command) {
         self.has_refused_watch |= command.is(Flag::Watches);
@@ -213,9 +220,7 @@ fn watch(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
 }
 
 fn unwatch(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    cx.session.queue.watched.clear();
-    cx.session.queue.watched_claim = Claim::default();
-    cx.session.queue.has_refused_watch = false;
+    cx.session.queue.end_watches();
     out.simple("OK");
     Ok(())
 }

@@ -7,9 +7,12 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use names::Numbering;
+
 use crate::blocking::last_pop::LastPop;
 use crate::call::count;
 use crate::connection::activity::Activity;
+use crate::connection::reach::Reach;
 
 /// The two ends of a connection.
 #[derive(Clone)]
@@ -41,7 +44,9 @@ pub(crate) struct ClientInfo {
     pub(crate) user: String,
     pub(crate) library: [Vec<u8>; 2],
     pub(crate) protocol_number: u8,
+    /// The stored number of its database.
     pub(crate) database: u8,
+    pub(crate) numbering: Numbering,
     /// Of channels, patterns and shard channels.
     pub(crate) subscription_counts: [usize; 3],
     pub(crate) is_monitor: bool,
@@ -57,11 +62,10 @@ impl ClientInfo {
         self.subscription_counts != [0; 3]
     }
 
-    /// Appends the line of `CLIENT LIST`.
-    pub(crate) fn write(&self, is_blocked: bool, out: &mut Vec<u8>) {
-        let Self {
-            id, endpoints, begun_at, name, user, library, protocol_number, database, ..
-        } = self;
+    /// Appends the line of `CLIENT LIST`, for a client with this reach.
+    pub(crate) fn write(&self, reach: &Reach, is_blocked: bool, out: &mut Vec<u8>) {
+        let Self { id, endpoints, begun_at, name, user, library, protocol_number, .. } = self;
+        let database = reach.shown_number(self.database, self.numbering);
         let [sub, psub, ssub] = self.subscription_counts;
         let queued_count = self.activity.queued_count();
         let flags = match (self.is_subscribed(), is_blocked) {
@@ -140,8 +144,8 @@ impl Clients {
         self.lock().values().map(|info| LINE_LEN + names_len(info)).sum()
     }
 
-    pub(crate) fn list(&self) -> Vec<ClientInfo> {
-        self.lock().values().cloned().collect()
+    pub(crate) fn list(&self, reach: &Reach) -> Vec<ClientInfo> {
+        self.lock().values().filter(|info| reach.covers(info)).cloned().collect()
     }
 }
 
@@ -167,6 +171,7 @@ impl Registration {
             library,
             protocol_number: 2,
             database: 0,
+            numbering: Numbering::PLAIN,
             subscription_counts: [0; 3],
             is_monitor: false,
             is_tracking: false,

@@ -3,12 +3,13 @@
 //! | file | what it does |
 //! |---|---|
 //! | `session`, `permissions` | check each command, and answer it or make a request of it |
+//! | `reach` | whose connections a client may see and end |
 //! | `reply_memory` | claims the memory of the commands that a session answers |
 //! | `clients`, `activity`, `monitors`, `stats`, `hits`, `rate`, `error_counts` | what `CLIENT LIST`, `MONITOR`, `SLOWLOG` and `INFO` show |
 //!
 //! **Owns** each connection's user, database, protocol and queued transaction.
 //!
-//! **May call** `commands/`, `execution/`, `blocking/`, `functions/`, `peers/`, `pubsub/`,
+//! **May call** `applications/`, `commands/`, `execution/`, `blocking/`, `functions/`, `peers/`, `pubsub/`,
 //! `script/`, `queries/` and `tracking/`. It reaches the server through `host/`.
 
 mod activity;
@@ -18,6 +19,7 @@ pub(crate) mod hits;
 pub(crate) mod monitors;
 pub(crate) mod permissions;
 mod rate;
+pub(crate) mod reach;
 mod reply_memory;
 pub(crate) mod session;
 pub(crate) mod stats;

@@ -13,9 +13,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
 use access::{Login, Need};
+use names::Numbering;
 
 use crate::call::{Call, Outcome};
 use crate::connection::clients::ClientInfo;
+use crate::connection::reach::Reach;
 use crate::flag::Flag;
 use crate::pubsub::subscriptions::Outlet;
 
@@ -44,14 +46,26 @@ pub(crate) struct Monitoring {
 }
 
 /// Checks that a user may see all commands. Any argument of a script can be a key or a value of
-/// any database, so lines cannot be filtered.
+/// any database, so lines cannot be filtered. An application sees all commands of its own clients.
 pub(crate) fn check_user(login: &Login) -> Outcome<()> {
+    if login.numbering().home().is_some() && !login.is_pending() {
+        return Ok(());
+    }
     let databases = (0..names::DATABASE_COUNT).map(Need::Database);
     let needs = [Need::Admin, Need::Command("monitor"), Need::Read(b"")];
     if needs.into_iter().chain(databases).all(|need| login.check(need).is_ok()) {
         return Ok(());
     }
     Err("NOPERM MONITOR needs the permission to read all keys of all databases".into())
+}
+
+/// Returns the reach of a monitor, if that covers the clients with this numbering.
+fn reach_over(monitor: &Login, client: Numbering) -> Option<Reach> {
+    match monitor.numbering().home() {
+        Some(home) if client.home() == Some(home) => Some(Reach::Application(home)),
+        None if client.home().is_none() || monitor.has_all_databases() => Some(Reach::All),
+        Some(_) | None => None,
+    }
 }
 
 impl Monitors {
@@ -85,15 +99,19 @@ impl Monitors {
         if call.command.is(Flag::Admin) {
             return;
         }
-        let line = Arc::<[u8]>::from(line_of(client, call));
+        // An application's monitors get its own number of the database, and operators the stored one.
+        let mut lines = BTreeMap::<u8, Arc<[u8]>>::new();
         let mut reached = Vec::new();
         for (_, monitor) in self.lock().iter_mut().filter(|(id, _)| **id != client.id) {
             monitor.login.refresh();
-            if check_user(&monitor.login).is_ok() {
-                monitor.outlet.queue(Arc::clone(&line));
-                reached.push(Arc::clone(&monitor.outlet));
-            } else {
+            if check_user(&monitor.login).is_err() {
                 monitor.outlet.close();
+            } else if let Some(reach) = reach_over(&monitor.login, call.cx.numbering) {
+                let number = reach.shown_number(call.cx.database, call.cx.numbering);
+                let line =
+                    lines.entry(number).or_insert_with(|| line_of(client, number, call).into());
+                monitor.outlet.queue(Arc::clone(line));
+                reached.push(Arc::clone(&monitor.outlet));
             }
         }
         for outlet in reached {
@@ -119,11 +137,10 @@ impl Drop for Monitoring {
     }
 }
 
-fn line_of(client: &ClientInfo, call: &Call<'_>) -> Vec<u8> {
+fn line_of(client: &ClientInfo, database: u8, call: &Call<'_>) -> Vec<u8> {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let time = format!("{}.{:06}", now.as_secs(), now.subsec_micros());
-    let mut line =
-        format!("+{time} [{} {}]", call.cx.database, client.endpoints.remote).into_bytes();
+    let mut line = format!("+{time} [{database} {}]", client.endpoints.remote).into_bytes();
     let group = call.command.name.split_once('|').map(|(group, _)| group.as_bytes());
     // In a wrong `AUTH` or `HELLO`, any argument may be the password.
     let is_secret = call.command.is(Flag::NoAuth);

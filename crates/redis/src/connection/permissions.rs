@@ -12,11 +12,18 @@ use crate::flag::Flag;
 /// The error for a connection that must log in first.
 pub const NO_LOGIN: &str = "NOAUTH Authentication required.";
 
+/// The flags of the commands that reach beyond one user's keys. An application may give only those
+/// that are marked as confined, so a new one is no leak (R122).
+const PRIVILEGED: &[Flag] = &[Flag::Admin, Flag::NeedsAdmin, Flag::NeedsFullWrite];
+
 /// Checks that a connection may give a command. The errors are those of Redis.
 pub(crate) fn check(login: &Login, call: &Call<'_>) -> Outcome<()> {
     let command = call.command;
     let need = match () {
         () if !login.has_users() || command.is(Flag::NoAuth) => return Ok(()),
+        () if command.is_any(PRIVILEGED) && call.cx.numbering.home().is_some() => {
+            if command.is(Flag::Confined) { Need::Login } else { Need::Admin }
+        }
         () if command.is_any(&[Flag::Admin, Flag::NeedsAdmin]) => Need::Admin,
         // A script holds up all writes, so it is not for users without any key.
         () if command.is_any(&[Flag::NeedsRead, Flag::Script]) => Need::ReadSome,
@@ -46,12 +53,30 @@ pub(crate) fn check_restrictions(login: &Login, call: &Call<'_>) -> Outcome<()> 
     }
     let command = call.command;
     login.check(Need::Command(command.name)).map_err(|_denial| not_allowed(command))?;
+    if command.is(Flag::ManagesApplications) && !login.has_all_databases() {
+        return Err("NOPERM APP needs an administrator without db=".into());
+    }
     if command.is_any(&[Flag::AllDatabases, Flag::NeedsFullWrite]) {
-        (0..names::DATABASE_COUNT).try_for_each(|database| check_database(login, database))?;
+        check_all_databases(login, call)?;
+    } else if command.is(Flag::PubSub) && !command.is(Flag::ForSubscribers) {
+        check_own_channels(login, call)?;
     } else if command.is(Flag::AllKeys) || call.named_keys().next().is_some() {
         check_database(login, call.cx.database)?;
     }
     call.named_databases().try_for_each(|database| check_database(login, database))
+}
+
+/// Checks that a user may use all databases that its connection can select.
+pub(crate) fn check_all_databases(login: &Login, call: &Call<'_>) -> Outcome<()> {
+    call.cx.numbering.iter().try_for_each(|database| check_database(login, database))
+}
+
+/// Checks that a user may use the database of a call, if that has its own channels (R104).
+pub(crate) fn check_own_channels(login: &Login, call: &Call<'_>) -> Outcome<()> {
+    if call.cx.own_channels.has(call.cx.database) {
+        check_database(login, call.cx.database)?;
+    }
+    Ok(())
 }
 
 /// Checks that a user may use the keys of a database.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use access::Login;
 use resp::{Arg, Protocol, Writer};
 
+use crate::applications::Membership;
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::command::{Command, Run};
 use crate::commands::sentinel::{SENTINEL_COMMANDS, check_at_sentinel};
@@ -47,6 +48,10 @@ pub struct Session {
     pub cx: CallContext,
     pub(crate) shared: Arc<Shared>,
     pub(crate) registration: Registration,
+    /// `None` for a plain connection.
+    pub(crate) membership: Option<Membership>,
+    /// The version of the server's applications and channels that `cx` goes by.
+    pub(crate) directory_version: u64,
     pub(crate) reply_mode: ReplyMode,
     pub(crate) queue: Queue,
     /// The memory of the transactions that the server is executing.
@@ -132,6 +137,8 @@ impl Session {
             cx: CallContext { client_id: registration.info.id, ..cx },
             shared: Arc::clone(shared),
             registration,
+            membership: None,
+            directory_version: 0,
             reply_mode: ReplyMode::On,
             queue: Queue::default(),
             executing: Vec::new(),
@@ -271,6 +278,10 @@ impl Session {
         if !self.queue.takes(call.command) {
             return self.begin(call, connection, out);
         }
+        if call.command.is(Flag::NoAuth) && self.may_change_application(&call) {
+            let error = b"ERR a login to or from an application is not supported in a transaction";
+            return self.reject(Some(call.command), error.to_vec(), out);
+        }
         if let Err(error) = self.queue.push(&call, &self.shared.client_budget) {
             return self.reject(Some(call.command), error.into_bytes(), out);
         }
@@ -339,7 +350,7 @@ impl Session {
         if call.command.is(Flag::Function) {
             self.attach_library(call, connection)
         } else {
-            self.shared.scripts.attach(call)
+            self.scripts().attach(call)
         }
     }
 
@@ -364,7 +375,9 @@ impl Session {
                 run(&call.at(connection.take_time()), writer)
             }
             Run::Plain(run) => run(call, writer),
-            _ if call.command.is(Flag::Cluster) && !self.shared.appearance.is_cluster_mode => {
+            _ if call.command.is(Flag::Cluster)
+                && !self.shared.is_cluster_mode(self.cx.numbering) =>
+            {
                 Err("ERR This instance has cluster support disabled".into())
             }
             Run::Session(run) => {
@@ -464,6 +477,17 @@ impl Session {
     pub fn follow_forms(&mut self, pinned: names::Pinned) {
         self.cx.pinned = pinned;
         self.queue.fail_watches();
+    }
+
+    /// Takes the pinned databases after `change_count` changes of forms. The watches stay if each
+    /// change can be seen in a database that is not the connection's.
+    pub fn follow_changed_forms(&mut self, pinned: names::Pinned, change_count: u32) {
+        let changed = self.cx.pinned.0 ^ pinned.0;
+        if changed.count_ones() == change_count && changed & self.cx.numbering.mask() == 0 {
+            self.cx.pinned = pinned;
+        } else {
+            self.follow_forms(pinned);
+        }
     }
 
     /// Returns whether it tracks keys. Its cache may answer all reads, so it never counts as idle.

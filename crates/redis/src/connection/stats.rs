@@ -210,7 +210,9 @@ impl Meter {
         }
         self.noted.drain(..self.noted.len() - 1);
         // The commands that need no login have passwords among their arguments.
-        if let Some(call) = slowest.filter(|it| took >= SLOW && !it.command.is(Flag::NoAuth)) {
+        if let Some(call) =
+            slowest.filter(|it| took >= SLOW && !it.command.is_any(&[Flag::NoAuth, Flag::Secret]))
+        {
             self.log_slow(call, took);
         }
     }

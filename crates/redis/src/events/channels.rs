@@ -5,13 +5,16 @@
 //! | `__keyspace@<database>__:<key>` | the event |
 //! | `__keyevent@<database>__:<event>` | the key |
 //!
-//! A subscriber hears of the keys that its user may read, whatever the channel is called.
+//! A subscriber hears of the keys that its user may read, whatever the channel is called. An
+//! application's subscribers hear only of its own keys, by its own numbers and letters (R122).
 
 use access::{Login, Need};
 use eviction::Databases;
+use smallvec::SmallVec;
 
 use super::KeyEvent;
 use super::letters::{KEYEVENT, KEYSPACE};
+use crate::applications::Known;
 use crate::glob;
 use crate::pubsub::space::ChannelSpace;
 use crate::pubsub::subscriptions::{Admission, Kind, Message, Subscribers, queue};
@@ -41,7 +44,7 @@ pub(crate) fn is_for_events(kind: Kind, name: &[u8]) -> bool {
 }
 
 impl Shared {
-    /// Sends events to their subscribers. `has_letter` tells the setting's kinds of channels.
+    /// Sends events to their subscribers. `has_letter` tells the plain clients' setting.
     #[doc(hidden)]
     pub fn notify(
         &self,
@@ -50,6 +53,7 @@ impl Shared {
     ) {
         let mut events = events.peekable();
         let mut channel = Vec::new();
+        let applications = self.applications.known();
         while events.peek().is_some() {
             let names = self.subscriptions.read();
             let all_patterns = names.get(Kind::Pattern).iter();
@@ -63,18 +67,26 @@ impl Shared {
             let mut reached = Subscribers::new();
             for event in events.by_ref().take(BATCH_COUNT) {
                 let Some((database, key)) = names::users_key_in(event.name) else { continue };
-                let admit = |login: &Login| admit(login, database, key);
-                for letter in [KEYSPACE, KEYEVENT].into_iter().filter(|it| has_letter(*it)) {
+                for (audience, letter) in
+                    audiences(event.class, database, has_letter, &applications)
+                {
+                    let admit = |login: &Login| audience.admit(login, database, key);
                     let Message { channel, payload, .. } =
-                        message_of(letter, database, key, event.what, &mut channel);
+                        message_of(letter, audience.number, key, event.what, &mut channel);
                     if let Some(all) = channels.get(channel) {
-                        let all = all.within(Databases::ALL);
+                        let all = all.within(audience.databases());
                         queue(all, &[b"message", channel, payload], &admit, &mut reached);
                     }
-                    for (pattern, all) in patterns.iter().filter(|it| glob::matches(it.0, channel))
-                    {
-                        let all = all.within(Databases::ALL);
-                        queue(all, &[b"pmessage", pattern, channel, payload], &admit, &mut reached);
+                    for (pattern, all) in &patterns {
+                        let mut all = all.within(audience.databases()).peekable();
+                        if all.peek().is_some() && glob::matches(pattern, channel) {
+                            queue(
+                                all,
+                                &[b"pmessage", pattern, channel, payload],
+                                &admit,
+                                &mut reached,
+                            );
+                        }
                     }
                 }
             }
@@ -85,24 +97,79 @@ impl Shared {
         }
     }
 
-    /// Disconnects the subscribers that can get events, because some may be lost. Others stay.
+    /// Disconnects the subscribers that can get events, because some may be lost. Others stay,
+    /// also those whose own setting has no kind of channel. `has_letter` tells the plain clients'.
     #[doc(hidden)]
-    pub fn disconnect_event_subscribers(&self) {
-        let count = self.subscriptions.disconnect(hears_events);
+    pub fn disconnect_event_subscribers(&self, has_letter: &dyn Fn(u8) -> bool) {
+        let applications = self.applications.known();
+        let is_owed_events = |login: &Login| {
+            let own = login.numbering().home().and_then(|home| applications.of_database(home));
+            [KEYSPACE, KEYEVENT].into_iter().any(|letter| match own {
+                Some(application) => application.entry().event_letters.as_bytes().contains(&letter),
+                None => has_letter(letter),
+            })
+        };
+        let count = self.subscriptions.disconnect(hears_events, is_owed_events);
         if count > 0 {
             log::warn!("disconnected {count} subscribers, because keyspace events may be lost");
         }
     }
 }
 
-fn admit(login: &Login, database: u8, key: &[u8]) -> Admission {
-    if login.may_read(key) && login.check(Need::Database(database)).is_ok() {
-        Admission::Hears
-    } else if login.check(Need::ReadSome).is_ok() {
-        Admission::Skips
-    } else {
-        Admission::Goes
+/// The plain clients, or those of one application.
+#[derive(Clone, Copy)]
+struct Audience {
+    /// The application's stored database 0.
+    home: Option<u8>,
+    /// What these clients call the event's database.
+    number: u8,
+}
+
+impl Audience {
+    /// Returns the databases in which these clients subscribe.
+    fn databases(self) -> Databases {
+        self.home.map_or(Databases::PLAIN, |home| Databases(1 << home))
     }
+
+    fn admit(self, login: &Login, database: u8, key: &[u8]) -> Admission {
+        // An idle subscriber's permissions may lack a database that its application has just got.
+        let may_use_database = self.home.is_some() || login.check(Need::Database(database)).is_ok();
+        if login.numbering().home() != self.home {
+            Admission::Skips
+        } else if login.may_read(key) && may_use_database {
+            Admission::Hears
+        } else if login.check(Need::ReadSome).is_ok() {
+            Admission::Skips
+        } else {
+            Admission::Goes
+        }
+    }
+}
+
+/// Returns who wants an event of a stored database, each time with the letter of a kind of channel.
+/// The servers announce what anybody wants, so each audience gets only its own classes.
+fn audiences(
+    class: u8,
+    database: u8,
+    has_plain_letter: &dyn Fn(u8) -> bool,
+    applications: &Known,
+) -> SmallVec<[(Audience, u8); 4]> {
+    let mut found = SmallVec::new();
+    let mut add = |audience: Audience, has_letter: &dyn Fn(u8) -> bool| {
+        let kinds =
+            [KEYSPACE, KEYEVENT].into_iter().filter(|it| has_letter(class) && has_letter(*it));
+        found.extend(kinds.map(|letter| (audience, letter)));
+    };
+    if Databases::PLAIN.has(database) {
+        add(Audience { home: None, number: database }, has_plain_letter);
+    }
+    if let Some(entry) = applications.of_database(database).map(|it| it.entry())
+        && let Some(number) = entry.numbering().and_then(|it| it.number_of(database))
+    {
+        let has_letter = |letter| entry.event_letters.as_bytes().contains(&letter);
+        add(Audience { home: Some(entry.home()), number }, &has_letter);
+    }
+    found
 }
 
 /// Returns an event's message on one kind of channel, whose name it writes into `buffer`.

@@ -26,12 +26,17 @@ pub(super) fn class_of(group: Group) -> u8 {
     }
 }
 
+/// Returns every letter that a setting can have.
+pub(crate) fn all() -> impl Iterator<Item = u8> + Clone {
+    ALL.iter().chain(OTHERS).copied()
+}
+
 /// Returns the letters that a value stands for, or what is wrong with it.
 pub(crate) fn parse(value: &[u8]) -> Result<Vec<u8>, &'static str> {
     if value.contains(&b'm') {
         return Err("the class 'm' is not supported, because reads do not pass through a primary");
     }
-    let known = ALL.iter().chain(OTHERS).copied();
+    let known = all();
     if !value.iter().all(|given| *given == b'A' || known.clone().any(|letter| letter == *given)) {
         return Err("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
     }

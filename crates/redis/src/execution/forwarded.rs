@@ -19,13 +19,17 @@
 //! and routed the request (R106). If a script may use undeclared keys (R107), its form ends in `+`,
 //! or in `=` and the rights of its user. With the mark `,h`, a script or a library has its SHA-1 in
 //! the place of its source.
+//!
+//! From level 8 on, the mark `,n` has the stored databases of an application's connection, with dots
+//! between them. Its scripts and commands translate their numbers by that (R121).
 
 use std::borrow::Cow;
 use std::sync::atomic::Ordering::Relaxed;
 
 use access::Login;
-use names::Pinned;
+use names::{Numbering, Pinned};
 use resp::{Arg, parse_integer};
+use smallvec::SmallVec;
 
 use crate::call::{Call, CallContext, Failure, Outcome};
 use crate::commands::all_keys::CLEAR;
@@ -67,7 +71,8 @@ fn number(count: usize) -> Arg<'static> {
 /// Returns the command's name with what the other server must know of its context.
 fn marked_name(name: &'static str, cx: &CallContext) -> Arg<'static> {
     let is_no_touch = cx.is_no_touch && cx.has_newer_commands;
-    if cx.database == 0 && cx.pinned == Pinned::NONE && !cx.is_noloop && !is_no_touch {
+    let is_plain = cx.numbering.home().is_none();
+    if cx.database == 0 && cx.pinned == Pinned::NONE && !cx.is_noloop && !is_no_touch && is_plain {
         return name.as_bytes().into();
     }
     let mut marked = format!("{name}@{}", cx.database);
@@ -80,7 +85,20 @@ fn marked_name(name: &'static str, cx: &CallContext) -> Arg<'static> {
     if cx.pinned != Pinned::NONE {
         marked += &format!(",p{}", cx.pinned.0.cast_signed());
     }
-    marked.into_bytes().into()
+    let mut marked = marked.into_bytes();
+    if !is_plain && !mutant!("a forwarded script without its numbering") {
+        for (index, database) in cx.numbering.iter().enumerate() {
+            marked.extend_from_slice(if index == 0 { b",n" } else { b"." });
+            resp::push_decimal(&mut marked, database.into());
+        }
+    }
+    marked.into()
+}
+
+/// Parses the databases in the mark `,n`.
+fn parse_numbering(list: &[u8]) -> Option<Numbering> {
+    let numbers = list.split(|byte| *byte == b'.').map(|it| parse_integer(it)?.try_into().ok());
+    Numbering::of_application(&numbers.collect::<Option<SmallVec<[u8; 16]>>>()?)
 }
 
 /// Returns the context that the marks behind a name describe.
@@ -93,6 +111,7 @@ fn marked_context(marks: &[u8], mut cx: CallContext) -> Option<CallContext> {
                 cx.client_id = parse_integer(id)?;
                 cx.is_noloop = true;
             }
+            [b'n', list @ ..] => cx.numbering = parse_numbering(list)?,
             b"t" => cx.is_no_touch = true,
             [b'p', bits @ ..] => cx.pinned = Pinned(parse_integer(bits)?.cast_unsigned()),
             _ => return None,
@@ -299,6 +318,11 @@ impl<'a> Request<'a> {
 
         // Without an array as its reply, it is one command that runs as a transaction.
         if is_array {
+            let numbering = transaction.steps.iter().find_map(|step| match step {
+                MultiStep::Call(call) => Some(call.cx.numbering),
+                _ => None,
+            });
+            let cx = CallContext { numbering: numbering.unwrap_or_default(), ..cx };
             let (call, transaction) = (Call::of(&EXEC, [], cx), Some(Box::new(transaction)));
             return Ok((Self::new(call, transaction, scope), true));
         }

@@ -25,7 +25,7 @@ const CALLS: &[Flag] = &[Flag::Script, Flag::AnyKeys, Flag::Function, Flag::Newe
 
 /// A library runs with the permissions of each caller, so only one who may write all keys changes
 /// it. A transaction could not call what it has loaded.
-const CHANGES: &[Flag] = &[Flag::Newer, Flag::NoMulti, Flag::NeedsFullWrite];
+const CHANGES: &[Flag] = &[Flag::Newer, Flag::NoMulti, Flag::NeedsFullWrite, Flag::Confined];
 
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[

@@ -2,7 +2,8 @@
 //!
 //! All libraries are the value of one system key, and another key has a version that changes with
 //! it. Each server keeps a copy, and compares that version before it runs the calls of a pipeline.
-//! A call then is a script, whose source is the library.
+//! A call then is a script, whose source is the library. Each application has a pair of keys, and a
+//! copy, of its own.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -23,4 +24,4 @@ pub(crate) mod library;
 mod store;
 
 pub use catalog::sources_in;
-pub(crate) use store::{CheckedCatalog, KnownCatalog};
+pub(crate) use store::{CheckedCatalog, KnownCatalog, Size, copy_shared, delete};

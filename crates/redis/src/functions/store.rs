@@ -9,10 +9,13 @@ use crate::connection::session::{Context, Session};
 use crate::flag::Flag;
 use crate::host::Connection;
 use crate::memory_limits::MemoryTurn;
-use crate::system_keys::{self, LIBRARIES_KEY, LIBRARIES_VERSION_KEY};
+use crate::system_keys::{self, LibraryKeys};
 
 /// Most bytes of all libraries. Each server has them in memory, and each change writes them all.
 const LEN_MAX: usize = 8 << 20;
+
+/// The same for each application, of which there can be dozens.
+const APPLICATION_LEN_MAX: usize = 1 << 20;
 
 /// The catalog that this server has read last.
 #[derive(Debug, Default)]
@@ -60,17 +63,27 @@ pub(crate) struct CheckedCatalog {
 }
 
 impl Session {
+    /// Returns this server's copy of the connection's catalog.
+    fn functions(&self) -> &KnownCatalog {
+        self.application().map_or(&self.shared.functions, |application| &application.functions)
+    }
+
+    fn library_keys(&self) -> LibraryKeys {
+        LibraryKeys::of(self.application().map(|application| application.name.as_str()))
+    }
+
     /// Returns the cluster's present catalog.
     pub(super) fn read_catalog(
         &mut self,
         connection: &mut dyn Connection,
     ) -> Outcome<Arc<Catalog>> {
         self.checked_catalog = None;
-        let functions = &self.shared.functions;
+        let functions = self.functions();
         if !self.cx.has_newer_commands {
             return Ok(functions.get());
         }
-        let version = system_keys::read(connection, self.cx, LIBRARIES_VERSION_KEY)?;
+        let keys = self.library_keys();
+        let version = system_keys::read(connection, self.cx, &keys.version)?;
         let present = || Some(functions.get()).filter(|known| known.version == version);
         if let Some(known) = present() {
             return Ok(known);
@@ -80,9 +93,9 @@ impl Session {
         if let Some(known) = present() {
             return Ok(known);
         }
-        let stored = system_keys::read(connection, self.cx, LIBRARIES_KEY)?;
+        let stored = system_keys::read(connection, self.cx, &keys.libraries)?;
         let catalog = stored.map_or(Some(Catalog::default()), |it| Catalog::from_stored(&it));
-        Ok(self.shared.functions.set(catalog.ok_or("ERR the stored functions cannot be read")?))
+        Ok(functions.set(catalog.ok_or("ERR the stored functions cannot be read")?))
     }
 
     /// Gives an `FCALL` its library. Calls that have arrived together share one look at the version.
@@ -119,7 +132,11 @@ pub(super) fn change(
     change: impl Fn(&mut Catalog) -> Outcome<()>,
 ) -> Outcome<()> {
     let shared = Arc::clone(&cx.session.shared);
+    // One turn for all applications limits the memory of changes.
     let _turn = shared.functions.change_turn.take();
+    let keys = cx.session.library_keys();
+    let len_max = if cx.session.application().is_some() { APPLICATION_LEN_MAX } else { LEN_MAX };
+    let len_max = len_max.min(cx.session.cx.value_len_max);
     system_keys::until_written(|| {
         let old = cx.session.read_catalog(cx.connection)?;
         let mut new = Catalog::clone(&old);
@@ -131,15 +148,40 @@ pub(super) fn change(
         let version = format!("{:032x}", fastrand::u128(..)).into_bytes();
         new.version = Some(version.clone());
         let stored = new.to_stored();
-        let len_max = LEN_MAX.min(cx.session.cx.value_len_max);
-        if stored.len() > len_max {
+        // An adopted catalog may be over the limit, and can still shrink.
+        if stored.len() > len_max && stored.len() > old.to_stored().len() {
             return Err(format!("ERR all libraries have at most {len_max} bytes together").into());
         }
-        let pairs = [[LIBRARIES_VERSION_KEY, &version], [LIBRARIES_KEY, &stored]];
+        let pairs = [[&keys.version[..], &version], [&keys.libraries, &stored]];
         if !system_keys::write_if(cx.connection, cx.session.cx, old.version.as_deref(), &pairs)? {
             return Ok(None);
         }
-        cx.session.shared.functions.set(new);
+        cx.session.functions().set(new);
         Ok(Some(()))
+    })
+}
+
+/// Gives an application a copy of the plain clients' libraries, unless it has had any.
+pub(crate) fn copy_shared(application: &str, cx: &mut Context<'_>) -> Outcome<()> {
+    let call_cx = cx.session.cx;
+    let shared = system_keys::read(cx.connection, call_cx, &LibraryKeys::of(None).libraries)?;
+    let Some(stored) = shared else { return Ok(()) };
+    let version = Catalog::from_stored(&stored).and_then(|catalog| catalog.version);
+    let version = version.ok_or("ERR the stored functions cannot be read")?;
+    let keys = LibraryKeys::of(Some(application));
+    let pairs = [[&keys.version[..], &version], [&keys.libraries, &stored]];
+    system_keys::write_if(cx.connection, call_cx, None, &pairs).map(drop)
+}
+
+/// Deletes the libraries of an application.
+pub(crate) fn delete(application: &str, cx: &mut Context<'_>) -> Outcome<()> {
+    let call_cx = cx.session.cx;
+    let keys = LibraryKeys::of(Some(application));
+    let pairs = [[&keys.version[..], b""], [&keys.libraries, b""]];
+    system_keys::until_written(|| {
+        let Some(version) = system_keys::read(cx.connection, call_cx, &keys.version)? else {
+            return Ok(Some(()));
+        };
+        Ok(system_keys::write_if(cx.connection, call_cx, Some(&version), &pairs)?.then_some(()))
     })
 }

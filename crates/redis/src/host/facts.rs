@@ -95,3 +95,13 @@ pub struct MemoryUsage {
     /// The machine's memory, if the system tells it.
     pub system_len: Option<u64>,
 }
+
+/// A server in the map that has not confirmed a change of the settings (R117).
+#[derive(Clone, Debug)]
+pub struct Unconfirmed {
+    /// Its address.
+    pub address: String,
+    /// Whether it has answered, or is the primary of a slot. Any other is down as far as clients can
+    /// tell.
+    pub is_serving: bool,
+}

@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 
 pub use facts::{
     CURSOR_END, ConnectionRoom, Facts, KeyPage, Member, MemoryUsage, ProcessorTimes,
-    ServerSettings, Traffic,
+    ServerSettings, Traffic, Unconfirmed,
 };
 
 pub use crate::blocking::holds::AwaitedKey;
@@ -143,6 +143,9 @@ pub trait Servers {
 
     /// Gives a script to the other servers, as far as they can be reached.
     fn spread_script(&self, source: &[u8]);
+
+    /// Gives an application's script to the other servers, as far as they can be reached.
+    fn spread_script_of(&self, _application: &str, _source: &[u8]) {}
 }
 
 impl fmt::Debug for dyn Servers + Send + Sync + '_ {
@@ -213,6 +216,11 @@ pub trait Caches {
 
     /// Makes all servers read the settings of eviction now.
     fn wake_evictors(&self);
+
+    /// Asks all servers once, and returns those that do not confirm this revision of the settings.
+    fn unconfirmed(&self, _revision: u64) -> Vec<Unconfirmed> {
+        Vec::new()
+    }
 
     /// Has all servers evict nothing before `until_ms`, whatever the settings become. A server that
     /// restarts forgets that.

@@ -10,7 +10,8 @@
 //!
 //! **Owns** this server's readiness, the master that it has named last, and the reported counts.
 //!
-//! **May call** `pubsub/` to reach servers and subscribers, and `commands/` and `script/` for answers.
+//! **May call** `pubsub/` to reach servers and subscribers, and `applications/`, `commands/`,
+//! `connection/` and `script/` for answers.
 
 pub(crate) mod address;
 pub(crate) mod key_counts;

@@ -8,12 +8,15 @@
 //! | `subscriptions` | the kind, the name and the number of subscribers, for each name |
 //! | `client-list <filter> …` | one text with the lines of its clients |
 //! | `client-kill <filter> …`, `client-unblock <id> [reason]`, `script-kill` | how many it has ended |
+//! | `password-counts <digest> …` | from format level 8 on: how many connections each password has |
+//! | `within <reach> <request>` | from format level 8 on: the answer about the clients within that [`Reach`] |
 
 use resp::{Arg, Reply, Writer};
 
 use super::receivers::SubscriptionList;
 use crate::call::count;
 use crate::commands::client;
+use crate::connection::reach::{Reach, WITHIN};
 use crate::pubsub::exchange::{Exchange, add_up, items_of};
 use crate::pubsub::space::ChannelSpace;
 use crate::script::kill_long_runs;
@@ -26,6 +29,7 @@ pub(super) const SUBSCRIPTIONS: &[u8] = b"subscriptions";
 pub(crate) const CLIENT_LIST: &[u8] = b"client-list";
 pub(crate) const CLIENT_KILL: &[u8] = b"client-kill";
 pub(crate) const CLIENT_UNBLOCK: &[u8] = b"client-unblock";
+pub(crate) const PASSWORD_COUNTS: &[u8] = b"password-counts";
 pub(crate) const SCRIPT_KILL: &[u8] = b"script-kill";
 
 impl Exchange {
@@ -39,6 +43,11 @@ impl Exchange {
     /// Returns the sum of the numbers that the other servers answer.
     pub(crate) fn sum_of_peers(&self, name: &[u8], args: &[Arg<'_>]) -> i64 {
         add_up(vec![0], &self.ask_peers(name, args)).into_iter().sum()
+    }
+
+    /// Adds the numbers that the other servers answer to `own`, each to the one in its place.
+    pub(crate) fn add_peers(&self, own: Vec<i64>, name: &[u8], args: &[Arg<'_>]) -> Vec<i64> {
+        add_up(own, &self.ask_peers(name, args))
     }
 
     /// Returns the texts that the other servers answer.
@@ -59,6 +68,10 @@ impl Shared {
         args: &[Arg<'_>],
         out: &mut Writer<'_>,
     ) -> Option<()> {
+        let (reach, name, args) = match (name, args) {
+            (WITHIN, [reach, name, args @ ..]) => (Reach::of_word(reach)?, &**name, args),
+            _ => (Reach::All, name, args),
+        };
         match name {
             CANDIDATE => write_text(&self.candidate()?.to_text(), out),
             KEY_COUNTS => {
@@ -75,9 +88,12 @@ impl Shared {
                 let space = ChannelSpace::of_word(args.first().map_or(b"", |word| word))?;
                 SubscriptionList::of(&self.subscriptions, space.databases).write(out);
             }
-            CLIENT_LIST => write_text(&client::list_here(self, args).ok()?, out),
-            CLIENT_KILL => write_counts(&[client::kill_for_peer(self, args).ok()?], out),
-            CLIENT_UNBLOCK => write_counts(&[client::unblock_here(self, args).ok()?.into()], out),
+            CLIENT_LIST => write_text(&client::list_here(self, &reach, args).ok()?, out),
+            CLIENT_KILL => write_counts(&[client::kill_for_peer(self, &reach, args).ok()?], out),
+            CLIENT_UNBLOCK => {
+                write_counts(&[client::unblock_here(self, &reach, args).ok()?.into()], out)
+            }
+            PASSWORD_COUNTS => write_counts(&self.applications.password_counts(args), out),
             SCRIPT_KILL => write_counts(&[kill_long_runs()], out),
             _ => return None,
         }

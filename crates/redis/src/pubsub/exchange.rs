@@ -137,7 +137,7 @@ impl Shared {
     /// messages all subscribers are disconnected, so that none waits for one of them (R56).
     pub fn hear(&self, has_gap: bool, hints: &[Arg<'_>], words: &[Arg<'_>]) -> Vec<u8> {
         let has_gap = has_gap && !mutant!("subscribers kept after a gap");
-        if has_gap && let count @ 1.. = self.subscriptions.disconnect(|_, _| true) {
+        if has_gap && let count @ 1.. = self.subscriptions.disconnect(|_, _| true, |_| true) {
             log::warn!(
                 "disconnected {count} subscribers, because messages of another server were lost"
             );
@@ -178,7 +178,8 @@ impl Shared {
 
     /// Sends clients' messages to this server's subscribers, and returns how many each has reached.
     fn deliver(&self, messages: &[Message<'_>]) -> Vec<i64> {
-        self.subscriptions.deliver(messages, |message| !self.is_announcement(message))
+        let own = self.applications.own_channels();
+        self.subscriptions.deliver(messages, own, |message| !self.is_announcement(message))
     }
 
     fn subscriber_counts(&self, space: ChannelSpace, names: &[Arg<'_>]) -> Vec<i64> {

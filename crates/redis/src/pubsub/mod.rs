@@ -9,7 +9,8 @@
 //!
 //! **Owns** this server's subscriptions.
 //!
-//! **May call** `blocking/` to wake clients, `peers/` for other requests of servers, and the
+//! **May call** `applications/` for own channels, `blocking/` to wake clients,
+//! `peers/` for other requests of servers, and the
 //! [`Peers`](crate::Peers) and [`Outlet`](crate::Outlet) that the server gives it.
 
 pub(crate) mod envelope;

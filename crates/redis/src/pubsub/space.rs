@@ -1,14 +1,16 @@
 //! Says which subscriptions a message or a question is about (R104).
 //!
 //! A subscription belongs to the database that its connection had selected. A database with its own
-//! channels reaches only itself, and any other reaches all those without.
+//! channels reaches only itself, and any other reaches all those without. The databases of an
+//! application share their channels, and its connections subscribe in its database 0 (R122).
 //!
 //! Servers send a space as one word: the kind's prefix, and `@` with the bits of the databases unless
 //! these are all. So the word is that of older servers until a database has its own channels.
 
 use std::borrow::Cow;
 
-use eviction::Databases;
+use eviction::{Databases, Settings};
+use names::DATABASE_COUNT;
 use resp::parse_integer;
 
 use crate::call::CallContext;
@@ -45,12 +47,74 @@ impl ChannelSpace {
     }
 }
 
+/// Says which plain databases share their channels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OwnChannels {
+    /// Databases with equal numbers here hear each other: [`SHARED`], a database's own number, or the
+    /// first database of the application that has adopted it.
+    groups: [u8; DATABASE_COUNT as usize],
+}
+
+/// The group of all databases without their own channels.
+const SHARED: u8 = u8::MAX;
+
+impl OwnChannels {
+    /// All plain databases share their channels.
+    pub const NONE: Self = Self { groups: [SHARED; DATABASE_COUNT as usize] };
+
+    /// Returns the groups that the settings give.
+    #[must_use]
+    pub fn of(settings: &Settings) -> Self {
+        let mut all = Self::NONE;
+        for (database, group) in (0..).zip(&mut all.groups) {
+            if let Some((_, entry)) = settings.application_of(database) {
+                *group = entry.home();
+            } else if settings.own_channels.contains(&database) {
+                *group = database;
+            }
+        }
+        all
+    }
+
+    fn group_of(&self, database: u8) -> u8 {
+        self.groups.get(usize::from(database)).copied().unwrap_or(SHARED)
+    }
+
+    /// Returns whether a plain database has other channels than the shared ones.
+    pub(crate) fn has(&self, database: u8) -> bool {
+        self.group_of(database) != SHARED
+    }
+
+    /// Returns the plain databases that a message from this one reaches.
+    fn reached_from(&self, database: u8) -> Databases {
+        if *self == Self::NONE {
+            return Databases::PLAIN;
+        }
+        let group = self.group_of(database);
+        let members = Databases::PLAIN.iter().filter(|other| self.group_of(*other) == group);
+        Databases(members.fold(0, |bits, member| bits | 1 << member))
+    }
+}
+
+impl Default for OwnChannels {
+    fn default() -> Self {
+        Self::NONE
+    }
+}
+
 impl CallContext {
-    /// Returns the subscriptions of a kind that its database reaches.
+    /// Returns the subscriptions of a kind that its messages reach.
     #[inline]
     pub(crate) fn channel_space(&self, kind: Kind) -> ChannelSpace {
-        let own = Databases(self.own_channels);
-        let bits = if own.has(self.database) { 1 << self.database } else { !own.0 };
-        ChannelSpace { kind, databases: Databases(bits & Databases::PLAIN.0) }
+        let databases = match self.numbering.home() {
+            Some(_) => Databases(self.numbering.mask()),
+            None => self.own_channels.reached_from(self.database),
+        };
+        ChannelSpace { kind, databases }
+    }
+
+    /// Returns the database that its subscriptions belong to.
+    pub(crate) fn subscribing_database(&self) -> u8 {
+        self.numbering.home().unwrap_or(self.database)
     }
 }

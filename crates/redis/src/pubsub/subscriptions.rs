@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use access::Login;
+use access::{Login, Need};
 use eviction::Databases;
 use resp::{Protocol, Writer};
 
@@ -15,7 +15,7 @@ use crate::call::count;
 use crate::glob;
 use crate::memory_limits::Claim;
 use crate::peers::sentinel::is_for_sentinels;
-use crate::pubsub::space::ChannelSpace;
+use crate::pubsub::space::{ChannelSpace, OwnChannels};
 
 /// More than the bytes around a word of a message.
 const WORD_HEAD_LEN: usize = 16;
@@ -128,6 +128,13 @@ impl Subscriber {
         self.client().0
     }
 
+    /// Returns whether no `db=` keeps its user out of a database.
+    fn may_use(&self, database: u8) -> bool {
+        let (_, login) = &mut *self.client();
+        login.refresh();
+        login.is_pending() || login.check(Need::Database(database)).is_ok()
+    }
+
     /// Returns its protocol, and what its user's present permissions say about a message.
     fn admission(&self, admit: Admit<'_>) -> (Protocol, Admission) {
         let (protocol, login) = &mut *self.client();
@@ -168,8 +175,21 @@ impl Listeners {
         found.map(|(id, (_, subscriber))| (*id, subscriber))
     }
 
+    /// Returns those [`within`](Self::within) these databases, except for the users who may not use
+    /// the database whose own channels they would hear.
+    fn hearing(
+        &self,
+        databases: Databases,
+        own: OwnChannels,
+    ) -> impl Iterator<Item = (i64, &Arc<Subscriber>)> {
+        let found = self.0.iter().filter(move |(_, (database, subscriber))| {
+            databases.has(*database) && (!own.has(*database) || subscriber.may_use(*database))
+        });
+        found.map(|(id, (_, subscriber))| (*id, subscriber))
+    }
+
     pub(crate) fn count_within(&self, databases: Databases) -> usize {
-        if databases == Databases::ALL { self.0.len() } else { self.within(databases).count() }
+        self.within(databases).count()
     }
 }
 
@@ -192,10 +212,11 @@ impl Registry {
     pub(crate) fn deliver(
         &self,
         messages: &[Message<'_>],
+        own: OwnChannels,
         is_allowed: impl Fn(Message<'_>) -> bool,
     ) -> Vec<i64> {
         // Any user may subscribe to Sentinel's channels, but clients' messages there need a permission.
-        self.deliver_to(messages, is_allowed, |login, channel| match login.may_read(channel) {
+        self.deliver_to(messages, own, is_allowed, |login, channel| match login.may_read(channel) {
             true => Admission::Hears,
             false if is_for_sentinels(channel) && !login.is_pending() => Admission::Skips,
             false => Admission::Goes,
@@ -207,12 +228,13 @@ impl Registry {
         let admit = |login: &Login, _: &[u8]| {
             if login.is_pending() { Admission::Goes } else { Admission::Hears }
         };
-        self.deliver_to(&[message], |_| true, admit);
+        self.deliver_to(&[message], OwnChannels::NONE, |_| true, admit);
     }
 
     fn deliver_to(
         &self,
         messages: &[Message<'_>],
+        own: OwnChannels,
         is_allowed: impl Fn(Message<'_>) -> bool,
         admit: impl Fn(&Login, &[u8]) -> Admission,
     ) -> Vec<i64> {
@@ -227,12 +249,14 @@ impl Registry {
             let admit = &|login: &Login| admit(login, channel);
             let named = names.get(kind).get(channel);
             let mut sum = named.map_or(0, |all| {
-                queue(all.within(databases), &[&head, channel, payload], admit, &mut reached)
+                queue(all.hearing(databases, own), &[&head, channel, payload], admit, &mut reached)
             });
             for (pattern, all) in names.patterns.iter().take_while(|_| kind == Kind::Channel) {
-                if glob::matches(pattern, channel) {
+                // Another application's patterns must not cost this one any time.
+                let mut all = all.hearing(databases, own).peekable();
+                if all.peek().is_some() && glob::matches(pattern, channel) {
                     let words: [&[u8]; 4] = [b"pmessage", pattern, channel, payload];
-                    sum += queue(all.within(databases), &words, admit, &mut reached);
+                    sum += queue(all, &words, admit, &mut reached);
                 }
             }
             sum
@@ -242,8 +266,12 @@ impl Registry {
         counts
     }
 
-    /// Disconnects the subscribers of some names, and returns how many there were.
-    pub(crate) fn disconnect(&self, is_concerned: fn(Kind, &[u8]) -> bool) -> usize {
+    /// Disconnects some users' subscribers of some names, and returns how many there were.
+    pub(crate) fn disconnect(
+        &self,
+        is_concerned: fn(Kind, &[u8]) -> bool,
+        is_affected: impl Fn(&Login) -> bool,
+    ) -> usize {
         let names = self.read();
         let mut all = Subscribers::new();
         for kind in Kind::ALL {
@@ -252,6 +280,7 @@ impl Registry {
             }
         }
         drop(names);
+        all.retain(|_, subscriber| is_affected(&subscriber.client().1));
         all.values().for_each(|subscriber| subscriber.outlet.close());
         all.len()
     }

@@ -21,10 +21,11 @@ pub(crate) static COMMANDS: &[Command] = &[
     command("client|trackinginfo", 2, &[NoScript, Loading, Stale], (0, 0, 0), Session(trackinginfo), Group::Connection.since("6.2.0"), "Describes the connection's tracking"),
 ];
 
-/// Checks that invalidations can reach a connection.
-fn check_target(id: i64, shared: &Shared) -> Outcome<()> {
-    let target =
-        shared.clients.get(id).ok_or("ERR The client ID you want redirect to does not exist")?;
+/// Checks that invalidations can reach a connection. It must be one of the same application, whose
+/// stored database 0 is `home`, or a plain one for a plain client.
+fn check_target(id: i64, home: Option<u8>, shared: &Shared) -> Outcome<()> {
+    let target = shared.clients.get(id).filter(|target| target.numbering.home() == home);
+    let target = target.ok_or("ERR The client ID you want redirect to does not exist")?;
     // One in RESP2 gets none until it subscribes, as in Redis.
     if target.protocol_number == 3 && subscriber_of(id, shared).is_none() {
         return Err(
@@ -43,7 +44,9 @@ fn tracking(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outc
         out.simple("OK");
         return Ok(());
     }
-    given.redirect.map_or(Ok(()), |id| check_target(id, &session.shared))?;
+    given
+        .redirect
+        .map_or(Ok(()), |id| check_target(id, call.cx.numbering.home(), &session.shared))?;
     session.settle_invalidations(cx.connection);
     if call.is(1, "on") {
         call.cx.check_newer_commands()?;

@@ -15,7 +15,7 @@
 //!
 //! **Owns** the tracked keys and prefixes.
 //!
-//! **May call** `connection/` for clients, `pubsub/` for the way to them, and `events/` and
+//! **May call** `connection/` and `applications/` for clients, `pubsub/` for the way to them, and `events/` and
 //! `execution/` for the keys that have changed. It reaches the server through `host/`.
 
 pub(crate) mod commands;
@@ -23,3 +23,5 @@ mod options;
 pub(crate) mod registry;
 pub(crate) mod session;
 mod tracker;
+
+pub(crate) use tracker::CHANNEL as INVALIDATIONS_CHANNEL;

@@ -8,11 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bitcask::reserved::is_clearing;
+use bitcask::reserved::cleared_database;
+use eviction::Databases;
 use lru::LruCache;
 use resp::parse_integer;
 
 use super::tracker::{Invalidation, Tracker};
+use crate::applications::Known;
 use crate::events::KeyEvent;
 use crate::execution::request::Request;
 use crate::flag::Flag;
@@ -155,10 +157,22 @@ impl Table {
         }
     }
 
-    fn invalidate_all(&mut self, due: &mut Due) {
-        self.forget_keys();
+    /// Has the clients of some databases empty their caches. The tracked keys stay while other
+    /// clients need them.
+    fn invalidate_all(&mut self, databases: Databases, applications: &Known, due: &mut Due) {
+        // An idle client may not know of a database that its application has just got.
+        let homes = databases.iter().filter_map(|database| applications.home_of(database));
+        let databases = Databases(homes.fold(databases.0, |bits, home| bits | 1 << home));
+        let mut spared_count = 0;
         for (id, tracker) in &self.clients {
-            due.add(*id, tracker, None);
+            if tracker.has_any_of(databases) {
+                due.add(*id, tracker, None);
+            } else {
+                spared_count += 1;
+            }
+        }
+        if spared_count == 0 {
+            self.forget_keys();
         }
     }
 
@@ -167,6 +181,7 @@ impl Table {
         &self,
         name: &[u8],
         writer: Option<i64>,
+        applications: &Known,
         lists: &mut BTreeMap<i64, BTreeSet<Vec<u8>>>,
     ) {
         let Some((database, key)) = names::users_key_in(name) else { return };
@@ -174,7 +189,7 @@ impl Table {
             for id in ids {
                 let Some(tracker) = self.clients.get(id) else { continue };
                 let is_own = writer == Some(*id) && tracker.is_noloop();
-                if !is_own && tracker.may_hear_of(database, key) {
+                if !is_own && tracker.may_hear_of(database, applications.home_of(database), key) {
                     lists.entry(*id).or_default().insert(key.to_vec());
                 }
             }
@@ -256,10 +271,11 @@ impl Registry {
         due.send(shared, None);
     }
 
-    /// Has all clients empty their caches.
-    pub(crate) fn invalidate_all(&self, shared: &Shared) {
+    /// Has the clients of some databases empty their caches.
+    pub(crate) fn invalidate_all(&self, databases: Databases, shared: &Shared) {
         let mut due = Due::default();
-        self.lock().invalidate_all(&mut due);
+        let applications = shared.applications.known();
+        self.lock().invalidate_all(databases, &applications, &mut due);
         due.send(shared, None);
     }
 
@@ -287,21 +303,23 @@ impl Shared {
         }
         let mut due = Due::default();
         let mut lists = BTreeMap::new();
-        let mut has_clearing = false;
+        let mut cleared = Databases::default();
+        let applications = self.applications.known();
         let mut table = self.tracking.lock();
         for KeyEvent { what, name, .. } in events {
             let writer = parse_integer(what);
-            has_clearing |= is_clearing(name);
+            cleared.0 |=
+                cleared_database(name).and_then(|it| 1_u64.checked_shl(it.into())).unwrap_or(0);
             table.note_change(name, writer, version_of, &mut due);
-            table.broadcast(name, writer, &mut lists);
+            table.broadcast(name, writer, &applications, &mut lists);
         }
         for (id, keys) in lists {
             if let Some(tracker) = table.clients.get(&id) {
                 due.add(id, tracker, Some(keys.into_iter().collect()));
             }
         }
-        if has_clearing {
-            table.invalidate_all(&mut due);
+        if cleared != Databases::default() {
+            table.invalidate_all(cleared, &applications, &mut due);
         }
         drop(table);
         due.send(self, None);

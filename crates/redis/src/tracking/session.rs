@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use eviction::Databases;
+
 use super::options::{Mode, Options};
 use super::registry::Registry;
 use super::tracker::{Client, Tracker};
@@ -148,10 +150,10 @@ impl Session {
 }
 
 impl Context<'_> {
-    /// Has this server's clients empty their caches, because a flush begins. The feed tells of the
+    /// Has this server's clients of some databases empty their caches, because a flush begins. The feed tells of the
     /// keys that they read meanwhile, and tells the clients of other servers.
-    pub(crate) fn invalidate_all(&self) {
+    pub(crate) fn invalidate_all(&self, databases: Databases) {
         let shared = &self.session.shared;
-        shared.tracking.invalidate_all(shared);
+        shared.tracking.invalidate_all(databases, shared);
     }
 }

@@ -6,13 +6,14 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use access::{Login, Need};
+use eviction::Databases;
 use resp::{Protocol, Writer};
 
 use crate::pubsub::subscriptions::{Kind, Outlet, Subscriber};
 use crate::shared::Shared;
 
 /// The channel on which a connection gets the invalidations of others.
-pub(super) const CHANNEL: &[u8] = b"__redis__:invalidate";
+pub(crate) const CHANNEL: &[u8] = b"__redis__:invalidate";
 
 /// A client with more held bytes is disconnected, as one with so many unsent ones is.
 const HELD_LEN_MAX: usize = 32 << 20;
@@ -90,11 +91,21 @@ impl Tracker {
         self.state().is_redirect_broken
     }
 
-    /// Returns whether the client's user may know of a key now.
-    pub(super) fn may_hear_of(&self, database: u8, key: &[u8]) -> bool {
+    /// Returns whether the client's user may know of a key now. `home` is the stored database 0 of
+    /// the application that has the key's database.
+    pub(super) fn may_hear_of(&self, database: u8, home: Option<u8>, key: &[u8]) -> bool {
         let login = &mut self.state().client.login;
         login.refresh();
-        login.may_read(key) && login.check(Need::Database(database)).is_ok()
+        let may_use_database = match login.numbering().home() {
+            Some(own) => home == Some(own),
+            None => Databases::PLAIN.has(database) && login.check(Need::Database(database)).is_ok(),
+        };
+        may_use_database && login.may_read(key)
+    }
+
+    /// Returns whether the client can select any of these stored databases.
+    pub(super) fn has_any_of(&self, databases: Databases) -> bool {
+        self.state().client.login.numbering().mask() & databases.0 != 0
     }
 
     /// Holds invalidations from now on.

@@ -1,29 +1,32 @@
 //! `CONFIG GET` and `CONFIG SET`. Keyspace notifications, eviction and the databases with their own
 //! channels can be changed while a server runs, and hold for the whole cluster.
+//!
+//! An application sees its own settings, and can change only its notifications (R122).
 
 use std::time::Duration;
 
 use bitcask::SyncPolicy;
 use std::collections::BTreeSet;
 
-use eviction::{Policy, Rule, parse_len};
+use eviction::{Policy, Rule, Settings, parse_len};
 use resp::{Arg, Writer};
 
-use crate::cache;
 use crate::call::{Call, Failure, Outcome};
 use crate::command::Run::Session;
 use crate::command::{Command, command};
+use crate::connection::permissions::check_all_databases;
 use crate::connection::session::Context;
 use crate::connection::stats::{SLOW, SLOW_COUNT_MAX};
 use crate::events::letters;
 use crate::flag::Flag::{Admin, Loading, NoScript, Stale};
-use crate::flag::Group;
+use crate::flag::{Flag, Group};
 use crate::glob;
+use crate::{applications, cache};
 
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[
-    command("config|get", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(get), Group::Server.since("2.0.0"), "Returns settings"),
-    command("config|set", -4, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(set), Group::Server.since("2.0.0"), "Changes keyspace notifications, eviction, or the databases with their own channels"),
+    command("config|get", -3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(get), Group::Server.since("2.0.0"), "Returns settings").with(Flag::Confined),
+    command("config|set", -4, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(set), Group::Server.since("2.0.0"), "Changes keyspace notifications, eviction, or the databases with their own channels").with(Flag::Confined),
 ];
 
 const NOTIFICATIONS: &str = "notify-keyspace-events";
@@ -54,18 +57,18 @@ const FLAGS: [(&str, &str); 15] = [
 fn settings(call: &Call<'_>, cx: &Context<'_>) -> Vec<(&'static str, String)> {
     let facts = cx.status().facts();
     let own = cx.status().settings();
-    let is_cluster_mode = cx.session.shared.appearance.is_cluster_mode;
+    let is_cluster_mode = cx.session.shared.is_cluster_mode(call.cx.numbering);
     let mut settings = vec![
         ("activedefrag", "no".to_owned()),
         ("appendonly", "yes".to_owned()),
         ("cluster-enabled", if is_cluster_mode { "yes" } else { "no" }.to_owned()),
-        ("databases", names::DATABASE_COUNT.to_string()),
+        ("databases", call.cx.numbering.count().to_string()),
         ("latency-monitor-threshold", "0".to_owned()),
         ("maxclients", facts.connection_count_max.to_string()),
         ("lfu-decay-time", "1".to_owned()),
         ("lfu-log-factor", "10".to_owned()),
         ("maxmemory-samples", "5".to_owned()),
-        (NOTIFICATIONS, letters::show(|letter| cx.servers().caches().has_event_letter(letter))),
+        (NOTIFICATIONS, letters::show(|letter| has_event_letter(letter, cx))),
         ("port", facts.port.to_string()),
         ("proto-max-bulk-len", call.cx.value_len_max.to_string()),
         ("replicaof", String::new()),
@@ -76,6 +79,26 @@ fn settings(call: &Call<'_>, cx: &Context<'_>) -> Vec<(&'static str, String)> {
     ];
     settings.extend(own.sync.map(|it| ("appendfsync", sync_name(it).to_owned())));
     settings
+}
+
+/// Returns whether the client's `notify-keyspace-events` has a letter.
+fn has_event_letter(letter: u8, cx: &Context<'_>) -> bool {
+    match cx.session.application() {
+        Some(application) => application.entry().event_letters.as_bytes().contains(&letter),
+        None => cx.servers().caches().has_event_letter(letter),
+    }
+}
+
+/// Returns the stored settings, or the last known ones. Clients ask when they connect, so one slot
+/// without a primary must not fail the command.
+fn stored_settings(call: &Call<'_>, cx: &mut Context<'_>) -> Settings {
+    let stored = cache::settings::read(cx.connection, call.cx);
+    stored.unwrap_or_else(|_| cx.session.shared.cache.status().settings)
+}
+
+/// Returns the rule that a client knows as `maxmemory` and its policy.
+fn shown_rule(call: &Call<'_>, stored: &Settings) -> Rule {
+    call.cx.numbering.home().map_or(stored.cluster, |home| stored.rule_of(home))
 }
 
 /// Returns the strongest of Redis's promises that a policy keeps.
@@ -93,12 +116,12 @@ fn get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
         call.args_from(1).iter().any(|it| glob::matches(&it.to_ascii_lowercase(), name.as_bytes()))
     };
     if [LIMIT, POLICY, OWN_CHANNELS].into_iter().any(is_asked) {
-        // Clients ask when they connect, so one slot without a primary must not fail the command.
-        let known = |_| cx.session.shared.cache.status().settings;
-        let stored = cache::settings::read(cx.connection, call.cx).unwrap_or_else(known);
-        let databases: Vec<_> = stored.own_channels.iter().map(u8::to_string).collect();
-        settings.push((OWN_CHANNELS, databases.join(",")));
-        let Rule { len_max, policy } = stored.cluster;
+        let stored = stored_settings(call, cx);
+        if cx.session.application().is_none() {
+            let databases: Vec<_> = stored.own_channels.iter().map(u8::to_string).collect();
+            settings.push((OWN_CHANNELS, databases.join(",")));
+        }
+        let Rule { len_max, policy } = shown_rule(call, &stored);
         settings.extend([(LIMIT, len_max.to_string()), (POLICY, policy.name().to_owned())]);
     }
     let mut found = std::collections::BTreeMap::new();
@@ -153,16 +176,82 @@ fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<(
     let len_max =
         given(pairs, LIMIT, |it| Ok(parse_len(it).ok_or("argument must be a memory value")?))?;
     let policy = given(pairs, POLICY, Policy::parse)?;
-    if let Some(databases) = given(pairs, OWN_CHANNELS, parse_databases)? {
-        set_own_channels(&databases, cx)?;
+    let own_channels = given(pairs, OWN_CHANNELS, parse_databases)?;
+    let changes = Changes { letters, len_max, policy, own_channels };
+
+    // Only a client of all plain databases changes what holds for all of them.
+    let is_limited = check_all_databases(&cx.session.login, call).is_err();
+    if is_limited || cx.session.application().is_some() {
+        changes.check_confined(call, cx)?;
+    } else {
+        if let Some(databases) = &changes.own_channels {
+            set_own_channels(databases, cx)?;
+        }
+        set_rule(len_max, policy, cx)?;
     }
-    set_rule(len_max, policy, cx)?;
-    if let Some(letters) = letters {
-        call.cx.check_redis_74_commands()?;
-        cx.servers().caches().set_event_letters(&letters)?;
+    if let Some(letters) = &changes.letters {
+        set_letters(letters, call, cx)?;
     }
     out.simple("OK");
     Ok(())
+}
+
+/// The values that a `CONFIG SET` gives.
+struct Changes {
+    letters: Option<Vec<u8>>,
+    len_max: Option<u64>,
+    policy: Option<Policy>,
+    own_channels: Option<BTreeSet<u8>>,
+}
+
+impl Changes {
+    /// Checks that an application, or a user with `db=`, takes nothing from others. Libraries set
+    /// what they need when they start, so a value that changes nothing passes.
+    fn check_confined(&self, call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
+        let application = cx.session.application().map(|it| it.name.clone());
+        let refusal = |setting: &str, flag: &str| match &application {
+            Some(name) => failed(setting, &format!("use `kvclient app set {name} {flag}` instead")),
+            None => {
+                format!("NOPERM {setting} holds for databases that this user may not use").into()
+            }
+        };
+        if self.len_max.is_some() || self.policy.is_some() || self.own_channels.is_some() {
+            let stored = stored_settings(call, cx);
+            let rule = shown_rule(call, &stored);
+            if self.len_max.is_some_and(|len_max| len_max != rule.len_max) {
+                return Err(refusal(LIMIT, "--maxmemory"));
+            }
+            if self.policy.is_some_and(|policy| policy != rule.policy) {
+                return Err(refusal(POLICY, "--policy"));
+            }
+            match &self.own_channels {
+                Some(_) if application.is_some() => {
+                    return Err(failed(OWN_CHANNELS, "an application always has its own channels"));
+                }
+                Some(given) if *given != stored.own_channels => {
+                    return Err(refusal(OWN_CHANNELS, ""));
+                }
+                Some(_) | None => {}
+            }
+        }
+
+        // The plain clients share their letters, so such a user may only add some.
+        if let (Some(given), None) = (&self.letters, &application)
+            && letters::all().any(|letter| has_event_letter(letter, cx) && !given.contains(&letter))
+        {
+            return Err(refusal(NOTIFICATIONS, ""));
+        }
+        Ok(())
+    }
+}
+
+fn set_letters(letters: &[u8], call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
+    call.cx.check_redis_74_commands()?;
+    if cx.session.application().is_some() {
+        applications::set_event_letters(letters, cx)
+    } else {
+        cx.servers().caches().set_event_letters(letters)
+    }
 }
 
 /// Parses numbers of databases, which commas or spaces separate.
@@ -183,7 +272,7 @@ fn set_own_channels(databases: &BTreeSet<u8>, cx: &mut Context<'_>) -> Outcome<(
     }
     cache::settings::change(cx, |settings| settings.own_channels.clone_from(databases))?;
     // The rest of its pipeline goes by the change.
-    cx.session.cx.own_channels = cx.session.shared.cache.own_channels();
+    cx.session.follow_directory();
     let user = &cx.session.registration.info.user;
     log::info!("the databases {databases:?} have their own channels, by user {user}");
     Ok(())

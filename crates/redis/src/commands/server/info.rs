@@ -10,9 +10,12 @@ use crate::connection::clients::ClientInfo;
 use crate::connection::hits;
 use crate::connection::session::Context;
 use crate::connection::stats::Totals;
+use crate::functions::Size as CatalogSize;
 use crate::host::Facts;
 use crate::pubsub::subscriptions::Kind;
 use crate::queries::Inquiry;
+use crate::script::cache::CacheSize;
+use crate::shared::Shared;
 
 /// Appends lines of the form `name:value` to a text.
 struct Fields<'t>(&'t mut String);
@@ -89,7 +92,7 @@ pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> O
         match section {
             "Server" => write_server(&facts, call, cx, fields),
             "Clients" => write_clients(&facts, cx, fields),
-            "Memory" => write_memory(call.cx.database, cx, fields),
+            "Memory" => write_memory(call, cx, fields),
             "Persistence" => write_persistence(cx, fields),
             "Stats" => write_stats(cx, fields),
             "Replication" => write_replication(&facts, fields),
@@ -97,9 +100,12 @@ pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> O
             COMMANDSTATS => fields.add_all(cx.shared().stats.lines()),
             "Errorstats" => fields.add_all(cx.shared().stats.errors.lines()),
             "Cluster" => {
-                fields.add("cluster_enabled", u8::from(cx.shared().appearance.is_cluster_mode));
+                fields.add(
+                    "cluster_enabled",
+                    u8::from(cx.shared().is_cluster_mode(call.cx.numbering)),
+                );
             }
-            "Keyspace" => write_keyspace(cx, fields),
+            "Keyspace" => write_keyspace(call, cx, fields),
             // There are no modules.
             _ => {}
         }
@@ -109,12 +115,24 @@ pub(super) fn info(call: &Call<'_>, cx: &Inquiry<'_>, out: &mut Writer<'_>) -> O
 }
 
 /// Writes a line for each database that has keys, and that the user may use.
-fn write_keyspace(cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
-    for (database, KeyCounts { live, expiring, .. }) in (0..).zip(cx.status().recent_key_counts()) {
-        if live > 0 && cx.check_database(database).is_ok() {
+fn write_keyspace(call: &Call<'_>, cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
+    let all = cx.status().recent_key_counts();
+    for (number, database) in call.cx.numbering.iter().enumerate() {
+        let Some(KeyCounts { live, expiring, .. }) = all.get(usize::from(database)) else {
+            continue;
+        };
+        if *live > 0 && cx.check_database(database).is_ok() {
             let counts = format_args!("keys={live},expires={expiring},avg_ttl=0");
-            fields.add(&format!("db{database}"), counts);
+            fields.add(&format!("db{number}"), counts);
         }
+    }
+}
+
+/// Returns how much the functions and the scripts take that a call's client can use.
+fn code_sizes(call: &Call<'_>, shared: &Shared) -> (CatalogSize, CacheSize) {
+    match call.cx.numbering.home().and_then(|home| shared.applications.of_database(home)) {
+        Some(application) => (application.functions.size(), application.scripts.size()),
+        None => (shared.functions.size(), shared.scripts.size()),
     }
 }
 
@@ -123,7 +141,7 @@ fn write_server(facts: &Facts, call: &Call<'_>, cx: &Inquiry<'_>, fields: &mut F
     fields.add("redis_version", call.cx.redis_version());
     fields.add("ringcask_version", env!("CARGO_PKG_VERSION"));
     fields.add("ringcask_id", format_args!("{id:032x}"));
-    fields.add("redis_mode", cx.shared().appearance.mode());
+    fields.add("redis_mode", cx.shared().mode(call.cx.numbering));
     fields.add("os", std::env::consts::OS);
     fields.add("arch_bits", usize::BITS);
     fields.add("process_id", std::process::id());
@@ -140,10 +158,10 @@ fn run_id(facts: &Facts) -> String {
 
 /// Writes `used_memory` and `maxmemory`, whose ratio is what monitors show. With a limit of data
 /// they are about the pool of the connection's database, and otherwise about this process.
-fn write_memory(database: u8, cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
+fn write_memory(call: &Call<'_>, cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
     let memory = cx.status().memory();
     let status = cx.shared().cache.status();
-    let pool = status.settings.pool_of(database);
+    let pool = status.settings.pool_of(call.cx.database);
     let data_len = status.totals.map(|totals| totals.of(pool.databases).len);
     let (len, len_max) = match data_len {
         Some(len) if pool.rule.len_max > 0 => (len, pool.rule.len_max),
@@ -151,8 +169,7 @@ fn write_memory(database: u8, cx: &Inquiry<'_>, fields: &mut Fields<'_>) {
     };
     let peak_len = memory.peak_len.max(len);
     let percent = 100.0 * len as f64 / peak_len.max(1) as f64;
-    let functions = cx.shared().functions.size();
-    let scripts = cx.shared().scripts.size();
+    let (functions, scripts) = code_sizes(call, cx.shared());
 
     // The fields for the data and for the system are left out where they are not known.
     fields.add_len("used_memory", len);
@@ -246,20 +263,20 @@ fn write_replication(facts: &Facts, fields: &mut Fields<'_>) {
 
 /// `MEMORY STATS`.
 pub(super) fn memory_stats(
-    _: &Call<'_>,
+    call: &Call<'_>,
     cx: &mut Context<'_>,
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let memory = cx.status().memory();
     let len = memory.len;
-    let shared = &cx.session.shared;
+    let (functions, scripts) = code_sizes(call, &cx.session.shared);
     let fields = [
         ("peak.allocated", memory.peak_len.max(len)),
         ("total.allocated", len),
         ("replication.backlog", 0),
         ("clients.slaves", 0),
-        ("lua.caches", shared.scripts.size().len as u64),
-        ("functions.caches", shared.functions.size().len as u64),
+        ("lua.caches", scripts.len as u64),
+        ("functions.caches", functions.len as u64),
     ];
     out.map(fields.len());
     for (name, value) in fields {

@@ -20,6 +20,7 @@ pub(crate) static COMMANDS: &[Command] = &[
     command("command|info", -2, &[Loading, Stale], (0, 0, 0), Session(info), Group::Server.since("2.8.13"), "Describes commands"),
     command("command|list", -2, &[Loading, Stale], (0, 0, 0), Session(list), Group::Server.since("7.0.0"), "Returns the names of all commands"),
     command("acl|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("6.0.0"), "Lists the subcommands"),
+    command("app|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("7.4.0"), "Lists the subcommands"),
     command("cache|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Server.since("7.4.0"), "Lists the subcommands"),
     command("client|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Connection.since("5.0.0"), "Lists the subcommands"),
     command("cluster|help", 2, &[Loading, Stale], (0, 0, 0), Session(help), Group::Cluster.since("5.0.0"), "Lists the subcommands"),

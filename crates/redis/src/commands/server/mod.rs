@@ -8,7 +8,7 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** `cache/`, `connection/`, `events/`, `execution/`, `pubsub/` and `queries/`.
+//! **May call** `applications/`, `cache/`, `connection/`, `events/`, `execution/`, `pubsub/` and `queries/`.
 
 pub(super) mod acl;
 pub(super) mod config;
@@ -32,12 +32,12 @@ pub(super) static COMMANDS: &[Command] = &[
     command("info", -1, &[Loading, Stale], (0, 0, 0), Session(info_of_port), Group::Server.since("1.0.0"), "Describes the server").query(|view, call, keyspace, out| view.reply(info, call, keyspace, out)),
     command("lastsave", 1, &[Loading, Stale, Fast], (0, 0, 0), Session(lastsave), Group::Server.since("1.0.0"), "Returns the time of the last write to disk"),
     command("config|resetstat", 2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(resetstat), Group::Server.since("2.0.0"), "Resets the statistics of INFO"),
-    command("latency|history", 3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(nothing), Group::Server.since("2.8.13"), "Returns no samples, because the latency monitor is off"),
-    command("latency|latest", 2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(nothing), Group::Server.since("2.8.13"), "Returns no events, because the latency monitor is off"),
-    command("latency|reset", -2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(latency_reset), Group::Server.since("2.8.13"), "Has no effect"),
+    command("latency|history", 3, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(nothing), Group::Server.since("2.8.13"), "Returns no samples, because the latency monitor is off").with(Flag::Confined),
+    command("latency|latest", 2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(nothing), Group::Server.since("2.8.13"), "Returns no events, because the latency monitor is off").with(Flag::Confined),
+    command("latency|reset", -2, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(latency_reset), Group::Server.since("2.8.13"), "Has no effect").with(Flag::Confined),
     command("memory|stats", 2, &[], (0, 0, 0), Session(memory_stats), Group::Server.since("4.0.0"), "Describes the server's memory"),
-    command("module|list", 2, &[Admin, NoScript], (0, 0, 0), Session(nothing), Group::Server.since("4.0.0"), "Returns no modules, because there are none"),
-    command("monitor", 1, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(monitor), Group::Server.since("1.0.0"), "Shows the commands of this server's clients").with(Flag::NoMulti),
+    command("module|list", 2, &[Admin, NoScript], (0, 0, 0), Session(nothing), Group::Server.since("4.0.0"), "Returns no modules, because there are none").with(Flag::Confined),
+    command("monitor", 1, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(monitor), Group::Server.since("1.0.0"), "Shows the commands of this server's clients").with_all(&[Flag::NoMulti, Flag::Confined]),
     command("slowlog|get", -2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_get), Group::Server.since("2.2.12"), "Returns the latest slow commands"),
     command("slowlog|len", 2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_len), Group::Server.since("2.2.12"), "Counts the entries of the slow log"),
     command("slowlog|reset", 2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_reset), Group::Server.since("2.2.12"), "Empties the slow log"),

@@ -1,0 +1,309 @@
+//! Adds applications to the settings, and changes them. Each function may be repeated after a crash.
+//!
+//! The password comes last (R126): [`reserve`] gives an entry its databases, the operator's program
+//! sets their form, and [`set_passwords`] lets clients in. After an error the settings may be half
+//! changed, so the caller must not store them.
+
+use eviction::{Application, Kind, Rule, Settings, Stage};
+use names::{DATABASE_COUNT, Pinned, STORED_DATABASE_COUNT};
+
+use crate::error::Error;
+use crate::options::{LEN_MAX_DEFAULT, Options, check_name};
+
+/// Most passwords of an application: the old and the new one, while clients switch.
+pub const PASSWORD_COUNT_MAX: usize = 2;
+
+/// The hexadecimal digits of a password's digest.
+const DIGEST_LEN: usize = 64;
+
+/// What a change needs to know of the cluster.
+pub struct Facts<'f> {
+    /// A random number, for a new entry.
+    pub new_id: u64,
+    /// The pinned databases.
+    pub pinned: Pinned,
+    /// The plain clients' `notify-keyspace-events`, which adopted databases keep.
+    pub event_letters: &'f str,
+    /// Returns whether a stored database is known to have no keys.
+    pub is_empty: &'f mut dyn FnMut(u8) -> bool,
+}
+
+/// Returns the entry of an application that is not being removed.
+///
+/// # Errors
+/// There is no such entry, or it is being removed.
+pub fn entry_mut<'s>(settings: &'s mut Settings, name: &str) -> Result<&'s mut Application, Error> {
+    check_name(name)?;
+    match settings.applications.get_mut(name) {
+        None => Err(Error::Unknown(name.to_owned())),
+        Some(entry) if entry.stage == Stage::Removing => Err(Error::BeingRemoved(name.to_owned())),
+        Some(entry) => Ok(entry),
+    }
+}
+
+/// Adds an entry without a password, or takes the options of a half-added one anew. For an
+/// application that is ready it only reserves the databases that a later [`set`] needs.
+///
+/// # Errors
+/// The name or an option is invalid, or too few databases are free.
+pub fn reserve(
+    settings: &mut Settings,
+    name: &str,
+    options: &Options,
+    facts: &mut Facts<'_>,
+) -> Result<(), Error> {
+    check_name(name)?;
+    let count = wanted_count(options)?;
+    if !settings.applications.contains_key(name) {
+        let entry = match &options.adopted {
+            Some(adopted) => adopting_entry(settings, adopted, options, facts)?,
+            None => fresh_entry(settings, count.unwrap_or(1), options, facts)?,
+        };
+        settings.applications.insert(name.to_owned(), entry);
+    }
+
+    let entry = entry_mut(settings, name)?;
+    if options.adopted.as_ref().is_some_and(|adopted| !entry.databases.starts_with(adopted)) {
+        return Err(Error::OtherDatabases(name.to_owned()));
+    }
+    let held_count = entry.databases.len() + entry.reserved.len();
+    let lacking_count = count.unwrap_or(0).saturating_sub(held_count);
+    let more = take_free_databases(settings, lacking_count, facts)?;
+    let entry = entry_mut(settings, name)?;
+    entry.reserved.extend(more);
+
+    // Without a password no client can use a database before it has its form.
+    if entry.stage == Stage::Adding {
+        set(settings, name, options, facts)?;
+    }
+    Ok(())
+}
+
+fn wanted_count(options: &Options) -> Result<Option<usize>, Error> {
+    match options.database_count {
+        Some(count) if !(1..=DATABASE_COUNT).contains(&count) => Err(Error::DatabaseCount),
+        count => Ok(count.map(usize::from)),
+    }
+}
+
+fn new_entry(id: u64, kind: Kind, databases: Vec<u8>) -> Application {
+    Application {
+        id,
+        stage: Stage::Adding,
+        kind,
+        databases,
+        reserved: Vec::new(),
+        rule: None,
+        passwords: Vec::new(),
+        event_letters: String::new(),
+        has_cluster_clients: false,
+    }
+}
+
+fn fresh_entry(
+    settings: &mut Settings,
+    count: usize,
+    options: &Options,
+    facts: &mut Facts<'_>,
+) -> Result<Application, Error> {
+    let kind = options.kind.ok_or(Error::NoKind)?;
+    let databases = take_free_databases(settings, count, facts)?;
+    let rule = Rule { len_max: LEN_MAX_DEFAULT, policy: kind.policy() };
+    Ok(Application { rule: Some(rule), ..new_entry(facts.new_id, kind, databases) })
+}
+
+/// Returns the entry of databases that go on as they are, with their rules and their events.
+fn adopting_entry(
+    settings: &Settings,
+    adopted: &[u8],
+    options: &Options,
+    facts: &Facts<'_>,
+) -> Result<Application, Error> {
+    let home = *adopted.first().ok_or(Error::DatabaseCount)?;
+    if options.database_count.is_some_and(|count| usize::from(count) < adopted.len()) {
+        return Err(Error::DatabaseCount);
+    }
+    for &database in adopted {
+        let is_repeated = adopted.iter().filter(|it| **it == database).count() > 1;
+        if database >= DATABASE_COUNT || is_repeated {
+            return Err(Error::NotAdoptable(database));
+        }
+        if let Some(owner) = holder_of(settings, database) {
+            return Err(Error::Adopted(database, owner.to_owned()));
+        }
+    }
+    let present_kind = if facts.pinned.has(home) {
+        Kind::Queue
+    } else if settings.rule_of(home).policy.evicts() {
+        Kind::Cache
+    } else {
+        Kind::Store
+    };
+    let kind = options.kind.unwrap_or(present_kind);
+    let event_letters = facts.event_letters.to_owned();
+    Ok(Application { event_letters, ..new_entry(facts.new_id, kind, adopted.to_vec()) })
+}
+
+/// Returns the application that has or reserves a database.
+fn holder_of(settings: &Settings, database: u8) -> Option<&str> {
+    let holds = |entry: &Application| {
+        entry.databases.contains(&database) || entry.reserved.contains(&database)
+    };
+    settings.applications.iter().find(|(_, entry)| holds(entry)).map(|(name, _)| name.as_str())
+}
+
+/// Returns databases that nobody holds and that have no keys. They are given in turn, so a number
+/// rests for as long as possible before it gets its next owner.
+fn take_free_databases(
+    settings: &mut Settings,
+    needed_count: usize,
+    facts: &mut Facts<'_>,
+) -> Result<Vec<u8>, Error> {
+    let next = settings.next_database.clamp(DATABASE_COUNT, STORED_DATABASE_COUNT);
+    let in_turn = (next..STORED_DATABASE_COUNT).chain(DATABASE_COUNT..next);
+    let free = in_turn.filter(|it| holder_of(settings, *it).is_none() && (facts.is_empty)(*it));
+    let taken: Vec<u8> = free.take(needed_count).collect();
+    if taken.len() < needed_count {
+        return Err(Error::NoFreeDatabases { free_count: taken.len(), needed_count });
+    }
+    if let Some(last) = taken.last() {
+        settings.next_database = last + 1;
+    }
+    Ok(taken)
+}
+
+/// Changes the options that are given. More databases come from the reserved ones. Those that are
+/// given up become reserved, until [`release_reserved`].
+///
+/// # Errors
+/// The application is unknown, or its databases cannot change as asked.
+pub fn set(
+    settings: &mut Settings,
+    name: &str,
+    options: &Options,
+    facts: &mut Facts<'_>,
+) -> Result<(), Error> {
+    let home = entry_mut(settings, name)?.home();
+    let present_rule = settings.rule_of(home);
+    let entry = entry_mut(settings, name)?;
+
+    let new_kind = options.kind.filter(|kind| *kind != entry.kind);
+    let policy = options.policy.or(new_kind.map(Kind::policy));
+    if options.len_max.is_some() || policy.is_some() {
+        entry.rule = Some(Rule {
+            len_max: options.len_max.unwrap_or(present_rule.len_max),
+            policy: policy.unwrap_or(present_rule.policy),
+        });
+    }
+    entry.kind = new_kind.unwrap_or(entry.kind);
+    entry.has_cluster_clients = options.has_cluster_clients.unwrap_or(entry.has_cluster_clients);
+    if let Some(letters) = &options.event_letters {
+        entry.event_letters.clone_from(letters);
+    }
+    match wanted_count(options)? {
+        Some(count) => set_database_count(entry, name, count, facts),
+        None => Ok(()),
+    }
+}
+
+fn set_database_count(
+    entry: &mut Application,
+    name: &str,
+    count: usize,
+    facts: &mut Facts<'_>,
+) -> Result<(), Error> {
+    let mut given_up = entry.databases.iter().enumerate().skip(count);
+    if let Some((number, _)) = given_up.find(|(_, database)| !(facts.is_empty)(**database)) {
+        return Err(Error::HasKeys { name: name.to_owned(), number });
+    }
+    entry.databases.append(&mut entry.reserved);
+    if entry.databases.len() < count {
+        return Err(Error::NotReserved(name.to_owned()));
+    }
+    entry.reserved = entry.databases.split_off(count);
+    Ok(())
+}
+
+/// Frees those of `given_up` that are still reserved. All servers must have ended the connections
+/// that could use them, so that an empty one stays empty.
+///
+/// # Errors
+/// One has got keys meanwhile. All then stay reserved, and come back with a higher count.
+pub fn release_reserved(
+    settings: &mut Settings,
+    name: &str,
+    given_up: &[u8],
+    facts: &mut Facts<'_>,
+) -> Result<(), Error> {
+    let entry = entry_mut(settings, name)?;
+    let has_keys = |database: &u8| given_up.contains(database) && !(facts.is_empty)(*database);
+    if let Some(index) = entry.reserved.iter().position(has_keys) {
+        let number = entry.databases.len() + index;
+        return Err(Error::HasKeys { name: name.to_owned(), number });
+    }
+    entry.reserved.retain(|database| !given_up.contains(database));
+    Ok(())
+}
+
+/// Gives an application exactly these passwords, the oldest first, and makes it ready.
+///
+/// # Errors
+/// There are none or too many, a digest is invalid, or another application has one.
+pub fn set_passwords(settings: &mut Settings, name: &str, digests: &[String]) -> Result<(), Error> {
+    entry_mut(settings, name)?;
+    let mut digests = digests.to_vec();
+    digests.dedup();
+    if digests.is_empty() || digests.len() > PASSWORD_COUNT_MAX {
+        return Err(Error::PasswordCount(name.to_owned()));
+    }
+    for digest in &digests {
+        let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+        if digest.len() != DIGEST_LEN || !digest.bytes().all(is_digit) {
+            return Err(Error::InvalidDigest);
+        }
+        let mut others = settings.applications.iter().filter(|(other, _)| *other != name);
+        if let Some((other, _)) = others.find(|(_, entry)| entry.passwords.contains(digest)) {
+            return Err(Error::PasswordInUse(other.clone()));
+        }
+    }
+    let entry = entry_mut(settings, name)?;
+    entry.passwords = digests;
+    entry.stage = Stage::Ready;
+    Ok(())
+}
+
+/// Adds a password to those that an application has, and makes it ready.
+///
+/// # Errors
+/// Those of [`set_passwords`].
+pub fn add_password(settings: &mut Settings, name: &str, digest: &str) -> Result<(), Error> {
+    let mut digests = entry_mut(settings, name)?.passwords.clone();
+    if !digests.iter().any(|known| known == digest) {
+        digests.push(digest.to_owned());
+    }
+    set_passwords(settings, name, &digests)
+}
+
+/// Which of two passwords is meant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Age {
+    /// The one that was added first.
+    Old,
+    /// The one that was added last.
+    New,
+}
+
+/// Drops one of two passwords. A single one stays.
+///
+/// # Errors
+/// The application is unknown.
+pub fn drop_password(settings: &mut Settings, name: &str, age: Age) -> Result<(), Error> {
+    let passwords = &mut entry_mut(settings, name)?.passwords;
+    if passwords.len() > 1 {
+        passwords.remove(if age == Age::Old { 0 } else { passwords.len() - 1 });
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,132 @@
+//! Tests of the changes of entries.
+
+use eviction::Policy;
+
+use super::*;
+
+/// A cluster's settings, and the databases that have keys.
+#[derive(Default)]
+struct Site {
+    settings: Settings,
+    filled: Vec<u8>,
+}
+
+type Change = fn(&mut Settings, &str, &Options, &mut Facts<'_>) -> Result<(), Error>;
+
+impl Site {
+    /// Makes a change as a server does: a refused one is not stored.
+    fn change(&mut self, change: Change, name: &str, options: Options) -> Result<(), Error> {
+        let is_empty = &mut |database| !self.filled.contains(&database);
+        let pinned = Pinned::from_iter([5]);
+        let facts = &mut Facts { new_id: 1, pinned, event_letters: "xE", is_empty };
+        let mut changed = self.settings.clone();
+        change(&mut changed, name, &options, facts)?;
+        self.settings = changed;
+        Ok(())
+    }
+
+    fn add(&mut self, name: &str, options: Options) -> Result<&Application, Error> {
+        self.change(reserve, name, options)?;
+        let digest = name.bytes().fold(0_u64, |sum, byte| sum * 256 + u64::from(byte));
+        add_password(&mut self.settings, name, &format!("{digest:064x}"))?;
+        Ok(&self.settings.applications[name])
+    }
+}
+
+fn of_kind(kind: Kind) -> Options {
+    Options { kind: Some(kind), ..Options::default() }
+}
+
+fn with_count(count: u8) -> Options {
+    Options { database_count: Some(count), ..of_kind(Kind::Store) }
+}
+
+fn adopting(databases: &[u8]) -> Options {
+    Options { adopted: Some(databases.to_vec()), ..Options::default() }
+}
+
+#[test]
+fn databases_are_given_in_turn_and_only_while_empty_r126() {
+    let mut site = Site { filled: vec![17], ..Site::default() };
+    assert_eq!(site.add("a", with_count(2)).unwrap().databases, [16, 18]);
+    site.settings.applications.clear();
+    assert_eq!(site.add("b", with_count(16)).unwrap().home(), 19);
+    site.add("c", with_count(16)).unwrap();
+    let refusal = Error::NoFreeDatabases { free_count: 15, needed_count: 16 };
+    assert_eq!(site.add("d", with_count(16)), Err(refusal));
+    assert!(site.add("d", with_count(15)).unwrap().databases.ends_with(&[63, 16, 18]));
+    assert_eq!(site.add("e", with_count(17)), Err(Error::DatabaseCount));
+}
+
+#[test]
+fn a_repeated_addition_keeps_its_databases_and_a_ready_entry_its_options() {
+    let mut site = Site::default();
+    site.change(reserve, "a", of_kind(Kind::Queue)).unwrap();
+    let entry = site.add("a", of_kind(Kind::Cache)).unwrap().clone();
+    let rule = Rule { len_max: LEN_MAX_DEFAULT, policy: Policy::AllkeysLru };
+    assert_eq!((&*entry.databases, entry.rule), (&[16][..], Some(rule)));
+    assert_eq!(site.add("a", of_kind(Kind::Queue)), Ok(&entry));
+}
+
+#[test]
+fn adopted_databases_keep_their_rule_and_their_events_until_one_is_set_r127() {
+    let mut site = Site::default();
+    site.settings.cluster = Rule { len_max: 9, policy: Policy::VolatileLru };
+    let entry = site.add("a", adopting(&[4, 3])).unwrap();
+    assert_eq!((entry.kind, entry.rule, &*entry.event_letters), (Kind::Cache, None, "xE"));
+    assert_eq!(site.settings.pool_of(3), site.settings.pool_of(0));
+    site.change(set, "a", Options { len_max: Some(5), ..Options::default() }).unwrap();
+    let pool = site.settings.pool_of(3);
+    assert_eq!(pool.databases.iter().collect::<Vec<_>>(), [3, 4]);
+    assert_eq!(pool.rule, Rule { len_max: 5, policy: Policy::VolatileLru });
+    assert!(!site.settings.pool_of(0).databases.has(3));
+
+    assert_eq!(site.add("b", adopting(&[5])).unwrap().kind, Kind::Queue);
+    assert_eq!(site.add("c", adopting(&[3])), Err(Error::Adopted(3, "a".into())));
+    assert_eq!(site.add("c", adopting(&[16])), Err(Error::NotAdoptable(16)));
+    assert_eq!(site.add("c", adopting(&[6, 6])), Err(Error::NotAdoptable(6)));
+    assert_eq!(site.add("b", adopting(&[6])), Err(Error::OtherDatabases("b".into())));
+}
+
+#[test]
+fn a_database_with_keys_is_never_given_up_r126() {
+    let mut site = Site::default();
+    site.add("a", with_count(1)).unwrap();
+    assert_eq!(site.change(set, "a", with_count(3)), Err(Error::NotReserved("a".into())));
+    site.change(reserve, "a", with_count(3)).unwrap();
+    assert_eq!(site.settings.applications["a"].databases, [16]);
+    site.change(set, "a", with_count(3)).unwrap();
+
+    let has_keys = Err(Error::HasKeys { name: "a".into(), number: 2 });
+    site.filled = vec![18];
+    assert_eq!(site.change(set, "a", with_count(1)), has_keys);
+    site.filled.clear();
+    site.change(set, "a", with_count(1)).unwrap();
+
+    // A connection writes before its server has ended it.
+    let release: Change = |settings, name, _, it| release_reserved(settings, name, &[17, 18], it);
+    site.filled = vec![18];
+    assert_eq!(site.change(release, "a", Options::default()), has_keys);
+    site.filled.clear();
+    site.change(release, "a", Options::default()).unwrap();
+    assert_eq!(site.settings.applications["a"].reserved, [0; 0]);
+}
+
+#[test]
+fn an_application_has_one_or_two_passwords_that_no_other_has_r118() {
+    let mut site = Site::default();
+    let first = site.add("a", with_count(1)).unwrap().passwords[0].clone();
+    site.add("b", with_count(1)).unwrap();
+    let settings = &mut site.settings;
+    let [second, third] = ["1", "2"].map(|digit| digit.repeat(DIGEST_LEN));
+    assert_eq!(add_password(settings, "b", &first), Err(Error::PasswordInUse("a".into())));
+    assert_eq!(add_password(settings, "a", "rca_x"), Err(Error::InvalidDigest));
+    for _ in 0..2 {
+        add_password(settings, "a", &second).unwrap();
+    }
+    assert_eq!(add_password(settings, "a", &third), Err(Error::PasswordCount("a".into())));
+    for _ in 0..2 {
+        drop_password(settings, "a", Age::Old).unwrap();
+    }
+    assert_eq!(settings.applications["a"].passwords, [second]);
+}

@@ -1,0 +1,76 @@
+//! Why an application cannot be added or changed.
+
+use names::DATABASE_COUNT;
+
+use crate::changes::PASSWORD_COUNT_MAX;
+use crate::options::NAME_LEN_MAX;
+
+/// A refused change. `Display` is the text for the operator, and has no password or digest.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The name has the wrong form.
+    #[error(
+        "an application's name has 1 to {NAME_LEN_MAX} small letters, digits, `-` and `_`, and \
+         begins with a letter or a digit"
+    )]
+    InvalidName,
+    /// Clients know the name as that of something else.
+    #[error("no application can be called {0}, because that is the name of {1}")]
+    ReservedName(String, &'static str),
+    /// There is no entry of this name.
+    #[error("there is no application {0}")]
+    Unknown(String),
+    /// The entry is half removed.
+    #[error("{0} is being removed; `kvclient app remove {0}` finishes that")]
+    BeingRemoved(String),
+    /// A new application has neither a kind nor adopted databases.
+    #[error("a new application needs a kind: queue, store or cache")]
+    NoKind,
+    /// The number of databases is out of range.
+    #[error("an application has 1 to {DATABASE_COUNT} databases")]
+    DatabaseCount,
+    /// Too few databases are free.
+    #[error(
+        "only {free_count} of the databases for applications are free and empty, and this needs \
+         {needed_count}; remove an application, or lower the --databases of one"
+    )]
+    NoFreeDatabases {
+        /// How many are free.
+        free_count: usize,
+        /// How many the change needs.
+        needed_count: usize,
+    },
+    /// A database to adopt is no plain one, or is named twice.
+    #[error("cannot adopt database {0}: expected different numbers from 0 to 15")]
+    NotAdoptable(u8),
+    /// A database to adopt has an owner.
+    #[error("database {0} belongs to the application {1} already")]
+    Adopted(u8, String),
+    /// An existing application is to adopt other databases than it has.
+    #[error("{0} has other databases, and adopts none after it was added")]
+    OtherDatabases(String),
+    /// More databases are asked for than were reserved.
+    #[error("{0} has too few reserved databases; send APP RESERVE first")]
+    NotReserved(String),
+    /// A database that is to be given up has keys.
+    #[error("database {number} of {name} has keys; flush it first")]
+    HasKeys {
+        /// The application.
+        name: String,
+        /// What its clients call the database.
+        number: usize,
+    },
+    /// A digest has the wrong form.
+    #[error("a password's digest has 64 hexadecimal digits")]
+    InvalidDigest,
+    /// Another application has the password.
+    #[error("the application {0} has this password already")]
+    PasswordInUse(String),
+    /// There would be too many passwords, or none.
+    #[error(
+        "{0} can have 1 to {PASSWORD_COUNT_MAX} passwords; `kvclient app password {0} --drop-old` \
+         ends the older one"
+    )]
+    PasswordCount(String),
+}

@@ -1,0 +1,36 @@
+//! Lets one cluster stand for many Redises. An *application* is a named entry in the settings that
+//! all servers share, with passwords, a limit of data and databases of its own (R116 to R127).
+//!
+//! This crate decides and does no I/O. `redis/src/applications/` runs it in a server.
+//!
+//! ```text
+//! APP … ─▶ changes ─▶ the stored Settings ─▶ each server's Logins ─▶ connections that must end
+//!                                                   └─▶ the revision that the server confirms
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `options`, `description` | what an operator asks for, and is told |
+//! | `changes` | adds and changes entries, and chooses their databases |
+//! | `logins` | knows a server's connections of applications, and which must end |
+//! | `removal` | the steps of a removal |
+
+#[macro_use]
+extern crate mutant;
+
+pub mod changes;
+mod description;
+mod error;
+mod logins;
+mod options;
+mod removal;
+
+pub use description::Description;
+pub use error::Error;
+pub use eviction::{Application, Kind, Stage};
+pub use logins::{ConnectionId, Grant, Logins};
+pub use options::{LEN_MAX_DEFAULT, NAME_LEN_MAX, Options, check_name};
+pub use removal::{Removal, RemovalStep};
+
+/// The first word of the error for a change that is stored, but that not all servers have confirmed.
+pub const UNCONFIRMED: &str = "UNCONFIRMED";

@@ -1,0 +1,165 @@
+//! Makes sure that a password which is gone no longer works at a server (R117).
+//!
+//! A server gives each revision of the settings that it reads to [`Logins`], and closes the
+//! connections that this returns. It confirms a revision only when those have ended, with all their
+//! requests. So once every server has confirmed a change, nobody uses what the change has taken away.
+
+use std::collections::BTreeMap;
+
+use eviction::{Application, Settings};
+
+/// The number of a connection at its server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ConnectionId(pub i64);
+
+/// Why a connection may use an application's databases.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Grant {
+    /// The application.
+    pub name: String,
+    /// The id that its entry must have.
+    pub id: u64,
+    /// The digest of the password that the client has shown; `None` for an administrator.
+    pub digest: Option<String>,
+}
+
+/// The connections of applications at one server.
+#[derive(Debug, Default)]
+pub struct Logins {
+    /// The revision of the settings that the server has read last; `None` before its first read.
+    revision: Option<u64>,
+    entries: BTreeMap<String, Application>,
+    open: BTreeMap<ConnectionId, Grant>,
+    /// The connections that were told to end, each with the revision that was in force before.
+    ending: BTreeMap<ConnectionId, u64>,
+}
+
+impl Logins {
+    /// Takes the settings that the server has just read. Returns the connections that must be closed.
+    pub fn apply(&mut self, settings: &Settings) -> Vec<ConnectionId> {
+        let earlier_revision = self.revision.replace(settings.revision).unwrap_or_default();
+        if self.entries == settings.applications {
+            return Vec::new();
+        }
+        let earlier = std::mem::replace(&mut self.entries, settings.applications.clone());
+        let has_lost_database = |name: &str| {
+            let pair = earlier.get(name).zip(self.entries.get(name));
+            pair.is_some_and(|(old, new)| !new.databases.starts_with(&old.databases))
+        };
+        let outdated =
+            self.open.iter().filter(|(_, it)| !self.admits(it) || has_lost_database(&it.name));
+        let outdated: Vec<_> = outdated.map(|(connection, _)| *connection).collect();
+        for connection in &outdated {
+            self.open.remove(connection);
+            self.ending.insert(*connection, earlier_revision);
+        }
+        outdated
+    }
+
+    fn admits(&self, grant: &Grant) -> bool {
+        self.entries.get(&grant.name).is_some_and(|entry| {
+            entry.id == grant.id && grant.digest.iter().all(|it| entry.passwords.contains(it))
+        })
+    }
+
+    /// Returns the grant that a password gives, by its digest.
+    #[must_use]
+    pub fn grant_for(&self, digest: &str) -> Option<Grant> {
+        let has_digest = |entry: &Application| entry.passwords.iter().any(|it| it == digest);
+        let (name, entry) = self.entries.iter().find(|(_, entry)| has_digest(entry))?;
+        Some(Grant { name: name.clone(), id: entry.id, digest: Some(digest.to_owned()) })
+    }
+
+    /// Lets a connection use an application, in place of any earlier one. Returns `false` if the
+    /// grant no longer holds, or if the connection was told to end.
+    #[must_use]
+    pub fn open(&mut self, connection: ConnectionId, grant: Grant) -> bool {
+        let is_admitted = self.admits(&grant) && !self.ending.contains_key(&connection);
+        if is_admitted {
+            self.open.insert(connection, grant);
+        }
+        is_admitted
+    }
+
+    /// Notes that a connection has left its application, and has no unanswered request.
+    pub fn close(&mut self, connection: ConnectionId) {
+        self.open.remove(&connection);
+        self.ending.remove(&connection);
+    }
+
+    /// Returns the newest revision that no connection of this server outlasts; `None` before the
+    /// first read.
+    #[must_use]
+    pub fn confirmed_revision(&self) -> Option<u64> {
+        if mutant!("a confirmation while a request is open") {
+            return self.revision;
+        }
+        self.ending.values().copied().chain(self.revision).min()
+    }
+
+    /// Returns how many connections have logged in with a password.
+    #[must_use]
+    pub fn count_with(&self, digest: &str) -> usize {
+        self.open.values().filter(|grant| grant.digest.as_deref() == Some(digest)).count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eviction::{Kind, Stage};
+
+    use super::*;
+
+    fn settings(revision: u64, id: u64, databases: &[u8], passwords: &[&str]) -> Settings {
+        let entry = Application {
+            id,
+            stage: Stage::Ready,
+            kind: Kind::Store,
+            databases: databases.to_vec(),
+            reserved: Vec::new(),
+            rule: None,
+            passwords: passwords.iter().map(|it| (*it).to_owned()).collect(),
+            event_letters: String::new(),
+            has_cluster_clients: false,
+        };
+        Settings { revision, applications: [("shop".into(), entry)].into(), ..Settings::default() }
+    }
+
+    /// Returns a server whose connections 1 and 2 have a password each, and 3 is an administrator's.
+    fn server() -> Logins {
+        let mut logins = Logins::default();
+        assert_eq!(logins.confirmed_revision(), None);
+        logins.apply(&settings(5, 1, &[16, 17], &["old", "new"]));
+        for (number, digest) in [(1, "old"), (2, "new")] {
+            assert!(logins.open(ConnectionId(number), logins.grant_for(digest).unwrap()));
+        }
+        assert!(logins.open(ConnectionId(3), Grant { name: "shop".into(), id: 1, digest: None }));
+        logins
+    }
+
+    #[test]
+    fn a_change_ends_exactly_the_connections_that_have_lost_something_r117() {
+        for (changed, ended) in [
+            (settings(6, 1, &[16, 17, 18], &["old", "new"]), &[][..]),
+            (settings(6, 1, &[16, 17], &["new"]), &[1]),
+            (settings(6, 1, &[16], &["old", "new"]), &[1, 2, 3]),
+            (settings(6, 2, &[16, 17], &["old", "new"]), &[1, 2, 3]),
+            (Settings { revision: 6, ..Settings::default() }, &[1, 2, 3]),
+        ] {
+            assert!(server().apply(&changed).iter().map(|it| &it.0).eq(ended), "{changed:?}");
+        }
+    }
+
+    #[test]
+    fn a_revision_is_confirmed_only_when_those_connections_have_ended_r117() {
+        let mut logins = server();
+        let old = logins.grant_for("old").unwrap();
+        logins.apply(&settings(6, 1, &[16, 17], &["new"]));
+        logins.apply(&settings(7, 1, &[16, 17], &["new"]));
+        assert_eq!(logins.confirmed_revision(), Some(5));
+        assert!(!logins.open(ConnectionId(4), old));
+        assert!(!logins.open(ConnectionId(1), logins.grant_for("new").unwrap()));
+        logins.close(ConnectionId(1));
+        assert_eq!((logins.confirmed_revision(), logins.count_with("new")), (Some(7), 1));
+    }
+}

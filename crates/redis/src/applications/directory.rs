@@ -1,0 +1,190 @@
+//! The applications as this server has last read them (R117).
+//!
+//! Logins go by this copy, so they work while the ECS is down, and while the slot of the stored
+//! settings has no primary. The thread `evict` renews it at least twice a second.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use applications::{ConnectionId, Grant, Logins};
+use eviction::Settings;
+use resp::Arg;
+
+use super::local::LocalApplication;
+use crate::commands::client::disconnect;
+use crate::pubsub::space::OwnChannels;
+use crate::shared::Shared;
+
+/// How long the first plain clients of a server wait until it has read the settings (R104).
+const FIRST_READ_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// A server's applications, and their connections.
+#[derive(Debug, Default)]
+pub struct Directory {
+    state: Mutex<State>,
+    /// Rings after the first read.
+    first_read: Condvar,
+    /// Rises whenever `known` changes, so that connections notice that without a lock.
+    version: AtomicU64,
+    /// When the first client has asked for the settings.
+    first_wait_at: OnceLock<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    logins: Logins,
+    known: Arc<Known>,
+}
+
+impl State {
+    fn was_read(&self) -> bool {
+        self.logins.confirmed_revision().is_some()
+    }
+}
+
+/// The applications and the channels in one revision of the settings.
+#[derive(Debug, Default)]
+pub(crate) struct Known {
+    by_name: BTreeMap<String, Arc<LocalApplication>>,
+    /// By each of their stored databases, with the first of these.
+    by_database: BTreeMap<u8, (u8, Arc<LocalApplication>)>,
+    own_channels: OwnChannels,
+}
+
+impl Known {
+    /// Returns the application that has a stored database.
+    pub(crate) fn of_database(&self, database: u8) -> Option<&Arc<LocalApplication>> {
+        self.by_database.get(&database).map(|(_, application)| application)
+    }
+
+    /// Returns the stored database 0 of the application that has a stored database.
+    pub(crate) fn home_of(&self, database: u8) -> Option<u8> {
+        self.by_database.get(&database).map(|(home, _)| *home)
+    }
+
+    fn is_current(&self, settings: &Settings, own_channels: OwnChannels) -> bool {
+        let mut pairs = self.by_name.iter().zip(&settings.applications);
+        self.own_channels == own_channels
+            && self.by_name.len() == settings.applications.len()
+            && pairs.all(|((name, local), (stored_name, entry))| {
+                name == stored_name && *local.entry() == *entry
+            })
+    }
+
+    /// Returns the applications in new settings. Those that go on keep what this server has for them.
+    fn renewed(&self, settings: &Settings, own_channels: OwnChannels) -> Self {
+        let mut new = Self { own_channels, ..Self::default() };
+        for (name, entry) in &settings.applications {
+            let local = match self.by_name.get(name).filter(|old| old.entry().id == entry.id) {
+                Some(old) => {
+                    old.set_entry(entry);
+                    Arc::clone(old)
+                }
+                None => Arc::new(LocalApplication::new(name, entry)),
+            };
+            for database in entry.mask().iter() {
+                new.by_database.insert(database, (entry.home(), Arc::clone(&local)));
+            }
+            new.by_name.insert(name.clone(), local);
+        }
+        new
+    }
+}
+
+impl Directory {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn known(&self) -> Arc<Known> {
+        Arc::clone(&self.lock().known)
+    }
+
+    #[inline]
+    pub(super) fn version(&self) -> u64 {
+        self.version.load(Ordering::Acquire)
+    }
+
+    /// Returns all applications, in the order of their names.
+    pub fn all(&self) -> Vec<Arc<LocalApplication>> {
+        self.lock().known.by_name.values().cloned().collect()
+    }
+
+    /// Returns the application of this name.
+    pub fn by_name(&self, name: &str) -> Option<Arc<LocalApplication>> {
+        self.lock().known.by_name.get(name).cloned()
+    }
+
+    /// Returns the application that has a stored database.
+    pub fn of_database(&self, database: u8) -> Option<Arc<LocalApplication>> {
+        self.lock().known.of_database(database).cloned()
+    }
+
+    /// Returns which plain databases share their channels.
+    pub fn own_channels(&self) -> OwnChannels {
+        self.lock().known.own_channels
+    }
+
+    /// Returns the newest revision of the settings that no connection of this server outlasts;
+    /// `None` until the server has read them.
+    pub fn confirmed_revision(&self) -> Option<u64> {
+        self.lock().logins.confirmed_revision()
+    }
+
+    /// Waits a moment until a server that has just started has read the settings (R104).
+    pub fn await_first_read(&self) {
+        let waited = self.first_wait_at.get_or_init(Instant::now).elapsed();
+        self.is_read_within(FIRST_READ_WAIT_MAX.saturating_sub(waited));
+    }
+
+    /// Waits at most for `limit` until the server has read the settings. Returns whether it has.
+    pub(super) fn is_read_within(&self, limit: Duration) -> bool {
+        let waited = self.first_read.wait_timeout_while(self.lock(), limit, |it| !it.was_read());
+        waited.unwrap_or_else(PoisonError::into_inner).0.was_read()
+    }
+
+    /// Returns the grant that a password gives, by its digest.
+    pub(super) fn grant_for(&self, digest: &str) -> Option<Grant> {
+        self.lock().logins.grant_for(digest)
+    }
+
+    /// Lets a connection use an application, and returns that, unless the grant no longer holds.
+    pub(super) fn open(&self, id: ConnectionId, grant: Grant) -> Option<Arc<LocalApplication>> {
+        let mut state = self.lock();
+        let application = state.known.by_name.get(&grant.name).cloned()?;
+        state.logins.open(id, grant).then_some(application)
+    }
+
+    /// Notes that a connection has left its application.
+    pub(super) fn close(&self, id: ConnectionId) {
+        self.lock().logins.close(id);
+    }
+
+    /// Returns how many connections have logged in with the password of each digest.
+    pub(crate) fn password_counts(&self, digests: &[Arg<'_>]) -> Vec<usize> {
+        let state = self.lock();
+        digests.iter().map(|it| state.logins.count_with(&String::from_utf8_lossy(it))).collect()
+    }
+}
+
+#[doc(hidden)]
+impl Shared {
+    /// Goes by the settings that the server has just read, and closes the connections whose password
+    /// or database is gone.
+    pub fn apply_settings(&self, settings: &Settings, own_channels: OwnChannels) {
+        let directory = &self.applications;
+        let mut state = directory.lock();
+        let outdated = state.logins.apply(settings);
+        if !state.known.is_current(settings, own_channels) {
+            state.known = Arc::new(state.known.renewed(settings, own_channels));
+            directory.version.fetch_add(1, Ordering::Release);
+        }
+        drop(state);
+        directory.first_read.notify_all();
+        for ConnectionId(id) in outdated {
+            disconnect(self, id);
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! What one server keeps for an application, for as long as that exists.
+
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::time::{Duration, Instant};
+
+use applications::Application;
+
+use crate::functions::KnownCatalog;
+use crate::script::cache::ScriptCache;
+
+/// Least time between two warnings that an application lacks a database. Its clients may try often.
+const WARNING_EVERY: Duration = Duration::from_secs(60);
+
+/// An application at this server.
+#[derive(Debug)]
+pub struct LocalApplication {
+    /// Its name.
+    pub name: String,
+    entry: RwLock<Arc<Application>>,
+    pub(crate) scripts: ScriptCache,
+    pub(crate) functions: KnownCatalog,
+    pub(super) connection_count: AtomicUsize,
+    warned_at: Mutex<Option<Instant>>,
+}
+
+impl LocalApplication {
+    pub(super) fn new(name: &str, entry: &Application) -> Self {
+        Self {
+            name: name.to_owned(),
+            entry: RwLock::new(Arc::new(entry.clone())),
+            scripts: ScriptCache::default(),
+            functions: KnownCatalog::default(),
+            connection_count: AtomicUsize::new(0),
+            warned_at: Mutex::default(),
+        }
+    }
+
+    /// Returns its entry, as this server has last read it.
+    pub fn entry(&self) -> Arc<Application> {
+        Arc::clone(&self.entry.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(super) fn set_entry(&self, entry: &Application) {
+        *self.entry.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(entry.clone());
+    }
+
+    /// Returns how many connections it has at this server.
+    pub fn connection_count(&self) -> usize {
+        self.connection_count.load(Relaxed)
+    }
+
+    /// Tells the operator that a client has tried to select a database that the application lacks.
+    pub(crate) fn warn_of_missing_database(&self, number: i64) {
+        let mut warned_at = self.warned_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let can_exist = (0..i64::from(names::DATABASE_COUNT)).contains(&number);
+        if !can_exist || warned_at.is_some_and(|at| at.elapsed() < WARNING_EVERY) {
+            return;
+        }
+        *warned_at = Some(Instant::now());
+        let name = &self.name;
+        let count = number + 1;
+        log::warn!(
+            "the application {name} lacks database {number}; `kvclient app set {name} --databases {count}` adds it"
+        );
+    }
+}

@@ -1,0 +1,32 @@
+//! Gives each application a Redis of its own inside this server (R116 to R127).
+//!
+//! The crate `applications` decides, and this folder runs it. A connection that has logged in with
+//! an application's password gets its numbering of databases, its scripts and its functions. The
+//! commands then keep to those.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `directory` | the applications as this server has last read them, and their connections |
+//! | `local` | what this server keeps for one application |
+//! | `login` | lets a connection enter and leave an application |
+//! | `commands`, `remove` | `APP` |
+//! | `confirmation` | waits until all servers go by a change |
+//!
+//! **Owns** this server's copy of the applications, and which connection belongs to which.
+//!
+//! **May call** `cache/` to change the stored settings, `connection/` for the session, `commands/`
+//! to flush and to disconnect, `events/`, `functions/`, `pubsub/` and `script/` for what each
+//! application has of its own, and `peers/` to count. It reaches the server through `host/`.
+
+pub(crate) mod commands;
+mod confirmation;
+mod directory;
+mod local;
+mod login;
+mod remove;
+
+pub(crate) use commands::set_event_letters;
+pub use directory::Directory;
+pub(crate) use directory::Known;
+pub use local::LocalApplication;
+pub(crate) use login::Membership;

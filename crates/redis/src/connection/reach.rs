@@ -1,0 +1,91 @@
+//! Says whose connections a client may see and end, so that no application reaches another (R122).
+
+use eviction::Databases;
+use names::Numbering;
+use resp::{Arg, parse_integer};
+
+use crate::connection::clients::ClientInfo;
+use crate::connection::session::Session;
+
+/// The request to another server that wraps a second one, and limits it to a reach.
+pub(crate) const WITHIN: &[u8] = b"within";
+
+/// The connections that a client's `CLIENT LIST`, `CLIENT KILL` and their like are about.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Reach {
+    /// All, for an operator.
+    All,
+    /// Those of the application with this stored database 0.
+    Application(u8),
+    /// For a user with `db=`: its own, and the plain ones that have selected one of its databases.
+    Databases { databases: Databases, user: String },
+}
+
+impl Session {
+    /// Returns whose connections the client may see.
+    pub(crate) fn reach(&self) -> Reach {
+        if let Some(home) = self.cx.numbering.home() {
+            return Reach::Application(home);
+        }
+        if self.login.has_all_databases() {
+            return Reach::All;
+        }
+        let databases = Databases::of(|it| self.login.check(access::Need::Database(it)).is_ok());
+        // Older servers know no reach, and have no other databases.
+        if databases == Databases::PLAIN && !self.cx.has_applications {
+            return Reach::All;
+        }
+        Reach::Databases { databases, user: self.registration.info.user.clone() }
+    }
+}
+
+impl Reach {
+    pub(crate) fn covers(&self, client: &ClientInfo) -> bool {
+        match self {
+            Self::All => true,
+            Self::Application(home) => client.numbering.home() == Some(*home),
+            Self::Databases { databases, user } => {
+                client.numbering.home().is_none()
+                    && (databases.has(client.database) || client.user == *user)
+            }
+        }
+    }
+
+    /// Returns the number under which a stored database of a client with this numbering is shown.
+    /// An application sees its own numbers, and operators the stored ones.
+    pub(crate) fn shown_number(&self, database: u8, numbering: Numbering) -> u8 {
+        match self {
+            Self::Application(_) => numbering.number_of(database).unwrap_or_default(),
+            Self::All | Self::Databases { .. } => database,
+        }
+    }
+
+    /// Returns the name and the arguments of a request to the other servers that has this reach.
+    /// A server that is too old to know it answers nothing.
+    pub(crate) fn request<'a>(
+        &self,
+        name: &'a [u8],
+        args: &'a [Arg<'_>],
+    ) -> (&'a [u8], Vec<Arg<'a>>) {
+        let args = args.iter().map(|arg| Arg::Borrowed(&**arg));
+        let word = match self {
+            Self::All => return (name, args.collect()),
+            Self::Application(home) => format!("a{home}"),
+            Self::Databases { databases, user } => format!("d{} {user}", databases.0.cast_signed()),
+        };
+        (WITHIN, [word.into_bytes().into(), name.into()].into_iter().chain(args).collect())
+    }
+
+    /// Returns the reach in the first argument of such a request.
+    pub(crate) fn of_word(word: &[u8]) -> Option<Self> {
+        match word.split_first()? {
+            (b'a', home) => Some(Self::Application(parse_integer(home)?.try_into().ok()?)),
+            (b'd', rest) => {
+                let (bits, user) = str::from_utf8(rest).ok()?.split_once(' ')?;
+                let databases = Databases(parse_integer(bits.as_bytes())?.cast_unsigned());
+                Some(Self::Databases { databases, user: user.to_owned() })
+            }
+            _ => None,
+        }
+    }
+}

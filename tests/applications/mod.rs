@@ -1,0 +1,31 @@
+//! One command replaces one Redis: applications (R116 to R127).
+
+mod limited_users;
+mod logins;
+mod privacy;
+mod removal;
+mod whole_table;
+
+use harness::applications::add;
+use harness::resp::Resp;
+use harness::{Cluster, Server, Setup};
+
+/// Returns two servers that share no copy, so one of them must forward each request.
+fn forwarding_cluster() -> Cluster {
+    let setup = Setup::steady(2).with_ecs(&["--replicas=1"]).with_servers(&["--sync=never"]);
+    let cluster = setup.start();
+    cluster.wait_until_settled();
+    cluster
+}
+
+/// Adds a spread application with two databases to servers without users. Returns its password.
+fn add_store(server: &Server, name: &str) -> String {
+    add(&mut Resp::connect(server.address()), name, r#"{"kind":"store","database_count":2}"#)
+}
+
+/// Asserts that the server closes a connection, and sends nothing before.
+fn assert_closed(client: &mut Resp) {
+    let ended = client.next_frame(|_| None::<usize>);
+    let is_reset = |error: &std::io::Error| error.kind() == std::io::ErrorKind::ConnectionReset;
+    assert!(matches!(ended, Ok(None)) || ended.as_ref().is_err_and(is_reset), "{ended:?}");
+}
