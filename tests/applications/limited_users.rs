@@ -78,7 +78,7 @@ fn a_user_stays_out_of_the_own_channels_of_a_database_that_it_may_not_use_r104()
         "PUBSUB CHANNELS",
         "EVAL return(redis.call('publish','room','x')) 0",
     ] {
-        assert!(two.last_of(request).contains(refusal), "{request}");
+        assert!(two.words(request).contains(refusal), "{request}");
     }
     assert_eq!(two.last_of("SELECT 2,PUBLISH room x"), ":0");
 

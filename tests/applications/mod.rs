@@ -8,7 +8,7 @@ mod whole_table;
 
 use harness::applications::add;
 use harness::resp::Resp;
-use harness::{Cluster, Server, Setup};
+use harness::{Cluster, Server, Setup, eventually};
 
 /// Returns two servers that share no copy, so one of them must forward each request.
 fn forwarding_cluster() -> Cluster {
@@ -21,6 +21,13 @@ fn forwarding_cluster() -> Cluster {
 /// Adds a spread application with two databases to servers without users. Returns its password.
 fn add_store(server: &Server, name: &str) -> String {
     add(&mut Resp::connect(server.address()), name, r#"{"kind":"store","database_count":2}"#)
+}
+
+/// Pins an empty stored database. On a busy machine that can take several tries.
+fn pin(cluster: &Cluster, database: u8) {
+    let is_pinned =
+        || cluster.ask(&cluster.ecs, &format!("pin {database}")).starts_with("pin_success");
+    eventually("the database is pinned", is_pinned);
 }
 
 /// Asserts that the server closes a connection, and sends nothing before.

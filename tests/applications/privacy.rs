@@ -2,9 +2,9 @@
 
 use harness::applications::{add, log_in};
 use harness::resp::Resp;
-use harness::{Server, eventually, kvclient};
+use harness::{Server, eventually};
 
-use super::{add_store, assert_closed, forwarding_cluster};
+use super::{add_store, assert_closed, forwarding_cluster, pin};
 
 fn subscriber(server: &Server, password: &str, request: &str) -> Resp {
     let mut client = log_in(server.address(), password);
@@ -112,7 +112,7 @@ fn a_large_flush_or_a_change_of_form_ends_no_cache_and_no_watch_of_another_r122(
     assert_eq!(writer.ask(&["EVAL", fill, "1", "{tag}"]), b"$-1\r\n");
     assert_eq!(writer.last_of("FLUSHALL,DBSIZE"), ":0");
     while noisy_cache.gist() != "invalidate _" {}
-    kvclient(server, &["cluster", "pin", "16"]).succeeded();
+    pin(&cluster, 16);
     eventually("the other server knows the form", || noisy_cache.last_of("SET k 2") == "+OK");
 
     assert_eq!(quiet_cache.last_of("MULTI,PING,EXEC"), "+PONG");

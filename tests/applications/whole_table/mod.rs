@@ -9,12 +9,12 @@ mod neighbours;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use harness::Cluster;
 use harness::applications::{add, add_password, log_in};
 use harness::resp::Resp;
-use harness::{Cluster, kvclient};
 use neighbours::{Listeners, Neighbour, ask_all, library, seed};
 
-use super::{add_store, forwarding_cluster};
+use super::{add_store, forwarding_cluster, pin};
 
 /// What only the neighbours' keys, values, names, channels and code have.
 const MARKERS: [&str; 2] = ["OTHERMARK", "PLAINMARK"];
@@ -179,7 +179,9 @@ fn send_whole_table(cluster: &Cluster, password: String) {
 #[test]
 fn every_command_has_an_example() {
     let server = harness::Server::start(&[]);
-    let listed = Resp::connect(server.address()).last_of("COMMAND LIST");
+    // Each row of the table is either fast or slow.
+    let mut client = Resp::connect(server.address());
+    let listed = client.last_of("ACL CAT fast") + " " + &client.last_of("ACL CAT slow");
     let mut missing: BTreeSet<_> = listed.split(' ').map(str::to_owned).collect();
     assert!(missing.contains("get") && missing.contains("client|kill"), "{listed}");
     for request in examples().iter().flat_map(|example| &example.requests) {
@@ -206,8 +208,6 @@ fn no_command_of_a_pinned_application_reaches_another_r122() {
     let cluster = forwarding_cluster();
     let mut admin = Resp::connect(cluster.servers[0].address());
     assert!(admin.words(&format!("APP RESERVE own {}", options("queue"))).contains("[16,17]"));
-    for database in ["16", "17"] {
-        kvclient(&cluster.servers[0], &["cluster", "pin", database]).succeeded();
-    }
+    [16, 17].into_iter().for_each(|database| pin(&cluster, database));
     send_whole_table(&cluster, add_password(&mut admin, "own"));
 }
