@@ -1,5 +1,6 @@
 """Checks what the Helm chart renders, and the files that make its image. `chart.sh` runs it."""
 
+import base64
 import json
 import os
 import shutil
@@ -15,7 +16,7 @@ MEMBERS = ["StatefulSet/r-ringcask-server", "StatefulSet/r-ringcask-ecs"]
 BACKUP = {"enabled": True, "existingClaim": "backups"}
 
 # All values that the chart of 0.1.13 lacked.
-NEW_VALUES = ["skipChecks", "platformChoosesUser", "podSecurityContext", "securityContext", "priorityClassName", "service", "networkPolicy", "jobs", "spreadOverZones", "listenAddress"]
+NEW_VALUES = ["skipChecks", "platformChoosesUser", "podSecurityContext", "securityContext", "priorityClassName", "service", "networkPolicy", "jobs", "spreadOverZones", "listenAddress", "apps"]
 NEW_MEMBER_VALUES = ["podLabels", "podAnnotations", "extraEnv", "extraVolumes", "extraVolumeMounts"]
 
 
@@ -202,6 +203,90 @@ class Values(unittest.TestCase):
         older = {**dict.fromkeys(NEW_VALUES), "servers": member, "ecs": member, "backup": {**BACKUP, "deadlineSeconds": None, "rclone": None}}
         self.assertEqual(all_pods(older), all_pods({}))
         self.assertEqual(render(older)["Service/r-ringcask"], render({})["Service/r-ringcask"])
+
+
+class Applications(unittest.TestCase):
+    SECRET = "Secret/r-ringcask-app-shop"
+    HOOK = "Job/r-ringcask-apps"
+
+    @staticmethod
+    def shop(**settings):
+        return {"apps": {"shop": {"kind": "queue", **settings}}}
+
+    @staticmethod
+    def having(secret):
+        return {"servers": {}, "ecs": {}, "appSecrets": {"shop": secret}}
+
+    def upgrade(self, secret, **settings):
+        """Returns the secret of `shop` after an upgrade, and what it says."""
+        new = render(self.shop(**settings), self.having(secret))[self.SECRET]
+        return new, {key: base64.b64decode(value).decode() for key, value in new["data"].items()}
+
+    def test_each_entry_has_a_secret_with_its_address_that_survives_upgrades(self):
+        secret, said = self.upgrade({})
+        self.assertRegex(said["password"], "^rca_[A-Za-z0-9]{32}$")
+        self.assertEqual(said["passwords"], said["password"])
+        self.assertEqual(said["address"], f"redis://shop:{said['password']}@r-ringcask.default.svc.cluster.local:6379")
+        self.assertEqual(secret["metadata"]["annotations"]["helm.sh/resource-policy"], "keep")
+        self.assertEqual(self.upgrade(secret, maxmemory="2GiB")[0], secret)
+        self.assertNotEqual(self.upgrade({})[1], said)
+        encrypted = render({**self.shop(), "tls": {"enabled": True}})[self.SECRET]
+        self.assertTrue(base64.b64decode(encrypted["data"]["address"]).startswith(b"rediss://shop:"))
+
+    def test_the_old_password_logs_in_until_it_is_dropped(self):
+        first, old = self.upgrade({})
+        second, new = self.upgrade(first, passwordVersion=2)
+        self.assertNotEqual(new["password"], old["password"])
+        self.assertIn(new["password"], new["address"])
+        self.assertEqual(new["passwords"].split(), [old["password"], new["password"]])
+        self.assertEqual(self.upgrade(second, passwordVersion=2)[0], second)
+        third, last = self.upgrade(second, passwordVersion=2, dropOldPassword=True)
+        self.assertEqual(last, {**new, "passwords": new["password"]})
+        for secret, is_dropped, reason in [(second, False, "two passwords already"), (third, True, "would end the password")]:
+            refusal = helm(self.shop(passwordVersion=3, dropOldPassword=is_dropped), self.having(secret))
+            self.assertIn(reason, refusal.stderr)
+
+    def test_the_hook_applies_each_entry_with_only_its_own_passwords(self):
+        """`tests/applications/cli/chart.rs` runs the lines of that file against a cluster."""
+        apps = {
+            "shop": {"kind": "queue", "maxmemory": "2GiB", "databases": 2},
+            "pages": {"kind": "cache", "maxmemory": 4294967296, "policy": "allkeys-lfu", "clusterClients": True, "existingSecret": "own"},
+            "old": {"adopt": [3, 4], "maxmemory": 0, "clusterClients": False},
+            "gone": None,
+        }
+        things = render({"apps": apps})
+        self.assertEqual([name for name in things if "-app-" in name], ["Secret/r-ringcask-app-old", self.SECRET])
+        self.assertEqual(things[self.HOOK]["metadata"]["annotations"]["helm.sh/hook"], "post-install,post-upgrade,post-rollback")
+        pod = pod_of(things[self.HOOK])
+        containers = containers_of(pod)
+        lines = [" ".join(it["command"] + it.get("args", [])) for it in containers]
+        self.assertEqual(lines, (Path(__file__).parent / "apps-hook.txt").read_text().splitlines())
+        secrets = {it["name"]: it.get("secret", {}).get("secretName") for it in pod["spec"]["volumes"]}
+        mounted = [secrets[mount["name"]] for it in containers for mount in it["volumeMounts"] if mount["mountPath"] == "/app"]
+        self.assertEqual(mounted, ["r-ringcask-app-old", "own", "r-ringcask-app-shop"])
+        for container in containers[1:]:
+            self.assertLessEqual({"RINGCASK_SERVERS", "RINGCASK_USER", "RINGCASK_PASSWORD"}, set(variables_of(container)))
+
+    def test_entries_replace_no_pod_and_without_any_there_is_no_hook(self):
+        render(self.shop(), running({}, unready_servers=1))
+        self.assertNotIn(self.HOOK, render({}))
+        self.assertIn(self.HOOK, render({**self.shop(), "auth": {"enabled": False}}))
+
+    def test_entries_that_cannot_work_are_refused_with_their_reason(self):
+        for values, reason in [
+            ({**self.shop(), "image": {"tag": "0.1.14"}}, "0.1.15 or later"),
+            ({**self.shop(), "ecs": {"maxFormatLevel": 7}}, "format level 8"),
+            ({"apps": {"shop": {"maxmemory": "1GiB"}}}, "needs a kind"),
+            ({"apps": {"shop": {}}}, "needs a kind"),
+            ({"apps": {"mymaster": {"kind": "store"}}}, "No application can be called mymaster"),
+            ({"apps": {"My Shop": {"kind": "store"}}}, "My Shop"),
+            (self.shop(kind="list"), "kind"),
+            (self.shop(maxmemory="1Gi"), "maxmemory"),
+            (self.shop(limit="1GiB"), "limit"),
+        ]:
+            refusal = helm(values)
+            self.assertNotEqual(refusal.returncode, 0, reason)
+            self.assertIn(reason, refusal.stderr)
 
 
 class Backups(unittest.TestCase):

@@ -8,6 +8,25 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
+# The applications, by name. Each gets the secret RELEASE-app-NAME, with its `address` and `password`. The chart never removes one,
+# and a setting that an entry leaves out stays as it is.
+apps: {}
+#  shop:
+#    # queue, store or cache.
+#    kind: queue
+#    # As the flags of `kvclient app apply`.
+#    maxmemory: 2GiB
+#    policy: noeviction
+#    databases: 1
+#    clusterClients: false
+#    # Databases to take over with their keys, in place of new ones.
+#    adopt: [3, 4]
+#    # Another number makes a new password. The old one logs in too, until you set dropOldPassword.
+#    passwordVersion: 1
+#    dropOldPassword: false
+#    # A secret of yours, whose key `passwords` has one or two lines. The chart then makes none.
+#    existingSecret: ""
+
 # hard: no two servers, and no two nodes of the ECS, share a host. soft: only as far as possible.
 spread: hard
 # Also spread the pods over `topology.kubernetes.io/zone`, and place a slot's copies by these zones. It needs Kubernetes 1.35.
@@ -103,7 +122,7 @@ monitoring:
   enabled: false
   labels: {}
 
-# The pods of backups, and of the hook.
+# The pods of backups, and of the hooks.
 jobs:
   resources: {}
   nodeSelector: {}

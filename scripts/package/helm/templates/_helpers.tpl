@@ -31,6 +31,11 @@ app.kubernetes.io/component: {{ last . }}
 {{ .Values.auth.existingSecret | default (include "ringcask.name" .) }}
 {{- end }}
 
+{{/* Takes a list: the chart, and the name of an application. */}}
+{{- define "ringcask.appSecret" -}}
+{{ include "ringcask.name" (first .) }}-app-{{ last . }}
+{{- end }}
+
 {{- define "ringcask.tlsSecret" -}}
 {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "ringcask.name" .)) }}
 {{- end }}
@@ -46,7 +51,7 @@ app.kubernetes.io/component: {{ last . }}
 {{ regexFind "^v?0[.]1[.]([0-9]|1[0-3])($|[^0-9])" .Values.image.tag }}
 {{- end }}
 
-{{/* Is not empty if the image's tag is a version before 0.1.15, whose kvclient lacks `backup --confirm`. */}}
+{{/* Is not empty if the image's tag is a version before 0.1.15, whose kvclient lacks `backup --confirm` and `app`. */}}
 {{- define "ringcask.lacksConfirm" -}}
 {{ regexFind "^v?0[.]1[.]([0-9]|1[0-4])($|[^0-9])" .Values.image.tag }}
 {{- end }}

@@ -3,5 +3,9 @@
 {{- $name := include "ringcask.name" . }}
 {{- $servers := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-server" $name) }}
 {{- $ecs := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-ecs" $name) }}
-{{- dict "servers" $servers "ecs" $ecs | toJson }}
+{{- $secrets := dict }}
+{{- range $app := keys (.Values.apps | default dict) }}
+{{- $_ := set $secrets $app (lookup "v1" "Secret" $.Release.Namespace (include "ringcask.appSecret" (list $ $app))) }}
+{{- end }}
+{{- dict "servers" $servers "ecs" $ecs "appSecrets" $secrets | toJson }}
 {{- end }}
