@@ -1,5 +1,6 @@
 //! One command replaces one Redis: applications (R116 to R127).
 
+mod cli;
 mod limited_users;
 mod logins;
 mod privacy;

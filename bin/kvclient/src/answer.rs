@@ -77,6 +77,18 @@ impl From<Error> for Answer {
     }
 }
 
+impl From<io::Error> for Answer {
+    /// Returns the message for a certain failure in Redis's protocol.
+    fn from(error: io::Error) -> Self {
+        Self::failed(Status::Refused, printable(&error.to_string()))
+    }
+}
+
+/// Returns text from elsewhere in a form that is safe for a terminal.
+pub(crate) fn printable(text: &str) -> String {
+    text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
+}
+
 /// Returns a message with advice, which may name another command of the prompt.
 pub(crate) fn explain(error: &Error) -> String {
     if error.to_string().ends_with(node::COLLECTION_REASON) {

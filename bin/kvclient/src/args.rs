@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 
+use crate::app::args::{AppArgs, NameParser};
 use crate::cluster::ClusterArgs;
 use crate::cluster::cache::CacheArgs;
 use crate::data::compare::CompareArgs;
 use crate::data::export::ExportArgs;
 use crate::data::import::ImportArgs;
 use crate::data::selection::Selection;
+use crate::inside::entry::is_address;
 use crate::keys::parse_database;
 use terminal::server_address::{join, parse_server};
 
@@ -28,14 +30,14 @@ const SERVERS: &str = "RINGCASK_SERVERS";
 #[derive(Debug, Parser)]
 #[command(name = "kvclient", version = process::VERSION, args_override_self = true, after_help = AFTER_HELP)]
 pub(crate) struct Args {
-    /// Servers of the cluster; one is enough to find all [default: those in RINGCASK_SERVERS, or 127.0.0.1:5153].
+    /// Servers of the cluster; one is enough to find all. Or the address of an application [default: those in RINGCASK_SERVERS, or 127.0.0.1:5153].
     #[arg(
         short = 's',
         long = "servers",
         value_name = "IP:PORT[,IP:PORT...]",
         value_delimiter = ','
     )]
-    #[arg(value_parser = parse_server, conflicts_with_all = ["address", "port"])]
+    #[arg(value_parser = parse_server_or_address, conflicts_with_all = ["address", "port"])]
     servers: Vec<String>,
 
     /// The address of the one server to use [default: 127.0.0.1].
@@ -50,6 +52,10 @@ pub(crate) struct Args {
     #[arg(long, value_name = "SECONDS", value_parser = parse_timeout, default_value = "10")]
     pub(crate) timeout: Duration,
 
+    /// Work on this application's keys, as an administrator.
+    #[arg(long, value_name = "NAME", value_parser = NameParser)]
+    pub(crate) app: Option<String>,
+
     /// TLS and the user.
     #[command(flatten)]
     pub(crate) access: access::ClientFlags,
@@ -62,13 +68,15 @@ pub(crate) struct Args {
 /// The text after the options in `--help`.
 const AFTER_HELP: &str = "\
 Keys and values on the command line are used byte for byte. Escapes work only at the prompt (see `help put` there).
-Options may stand anywhere, but those for encryption and users not in a value.
+Options may stand anywhere, but --app and those for encryption and users not in a value.
 Other words with a hyphen are part of a value, and so are all words after --.
 At the prompt and in a pipe, the lines between `begin` and `commit` are one transaction; `rollback` drops them.
 Exit codes: 0 done; 1 refused, failed or not found; 2 wrong usage; 3 a write may or may not have taken effect.
 
 Examples:
   kvclient                            the prompt, with the server on this machine
+  kvclient app add shop --queue       a Redis of its own for an application
+  kvclient --app shop keys            that application's keys
   kvclient put greeting hello world   store
   kvclient put code 4711 --ttl 10m    store for ten minutes
   kvclient get greeting               fetch; byte for byte unless to a terminal
@@ -142,6 +150,8 @@ pub(crate) enum OneShot {
     KeyrangeRead,
     /// Show the server's statistics.
     Info,
+    /// Add, show, change and remove applications. Each finds a Redis of its own at its address.
+    App(AppArgs),
     /// Show the state of the cluster, and make it larger or smaller.
     Cluster(ClusterArgs),
     /// Show or change how much data the cluster or a database may have, and which keys are evicted there.
@@ -222,6 +232,16 @@ pub(crate) enum OneShot {
 }
 
 impl OneShot {
+    /// Returns whether the command can work inside an application. Any other refuses `--app`, so
+    /// that it never uses the keys of plain clients instead.
+    pub(crate) fn takes_application(&self) -> bool {
+        match self {
+            Self::Put { .. } | Self::Get { .. } | Self::Delete { .. } | Self::Ping => true,
+            Self::Show { .. } | Self::Keys { .. } | Self::Ttl { .. } => true,
+            _ => false,
+        }
+    }
+
     /// Returns whether it connects to the servers that the command line names.
     pub(crate) fn uses_servers(&self) -> bool {
         match self {
@@ -241,12 +261,18 @@ impl Args {
         let listed = std::env::var(SERVERS).unwrap_or_default();
         if self.address.is_none() && self.port.is_none() && !listed.trim().is_empty() {
             let parse = |server: &str| {
-                parse_server(server.trim()).map_err(|why| format!("{SERVERS}: {why}"))
+                parse_server_or_address(server.trim()).map_err(|why| format!("{SERVERS}: {why}"))
             };
             return listed.split(',').map(parse).collect();
         }
         Ok(vec![join(self.address.as_deref().unwrap_or("127.0.0.1"), self.port.unwrap_or(5153))])
     }
+}
+
+/// Reads a server. An application's address is checked later, because the parser's error would
+/// repeat its password.
+fn parse_server_or_address(text: &str) -> Result<String, String> {
+    if is_address(text) { Ok(text.to_owned()) } else { parse_server(text) }
 }
 
 fn parse_timeout(text: &str) -> Result<Duration, String> {

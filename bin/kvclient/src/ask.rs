@@ -7,6 +7,7 @@ use client::{Client, Outcome, PutOptions, Range, Stored};
 use indicatif::HumanBytes;
 
 use crate::answer::Answer;
+use crate::inside::strings;
 use crate::keys;
 use crate::session::Session;
 use crate::shell::contents;
@@ -59,44 +60,76 @@ const PART: &str =
     "; other servers may have records that it lacks, and `backup --cluster` copies those of all";
 
 impl Ask<'_> {
+    /// Returns whether the request can be made inside an application.
+    pub(crate) fn takes_application(&self) -> bool {
+        !matches!(self, Self::Keyrange | Self::KeyrangeRead | Self::Info | Self::Backup(_))
+    }
+
     /// Sends the request, and returns the answer as text.
     pub(crate) fn answer(&self, session: &mut Session) -> Answer {
-        session.client().and_then(|client| self.send(client)).unwrap_or_else(|answer| answer)
+        self.send(session).unwrap_or_else(|answer| answer)
     }
 
     /// Returns the result, or the message of a failure.
-    fn send(&self, client: &mut Client) -> Result<Answer, Answer> {
-        match self {
-            Self::Put { key, value, .. } => server_info::fit(client, key, value)?,
-            Self::Get(key) | Self::Delete(key) => server_info::fit(client, key, b"")?,
-            _ => {}
-        }
+    fn send(&self, session: &mut Session) -> Result<Answer, Answer> {
         Ok(match self {
-            Self::Put { key, value, ttl } => match done(
-                client.put_with(key, value, PutOptions { ttl: *ttl, condition: None }),
-                LOOK,
-            )? {
+            Self::Put { key, value, ttl } => match put(session, key, value, *ttl)? {
                 Stored::New => Answer::done(format!("stored {}", show::key(key))),
                 Stored::Replaced => Answer::done(format!("replaced {}", show::key(key))),
             },
-            Self::Delete(key) => match done(client.delete(key), LOOK)? {
+            Self::Delete(key) => match delete(session, key)? {
                 true => Answer::done(format!("deleted {}", show::key(key))),
                 false => Answer::not_found(key),
             },
-            Self::Get(key) => match client.get(key)? {
+            Self::Get(key) => match get(session, key)? {
                 Some(value) => Answer::done(show::value(&value)),
                 None => Answer::not_found(key),
             },
-            Self::Keys { database, prefix } => keys::answer(client, *database, prefix)?,
-            Self::Show { database, key } => contents::answer(client, *database, key)?,
-            Self::Ttl(key) => keys::ttl(client, key)?,
-            Self::Ping => ping(client)?,
-            Self::Keyrange => ranges(&client.keyrange()?),
-            Self::KeyrangeRead => ranges(&client.keyrange_read()?),
-            Self::Info => info(&client.info()?),
-            Self::Backup(folder) => backup(client, folder)?,
+            Self::Keys { database, prefix } => keys::answer(session, *database, prefix)?,
+            Self::Show { database, key } => contents::answer(session, *database, key)?,
+            Self::Ttl(key) => keys::ttl(session, key)?,
+            Self::Ping => ping(session)?,
+            Self::Keyrange => ranges(&session.client()?.keyrange()?),
+            Self::KeyrangeRead => ranges(&session.client()?.keyrange_read()?),
+            Self::Info => info(&session.client()?.info()?),
+            Self::Backup(folder) => backup(session.client()?, folder)?,
         })
     }
+}
+
+fn put(
+    session: &mut Session,
+    key: &[u8],
+    value: &[u8],
+    ttl: Option<Duration>,
+) -> Result<Stored, Answer> {
+    if session.is_inside() {
+        let existed = session.inside(|own| strings::change(own, key, Some((value, ttl))))?;
+        return Ok(if existed { Stored::Replaced } else { Stored::New });
+    }
+    let client = session.client()?;
+    server_info::fit(client, key, value)?;
+    done(client.put_with(key, value, PutOptions { ttl, condition: None }), LOOK)
+}
+
+/// Deletes a key, and returns whether it existed.
+fn delete(session: &mut Session, key: &[u8]) -> Result<bool, Answer> {
+    if session.is_inside() {
+        return session.inside(|own| strings::change(own, key, None));
+    }
+    let client = session.client()?;
+    server_info::fit(client, key, b"")?;
+    done(client.delete(key), LOOK)
+}
+
+/// Returns a key's value.
+pub(crate) fn get(session: &mut Session, key: &[u8]) -> Result<Option<Vec<u8>>, Answer> {
+    if session.is_inside() {
+        return session.inside(|own| strings::get(own, key));
+    }
+    let client = session.client()?;
+    server_info::fit(client, key, b"")?;
+    Ok(client.get(key)?)
 }
 
 /// Returns the result of a write. `advice` says how to find out an unknown outcome.
@@ -108,11 +141,21 @@ fn done<T>(outcome: Outcome<T>, advice: &str) -> Result<T, Answer> {
     }
 }
 
-fn ping(client: &mut Client) -> Result<Answer, Answer> {
-    let began_at = Instant::now();
-    client.ping()?;
-    let ms = began_at.elapsed().as_secs_f64() * 1e3;
-    Ok(Answer::done(format!("pong from {} in {ms:.1} ms", client.server().unwrap_or_default())))
+fn ping(session: &mut Session) -> Result<Answer, Answer> {
+    let took = if session.is_inside() {
+        session.inside(|own| {
+            let began_at = Instant::now();
+            own.call(&[b"PING"], |_| Some(()))?;
+            Ok(began_at.elapsed())
+        })?
+    } else {
+        let client = session.client()?;
+        let began_at = Instant::now();
+        client.ping()?;
+        began_at.elapsed()
+    };
+    let ms = took.as_secs_f64() * 1e3;
+    Ok(Answer::done(format!("pong from {} in {ms:.1} ms", session.server().unwrap_or_default())))
 }
 
 fn ranges(ranges: &[Range]) -> Answer {

@@ -2,14 +2,14 @@
 
 use std::io::{self, Write};
 
-use client::Client;
 use names::DATABASE_COUNT;
 use resp::Reply;
 
 use crate::answer::Answer;
+use crate::session::Session;
 use terminal::exit_status::Status;
 use terminal::show;
-use transfer::connections::redis_connection::{RedisConnection, prefix_pattern};
+use transfer::connections::redis_connection::prefix_pattern;
 
 /// The most keys that the prompt and a pipe show.
 const SHOWN_COUNT_MAX: usize = 10_000;
@@ -22,13 +22,13 @@ pub(crate) fn parse_database(text: &str) -> Result<u8, String> {
 
 /// Writes the keys that begin with `prefix`, one in each line, as they arrive.
 pub(crate) fn write(
-    client: &mut Client,
+    session: &mut Session,
     database: u8,
     prefix: &[u8],
     out: &mut dyn Write,
 ) -> io::Result<Option<Answer>> {
     let mut written = Ok(());
-    let scanned = scan(client, database, prefix, &mut |key| {
+    let scanned = scan(session, database, prefix, &mut |key| {
         written = writeln!(out, "{}", show::key(&key));
         written.is_ok()
     });
@@ -37,13 +37,13 @@ pub(crate) fn write(
 }
 
 /// Returns the keys that begin with `prefix`, in order.
-pub(crate) fn answer(client: &mut Client, database: u8, prefix: &[u8]) -> Result<Answer, Answer> {
+pub(crate) fn answer(session: &mut Session, database: u8, prefix: &[u8]) -> Result<Answer, Answer> {
     let mut keys = std::collections::BTreeSet::new();
     let mut add = |key| {
         keys.insert(key);
         keys.len() <= SHOWN_COUNT_MAX
     };
-    scan(client, database, prefix, &mut add).map_err(|error| failed(&error))?;
+    scan(session, database, prefix, &mut add).map_err(|error| failed(&error))?;
     if keys.len() > SHOWN_COUNT_MAX {
         let count = show::number(SHOWN_COUNT_MAX);
         let message = format!(
@@ -57,10 +57,9 @@ pub(crate) fn answer(client: &mut Client, database: u8, prefix: &[u8]) -> Result
 }
 
 /// Returns the seconds that a key's value has left, rounded up.
-pub(crate) fn ttl(client: &mut Client, key: &[u8]) -> Result<Answer, Answer> {
+pub(crate) fn ttl(session: &mut Session, key: &[u8]) -> Result<Answer, Answer> {
     let number = |reply: &Reply<'_>| if let Reply::Integer(ms) = reply { Some(*ms) } else { None };
-    let asked =
-        RedisConnection::beside(client).and_then(|mut own| own.call(&[b"PTTL", key], number));
+    let asked = session.redis().and_then(|mut own| own.call(&[b"PTTL", key], number));
     Ok(match asked.map_err(|error| failed(&error))? {
         -1 => Answer::done("never expires"),
         ..0 => Answer::not_found(key),
@@ -70,14 +69,14 @@ pub(crate) fn ttl(client: &mut Client, key: &[u8]) -> Result<Answer, Answer> {
 
 /// Calls `take` for each key that begins with `prefix`, until it returns `false`.
 fn scan(
-    client: &mut Client,
+    session: &mut Session,
     database: u8,
     prefix: &[u8],
     take: &mut dyn FnMut(Vec<u8>) -> bool,
 ) -> io::Result<()> {
     let pattern = prefix_pattern(prefix);
-    let interrupt = client.config().interrupt.clone().unwrap_or_default();
-    let (mut connection, mut cursor) = (RedisConnection::beside(client)?, Some(b"0".to_vec()));
+    let interrupt = session.config().interrupt.clone().unwrap_or_default();
+    let (mut connection, mut cursor) = (session.redis()?, Some(b"0".to_vec()));
     connection.select(database.into())?;
     while let Some(at) = cursor {
         if interrupt.is_raised() {

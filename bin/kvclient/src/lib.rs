@@ -5,6 +5,8 @@
 //!   kvclient (terminal)     prompt ─┐                  ├──▶ client ──▶ server
 //!   echo … | kvclient       pipe ───┴▶ command ──▶ ask ┘
 //!   kvclient cluster …                     cluster ──▶ client ──▶ ECS
+//!   kvclient app …                         app ──▶ the command APP, and the ECS
+//!   kvclient --app NAME …                  ask ──▶ inside ──▶ server, in Redis's protocol
 //!   kvclient bench …                       bench ──▶ the program kvbench
 //!   kvclient local …                       local ──▶ the programs ecs and kvserver
 //!   kvclient verify, restore               offline ──▶ bitcask, transfer
@@ -19,11 +21,13 @@
 //! No input causes a panic. Writing to a closed pipe (`kvclient export - | head`) ends the program without a message.
 
 mod answer;
+mod app;
 mod args;
 mod ask;
 mod bench;
 mod cluster;
 mod data;
+mod inside;
 mod keys;
 mod local;
 mod offline;
@@ -44,6 +48,7 @@ use terminal::signals::Signals;
 use transfer::connections::server_info;
 
 use args::{Args, OneShot};
+use inside::entry::Entry;
 use session::Session;
 
 /// Runs the client with the process's arguments and returns its exit code.
@@ -80,7 +85,8 @@ fn run(args: Args) -> io::Result<Status> {
         reply_len_max: server_info::CEILINGS.line_len_max(),
         ..Config::default()
     };
-    if args.command.as_ref().is_none_or(OneShot::uses_servers) {
+    let uses_servers = args.command.as_ref().is_none_or(OneShot::uses_servers);
+    if uses_servers {
         match args.access.load() {
             Ok(access) => (config.tls, config.credentials) = (access.tls, access.credentials),
             // It asks a server for its limits only if it can.
@@ -91,10 +97,19 @@ fn run(args: Args) -> io::Result<Status> {
             }
         }
     }
-    let Ok(servers) = args.servers().inspect_err(|why| complain(why)) else {
+    let Ok(mut servers) = args.servers().inspect_err(|why| complain(why)) else {
         return Ok(Status::Usage);
     };
-    let mut session = Session::new(servers, config);
+    // An address or a password in the environment must not stop a command that uses no server.
+    let entry = if uses_servers {
+        Entry::find(args.app, &mut servers, &mut config)
+    } else {
+        Ok(args.app.map(Entry::Administrator))
+    };
+    let Ok(entry) = entry.inspect_err(|why| complain(why)) else {
+        return Ok(Status::Usage);
+    };
+    let mut session = Session::new(servers, config, entry);
     session.flags = args.access;
     if let Some(command) = args.command {
         return oneshot::run(command, &mut session, interrupt);

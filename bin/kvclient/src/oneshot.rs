@@ -13,8 +13,9 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use client::{Client, Interrupt};
 
 use crate::answer::Answer;
+use crate::app;
 use crate::args::OneShot;
-use crate::ask::Ask;
+use crate::ask::{self, Ask};
 use crate::bench;
 use crate::cluster::{self, Verb};
 use crate::data::audit;
@@ -45,6 +46,9 @@ pub(crate) fn run(
     session: &mut Session,
     interrupt: Interrupt,
 ) -> io::Result<Status> {
+    if let Err(answer) = session.admit(command.takes_application()) {
+        return write(&answer);
+    }
     let ask = match command {
         OneShot::Put { key, value, stdin, ttl } => {
             let value = if stdin { read_value(session)? } else { joined(value) };
@@ -63,20 +67,20 @@ pub(crate) fn run(
         OneShot::Backup { folder: Some(folder), cluster: false, .. } => Ask::Backup(folder),
         OneShot::Keys { database, prefix } => {
             let prefix = prefix.unwrap_or_default();
-            return stream(session, |client, out| {
-                keys::write(client, database, prefix.as_bytes(), out)
-            });
+            return stream(|out| keys::write(session, database, prefix.as_bytes(), out));
         }
         OneShot::Show { database, key } => {
-            return stream(session, |client, out| {
-                contents::write(client, database, key.as_bytes(), out)
-            });
+            return stream(|out| contents::write(session, database, key.as_bytes(), out));
         }
         OneShot::Cluster(args) if args.verb == Verb::Watch => {
             return cluster::watch(&args, session);
         }
         OneShot::Cluster(args) => {
             return Signals::take(interrupt)?.finish(|| write(&cluster::answer(&args, session)));
+        }
+        OneShot::App(args) => {
+            let work = || with_client(session, |client| app::run(client, &args));
+            return Signals::take_all(interrupt)?.finish(work);
         }
         OneShot::Bench { flags } => {
             let work = || bench::run(&flags, session).or_else(|answer| write(&answer));
@@ -177,18 +181,15 @@ fn with_client(
 
 /// Runs work that writes any number of lines to standard output, and may return a failure.
 fn stream(
-    session: &mut Session,
-    work: impl FnOnce(&mut Client, &mut dyn io::Write) -> io::Result<Option<Answer>>,
+    work: impl FnOnce(&mut dyn io::Write) -> io::Result<Option<Answer>>,
 ) -> io::Result<Status> {
     let mut out = io::BufWriter::new(io::stdout().lock());
-    with_client(session, |client| work(client, &mut out)?.map_or(Ok(Status::Done), |it| write(&it)))
+    work(&mut out)?.map_or(Ok(Status::Done), |it| write(&it))
 }
 
 /// Writes a value byte for byte.
 fn get(key: &[u8], session: &mut Session) -> io::Result<Status> {
-    let get =
-        |client: &mut Client| server_info::fit(client, key, b"").and_then(|()| client.get(key));
-    match session.client().and_then(|client| Ok(get(client)?)) {
+    match ask::get(session, key) {
         Ok(Some(value)) => {
             let mut out = io::stdout().lock();
             out.write_all(&value)?;
@@ -224,8 +225,8 @@ fn read_value(session: &mut Session) -> io::Result<Vec<u8>> {
     let len_max = session.config().limits.value_len_max;
     if read(&mut value, len_max)? > len_max {
         // If the limit stays unknown, all is read: a part of the input must never be stored.
-        let is_known =
-            session.client().is_ok_and(|client| server_info::adopt_limits(client).is_ok());
+        let is_known = !session.is_inside()
+            && session.client().is_ok_and(|client| server_info::adopt_limits(client).is_ok());
         let limits = if is_known { session.config().limits } else { server_info::CEILINGS };
         read(&mut value, limits.value_len_max)?;
     }

@@ -29,7 +29,8 @@ const END: &str = "--";
 /// Returns the arguments, with the program's name first and all options where the parser accepts them.
 pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let program = Args::command();
-    let access = ClientFlags::augment_args(Command::default());
+    // The options that are none in a value.
+    let access = ClientFlags::augment_args(Command::default()).arg(Arg::new("app").long("app"));
     let mut words = args.into_iter().peekable();
     let mut front: Vec<OsString> = words.next().into_iter().collect();
     while let Some(word) = words.next_if(|word| word != END && looks_like_option(word)) {
@@ -55,7 +56,11 @@ pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
             plain.extend(words);
             break;
         }
-        let own = takes_next(command, &word);
+        // `app add` has a `--password-file` of its own, and `app list` has the program's.
+        let own = match back.iter().skip(1).find_map(|name| command.find_subcommand(name)) {
+            Some(verb) => takes_next_of(command, &word).or_else(|| takes_next(verb, &word)),
+            None => takes_next(command, &word),
+        };
         let mut option = own.or_else(|| takes_next_of(&program, &word));
         // Earlier versions stored these words, and scripts may rely on that.
         if is_put
@@ -93,7 +98,7 @@ fn warn_of_foreign_option(program: &Command, access: &Command, value: &[OsString
         [.., name, _] if takes_next(program, name) == Some(true) => name,
         _ => return,
     };
-    // The options for encryption and users have had a warning of their own.
+    // `--app` and the options for encryption and users have had a warning of their own.
     if takes_next_of(access, option).is_none() {
         let advice = "`put` has no such option; `--` before the value silences this";
         complain(&format!("warning: {} is part of the value; {advice}", option.display()));
@@ -130,7 +135,8 @@ fn read(arg: &Arg, text: &str) -> Option<bool> {
             // `-p27012` is an option, `-apple` is a word.
             None => !is_long && is_address(rest),
         };
-    (rest.is_empty() || is_joined).then_some(takes_value && rest.is_empty())
+    (rest.is_empty() || is_joined)
+        .then_some(takes_value && rest.is_empty() && !arg.is_require_equals_set())
 }
 
 /// Returns whether `text` is an address, a port, or a list of addresses with ports.
@@ -165,6 +171,10 @@ mod tests {
             ("put k v -p", "-p put -- k v"),
             ("put k --help", "put --help -- k"),
             ("put k --stdin --user bob", "--user bob put --stdin -- k"),
+            ("get k --app shop", "--app shop get k"),
+            ("put --app shop k v", "--app shop put -- k v"),
+            ("app list --password-file f", "--password-file f app list"),
+            ("app add a --password-file f --user u", "--user u app add a --password-file f"),
             ("get k -p 7", "-p 7 get k"),
             ("cluster status --json -s a:1", "-s a:1 cluster status --json"),
             ("cluster leave x --ecs a:1 --timeout=9", "--timeout=9 cluster leave x --ecs a:1"),
@@ -180,6 +190,7 @@ mod tests {
             ("put k --weird", "put -- k --weird"),
             ("put k use --format csv", "put -- k use --format csv"),
             ("put k curl --user bob", "put -- k curl --user bob"),
+            ("put k run --app shop", "put -- k run --app shop"),
             ("put k -", "put -- k -"),
             ("put usage df -h", "put -- usage df -h"),
             ("put k -apple --ports", "put -- k -apple --ports"),

@@ -2,18 +2,33 @@
 //!
 //! The client connects at the first request. If the server cannot be reached then, this is reported at once, because a person may
 //! be waiting. If the connection is lost later, the library connects again until the operation's deadline.
+//!
+//! A session may work inside an application. Its requests for keys then go through a [`Link`].
+
+use std::io;
 
 use access::ClientFlags;
 use client::{Client, Config};
 
 use crate::answer::Answer;
+use crate::inside::entry::Entry;
+use crate::inside::link::Link;
 use crate::shell::transaction::Open;
 use terminal::exit_status::Status;
+use transfer::connections::redis_connection::RedisConnection;
+
+/// The error after `disconnect`.
+const NOT_CONNECTED: &str = "not connected; `connect <address> <port>` connects";
+
+/// The error for a command that an application's password does not allow.
+const ONLY_KEYS: &str = "an application's password allows only put, get, show, delete, keys, ttl and ping; this command needs an administrator";
 
 /// A client with its servers, connected or not.
 #[derive(Debug)]
 pub(crate) struct Session {
     client: Client,
+    /// The way into the application, if the command line means one.
+    link: Option<Link>,
     /// Whether commands may connect. After `disconnect` they may not.
     may_connect: bool,
     /// The flags for TLS and the user, for programs that it starts.
@@ -24,8 +39,9 @@ pub(crate) struct Session {
 
 impl Session {
     /// Returns a session that will use the first of `servers` that can be reached.
-    pub(crate) fn new(servers: Vec<String>, config: Config) -> Self {
+    pub(crate) fn new(servers: Vec<String>, config: Config, entry: Option<Entry>) -> Self {
         Self {
+            link: entry.map(|entry| Link::new(entry, servers.clone())),
             client: Client::new(servers, config),
             may_connect: true,
             flags: ClientFlags::default(),
@@ -38,12 +54,42 @@ impl Session {
         self.client.config()
     }
 
+    /// Returns whether the session works inside an application.
+    pub(crate) fn is_inside(&self) -> bool {
+        self.link.is_some()
+    }
+
+    /// Returns the name of that application, if it was given.
+    pub(crate) fn application(&self) -> Option<&str> {
+        self.link.as_ref()?.entry.name()
+    }
+
+    /// Checks that a command may run. `takes_application` says whether it can work inside one.
+    pub(crate) fn admit(&self, takes_application: bool) -> Result<(), Answer> {
+        let message = match self.link.as_ref().map(|link| &link.entry) {
+            Some(Entry::Administrator(_)) if !takes_application => {
+                "this command cannot be confined to an application, so it takes no --app"
+            }
+            Some(Entry::Password(_)) if !takes_application => ONLY_KEYS,
+            _ => return Ok(()),
+        };
+        Err(Answer::failed(Status::Usage, message))
+    }
+
+    /// Returns the server that requests go to, if the session is connected.
+    pub(crate) fn server(&self) -> Option<&str> {
+        self.link.as_ref().map_or_else(|| self.client.server(), Link::server)
+    }
+
     /// Connects, and names the server.
     pub(crate) fn greet(&mut self) -> Answer {
-        match self.client.connect() {
-            Ok(server) => Answer::done(format!("connected to {server}; `help` lists the commands")),
-            Err(error) => error.into(),
-        }
+        let connected = match &mut self.link {
+            Some(link) => link.run(&mut self.client, |_| Ok(())),
+            None => self.client.connect().map(drop).map_err(Answer::from),
+        };
+        let server = self.server().unwrap_or_default();
+        let greeting = format!("connected to {server}; `help` lists the commands");
+        connected.map_or_else(|answer| answer, |()| Answer::done(greeting))
     }
 
     /// Returns the text of the prompt.
@@ -53,19 +99,47 @@ impl Session {
             Some(_) => " (transaction)",
             None => "",
         };
-        format!("{}{state}> ", self.client.server().unwrap_or("not connected"))
+        let name = self.link.as_ref().map(|link| link.entry.name().unwrap_or("application"));
+        let inside = name.map(|name| format!("{name}@")).unwrap_or_default();
+        format!("{inside}{}{state}> ", self.server().unwrap_or("not connected"))
     }
 
-    /// Returns the client, connected.
+    /// Returns the client of the line protocol, connected. It is never inside an application.
     pub(crate) fn client(&mut self) -> Result<&mut Client, Answer> {
         if !self.may_connect {
-            let message = "not connected; `connect <address> <port>` connects";
-            return Err(Answer::failed(Status::Refused, message));
+            return Err(Answer::failed(Status::Refused, NOT_CONNECTED));
+        }
+        if self.link.as_ref().is_some_and(|link| matches!(link.entry, Entry::Password(_))) {
+            return Err(Answer::failed(Status::Usage, ONLY_KEYS));
         }
         if self.client.server().is_none() {
             self.client.connect()?;
         }
         Ok(&mut self.client)
+    }
+
+    /// Returns a new connection in Redis's protocol, inside the application if there is one.
+    pub(crate) fn redis(&mut self) -> io::Result<RedisConnection> {
+        if let Some(link) = self.link.as_mut().filter(|_| self.may_connect) {
+            return link.open(&mut self.client);
+        }
+        let client = self.client().map_err(|answer| io::Error::other(answer.lines.concat()))?;
+        RedisConnection::beside(client)
+    }
+
+    /// Runs `work` on the application's connection.
+    ///
+    /// # Panics
+    /// If the session is not [inside](Self::is_inside) an application.
+    pub(crate) fn inside<T>(
+        &mut self,
+        work: impl FnOnce(&mut RedisConnection) -> Result<T, Answer>,
+    ) -> Result<T, Answer> {
+        let Some(link) = &mut self.link else { unreachable!("the caller has checked") };
+        if !self.may_connect {
+            return Err(Answer::failed(Status::Refused, NOT_CONNECTED));
+        }
+        link.run(&mut self.client, work)
     }
 
     /// Returns the client if it is connected.
@@ -76,6 +150,9 @@ impl Session {
     /// Connects to another server.
     pub(crate) fn connect(&mut self, server: String) -> Answer {
         self.may_connect = true;
+        if let Some(link) = &mut self.link {
+            link.set_servers(vec![server.clone()]);
+        }
         self.client.set_servers(vec![server]);
         self.greet()
     }
@@ -83,7 +160,8 @@ impl Session {
     /// Closes the connection. Only [`connect`](Self::connect) opens another.
     pub(crate) fn disconnect(&mut self) -> Answer {
         self.may_connect = false;
-        match self.client.disconnect() {
+        let of_link = self.link.as_mut().and_then(Link::disconnect);
+        match of_link.as_deref().or(self.client.disconnect()) {
             Some(server) => Answer::done(format!("disconnected from {server}")),
             None => Answer::done("was not connected"),
         }

@@ -37,12 +37,12 @@ pub(crate) struct CacheArgs {
     reset: bool,
 }
 
-fn parse_limit(text: &str) -> Result<u64, &'static str> {
+pub(crate) fn parse_limit(text: &str) -> Result<u64, &'static str> {
     parse_len(text.as_bytes())
         .ok_or("expected a whole number of bytes, or one with KiB, MiB, GiB or TiB")
 }
 
-fn parse_policy(text: &str) -> Result<Policy, String> {
+pub(crate) fn parse_policy(text: &str) -> Result<Policy, String> {
     Policy::parse(text.as_bytes())
 }
 

@@ -12,7 +12,7 @@ const YES: &str = "yes";
 ///
 /// # Errors
 /// The command's answer, unless the operator agrees.
-pub(super) fn confirm(lines: &[String], warning: &str) -> Result<(), Answer> {
+pub(crate) fn confirm(lines: &[String], warning: &str) -> Result<(), Answer> {
     let shown = lines.join("\n");
     if is_answered_yes(&format!("{shown}\n{warning} Continue? [{YES}/no] ")) {
         return Ok(());

@@ -9,7 +9,7 @@
 
 mod activity;
 pub(crate) mod cache;
-mod confirmation;
+pub(crate) mod confirmation;
 mod discard;
 mod health;
 mod leave;
@@ -27,10 +27,10 @@ mod watch;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
-use client::{Coordinator, Error};
+use client::{Client, Coordinator, Error};
 use serde::de::DeserializeOwned;
 
-use crate::answer::{Answer, explain};
+use crate::answer::{Answer, explain, printable};
 use crate::session::Session;
 use terminal::advice::is_turned_away;
 use terminal::exit_status::Status;
@@ -320,11 +320,15 @@ fn instead(error: &Error, known: Result<Answer, Answer>) -> Answer {
 
 /// Returns the ECS that was named, or the one that a server knows.
 fn find(args: &ClusterArgs, session: &mut Session) -> Result<Coordinator, Answer> {
-    let config = session.config().clone();
-    if let Some(address) = &args.ecs {
-        return Ok(Coordinator::new(address.clone(), config));
+    match &args.ecs {
+        Some(address) => Ok(Coordinator::new(address.clone(), session.config().clone())),
+        None => ecs_of(session.client()?),
     }
-    let client = session.client()?;
+}
+
+/// Returns the ECS that the server of `client` knows.
+pub(crate) fn ecs_of(client: &mut Client) -> Result<Coordinator, Answer> {
+    let config = client.config().clone();
     let address = client.ecs().map_err(|error| match error {
         Error::Rejected { server, .. } => {
             let mut message = format!("{server} is a single server without a cluster; `kvserver -b ECS` starts a server of a cluster");
@@ -337,13 +341,13 @@ fn find(args: &ClusterArgs, session: &mut Session) -> Result<Coordinator, Answer
         other => other.into(),
     })?;
     // The server has named the leader that it followed last, which may be gone.
-    let info = session.client()?.info().unwrap_or_default();
+    let info = client.info().unwrap_or_default();
     let others = figure::<String>(&info, "ecs_nodes").and_then(|list| parse_list(&list).ok());
     Ok(Coordinator::new(format!("{address},{}", others.unwrap_or_default()), config))
 }
 
 /// Sends a request to the ECS. Returns the text after `<verb>_success`, or the reason for the failure.
-fn ask(coordinator: &mut Coordinator, line: &str) -> Result<String, Answer> {
+pub(crate) fn ask(coordinator: &mut Coordinator, line: &str) -> Result<String, Answer> {
     let reply = coordinator.ask(line);
     read_reply(coordinator, line, reply)
 }
@@ -443,9 +447,4 @@ fn raw(coordinator: &mut Coordinator, line: &str) -> Result<Answer, Answer> {
 fn order(coordinator: &mut Coordinator, line: &str, done: &str) -> Result<Answer, Answer> {
     let server = printable(&ask(coordinator, line)?);
     Ok(Answer::done(format!("{server} {done}").trim_start()))
-}
-
-/// Returns text from elsewhere in a form that is safe for a terminal.
-fn printable(text: &str) -> String {
-    text.chars().map(|letter| if letter.is_control() { ' ' } else { letter }).collect()
 }

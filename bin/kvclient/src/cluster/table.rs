@@ -34,7 +34,7 @@ pub(crate) fn table(heads: &[&str], rows: impl IntoIterator<Item = Vec<String>>)
 }
 
 /// Adds lines under a blank one, if there are any.
-pub(super) fn add_part(lines: &mut Vec<String>, part: impl IntoIterator<Item = String>) {
+pub(crate) fn add_part(lines: &mut Vec<String>, part: impl IntoIterator<Item = String>) {
     let mut part = part.into_iter().peekable();
     if part.peek().is_some() {
         lines.push(String::new());

@@ -48,7 +48,7 @@ pub(super) fn ask_ecs(local: &Local, verb: Verb) -> Result<Answer> {
     if ecs.is_none() {
         return refused("the ECS has not written its address yet");
     }
-    let mut session = Session::new(local.folder.addresses(), local.client_config());
+    let mut session = Session::new(local.folder.addresses(), local.client_config(), None);
     Ok(crate::cluster::answer(&ClusterArgs { ecs, verb }, &mut session))
 }
 

@@ -16,6 +16,7 @@ use crate::ask::Ask;
 use crate::bench;
 use crate::cluster::{self, ClusterArgs};
 use crate::data::export::{self, ExportArgs};
+use crate::inside::entry::is_address;
 use crate::keys;
 use crate::session::Session;
 use crate::shell::foreign_commands;
@@ -50,8 +51,22 @@ pub(crate) enum Command<'l> {
 }
 
 impl Command<'_> {
+    /// Returns whether the command can run inside an application. No other may, because it would
+    /// use the keys of plain clients.
+    pub(crate) fn takes_application(&self) -> bool {
+        match self {
+            Self::Ask(ask) => ask.takes_application(),
+            Self::Cluster(_) | Self::Export(_) | Self::Bench(_) => false,
+            Self::Connect(_) | Self::Disconnect | Self::Transaction(_) => true,
+            Self::LogLevel(_) | Self::Help(_) | Self::Quit => true,
+        }
+    }
+
     /// Carries out the command.
     pub(crate) fn answer(self, session: &mut Session) -> Answer {
+        if let Err(answer) = session.admit(self.takes_application()) {
+            return answer;
+        }
         let began_at = Instant::now();
         let answer = match self {
             Self::Connect(server) => session.connect(server),
@@ -216,6 +231,9 @@ impl<'l> Words<'l> {
     /// Parses `<address> <port>`, or `<address>:<port>`.
     fn connect(&mut self) -> Result<Command<'l>, String> {
         let mut server = text(&self.word()?);
+        if is_address(&server) {
+            return Err("start `kvclient -s ADDRESS` to use an application's address".to_owned());
+        }
         if !self.is_at_end() {
             server = format!("{server}:{}", text(&self.word()?));
         }

@@ -3,13 +3,12 @@
 use std::io::{self, Write};
 use std::time::Duration;
 
-use client::Client;
 use resp::Reply;
 
 use crate::answer::Answer;
+use crate::session::Session;
 use terminal::exit_status::Status;
 use terminal::show;
-use transfer::connections::redis_connection::RedisConnection;
 use transfer::keys::entry::End;
 use transfer::keys::piece::{Part, Row, shown_key};
 use transfer::keys::walk::Walk;
@@ -19,13 +18,13 @@ const SHOWN_COUNT_MAX: usize = 1000;
 
 /// Writes all lines of a key as they arrive. Returns the answer if that fails.
 pub(crate) fn write(
-    client: &mut Client,
+    session: &mut Session,
     database: u8,
     key: &[u8],
     out: &mut dyn Write,
 ) -> io::Result<Option<Answer>> {
     let mut written = Ok(());
-    let read = read(client, database, key, &mut |line| {
+    let read = read(session, database, key, &mut |line| {
         written = writeln!(out, "{line}");
         written.is_ok()
     });
@@ -34,7 +33,7 @@ pub(crate) fn write(
 }
 
 /// Returns the first lines of a key.
-pub(crate) fn answer(client: &mut Client, database: u8, key: &[u8]) -> Result<Answer, Answer> {
+pub(crate) fn answer(session: &mut Session, database: u8, key: &[u8]) -> Result<Answer, Answer> {
     const MORE: &str = "and more; from a shell, `kvclient show` shows all";
     let mut lines = Vec::new();
     let mut add = |line| {
@@ -42,7 +41,7 @@ pub(crate) fn answer(client: &mut Client, database: u8, key: &[u8]) -> Result<An
         lines.push(if has_room { line } else { MORE.to_owned() });
         has_room
     };
-    read(client, database, key, &mut add).map_err(|error| failed(&error))?;
+    read(session, database, key, &mut add).map_err(|error| failed(&error))?;
     let short = Some(lines.join("; "));
     Ok(Answer::table(lines, short))
 }
@@ -55,12 +54,12 @@ fn failed(error: &io::Error) -> Answer {
 
 /// Calls `take` for each line of a key, until it returns `false`.
 fn read(
-    client: &mut Client,
+    session: &mut Session,
     database: u8,
     key: &[u8],
     take: &mut dyn FnMut(String) -> bool,
 ) -> io::Result<()> {
-    let mut connection = RedisConnection::beside(client)?;
+    let mut connection = session.redis()?;
     connection.select(database.into())?;
     let not_found = || {
         io::Error::new(io::ErrorKind::NotFound, format!("not found: {}", shown_key(database, key)))

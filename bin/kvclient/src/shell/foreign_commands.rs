@@ -30,7 +30,7 @@ const ELSEWHERE: &[(&[&str], &str)] = &[
         "`keys [prefix]` lists keys, `export <file>` writes every entry",
     ),
     (
-        &["import", "compare", "restore", "verify", "passwd"],
+        &["import", "compare", "restore", "verify", "passwd", "app"],
         "it is a command for the shell: `kvclient --help` lists these",
     ),
     (

@@ -16,6 +16,7 @@ use std::borrow::Cow;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::PathBuf;
 
+use access::application_password::has_shape;
 use rustyline::completion::Completer;
 use rustyline::error::ReadlineError;
 use rustyline::highlight::Highlighter;
@@ -112,11 +113,11 @@ fn run_line(
     let (answer, was_interrupted) = match command::parse(line.as_bytes()) {
         Ok(None) => return Ok(Then::GoOn),
         Ok(Some(Command::Quit)) => return Ok(Then::Leave),
-        Ok(Some(Command::Cluster(args))) if args.verb == Verb::Watch => {
+        Ok(Some(Command::Cluster(args))) if args.verb == Verb::Watch && !session.is_inside() => {
             cluster::watch(&args, session)?;
             return Ok(Then::GoOn);
         }
-        Ok(Some(Command::Bench(flags))) => {
+        Ok(Some(Command::Bench(flags))) if !session.is_inside() => {
             let (ran, was_interrupted) = signals.during(|| bench::run(&flags, session));
             match ran {
                 Ok(_) if was_interrupted => return Ok(Then::AskAgain),
@@ -158,7 +159,8 @@ fn editor(is_colored: bool) -> rustyline::Result<Editor<LineHelper, FileHistory>
 
 /// Adds a line to the history, in memory and in the file, so that it is kept even if the prompt is killed.
 fn remember(editor: &mut Editor<LineHelper, FileHistory>, path: Option<&PathBuf>, line: &str) {
-    let has_password = protocol::Credentials::parse(line.trim_start().as_bytes()).is_some();
+    let has_password = protocol::Credentials::parse(line.trim_start().as_bytes()).is_some()
+        || line.split([' ', ':', '@', '=']).any(|word| has_shape(word.as_bytes()));
     if has_password || !matches!(editor.add_history_entry(line), Ok(true)) {
         return;
     }

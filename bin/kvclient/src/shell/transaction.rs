@@ -3,6 +3,8 @@
 //! Changes are queued here, and `commit` sends them as one transaction. A `get` adds the condition that
 //! its key stays as it was read. After any error the transaction has *failed*: it takes no more
 //! lines, and `commit` sends nothing. So a script with one bad line changes nothing.
+//!
+//! Redis's protocol has no versions. So inside an application, `get` expects the value that it read.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,6 +14,7 @@ use protocol::{CLAUSE_COUNT_MAX, Expected};
 
 use crate::answer::Answer;
 use crate::ask::Ask;
+use crate::inside::strings::{self, Condition};
 use crate::session::Session;
 use terminal::exit_status::Status;
 use terminal::show;
@@ -40,6 +43,8 @@ type Change = Option<(Vec<u8>, Option<Duration>)>;
 #[derive(Debug, Default)]
 pub(crate) struct Open {
     conditions: Vec<(Vec<u8>, Expected)>,
+    /// The values that `get` has read inside an application.
+    read: Vec<(Vec<u8>, Condition)>,
     changes: BTreeMap<Vec<u8>, Change>,
     /// The bytes of all keys and values so far.
     len: usize,
@@ -65,6 +70,7 @@ impl Verb {
             (Self::Commit, Some(open)) if open.has_failed => {
                 Err(refused("nothing was done, because a line of the transaction has failed"))
             }
+            (Self::Commit, Some(open)) if session.is_inside() => open.commit_inside(session),
             (Self::Commit, Some(open)) => session.client().and_then(|client| open.commit(client)),
             (Self::Rollback, Some(_)) => Ok(Answer::done("rolled back")),
         };
@@ -78,7 +84,7 @@ pub(crate) fn ask(ask: Ask<'_>, session: &mut Session) -> Answer {
     let answer = match ask {
         Ask::Put { key, value, ttl } => open.change(key.into(), Some((value.into(), ttl))),
         Ask::Delete(key) => open.change(key.into(), None),
-        Ask::Get(key) => session.client().and_then(|client| open.get(client, &key)),
+        Ask::Get(key) => open.get(session, &key),
         other => Ok(other.answer(session)),
     };
     session.transaction = Some(open);
@@ -110,7 +116,7 @@ impl Open {
         self.len += len;
         if self.has_failed {
             Err(refused("the transaction has failed; `rollback` ends it"))
-        } else if self.conditions.len() + self.changes.len() >= CLAUSE_COUNT_MAX {
+        } else if self.conditions.len() + self.read.len() + self.changes.len() >= CLAUSE_COUNT_MAX {
             Err(refused(format!("a transaction has at most {CLAUSE_COUNT_MAX} clauses")))
         } else if self.len > QUEUED_LEN_MAX {
             Err(refused(format!("a transaction has at most {} MiB", QUEUED_LEN_MAX >> 20)))
@@ -134,11 +140,19 @@ impl Open {
     }
 
     /// Shows a key's queued value, or reads it and expects it to stay.
-    fn get(&mut self, client: &mut Client, key: &[u8]) -> Result<Answer, Answer> {
+    fn get(&mut self, session: &mut Session, key: &[u8]) -> Result<Answer, Answer> {
         self.admit(key.len())?;
         let value = match self.changes.get(key) {
             Some(change) => change.as_ref().map(|(value, _)| show::value(value)),
+            None if session.is_inside() => {
+                let found = session.inside(|own| strings::get(own, key))?;
+                self.admit(found.as_ref().map_or(0, Vec::len))?;
+                let shown = found.as_deref().map(show::value);
+                self.read.push((key.to_vec(), found.map_or(Condition::Absent, Condition::Value)));
+                shown
+            }
             None => {
+                let client = session.client()?;
                 server_info::fit(client, key, b"")?;
                 let found = client.read(key)?;
                 let expected = found.as_ref().map(|found| Expected::Version(found.version));
@@ -147,6 +161,27 @@ impl Open {
             }
         };
         Ok(value.map_or_else(|| Answer::not_found(key), Answer::done))
+    }
+
+    fn commit_inside(self, session: &mut Session) -> Result<Answer, Answer> {
+        let mut conditions = self.read;
+        for (key, expected) in self.conditions {
+            let condition = match expected {
+                Expected::Version(_) => {
+                    return Err(refused(
+                        "an application's keys have no versions; nothing was done",
+                    ));
+                }
+                Expected::Present => Condition::Present,
+                _ => Condition::Absent,
+            };
+            conditions.push((key, condition));
+        }
+        let changes = self.changes.iter().map(|(key, change)| {
+            (key.as_slice(), change.as_ref().map(|(value, ttl)| (value.as_slice(), *ttl)))
+        });
+        session.inside(|own| strings::commit(own, &conditions, changes))?;
+        Ok(Answer::done(format!("committed {}", show::count(self.changes.len(), "change"))))
     }
 
     fn commit(self, client: &mut Client) -> Result<Answer, Answer> {

@@ -9,7 +9,7 @@
 //! | `directory` | the applications as this server has last read them, and their connections |
 //! | `local` | what this server keeps for one application |
 //! | `login` | lets a connection enter and leave an application |
-//! | `commands`, `remove` | `APP` |
+//! | `commands`, `remove`, `addresses` | `APP` |
 //! | `confirmation` | waits until all servers go by a change |
 //!
 //! **Owns** this server's copy of the applications, and which connection belongs to which.
@@ -18,6 +18,7 @@
 //! to flush and to disconnect, `events/`, `functions/`, `pubsub/` and `script/` for what each
 //! application has of its own, and `peers/` to count. It reaches the server through `host/`.
 
+mod addresses;
 pub(crate) mod commands;
 mod confirmation;
 mod directory;

@@ -8,6 +8,7 @@
 //! | `subscriptions` | the kind, the name and the number of subscribers, for each name |
 //! | `client-list <filter> …` | one text with the lines of its clients |
 //! | `client-kill <filter> …`, `client-unblock <id> [reason]`, `script-kill` | how many it has ended |
+//! | `addresses` | from format level 8 on: one text with where clients reach the server |
 //! | `password-counts <digest> …` | from format level 8 on: how many connections each password has |
 //! | `within <reach> <request>` | from format level 8 on: the answer about the clients within that [`Reach`] |
 
@@ -22,6 +23,7 @@ use crate::pubsub::space::ChannelSpace;
 use crate::script::kill_long_runs;
 use crate::shared::Shared;
 
+pub(crate) const ADDRESSES: &[u8] = b"addresses";
 pub(super) const CANDIDATE: &[u8] = b"candidate";
 pub(super) const KEY_COUNTS: &[u8] = b"key-counts";
 pub(super) const RECEIVERS: &[u8] = b"receivers";
@@ -74,6 +76,7 @@ impl Shared {
         };
         match name {
             CANDIDATE => write_text(&self.candidate()?.to_text(), out),
+            ADDRESSES => write_text(&self.addresses_text()?, out),
             KEY_COUNTS => {
                 self.key_counts.take_report(args)?;
                 out.array(0);

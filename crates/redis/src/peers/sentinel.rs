@@ -91,6 +91,11 @@ impl Sentinel {
         }
     }
 
+    /// Returns where clients reach this server, once it takes them.
+    pub(crate) fn own_addresses(&self) -> Option<SentinelAddresses> {
+        lock(&self.own).as_ref().map(|own| own.addresses.clone())
+    }
+
     /// Says that this server has begun to stop.
     pub fn note_stop(&self) {
         if let Some(own) = &mut *lock(&self.own) {

@@ -265,7 +265,7 @@ pub(crate) fn is_moved(reply: &Reply<'_>) -> bool {
 }
 
 /// Returns whether another try may succeed: the connection failed, or the server cannot serve now.
-pub(crate) fn is_transient(error: &io::Error) -> bool {
+pub fn is_transient(error: &io::Error) -> bool {
     match error.kind() {
         io::ErrorKind::Other => TRANSIENT.iter().any(|start| error.to_string().starts_with(start)),
         kind => kind != io::ErrorKind::InvalidData,

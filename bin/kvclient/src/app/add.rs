@@ -1,0 +1,156 @@
+//! `app add` and `app apply`. A restore adds applications in the same way.
+//!
+//! The password comes last, so no client can use a database before it has its form (R126).
+
+use applications::{Description, Options, Stage};
+use client::{Client, Config, Credentials};
+
+use super::addresses::Addresses;
+use super::admin::{Admin, unfinished};
+use super::args::AddArgs;
+use super::passwords::{self, Passwords};
+use super::report::Report;
+use super::{change, forms, refused};
+use crate::answer::Answer;
+use terminal::exit_status::Status;
+use transfer::connections::redis_connection::RedisConnection;
+
+const WITHOUT_USERS: &str = "the servers ask for no login, so anybody who reaches them may change or enter any application: applications are safe only from accidents until the servers have --users";
+
+const OLD_BACKUPS: &str = "the servers now refuse the backups of a kvclient before 0.1.15, which would lack the keys of applications";
+
+const SHARED_CHANNELS: &str = "the clients of the adopted databases, also those with the old address, no longer share channels with other databases";
+
+/// An application whose password is stored.
+#[derive(Debug)]
+pub(crate) struct Added {
+    /// The application.
+    pub(crate) description: Description,
+    /// Its settings and its address. They have a new password, which is shown nowhere else.
+    pub(crate) lines: Vec<String>,
+    /// Why the command must fail after it has printed the lines.
+    pub(crate) failure: Option<Answer>,
+}
+
+/// Adds an application, or finishes adding it.
+///
+/// # Errors
+/// No password was stored, for example because the application exists.
+pub(crate) fn add(
+    client: &mut Client,
+    name: &str,
+    options: &Options,
+    passwords: &Passwords,
+) -> Result<Added, Answer> {
+    let admin = &mut Admin::new(client);
+    let present = admin.find(name)?;
+    let (description, report) = add_new(admin, name, options, passwords, present.as_ref())?;
+    Ok(Added { description, lines: report.lines, failure: report.failure })
+}
+
+/// Runs `app add`.
+pub(super) fn run_add(admin: &mut Admin<'_>, args: &AddArgs) -> Result<Report, Answer> {
+    let given = args.password_file.as_deref().map(passwords::read_file).transpose()?;
+    let present = admin.find(&args.name)?;
+    let options = args.options();
+    // The same command may have stored its password before it was killed.
+    if let Some((present, given)) = present.as_ref().zip(given.as_ref())
+        && agrees(present, &options)
+        && has_passwords(admin.client, present, given)
+    {
+        return apply(admin, args, Some(given.as_slice()));
+    }
+    let passwords = Passwords::of(given.as_deref());
+    Ok(add_new(admin, &args.name, &options, &passwords, present.as_ref())?.1)
+}
+
+/// Runs `app apply`.
+pub(super) fn run_apply(admin: &mut Admin<'_>, args: &AddArgs) -> Result<Report, Answer> {
+    let given = args.password_file.as_deref().map(passwords::read_file).transpose()?;
+    apply(admin, args, given.as_deref())
+}
+
+/// Adds or changes an application. `given` has the passwords of its file.
+fn apply(
+    admin: &mut Admin<'_>,
+    args: &AddArgs,
+    given: Option<&[String]>,
+) -> Result<Report, Answer> {
+    let passwords = Passwords::of(given);
+    let options = args.options();
+    let present = match admin.find(&args.name)? {
+        Some(present) if present.stage == Stage::Ready => present,
+        None if options.kind.is_none() && options.adopted.is_none() => {
+            let message = format!("{} is new, so it needs --queue, --store or --cache", args.name);
+            return Err(Answer::failed(Status::Usage, message));
+        }
+        other => return Ok(add_new(admin, &args.name, &options, &passwords, other.as_ref())?.1),
+    };
+
+    let mut failure = change::apply(admin, &present, &options)?;
+    if given.is_some() {
+        failure = passwords.store(admin, &args.name)?.failure.or(failure);
+    }
+    let description = admin.get(&args.name)?;
+    let mut report = Report::of(&description, "is ready", forms::is_cluster(admin.client)?);
+    report.add_address(&args.name, &Addresses::ask(admin)?, None);
+    Ok(Report { failure, ..report })
+}
+
+fn add_new(
+    admin: &mut Admin<'_>,
+    name: &str,
+    options: &Options,
+    passwords: &Passwords,
+    present: Option<&Description>,
+) -> Result<(Description, Report), Answer> {
+    if let Some(present) = present.filter(|it| it.stage != Stage::Adding) {
+        return Err(refused(unfinished(present).unwrap_or(format!(
+            "{name} exists already; `app set {name}` changes it, and `app password {name}` prints its address with a new password"
+        ))));
+    }
+    let mut steps = || -> Result<_, Answer> {
+        forms::prepare(admin, name, options, present)?;
+        // Nothing may fail between storing a new password and printing it.
+        let description = admin.get(name)?;
+        let is_cluster = forms::is_cluster(admin.client)?;
+        let addresses = Addresses::ask(admin)?;
+        Ok((description, is_cluster, addresses, passwords.store(admin, name)?))
+    };
+    let (reserved, is_cluster, addresses, stored) = steps().map_err(|mut answer| {
+        let left = admin.find(name).ok().flatten();
+        answer.lines.extend(left.as_ref().and_then(unfinished));
+        answer
+    })?;
+
+    let description =
+        Description { stage: Stage::Ready, password_count: passwords.count(), ..reserved };
+    let mut report = Report::of(&description, "is ready", is_cluster);
+    report.add_address(name, &addresses, stored.new_password.as_deref());
+    let notes = [
+        (admin.client.config().credentials.is_none(), WITHOUT_USERS),
+        (true, OLD_BACKUPS),
+        (options.adopted.is_some(), SHARED_CHANNELS),
+    ];
+    report.notes.extend(notes.iter().filter(|(holds, _)| *holds).map(|(_, it)| (*it).to_owned()));
+    Ok((description, Report { failure: stored.failure, ..report }))
+}
+
+/// Returns whether an application has all settings that `options` give.
+fn agrees(present: &Description, options: &Options) -> bool {
+    options.kind.is_none_or(|kind| kind == present.kind)
+        && options.len_max.is_none_or(|len| len == present.rule.len_max)
+        && options.policy.is_none_or(|policy| policy == present.rule.policy)
+        && options.database_count.is_none_or(|it| usize::from(it) == present.databases.len())
+        && options.has_cluster_clients.is_none_or(|it| it == present.has_cluster_clients)
+}
+
+/// Returns whether an application has exactly these passwords. Only a login can tell.
+fn has_passwords(client: &Client, present: &Description, passwords: &[String]) -> bool {
+    let logs_in = |password: &String| {
+        let credentials = Some(Credentials::new(&present.name, password.as_bytes()));
+        let config = Config { credentials, ..client.config().clone() };
+        RedisConnection::to(client.server().unwrap_or_default(), &config).is_ok()
+    };
+    present.password_count == passwords.len() && passwords.iter().all(logs_in)
+}

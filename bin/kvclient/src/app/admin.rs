@@ -1,0 +1,165 @@
+//! Sends the command `APP`. Each of its subcommands may be repeated, so a request is sent again
+//! after a lost connection or a failover.
+
+use std::io;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use applications::{Description, Stage, UNCONFIRMED};
+use client::{Client, Config, Interrupt};
+use resp::Reply;
+use serde::de::DeserializeOwned;
+
+use super::refused;
+use crate::answer::{Answer, printable};
+use crate::inside::link::explain;
+use crate::inside::strings::is_in_doubt;
+use terminal::exit_status::Status;
+use transfer::connections::redis_connection::{RedisConnection, is_transient};
+
+/// How much longer than `--timeout` a reply may take. A server waits for the others' confirmations,
+/// and its answer names those that are missing.
+const CONFIRMATION_MAX: Duration = Duration::from_secs(30);
+
+/// The pause before a request is sent again.
+const RETRY_EVERY: Duration = Duration::from_millis(100);
+
+/// An administrator's connections to a server.
+#[derive(Debug)]
+pub(super) struct Admin<'c> {
+    pub(super) client: &'c mut Client,
+    connection: Option<RedisConnection>,
+    /// Whether a try of the last request may have been executed without a reply.
+    is_in_doubt: bool,
+}
+
+/// The failure of a change that is stored, or may be. `None` if all servers have confirmed it.
+pub(super) type Unconfirmed = Option<Answer>;
+
+impl<'c> Admin<'c> {
+    pub(super) fn new(client: &'c mut Client) -> Self {
+        Self { client, connection: None, is_in_doubt: false }
+    }
+
+    /// Returns all applications, in the order of their names.
+    pub(super) fn list(&mut self) -> Result<Vec<Description>, Answer> {
+        self.json(&["LIST"])
+    }
+
+    /// Returns the application with this name, if there is one.
+    pub(super) fn find(&mut self, name: &str) -> Result<Option<Description>, Answer> {
+        Ok(self.list()?.into_iter().find(|it| it.name == name))
+    }
+
+    /// Returns an application that must exist.
+    pub(super) fn get(&mut self, name: &str) -> Result<Description, Answer> {
+        let missing = || refused(format!("there is no application {name}; `app list` shows all"));
+        self.find(name)?.ok_or_else(missing)
+    }
+
+    /// Returns an application that must be neither half added nor half removed.
+    pub(super) fn get_ready(&mut self, name: &str) -> Result<Description, Answer> {
+        let found = self.get(name)?;
+        unfinished(&found).map_or(Ok(found), |why| Err(refused(why)))
+    }
+
+    /// Sends a subcommand whose reply is JSON.
+    pub(super) fn json<T: DeserializeOwned>(&mut self, words: &[&str]) -> Result<T, Answer> {
+        let parsed = self.ask(words, |reply| match reply {
+            Reply::Bulk(text) => Some(serde_json::from_slice(text)),
+            _ => None,
+        })?;
+        parsed.map_err(|error| refused(format!("the server sent unexpected JSON: {error}")))
+    }
+
+    /// Sends a subcommand that changes nothing.
+    pub(super) fn ask<T>(
+        &mut self,
+        words: &[&str],
+        take: impl Fn(&Reply<'_>) -> Option<T>,
+    ) -> Result<T, Answer> {
+        Ok(self.call(words, take).map_err(explain)?)
+    }
+
+    /// Sends a subcommand that changes an application.
+    ///
+    /// # Errors
+    /// The change was certainly not made.
+    pub(super) fn change(&mut self, words: &[&str]) -> Result<Unconfirmed, Answer> {
+        let Err(error) = self.call(words, |_| Some(())) else { return Ok(None) };
+        if let Some(why) = error.to_string().strip_prefix(UNCONFIRMED) {
+            return Ok(Some(refused(printable(why.trim_start()))));
+        }
+        if !self.is_in_doubt {
+            return Err(explain(error).into());
+        }
+        let why = printable(&explain(error).to_string());
+        let message = format!("{why}; the change may or may not be made: `app list` shows that");
+        Ok(Some(Answer::failed(Status::Unknown, message)))
+    }
+
+    /// Returns whether to try again after a pause, for a step that began at `began_at`.
+    pub(super) fn may_retry(&self, began_at: Instant) -> bool {
+        sleep(RETRY_EVERY);
+        began_at.elapsed() < self.client.config().timeout && !self.is_interrupted()
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.client.config().interrupt.as_ref().is_some_and(Interrupt::is_raised)
+    }
+
+    fn call<T>(&mut self, words: &[&str], take: impl Fn(&Reply<'_>) -> Option<T>) -> io::Result<T> {
+        let words: Vec<&[u8]> = ["APP"].iter().chain(words).map(|word| word.as_bytes()).collect();
+        let began_at = Instant::now();
+        self.is_in_doubt = false;
+        if self.is_interrupted() {
+            return Err(io::Error::other("interrupted; the same command finishes the work"));
+        }
+        loop {
+            match self.call_once(&words, &take) {
+                Err(error) if is_transient(&error) && self.may_retry(began_at) => {}
+                result => return result,
+            }
+        }
+    }
+
+    fn call_once<T>(
+        &mut self,
+        words: &[&[u8]],
+        take: impl Fn(&Reply<'_>) -> Option<T>,
+    ) -> io::Result<T> {
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => self.open()?,
+        };
+        let result = connection.call(words, take);
+        if result.as_ref().is_err_and(is_in_doubt) {
+            self.is_in_doubt = true;
+        } else {
+            self.connection = Some(connection);
+        }
+        result
+    }
+
+    fn open(&mut self) -> io::Result<RedisConnection> {
+        // The client finds a server that answers, and explains a refusal in its usual words.
+        self.client.ping().map_err(|error| io::Error::other(crate::answer::explain(&error)))?;
+        let config = self.client.config();
+        let config = Config { timeout: config.timeout + CONFIRMATION_MAX, ..config.clone() };
+        RedisConnection::to(self.client.server().unwrap_or_default(), &config)
+    }
+}
+
+/// Returns what to do about an application that is half added or half removed.
+pub(super) fn unfinished(application: &Description) -> Option<String> {
+    let name = &application.name;
+    match application.stage {
+        Stage::Ready => None,
+        Stage::Adding => Some(format!(
+            "{name} is half added; the same `app add` finishes that, and `app remove {name}` takes it back"
+        )),
+        Stage::Removing => {
+            Some(format!("{name} is being removed; `app remove {name}` finishes that"))
+        }
+    }
+}

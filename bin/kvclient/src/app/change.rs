@@ -1,0 +1,78 @@
+//! `app set` and `app remove`.
+
+use applications::{Description, Kind, Options};
+use names::DATABASE_COUNT;
+
+use super::admin::{Admin, Unconfirmed};
+use super::report::{Report, joined, size};
+use super::{forms, listing};
+use crate::answer::Answer;
+use crate::cluster::confirmation::confirm;
+use terminal::show;
+
+/// Runs `app set`.
+pub(super) fn set(admin: &mut Admin<'_>, name: &str, options: &Options) -> Result<Report, Answer> {
+    let present = admin.get_ready(name)?;
+    let failure = apply(admin, &present, options)?;
+    let report = Report::of(&admin.get(name)?, "is set", forms::is_cluster(admin.client)?);
+    Ok(Report { failure, ..report })
+}
+
+/// Changes the settings that `options` give, of an application that is ready.
+pub(super) fn apply(
+    admin: &mut Admin<'_>,
+    present: &Description,
+    options: &Options,
+) -> Result<Unconfirmed, Answer> {
+    forms::prepare(admin, &present.name, options, Some(present))?;
+    let failure = admin.change(&["SET", &present.name, &forms::to_json(options)])?;
+    let held_count = present.databases.len() + present.reserved.len();
+    if options.database_count.is_some_and(|it| usize::from(it) < held_count) {
+        release(admin, present);
+    }
+    Ok(failure)
+}
+
+/// Runs `app remove`.
+pub(super) fn remove(admin: &mut Admin<'_>, name: &str, is_agreed: bool) -> Result<Report, Answer> {
+    let present = admin.get(name)?;
+    if !is_agreed {
+        confirm(&losses(admin, &present), &format!("This deletes all keys of {name} for good."))?;
+    }
+    if let Some(mut failure) = admin.change(&["REMOVE", name])? {
+        failure.lines.push(format!("{name} is not removed yet; the same command finishes that"));
+        return Err(failure);
+    }
+    release(admin, &present);
+    let lines = vec![format!("{name} is removed, and its keys are deleted")];
+    Ok(Report::new(lines, serde_json::json!({ "name": name, "stage": "removed" })))
+}
+
+/// Returns what a removal would end.
+fn losses(admin: &mut Admin<'_>, present: &Description) -> Vec<String> {
+    let name = &present.name;
+    let counted = listing::gather(admin).into_iter().flat_map(|all| all.items);
+    let mut lines = vec![match counted.into_iter().find(|it| it.name == *name) {
+        Some(it) => format!(
+            "{name} has {} with {}, and {}",
+            show::count(it.keys, "key"),
+            size(it.bytes),
+            show::count(it.connections, "connection")
+        ),
+        None => format!("the keys of {name} could not be counted"),
+    }];
+    let adopted = present.databases.iter().filter(|it| **it < DATABASE_COUNT);
+    let adopted: Vec<_> = adopted.map(|database| format!("database {database}")).collect();
+    if !adopted.is_empty() {
+        lines.push(format!("the keys of {} go too, also for plain clients", joined(&adopted)));
+    }
+    lines
+}
+
+/// Spreads the pinned databases that an application had, and no longer has.
+fn release(admin: &mut Admin<'_>, before: &Description) {
+    if before.kind == Kind::Queue {
+        // A standalone server has no ECS, and a database that stays pinned does no harm.
+        drop(forms::release(admin, &[&before.databases[..], &before.reserved].concat()));
+    }
+}

@@ -1,0 +1,214 @@
+//! `app list` and `app show`: the settings of applications, and what they do now (R124).
+
+use std::time::UNIX_EPOCH;
+
+use applications::{Description, Stage};
+use cluster::coordinator::{
+    Activity, ApplicationStatus, Gathered, LargeCollection, ShareStatus, SlowCommand,
+};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::admin::{Admin, unfinished};
+use super::report::{Report, extend, fields, settings, size};
+use crate::answer::{Answer, printable};
+use crate::cluster::table::{add_part, table};
+use terminal::show::{self, number};
+
+/// The most slow commands in the text of `show`. Its JSON has all.
+const SLOW_SHOWN_MAX: usize = 10;
+
+/// The most characters of one argument of a slow command, and of all of them, in that text.
+const ARG_SHOWN_MAX: usize = 40;
+const COMMAND_SHOWN_MAX: usize = 80;
+
+/// Returns the counts of all applications.
+pub(super) fn gather(admin: &mut Admin<'_>) -> Result<Gathered<ApplicationStatus>, Answer> {
+    admin.json(&["STATS"])
+}
+
+/// Returns what the servers answer to a subcommand, and adds to `notes` what is missing.
+fn items<T: DeserializeOwned>(
+    admin: &mut Admin<'_>,
+    words: &[&str],
+    notes: &mut Vec<String>,
+) -> Vec<T> {
+    let (items, missing) = match admin.json::<Gathered<T>>(words) {
+        Ok(all) if all.silent_servers.is_empty() => return all.items,
+        Ok(all) => {
+            let servers = all.silent_servers.join(", ");
+            (all.items, format!("no answer from {servers}, so the counts are too low"))
+        }
+        // The settings are of use without the counts.
+        Err(answer) => (Vec::new(), format!("the counts are missing: {}", answer.lines.concat())),
+    };
+    if !notes.contains(&missing) {
+        notes.push(missing);
+    }
+    items
+}
+
+/// Runs `app list`.
+pub(super) fn list(admin: &mut Admin<'_>) -> Result<Report, Answer> {
+    let all = admin.list()?;
+    if all.is_empty() {
+        let line = "no applications; `kvclient app add NAME --queue` adds one";
+        return Ok(Report::new(vec![line.to_owned()], json!([])));
+    }
+    let mut notes = Vec::new();
+    let statuses: Vec<ApplicationStatus> = items(admin, &["STATS"], &mut notes);
+    let status_of = |it: &Description| statuses.iter().find(|status| status.name == it.name);
+    let mut lines = overview(all.iter().map(|it| (it, status_of(it))));
+    add_part(&mut lines, all.iter().flat_map(|it| warnings(it, status_of(it))));
+    let json = all.iter().map(|it| to_json(it, status_of(it))).collect();
+    Ok(Report { notes, ..Report::new(lines, json) })
+}
+
+/// Runs `app show`.
+pub(super) fn show(admin: &mut Admin<'_>, name: &str) -> Result<Report, Answer> {
+    let application = admin.get(name)?;
+    let mut notes = Vec::new();
+    let statuses: Vec<ApplicationStatus> = items(admin, &["STATS"], &mut notes);
+    let status = statuses.iter().find(|status| status.name == name);
+    let (mut slow, mut largest) = (Vec::new(), Vec::new());
+    if application.stage == Stage::Ready {
+        slow = items(admin, &["SLOWLOG", name], &mut notes);
+        largest = items(admin, &["LARGEST", name], &mut notes);
+    }
+
+    let mut lines = overview([(&application, status)].into_iter());
+    add_part(&mut lines, details(&application, status));
+    add_part(&mut lines, warnings(&application, status));
+    add_part(&mut lines, status.map(|status| share_lines(&status.shares)).unwrap_or_default());
+    add_part(&mut lines, slow_lines(&slow));
+    add_part(&mut lines, largest_lines(&largest));
+    let mut json = to_json(&application, status);
+    extend(&mut json, json!({ "slow_log": slow, "largest": largest }));
+    Ok(Report { notes, ..Report::new(lines, json) })
+}
+
+fn to_json(application: &Description, status: Option<&ApplicationStatus>) -> Value {
+    let mut json = status.map_or(json!({}), |status| json!(status));
+    extend(&mut json, json!({ "form": status.map(ApplicationStatus::form) }));
+    extend(&mut json, fields(application));
+    json
+}
+
+fn overview<'a>(
+    all: impl Iterator<Item = (&'a Description, Option<&'a ApplicationStatus>)>,
+) -> Vec<String> {
+    let rows = all.map(|(application, status)| {
+        let cell = |of: fn(&ApplicationStatus) -> String| status.map_or("-".to_owned(), of);
+        let limit = match application.rule.len_max {
+            0 => String::new(),
+            len => format!(" of {}", size(len)),
+        };
+        vec![
+            printable(&application.name),
+            cell(|it| it.form().to_owned()),
+            application.rule.policy.name().to_owned(),
+            cell(|it| size(it.bytes)) + &limit,
+            cell(|it| number(it.connections)),
+            cell(|it| rate(it.recent.requests)),
+            cell(|it| rate(it.recent.errors)),
+            cell(|it| rate(it.recent.slow_commands)),
+        ]
+    });
+    let heads = "<name <form <policy <data >connections >requests/s >errors/s >slow/s";
+    table(&heads.split(' ').collect::<Vec<_>>(), rows)
+}
+
+/// Returns a recent count as a rate. A small one has a decimal, so that a single event shows.
+fn rate(count: u64) -> String {
+    match count.saturating_mul(10).div_ceil(Activity::RECENT_S) {
+        tenths @ 1..100 => format!("{}.{}", tenths / 10, tenths % 10),
+        tenths => number(tenths / 10),
+    }
+}
+
+fn warnings(application: &Description, status: Option<&ApplicationStatus>) -> Vec<String> {
+    let of_servers = status.into_iter().flat_map(|status| &status.warnings).map(|it| printable(it));
+    unfinished(application).into_iter().chain(of_servers).collect()
+}
+
+fn details(application: &Description, status: Option<&ApplicationStatus>) -> Vec<String> {
+    let stored: Vec<_> = application.databases.iter().map(u8::to_string).collect();
+    let mut lines = vec![format!(
+        "settings: {} (stored as {}), {}",
+        settings(application),
+        stored.join(", "),
+        show::count(application.password_count, "password")
+    )];
+    if let Some(ApplicationStatus { keys, total, .. }) = status {
+        lines.push(format!("keys: {}", number(*keys)));
+        lines.push(format!(
+            "since the servers started: {}, {}, {}, {}, {}",
+            show::count(total.requests, "request"),
+            show::count(total.errors, "error"),
+            show::count(total.slow_commands, "slow command"),
+            show::count(total.refusals, "refusal"),
+            show::count(total.evictions, "eviction"),
+        ));
+    }
+    lines
+}
+
+fn share_lines(shares: &[ShareStatus]) -> Vec<String> {
+    if shares.is_empty() {
+        return Vec::new();
+    }
+    let rows = shares.iter().map(|share| {
+        let amount = |count| if share.of == "connections" { number(count) } else { size(count) };
+        vec![printable(&share.of), amount(share.used), amount(share.max), printable(&share.server)]
+    });
+    table(&["<share", ">used", ">of", "<at"], rows)
+}
+
+fn slow_lines(commands: &[SlowCommand]) -> Vec<String> {
+    if commands.is_empty() {
+        return vec!["no slow commands".to_owned()];
+    }
+    let now_s = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    let rows = commands.iter().take(SLOW_SHOWN_MAX).map(|command| {
+        let shown = |arg: &String| shortened(&show::key(arg.as_bytes()), ARG_SHOWN_MAX);
+        let words: Vec<_> = command.args.iter().map(shown).collect();
+        let client = format!("{} {}", command.client, command.client_name);
+        vec![
+            format!("{} s ago", number(now_s.saturating_sub(command.at_ms / 1000))),
+            format!("{} ms", number(command.took_us / 1000)),
+            printable(&command.server),
+            show::value(client.trim_end().as_bytes()),
+            command.database.to_string(),
+            shortened(&words.join(" "), COMMAND_SHOWN_MAX),
+        ]
+    });
+    let heads = [">when", ">took", "<server", "<client", ">database", "<command"];
+    [vec!["the newest slow commands:".to_owned()], table(&heads, rows)].concat()
+}
+
+fn shortened(text: &str, count_max: usize) -> String {
+    let mut letters = text.chars();
+    let start: String = letters.by_ref().take(count_max).collect();
+    if letters.next().is_some() { start + "…" } else { start }
+}
+
+fn largest_lines(collections: &[LargeCollection]) -> Vec<String> {
+    if collections.is_empty() {
+        return vec!["no large collections".to_owned()];
+    }
+    let rows = collections
+        .iter()
+        .map(|it| vec![size(it.bytes), it.database.to_string(), show::key(it.key.as_bytes())]);
+    let heads = [">about", ">database", "<key"];
+    [vec!["the largest collections:".to_owned()], table(&heads, rows)].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_single_event_shows_in_a_rate() {
+        assert_eq!([0, 1, 99, 100, 35_000].map(rate), ["0", "0.1", "9.9", "10", "3,500"]);
+    }
+}

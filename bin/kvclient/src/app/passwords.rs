@@ -1,0 +1,159 @@
+//! `app password`, and files of passwords. The servers get only digests (R118).
+
+use std::path::Path;
+
+use access::application_password::{digest, generate, has_shape};
+use applications::changes::PASSWORD_COUNT_MAX;
+use protocol::PASSWORD_LEN_MAX;
+use resp::Reply;
+use serde_json::json;
+
+use super::addresses::Addresses;
+use super::admin::{Admin, Unconfirmed};
+use super::args::PasswordArgs;
+use super::refused;
+use super::report::Report;
+use crate::answer::Answer;
+use crate::cluster::confirmation::confirm;
+use terminal::show;
+
+/// The passwords that an application is to get.
+#[derive(Debug)]
+pub(crate) enum Passwords {
+    /// One more, which is drawn now.
+    New,
+    /// Exactly those with these digests, the oldest first.
+    Digests(Vec<String>),
+}
+
+/// Passwords that are stored, or may be.
+pub(super) struct Stored {
+    /// The one that was drawn. The caller must print it, also after a failure.
+    pub(super) new_password: Option<String>,
+    pub(super) failure: Unconfirmed,
+}
+
+impl Passwords {
+    /// Returns the passwords of a file, or a new one if there is no file.
+    pub(super) fn of(given: Option<&[String]>) -> Self {
+        let digests = |given: &[String]| given.iter().map(|it| digest(it.as_bytes())).collect();
+        given.map(digests).map_or(Self::New, Self::Digests)
+    }
+
+    pub(super) fn count(&self) -> usize {
+        match self {
+            Self::New => 1,
+            Self::Digests(digests) => digests.len(),
+        }
+    }
+
+    /// Stores the passwords, which makes the application ready.
+    pub(super) fn store(&self, admin: &mut Admin<'_>, name: &str) -> Result<Stored, Answer> {
+        match self {
+            Self::New => {
+                let password = generate().map_err(|error| refused(error.to_string()))?;
+                let failure = add_one(admin, name, &password)?;
+                Ok(Stored { new_password: Some(password), failure })
+            }
+            Self::Digests(digests) => {
+                let mut words = vec!["SETPASSWORDS", name];
+                words.extend(digests.iter().map(String::as_str));
+                Ok(Stored { new_password: None, failure: admin.change(&words)? })
+            }
+        }
+    }
+}
+
+fn add_one(admin: &mut Admin<'_>, name: &str, password: &str) -> Result<Unconfirmed, Answer> {
+    admin.change(&["ADDPASSWORD", name, &digest(password.as_bytes())])
+}
+
+/// Returns the one or two passwords in a file. An error never repeats a line.
+pub(super) fn read_file(path: &Path) -> Result<Vec<String>, Answer> {
+    let text = access::read_text_file(path).map_err(|error| refused(error.to_string()))?;
+    let file = path.display();
+    let mut passwords = Vec::new();
+    for (line, number) in text.lines().map(str::trim).zip(1..).filter(|(it, _)| !it.is_empty()) {
+        if !has_shape(line.as_bytes()) || line.len() > PASSWORD_LEN_MAX {
+            return Err(refused(format!(
+                "{file}, line {number}: an application's password is rca_ and at least 26 random letters and digits, and has at most {PASSWORD_LEN_MAX} bytes. \
+                 The file with your own password must be named before the word `app`"
+            )));
+        }
+        passwords.push(line.to_owned());
+    }
+    passwords.dedup();
+    match passwords.len() {
+        0 => Err(refused(format!("{file} has no password"))),
+        1..=PASSWORD_COUNT_MAX => Ok(passwords),
+        _ => Err(refused(format!("{file} has more than two passwords"))),
+    }
+}
+
+/// Runs `app password`.
+pub(super) fn run(admin: &mut Admin<'_>, args: &PasswordArgs) -> Result<Report, Answer> {
+    let name = args.name.as_str();
+    let given = args.password_file.as_deref().map(read_file).transpose()?;
+    let password_count = admin.get_ready(name)?.password_count;
+    if args.drop_old || args.drop_new {
+        return drop_one(admin, args, password_count);
+    }
+
+    let addresses = Addresses::ask(admin)?;
+    let stored = match given.as_deref() {
+        Some([password]) => Stored { new_password: None, failure: add_one(admin, name, password)? },
+        Some(_) => {
+            return Err(refused("the file must have one password; `app apply` takes one with two"));
+        }
+        None if password_count >= PASSWORD_COUNT_MAX => {
+            return Err(refused(format!(
+                "{name} has two passwords already; --drop-old ends the older one, and --drop-new the newer one if that was lost"
+            )));
+        }
+        None => Passwords::New.store(admin, name)?,
+    };
+    let first = format!("{name} has this password too");
+    let mut report = Report::new(vec![first], json!({ "name": name }));
+    report.add_address(name, &addresses, stored.new_password.as_deref());
+    report.lines.push(format!(
+        "When all clients use it, `kvclient app password {name} --drop-old` ends the old one."
+    ));
+    Ok(Report { failure: stored.failure, ..report })
+}
+
+/// Ends one of two passwords, if the operator agrees.
+fn drop_one(
+    admin: &mut Admin<'_>,
+    args: &PasswordArgs,
+    password_count: usize,
+) -> Result<Report, Answer> {
+    let name = args.name.as_str();
+    let (line, failure) = if password_count < PASSWORD_COUNT_MAX {
+        // An earlier try may have ended before all servers had confirmed.
+        let line = format!("{name} has only one password, and keeps it");
+        (line, admin.change(&["SET", name, "{}"])?)
+    } else {
+        let (age, verb) = if args.drop_old { ("old", "DROPOLD") } else { ("new", "DROPNEW") };
+        if !args.yes {
+            let warning = format!("The {age} password's connections end, and cannot come back.");
+            confirm(&[connections_line(admin, name)?], &warning)?;
+        }
+        (format!("the {age} password of {name} no longer logs in"), admin.change(&[verb, name])?)
+    };
+    let report = Report::new(vec![line], json!({ "name": name, "password_count": 1 }));
+    // Unlike a new password, this result is of no use while a server may not know it.
+    failure.map_or(Ok(report), Err)
+}
+
+fn connections_line(admin: &mut Admin<'_>, name: &str) -> Result<String, Answer> {
+    let (old, new) = admin.ask(&["CONNECTIONS", name], |reply| {
+        let Reply::Array(counts) = reply else { return None };
+        let [Reply::Integer(old), Reply::Integer(new)] = counts[..] else { return None };
+        Some((old, new))
+    })?;
+    Ok(format!(
+        "the old password of {name} has {}, and the new one has {}",
+        show::count(old, "connection"),
+        show::number(new)
+    ))
+}

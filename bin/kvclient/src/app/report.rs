@@ -1,0 +1,158 @@
+//! The result of a command about applications, as text and as JSON.
+
+use std::io::{self, Write as _};
+
+use applications::{Description, Kind};
+use serde_json::{Value, json};
+
+use super::addresses::Addresses;
+use crate::answer::{Answer, printable};
+use terminal::exit_status::{Status, complain};
+use terminal::show;
+
+/// What stands in an address for a password that the operator has.
+const PLACEHOLDER: &str = "PASSWORD";
+
+/// What a command prints.
+#[derive(Debug)]
+pub(super) struct Report {
+    pub(super) lines: Vec<String>,
+    pub(super) json: Value,
+    /// Remarks for standard error.
+    pub(super) notes: Vec<String>,
+    /// Why the command fails, although it has a result.
+    pub(super) failure: Option<Answer>,
+}
+
+impl Report {
+    pub(super) fn new(lines: Vec<String>, json: Value) -> Self {
+        Self { lines, json, notes: Vec::new(), failure: None }
+    }
+
+    /// Returns the report that an application is in this `state`, with its settings.
+    pub(super) fn of(application: &Description, state: &str, is_cluster: bool) -> Self {
+        let is_pinned = is_cluster && application.kind == Kind::Queue;
+        let form = if is_pinned { "pinned" } else { "spread" };
+        let shown_form = if is_cluster { format!("{form}, ") } else { String::new() };
+        let line = format!("{} {state}: {shown_form}{}", application.name, settings(application));
+        let mut json = fields(application);
+        extend(&mut json, json!({ "form": form }));
+        Self::new(vec![line], json)
+    }
+
+    /// Adds an application's address, with its password if that is new.
+    pub(super) fn add_address(&mut self, name: &str, at: &Addresses, password: Option<&str>) {
+        if let Some(line) = self.lines.last_mut() {
+            line.push_str(match password {
+                Some(_) => ". Its password is shown only now:",
+                None => ". Its address:",
+            });
+        }
+        let address = at.url(name, password.unwrap_or(PLACEHOLDER));
+        self.lines.push(format!("  {address}"));
+        self.lines.push(format!("  by Sentinel: the name {name}, at {}", joined(&at.sentinels)));
+        let more = json!({ "address": address, "password": password, "sentinels": at.sentinels });
+        extend(&mut self.json, more);
+        if at.is_only_local {
+            self.notes.push("the server listens on all addresses, so clients on other machines need this machine's name in the address; kvserver --redis-advertise sets it".to_owned());
+        }
+    }
+
+    /// Writes the result to standard output, and all else to standard error.
+    pub(super) fn write(&self, is_json: bool) -> io::Result<Status> {
+        let text = if is_json { escaped(&self.json) } else { self.lines.join("\n") };
+        let mut out = io::stdout().lock();
+        let written = writeln!(out, "{text}").and_then(|()| out.flush());
+        for note in &self.notes {
+            complain(&format!("note: {}", printable(note)));
+        }
+        match &self.failure {
+            Some(failure) => {
+                complain(&failure.lines.join("\n"));
+                Ok(failure.status)
+            }
+            None => written.map(|()| Status::Done),
+        }
+    }
+}
+
+/// Returns JSON without control characters. Those from 127 on are valid there, but a terminal
+/// may execute them.
+fn escaped(json: &Value) -> String {
+    let escape = |letter: char| {
+        if letter.is_control() { format!("\\u{:04x}", u32::from(letter)) } else { letter.into() }
+    };
+    json.to_string().chars().map(escape).collect()
+}
+
+/// Returns an application's settings in words.
+pub(super) fn settings(application: &Description) -> String {
+    let limit = match application.rule.len_max {
+        0 => "no limit".to_owned(),
+        len => format!("at most {}", size(len)),
+    };
+    let databases = show::count(application.databases.len(), "database");
+    let clients = if application.has_cluster_clients { ", for cluster clients" } else { "" };
+    format!("{}, {limit}, {databases}{clients}", application.rule.policy.name())
+}
+
+/// Returns an application's settings as JSON, with the names that the cluster's status has for them.
+pub(super) fn fields(application: &Description) -> Value {
+    json!({
+        "name": application.name,
+        "stage": application.stage,
+        "kind": application.kind,
+        "policy": application.rule.policy.name(),
+        "max_bytes": application.rule.len_max,
+        "databases": application.databases,
+        "password_count": application.password_count,
+        "has_cluster_clients": application.has_cluster_clients,
+    })
+}
+
+/// Adds the fields of one object to another.
+pub(super) fn extend(object: &mut Value, more: Value) {
+    if let (Value::Object(object), Value::Object(more)) = (object, more) {
+        object.extend(more);
+    }
+}
+
+/// Returns a length in bytes, with one decimal where that matters: 21 MiB, 1.9 GiB, 2 GiB.
+pub(super) fn size(len: u64) -> String {
+    let units = [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)];
+    let (unit, shift) = units.into_iter().find(|(_, shift)| len >> shift > 0).unwrap_or(("B", 0));
+    // Rounding down never shows a limit as reached before it is.
+    match (u128::from(len) * 10) >> shift {
+        tenths if tenths < 100 && tenths % 10 != 0 => {
+            format!("{}.{} {unit}", tenths / 10, tenths % 10)
+        }
+        tenths => format!("{} {unit}", tenths / 10),
+    }
+}
+
+/// Returns `a, b and c`.
+pub(super) fn joined(items: &[String]) -> String {
+    match items {
+        [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),
+        _ => items.concat(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_are_short_and_never_rounded_up() {
+        let lens = [0, 1023, 1536, 21 << 20, (2 << 30) - 1, 2 << 30, u64::MAX];
+        let expected = ["0 B", "1023 B", "1.5 KiB", "21 MiB", "1.9 GiB", "2 GiB", "16777215 TiB"];
+        assert_eq!(lens.map(size), expected);
+    }
+
+    #[test]
+    fn json_has_no_control_character_and_means_the_same() {
+        let value = json!("\u{1b}\u{7f}\u{9b}é");
+        assert_eq!(escaped(&value), r#""\u001b\u007f\u009bé""#);
+        assert_eq!(serde_json::from_str::<Value>(&escaped(&value)).unwrap(), value);
+    }
+}

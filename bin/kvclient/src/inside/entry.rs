@@ -1,0 +1,149 @@
+//! Finds out whether a command line means an application, and how `kvclient` gets in.
+//!
+//! | given | way in |
+//! |---|---|
+//! | `--app NAME` | as an administrator, with `APP USE` |
+//! | an application's address in `-s` or `RINGCASK_SERVERS` | its password |
+//! | an application's password, with or without `--user` | that password |
+
+use access::DEFAULT_USER;
+use access::application_password::has_shape;
+use client::{Config, Credentials};
+
+use terminal::server_address::parse_server;
+
+/// The variable with the password. Without `--user` only an application's counts.
+const PASSWORD: &str = "RINGCASK_PASSWORD";
+
+/// What is wrong with an address that is no application's.
+const EXPECTED: &str = "expected <address>:<port>, or an application's address as `kvclient app add` prints it: redis://NAME:rca_…@HOST:PORT";
+
+/// How `kvclient` gets into an application.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Entry {
+    /// As an administrator, into the application with this name.
+    Administrator(String),
+    /// With the application's password, which the session's settings have. The name is optional.
+    Password(Option<String>),
+}
+
+/// The parts of an application's address.
+#[derive(Debug)]
+struct Address {
+    has_tls: bool,
+    credentials: Credentials,
+    server: String,
+}
+
+impl Entry {
+    /// Returns the way into the application that is meant, if one is. Each application's address
+    /// in `servers` is replaced by its server, and `config` gets the password.
+    ///
+    /// # Errors
+    /// Says what is wrong or does not fit together. The message never has a password.
+    pub(crate) fn find(
+        app: Option<String>,
+        servers: &mut [String],
+        config: &mut Config,
+    ) -> Result<Option<Self>, String> {
+        for server in servers.iter_mut().filter(|server| is_address(server)) {
+            let address = Address::parse(server)?;
+            if address.has_tls && config.tls.is_none() {
+                return Err("rediss:// needs --tls-ca, with the authorities to trust".to_owned());
+            }
+            config.credentials = Some(address.credentials);
+            *server = address.server;
+        }
+        if config.credentials.is_none() {
+            let password = std::env::var(PASSWORD).ok().filter(|it| has_shape(it.as_bytes()));
+            config.credentials = password.map(|password| Credentials::new("", password));
+        }
+        let Some(own) = config.credentials.as_mut().filter(|it| has_shape(&it.password)) else {
+            return Ok(app.map(Self::Administrator));
+        };
+        let user = Some(own.user.clone()).filter(|user| !user.is_empty() && user != DEFAULT_USER);
+        if let (Some(app), Some(user)) = (&app, &user)
+            && app != user
+        {
+            return Err(format!("--app names {app}, but the login is that of {user}"));
+        }
+        // With a name, the server refuses the password of another application.
+        let name = app.or(user);
+        own.user = name.clone().unwrap_or_default();
+        Ok(Some(Self::Password(name)))
+    }
+
+    /// Returns the application's name, if it was given.
+    pub(crate) fn name(&self) -> Option<&str> {
+        match self {
+            Self::Administrator(name) => Some(name),
+            Self::Password(name) => name.as_deref(),
+        }
+    }
+}
+
+/// Returns whether `text` is meant as an application's address, and not as a server.
+pub(crate) fn is_address(text: &str) -> bool {
+    text.contains("://")
+}
+
+impl Address {
+    fn parse(text: &str) -> Result<Self, &'static str> {
+        let (scheme, rest) = text.trim().split_once("://").ok_or(EXPECTED)?;
+        let has_tls = scheme.eq_ignore_ascii_case("rediss");
+        let (login, rest) = rest.rsplit_once('@').ok_or(EXPECTED)?;
+        let (user, password) = login.split_once(':').unwrap_or(("", login));
+        if !(has_tls || scheme.eq_ignore_ascii_case("redis")) || !has_shape(password.as_bytes()) {
+            return Err(EXPECTED);
+        }
+        let (server, database) = rest.split_once('/').unwrap_or((rest, ""));
+        if !matches!(database, "" | "0") {
+            return Err("the address must end with its port; `keys` and `show` have --database");
+        }
+        let server = parse_server(server).or(Err(EXPECTED))?;
+        Ok(Self { has_tls, credentials: Credentials::new(user, password), server })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECRET: &str = "rca_abcdefghijklmnopqrstuvwxyz";
+
+    fn find(app: Option<&str>, server: &str) -> Result<(Option<Entry>, String), String> {
+        let mut servers = [server.replace("PW", SECRET)];
+        let entry = Entry::find(app.map(str::to_owned), &mut servers, &mut Config::default())?;
+        Ok((entry, servers.concat()))
+    }
+
+    #[test]
+    fn an_address_gives_the_server_and_the_way_in() {
+        let shop = || Some("shop".to_owned());
+        for (app, address, entry, server) in [
+            (None, "a:1", None, "a:1"),
+            (Some("shop"), "a:1", Some(Entry::Administrator("shop".into())), "a:1"),
+            (None, "redis://shop:PW@a:1", Some(Entry::Password(shop())), "a:1"),
+            (None, "REDIS://:PW@[::1]:7/0", Some(Entry::Password(None)), "[::1]:7"),
+            (Some("shop"), "redis://default:PW@a:1/", Some(Entry::Password(shop())), "a:1"),
+        ] {
+            assert_eq!(find(app, address), Ok((entry, server.to_owned())), "{address}");
+        }
+    }
+
+    #[test]
+    fn a_bad_address_is_refused_without_repeating_its_password() {
+        for (app, address, reason) in [
+            (None, "redis://a:1", "an application's address"),
+            (None, "redis://shop:word@a:1", "an application's address"),
+            (None, "http://shop:PW@a:1", "an application's address"),
+            (None, "redis://shop:PW@a", "an application's address"),
+            (None, "redis://shop:PW@a:1/1", "--database"),
+            (None, "rediss://shop:PW@a:1", "--tls-ca"),
+            (Some("pages"), "redis://shop:PW@a:1", "the login is that of shop"),
+        ] {
+            let why = find(app, address).unwrap_err();
+            assert!(why.contains(reason) && !why.contains(SECRET), "{address}: {why}");
+        }
+    }
+}
