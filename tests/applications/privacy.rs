@@ -99,10 +99,7 @@ fn a_large_flush_or_a_change_of_form_ends_no_cache_and_no_watch_of_another_r122(
     let [noisy, quiet] = ["noisy", "quiet"].map(|name| add_store(server, name));
     let [mut noisy_cache, mut quiet_cache] = [&noisy, &quiet].map(|password| {
         let mut client = log_in(cluster.servers[1].address(), password);
-        assert_eq!(
-            client.last_of("HELLO 3,SET k 1,CLIENT TRACKING ON,GET k,WATCH k absent"),
-            "+OK"
-        );
+        assert_eq!(client.last_of("HELLO 3,CLIENT TRACKING ON,GET k,WATCH k absent"), "+OK");
         client
     });
 
@@ -113,7 +110,7 @@ fn a_large_flush_or_a_change_of_form_ends_no_cache_and_no_watch_of_another_r122(
     assert_eq!(writer.last_of("FLUSHALL,DBSIZE"), ":0");
     while noisy_cache.gist() != "invalidate _" {}
     pin(&cluster, 16);
-    eventually("the other server knows the form", || noisy_cache.last_of("SET k 2") == "+OK");
+    assert_eq!(log_in(cluster.servers[1].address(), &noisy).last_of("SET k 2"), "+OK");
 
     assert_eq!(quiet_cache.last_of("MULTI,PING,EXEC"), "+PONG");
     assert_eq!(log_in(server.address(), &quiet).last_of("SET k 2"), "+OK");

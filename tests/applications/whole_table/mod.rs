@@ -156,8 +156,8 @@ fn send_whole_table(cluster: &Cluster, password: String) {
     let mut monitor = connect();
     assert_eq!(monitor.last_of("MONITOR"), "+OK");
     neighbours.iter_mut().for_each(Neighbour::make_noise);
-    assert_eq!(listeners.heard(&mut client), "");
-    assert!(monitor.gist().contains(r#"] "SPUBLISH" "room" "last""#));
+    assert_eq!(listeners.heard(&mut client), [""; 0]);
+    assert!(monitor.gist().contains(r#"] "SPUBLISH" "room" "last10"#));
     drop((listeners, monitor));
 
     for example in examples() {

@@ -40,28 +40,40 @@ pub(super) struct Listeners {
 impl Listeners {
     pub(super) fn new(connect: impl Fn() -> Resp, marker: &str) -> Self {
         let [mut subscriber, mut shard_subscriber, mut cache] = [(); 3].map(|()| connect());
-        for request in [format!("SUBSCRIBE {marker}"), "PSUBSCRIBE *".to_owned()] {
+        for request in [format!("SUBSCRIBE {marker}"), "PSUBSCRIBE ?*".to_owned()] {
             assert!(subscriber.last_of(&request).contains("subscribe"));
         }
         assert!(shard_subscriber.last_of("SSUBSCRIBE room").contains("subscribe"));
         assert_eq!(cache.last_of("HELLO 3,CLIENT TRACKING ON BCAST"), "+OK");
-        Self { subscriber, shard_subscriber, cache }
+        let mut listeners = Self { subscriber, shard_subscriber, cache };
+        // Events of earlier writes may still be under way.
+        listeners.heard(&mut connect());
+        listeners
     }
 
-    /// Has `client` write and publish, and returns all that the listeners have got until they hear
-    /// of that.
-    pub(super) fn heard(&mut self, client: &mut Resp) -> String {
-        assert_eq!(client.last_of("SPUBLISH room last,SET last 1,DEL last"), ":1");
+    /// Has `client` publish, and write keys of all servers. Returns all else that the listeners have
+    /// got until they have heard of that.
+    pub(super) fn heard(&mut self, client: &mut Resp) -> Vec<String> {
+        let keys: Vec<_> = (10..50).map(|number| format!("last{number}")).collect();
+        let pairs: Vec<_> = keys.iter().map(|key| format!("{key} 1")).collect();
+        let requests = format!("SPUBLISH room {},MSET {}", keys.concat(), pairs.join(" "));
+        assert_eq!(client.last_of(&requests), "+OK");
         let mut heard = Vec::new();
-        for (listener, end) in [
-            (&mut self.subscriber, "pmessage * __keyspace@0__:last del"),
-            (&mut self.shard_subscriber, "smessage room last"),
-            (&mut self.cache, "invalidate last"),
-        ] {
-            let gists = std::iter::repeat_with(|| listener.gist());
-            heard.extend(gists.take_while(|gist| gist != end).filter(|it| !it.contains("last")));
+        for listener in [&mut self.subscriber, &mut self.shard_subscriber, &mut self.cache] {
+            let mut awaited = keys.clone();
+            while !awaited.is_empty() {
+                let gist = listener.gist();
+                awaited.retain(|key| !gist.contains(key));
+                let is_expected = match gist.strip_prefix("invalidate ") {
+                    Some(keys) => keys.split(' ').all(|key| key.starts_with("last")),
+                    None => gist.contains("last"),
+                };
+                if !is_expected {
+                    heard.push(gist);
+                }
+            }
         }
-        heard.join("\n")
+        heard
     }
 }
 
@@ -156,7 +168,7 @@ impl Neighbour {
     /// Asserts that its connections have heard nothing, and still listen, watch and wait.
     pub(super) fn assert_undisturbed(&mut self) {
         let heard = self.listeners.heard(&mut self.client);
-        let foreign = heard.lines().filter(|line| !line.contains(self.marker));
+        let foreign = heard.into_iter().filter(|line| !line.contains(self.marker));
         assert_eq!(foreign.collect::<Vec<_>>(), [""; 0], "{} has heard this", self.marker);
         assert_eq!(self.watcher.last_of("MULTI,PING,EXEC"), "+PONG", "{}", self.marker);
         assert_eq!(self.client.last_of("RPUSH awaited own"), ":1");
