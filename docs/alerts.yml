@@ -314,3 +314,78 @@ groups:
           description: >-
             Compare the panels "Time for a sync" and "Waiting for other servers" of the dashboard: a slow disk or a slow network
             holds up writes.
+
+      - alert: RingcaskConnectionsRunOut
+        expr: >-
+          ringcask_connections / ringcask_connections_max >= 0.8
+          or rate(ringcask_connections_refused_total[2m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is at its limit of connections, or near it"
+          description: >-
+            `kvclient app list` and CLIENT LIST show whose they are. Mend the client that leaks them, or raise the server's
+            --max-connections and --max-memory.
+
+      # Every server has the whole application's figure. A cache lives at its limit, so it has no alert.
+      - alert: RingcaskApplicationFull
+        expr: max without (instance) (ringcask_application_limit_used_ratio{policy="noeviction"}) >= 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "application {{ $labels.application }} is at its limit of data, and its writes are refused"
+          description: >-
+            `kvclient app show {{ $labels.application }}` lists its largest collections. Delete keys, or raise the limit with
+            `kvclient app set {{ $labels.application }} --maxmemory`.
+
+      - alert: RingcaskApplicationFillsUp
+        expr: max without (instance) (ringcask_application_limit_used_ratio{policy="noeviction"}) >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "application {{ $labels.application }} has {{ $value | humanizePercentage }} of its limit of data"
+          description: >-
+            Its writes are refused at the limit. If it is a queue, look at its workers. Otherwise raise the limit with
+            `kvclient app set {{ $labels.application }} --maxmemory`.
+
+      - alert: RingcaskApplicationNearShare
+        expr: ringcask_application_share_used_ratio >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            application {{ $labels.application }} has {{ $value | humanizePercentage }} of its share of the {{ $labels.share }}
+            at {{ $labels.instance }}
+          description: >-
+            It is refused beyond its share, so that the others go on. Look for a leak in the application, or give the servers more.
+
+      - alert: RingcaskApplicationErrors
+        expr: >-
+          sum without (instance) (rate(ringcask_application_errors_total[5m]))
+          / sum without (instance) (rate(ringcask_application_requests_total[5m])) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the commands of application {{ $labels.application }} fail"
+          description: >-
+            `kvclient app show {{ $labels.application }}` tells whether they are refused at a limit or a share. The application's
+            own log has the errors.
+
+      # A slow disk makes many commands slow, but none so long.
+      - alert: RingcaskApplicationSlow
+        expr: >-
+          sum without (instance) (rate(ringcask_application_slow_seconds_total[5m]))
+          / sum without (instance) (rate(ringcask_application_slow_commands_total[5m])) >= 0.2
+          and sum without (instance) (rate(ringcask_application_slow_seconds_total[5m])) >= 0.5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the slow commands of application {{ $labels.application }} take {{ $value | humanizeDuration }} on average"
+          description: >-
+            `kvclient app show {{ $labels.application }}` lists them. Look for long scripts, KEYS, and reads of whole collections.

@@ -5,6 +5,7 @@ mod limited_users;
 mod logins;
 mod privacy;
 mod removal;
+mod watching;
 mod whole_table;
 
 use harness::applications::add;

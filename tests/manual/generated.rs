@@ -173,11 +173,15 @@ fn the_pages_of_metrics_are_current() {
     let backups = folder();
     let backup = backups.path().join("backup").display().to_string();
     kvclient(&standalone, &["backup", "--to", &backup]).succeeded();
+    // Only a sample shows a metric's labels.
+    crate::operations::monitoring::add_application(&cluster.servers[0]);
+    harness::eventually("the ECS knows it", || !cluster.status().applications.is_empty());
 
     let servers = metric_table(&[&standalone, &cluster.servers[0]]);
     let text = format!(
         "# Metrics of a server\n\nWhat `--metrics-port` shows: the figures of [`info`](info.md) in \
-         base units. The duration of a pipelined request is that of its whole batch. \
+         base units, and counts by application. Each `ringcask_database_` metric is of the databases \
+         that belong to no application. The duration of a pipelined request is that of its whole batch. \
          [Alerts](alerts.md) names the metrics that matter most, and the ECS has \
          [its own](metrics-ecs.md).\n\n{servers}"
     );

@@ -11,7 +11,7 @@ mod data_in_and_out;
 mod encryption;
 mod every_command;
 mod json_collections;
-mod monitoring;
+pub(crate) mod monitoring;
 pub(crate) mod moving;
 mod object_storage;
 mod packages;

@@ -25,6 +25,12 @@ fn metrics(server: &Server) -> String {
     text
 }
 
+/// Adds an application, and waits until the server has all its metrics.
+pub(crate) fn add_application(server: &Server) {
+    harness::applications::add(&mut Resp::connect(server.address()), "shop", r#"{"kind":"store"}"#);
+    eventually("its data is measured", || metrics(server).contains("_limit_used_ratio{"));
+}
+
 /// Returns the value of the sample that begins so.
 fn value(metrics: &str, sample: &str) -> f64 {
     let found = metrics.lines().find_map(|line| line.strip_prefix(&format!("{sample} ")));
@@ -63,6 +69,8 @@ fn metrics_keep_to_the_conventions_of_prometheus() {
     }
     let cluster = cluster(Setup::steady(3));
     let alone = Server::start(&METRICS);
+    add_application(&cluster.servers[0]);
+    add_application(&alone);
     for server in [&cluster.ecs, &cluster.servers[0], &alone] {
         let checked = promtool(&["check", "metrics"], &metrics(server)).succeeded();
         assert_eq!(checked.stdout + &checked.stderr, "");
@@ -73,6 +81,7 @@ fn metrics_keep_to_the_conventions_of_prometheus() {
 fn dashboard_and_alerts_use_only_metrics_that_exist() {
     let cluster = cluster(Setup::steady(3));
     harness::kvclient(&cluster.servers[0], &["backup", "--to", "/dev/null"]).succeeded();
+    add_application(&cluster.servers[0]);
     let mut known: BTreeSet<_> =
         names(&metrics(&cluster.ecs)).chain(names(&metrics(&cluster.servers[0]))).collect();
     // Only a process with TLS has it; `alerts.rs` sees its alert.
@@ -99,6 +108,7 @@ fn each_alert_comes_when_it_should_and_not_before() {
     let rules = fs::read_to_string(top().join("docs/alerts.yml")).unwrap();
     let alerts = rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
     let slow = r#"ringcask_request_duration_seconds_bucket{instance="a",verb="put""#;
+    let limit = r#"ringcask_application_limit_used_ratio{policy="noeviction"}"#;
     let cases = [
         ("RingcaskProcessDown", r#"up{job="ringcask",instance="a"}"#, "1x60 0x60"),
         ("RingcaskStoreDown", r#"up{job="ringcask",instance="a"}"#, "1x60 0x60"),
@@ -138,6 +148,16 @@ fn each_alert_comes_when_it_should_and_not_before() {
         ("RingcaskClockWrong", "ringcask_clock_skew_seconds", "0.9x60 -7200x60"),
         ("RingcaskVotesStuck", "ringcask_votes_stuck", "0x60 1x60"),
         ("RingcaskSlow", &format!(r#"{slow},le="1"}}"#), "0x60 0+600x60"),
+        ("RingcaskConnectionsRunOut", "ringcask_connections", "79x60 80x60"),
+        ("RingcaskApplicationFull", limit, "0.99x60 1x60"),
+        ("RingcaskApplicationFillsUp", limit, "0.79x60 0.8x60"),
+        ("RingcaskApplicationNearShare", "ringcask_application_share_used_ratio", "0.79x60 0.8x60"),
+        ("RingcaskApplicationErrors", "ringcask_application_errors_total", "0+59x60 3540+61x60"),
+        (
+            "RingcaskApplicationSlow",
+            "ringcask_application_slow_seconds_total",
+            "0+29x60 1740+31x60",
+        ),
     ];
     assert_eq!(alerts.collect::<Vec<_>>(), cases.map(|(alert, ..)| alert));
     let folder = TempDir::new_in(scratch()).unwrap();
@@ -147,6 +167,10 @@ fn each_alert_comes_when_it_should_and_not_before() {
             "rule_files: [{}]\nevaluation_interval: 1m\ntests:\n  - interval: 1m\n    input_series:\n      - series: '{series}'\n        \
              values: '{values}'\n      - series: '{slow},le=\"+Inf\"}}'\n        values: '0x60 0+600x60'\n      \
              - series: 'ringcask_key_memory_max_bytes'\n        values: '100x120'\n      \
+             - series: 'ringcask_connections_max'\n        values: '100x120'\n      \
+             - series: 'ringcask_application_requests_total'\n        values: '0+600x120'\n      \
+             - series: 'ringcask_application_slow_commands_total'\n        values: '0+60x120'\n      \
+             - series: 'ringcask_application_limit_used_ratio{{policy=\"allkeys-lru\"}}'\n        values: '1x120'\n      \
              - series: 'ringcask_cluster_ecs_voters'\n        values: '3x120'\n      \
              - series: 'ringcask_requests_total{{instance=\"a\"}}'\n        values: '0+600x120'\n    promql_expr_test:\n      \
              - expr: count(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\"}}) or vector(0)\n        eval_time: 59m\n        \

@@ -16,6 +16,7 @@
 //! | `memory/` | keeps the process within `--max-memory` |
 //! | `timed_service` | measures how long requests take |
 
+mod activity_metrics;
 mod addresses;
 mod args;
 mod error;

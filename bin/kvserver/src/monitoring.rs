@@ -2,7 +2,7 @@
 //!
 //! | path | |
 //! |---|---|
-//! | `/metrics` | the fields of `info`, and how long requests take, for Prometheus |
+//! | `/metrics` | the fields of `info`, how long requests take, and the applications, for Prometheus |
 //! | `/healthz` | 200 while the process runs |
 //! | `/readyz` | 200 while it serves at least half of its slots; otherwise 503 and why not |
 //! | `/readyz?caught-up` | the same, but 503 from its start until it has all its copies |
@@ -19,6 +19,8 @@ use node::Node;
 use protocol::InfoPair;
 
 use node::request_counts::Kind;
+
+use crate::activity_metrics::add_activity;
 
 /// A metric: the field of `info`, the metric's name, its label if it has one, and its help.
 type Metric = (&'static str, &'static str, Option<(&'static str, &'static str)>, &'static str);
@@ -280,10 +282,9 @@ impl Site for Monitoring {
         Some(match path {
             "/healthz" => HttpReply::text("ok"),
             "/metrics" => server.map_or_else(is_starting, |(context, node)| {
-                HttpReply::new(
-                    METRICS_TYPE,
-                    metrics(context, &info::pairs(context, node.metrics())),
-                )
+                let mut text = metrics(context, &info::pairs(context, node.metrics()));
+                add_activity(&mut text, context, node);
+                HttpReply::new(METRICS_TYPE, text.into_text())
             }),
             "/readyz" => server.map_or_else(is_starting, |(context, node)| {
                 if node.is_stopping() {
@@ -326,7 +327,7 @@ fn value_of<'a>(name: &str, fields: &'a [InfoPair<'_>]) -> Option<&'a str> {
 }
 
 /// Returns the metrics of a server with these fields of `info`.
-fn metrics(context: &ServerContext, fields: &[InfoPair<'_>]) -> String {
+fn metrics(context: &ServerContext, fields: &[InfoPair<'_>]) -> MetricsText {
     let mut text = MetricsText::default();
     text.metric("ringcask_server_info", "What identifies the server.");
     let identity = IDENTITY.iter().filter_map(|name| Some((*name, value_of(name, fields)?)));
@@ -349,7 +350,7 @@ fn metrics(context: &ServerContext, fields: &[InfoPair<'_>]) -> String {
         let (buckets, sum) = context.latencies.histogram(index);
         text.buckets(("verb", kind), buckets, sum);
     }
-    text.into_text()
+    text
 }
 
 /// Returns a field as a number in base units; `None` if it is unknown.

@@ -16,6 +16,7 @@
 //! | `servers/` | what `SCAN`, `INFO` and their like ask of all servers |
 //! | `wire/` | the bytes of errors, and of forwarded requests and their replies |
 //! | `cache/` | the rounds of eviction |
+//! | `activity/` | what operators are told of each database and application |
 //! | `context/` | the state that all connections share |
 //! | `subscribers` | delivers keyspace events and invalidations to clients |
 //! | `field_remover` | removes the expired fields of hashes, by requests like a client's |
@@ -24,6 +25,7 @@
 
 #![doc(hidden)]
 
+pub mod activity;
 mod cache;
 mod clients;
 mod context;

@@ -116,6 +116,8 @@ pub use names::FieldExpiry;
 #[doc(hidden)]
 pub use self::{
     applications::{Directory, LocalApplication},
+    connection::database_counts::{Counted, Counts, DatabaseCounts, RECENT},
+    connection::slow_log::{SLOW_COUNT_MAX, SlowEntry, SlowLog},
     events::KeyEvent,
     execution::run,
     pubsub::space::OwnChannels,

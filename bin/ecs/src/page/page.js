@@ -257,7 +257,8 @@ function keyLines(servers, status) {
   const counts = servers.filter((server) => server.primary > 0).map((server) => status.key_counts[server.id]);
   if (counts.includes(undefined) || status.slots.without_primary > 0) return ['Keys: not all servers have counted theirs.'];
   const applications = status.applications ?? [];
-  const totals = (counts[0] ?? []).map((_, database) => sum(counts, (one) => one[database] ?? 0));
+  // Each server's list ends at its own highest database.
+  const totals = Array.from({ length: Math.max(0, ...counts.map((one) => one.length)) }, (_, database) => sum(counts, (one) => one[database] ?? 0));
   const lines = totals.flatMap((total, database) => {
     if (applications.some((one) => one.databases.includes(database))) return [];
     const isPinned = (status.pinned ?? []).some((one) => one.database === database);

@@ -55,3 +55,12 @@ pub(super) fn report(
     let slots_digest = Some(digest_of(slots.iter().map(SlotId::index)));
     Report { slots_digest, coldest, ..Report::new(id.0, settings, &holdings) }
 }
+
+/// Returns the data of the slots that this server leads, while it makes rounds.
+pub(crate) fn primary_amounts(context: &ServerContext, node: &Node) -> Amounts {
+    let map = node.map();
+    let slots = primary_slots(&map, node.identity().0);
+    let is_primary =
+        |slot: bitcask::SlotId| SlotId::new(slot.index()).is_some_and(|slot| slots.contains(slot));
+    Amounts::of_usage(&context.store.usage(map.version().0, is_primary).selected)
+}

@@ -15,7 +15,7 @@
 //! **May call** `request/` to read keys, and `context/`.
 
 mod application_events;
-mod holdings;
+pub(crate) mod holdings;
 pub(crate) mod questions;
 pub(crate) mod rounds;
 mod sampling;

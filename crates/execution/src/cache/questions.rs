@@ -36,7 +36,7 @@ const TRACKING_USED: &[u8] = b"tracking-used";
 const UNKNOWN: u32 = u32::MAX;
 
 /// Returns the answers of the other servers that come in time.
-fn ask(node: &Arc<Node>, words: &[&[u8]]) -> Vec<Vec<u8>> {
+pub(crate) fn ask(node: &Arc<Node>, words: &[&[u8]]) -> Vec<Vec<u8>> {
     let have_messages = false;
     let text_of = |reply: Vec<u8>| match read_reply(&reply) {
         Ok(Some((Reply::Bulk(text), _))) => Some(text.to_vec()),

@@ -185,6 +185,9 @@ impl Rounds {
             let victims = self.planner.choose(task, &sample, wall_clock::merge_ms());
             is_behind |= node.evict(&victims, until_ms) && task.is_behind_after(&victims);
         }
+        for (database, count) in node.take_evicted_counts() {
+            context.redis.database_counts().add(database, redis::Counted::Evictions, count);
+        }
         context.rounds.set_coldest(self.planner.coldest().clone());
         if is_behind {
             Duration::ZERO

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use node::request_counts::Kind;
 use node::{Node, Pipeline};
-use redis::{Command, Meter, Request};
+use redis::{Call, Meter, Request};
 
 use crate::context::server_context::ServerContext;
 use crate::request::job::{Job, SharedServers};
@@ -42,8 +42,8 @@ impl ClientConnection {
     }
 
     /// Adds a call that has not failed to the statistics of its command.
-    pub(super) fn note_success(&mut self, command: &'static Command) {
+    pub(super) fn note_success(&mut self, call: &Call<'_>) {
         let has_failed = false;
-        self.meter.note(command, has_failed);
+        self.meter.note(call, has_failed);
     }
 }

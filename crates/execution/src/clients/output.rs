@@ -142,7 +142,7 @@ impl<'w> Output<'w> {
         for (message, receiver_count) in due.iter().zip(receiver_counts) {
             self.send_texts_up_to(message.text_end);
             let has_failed = false;
-            self.meter.note(message.call.command, has_failed);
+            self.meter.note(&message.call, has_failed);
             if !message.is_silent {
                 Writer::new(self.buffer(), Protocol::Resp2).integer(receiver_count);
             }
@@ -199,8 +199,8 @@ impl<'w> Output<'w> {
             tally.count();
             let reply = out.get(start..).unwrap_or_default();
             job.request.count_queued(reply);
-            let has_failed = self.meter.note_if_error(reply);
-            self.meter.note(job.request.call().command, has_failed);
+            let has_failed = self.meter.note_if_error(job.request.database(), reply);
+            self.meter.note(job.request.call(), has_failed);
             if job.is_silent {
                 out.truncate(start);
             }
@@ -275,8 +275,8 @@ impl Client<Job<'_>> for Output<'_> {
         };
         let reply = self.exchange.open(reply, await_sync);
         job.request.count_queued(&reply);
-        let has_failed = self.meter.note_if_error(&reply);
-        self.meter.note(job.request.call().command, has_failed);
+        let has_failed = self.meter.note_if_error(job.request.database(), &reply);
+        self.meter.note(job.request.call(), has_failed);
         // No quota covers held replies, so this thread waits for the sync of any but a small amount.
         if let Some(held) = &self.held
             && held.bytes.len() + reply.len() >= SMALL_REPLY_LEN

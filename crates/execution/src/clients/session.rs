@@ -198,7 +198,7 @@ fn accept<'a>(
     let accepted = session.receive(args, window, text);
     // A command that is answered here may have asked other servers.
     let may_have_waited = matches!(accepted, Accepted::Answered(_));
-    let has_failed = window.connection.meter.note_if_error(text);
+    let has_failed = window.connection.meter.note_if_error(session.cx.database, text);
     if !session.is_silent() && !text.is_empty() {
         window.push_text(text);
     }
@@ -212,12 +212,12 @@ fn accept<'a>(
         Accepted::Message(call) => window.push_message(call, session.is_silent()),
         Accepted::Answered(call) => window.note_answered(call, has_failed),
         Accepted::Queued(call) => {
-            window.connection.note_success(call.command);
+            window.connection.note_success(&call);
             window.keep_args(call.args);
         }
-        Accepted::Rejected(Some(command)) => window.connection.meter.note_rejected(command),
-        // An unknown command has no statistics.
-        Accepted::Rejected(None) => {}
+        Accepted::Rejected(command) => {
+            window.connection.meter.note_rejected(session.cx.database, command);
+        }
     }
     if may_have_waited || window.wait_count != wait_count {
         // Time may have passed, and later commands compute expiry from this clock.

@@ -106,7 +106,7 @@ impl<'a, 'c> Window<'a, 'c> {
     /// Counts a command that was answered without a request.
     pub(super) fn note_answered(&mut self, call: Call<'a>, has_failed: bool) {
         self.connection.count_requests(Kind::Other, 1);
-        self.connection.meter.note(call.command, has_failed);
+        self.connection.meter.note(&call, has_failed);
         // While jobs wait, its time is charged with theirs.
         if self.is_empty() {
             self.connection.meter.charge(Some(&call));

@@ -1,12 +1,11 @@
-//! What this server tells the ECS of each database: its share of the keys, and how it is written.
+//! What this server keeps for its reports of each database: its share of the keys, and how it is written.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bitcask::KeyCounts;
-use cluster::coordinator::DatabaseStatus;
-use names::DATABASE_COUNT;
+use names::STORED_DATABASE_COUNT;
 use node::Node;
 
 /// A count looks at all keys that lie near expired ones. One that took over 5 ms is used this
@@ -15,9 +14,9 @@ const KEPT_FACTOR: u32 = 200;
 const KEPT_FROM: Duration = Duration::from_millis(5);
 
 /// The writes of this server's Redis clients, and the last count of its keys.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct DatabaseUse {
-    writes: [Writes; DATABASE_COUNT as usize],
+    writes: Vec<Writes>,
     /// The count, and until when it is used.
     key_counts: Mutex<Option<(Vec<KeyCounts>, Instant)>>,
 }
@@ -26,6 +25,13 @@ pub struct DatabaseUse {
 struct Writes {
     count: AtomicU64,
     batch_count: AtomicU64,
+}
+
+impl Default for DatabaseUse {
+    fn default() -> Self {
+        let writes = (0..STORED_DATABASE_COUNT).map(|_| Writes::default()).collect();
+        Self { writes, key_counts: Mutex::default() }
+    }
 }
 
 impl DatabaseUse {
@@ -38,7 +44,14 @@ impl DatabaseUse {
         }
     }
 
-    fn key_counts(&self, node: &Node) -> Vec<KeyCounts> {
+    /// Returns a database's writes, and those of them that no single primary could execute.
+    pub(crate) fn write_counts(&self, database: u8) -> (u64, u64) {
+        let writes = self.writes.get(usize::from(database));
+        writes.map_or((0, 0), |it| (it.count.load(Relaxed), it.batch_count.load(Relaxed)))
+    }
+
+    /// Returns the keys of each database in the slots that this server leads.
+    pub(crate) fn key_counts(&self, node: &Node) -> Vec<KeyCounts> {
         let mut kept = self.key_counts.lock().unwrap_or_else(PoisonError::into_inner);
         let begun_at = Instant::now();
         if let Some((counts, _)) = kept.as_ref().filter(|(_, until)| begun_at < *until) {
@@ -53,32 +66,4 @@ impl DatabaseUse {
         };
         counts
     }
-}
-
-/// Appends the answer to `databases`, as one line.
-pub(crate) fn write_databases(
-    databases: &DatabaseUse,
-    shared: &redis::Shared,
-    node: &Node,
-    out: &mut Vec<u8>,
-) {
-    let key_counts = databases.key_counts(node);
-    let pinned = node.forms().pinned;
-    let figures = node.own_database_lens().into_iter().zip(&databases.writes);
-    let share_of = |(database, (bytes, writes)): (u8, (u64, &Writes))| DatabaseStatus {
-        database,
-        is_pinned: pinned.has(database),
-        keys: key_counts.get(usize::from(database)).map_or(0, |counts| counts.live as u64),
-        bytes,
-        policy: shared.cache.rule_of(database).policy.name().to_owned(),
-        writes: writes.count.load(Relaxed),
-        voted_writes: writes.batch_count.load(Relaxed),
-        ..DatabaseStatus::default()
-    };
-    let mut shares: Vec<DatabaseStatus> = (0..).zip(figures).map(share_of).collect();
-    shares.retain(|share| share.is_pinned || share.keys > 0 || share.writes > 0);
-    out.extend_from_slice(b"databases_success ");
-    // Our own types can always be written as JSON.
-    out.extend_from_slice(&serde_json::to_vec(&shares).unwrap_or_default());
-    out.extend_from_slice(b"\r\n");
 }

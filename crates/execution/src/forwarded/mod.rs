@@ -7,7 +7,7 @@
 //!
 //! **Owns** these links.
 //!
-//! **May call** `request/`, `servers/`, `cache/`, `wire/` and `context/`.
+//! **May call** `activity/` for reports, `request/`, `servers/`, `cache/`, `wire/` and `context/`.
 
 mod in_flight;
 pub(crate) mod session;

@@ -14,6 +14,7 @@ use redis::{CallContext, Failure, Request, UNKNOWN_SOURCE};
 use resp::{Arg, Limits, RequestReader};
 
 use super::in_flight::{Expected, InFlight};
+use crate::activity::gathering;
 use crate::cache;
 use crate::context::server_context::ServerContext;
 use crate::request::job::Job;
@@ -144,7 +145,9 @@ impl ForwardedSession {
             Some(Broadcast { has_gap, hints, words }) => {
                 let answer = self.context.redis.hear(has_gap, hints, words);
                 let about_cache = || cache::questions::answer(&self.context, &self.node, words);
-                self.node.hear_feed(words).or_else(about_cache).unwrap_or(answer)
+                let about_activity = || gathering::answer(&self.context, &self.node, words);
+                let other = self.node.hear_feed(words).or_else(about_cache).or_else(about_activity);
+                other.unwrap_or(answer)
             }
             None => error("ERR a server has sent a request without a tag"),
         };

@@ -13,7 +13,7 @@
 //!
 //! **Owns** the connections of these clients, and the order and wording of their replies.
 //!
-//! **May call** the crates `protocol` and `node`, and `context/`.
+//! **May call** `activity/` for reports, the crates `protocol` and `node`, and `context/`.
 
 mod backups;
 pub mod info;

@@ -27,7 +27,7 @@ use super::requests::{ClientRequest, ClientRequests, Kind, NO_MEMORY_REASON, ans
 use super::scan::{Scanner, Source};
 use super::unsettled_keys::UnsettledKeys;
 use super::{backups, multi_key, permissions, read_replies};
-use crate::context::database_use;
+use crate::activity::{write_applications, write_databases};
 use crate::context::server_context::ServerContext;
 use crate::recycle::recycle;
 
@@ -61,6 +61,9 @@ const KEY_COUNTS_REQUEST: &[u8] = b"keycounts";
 
 /// The request for this server's share of each database; the status of the cluster adds them up.
 const DATABASES_REQUEST: &[u8] = b"databases";
+
+/// The request for this server's part of each application.
+const APPLICATIONS_REQUEST: &[u8] = b"applications";
 
 /// What a browser is told.
 const NOT_HTTP: &str = "this port is for clients of Ringcask and Redis, not for browsers";
@@ -213,6 +216,7 @@ impl LineSession {
         }
         let commands = [
             (DATABASES_REQUEST, write_databases as fn(&ServerContext, &Node, &mut Vec<u8>)),
+            (APPLICATIONS_REQUEST, write_applications),
             (MAP_REQUEST, |_, node, out| node.write_map(out)),
             (COPIES_REQUEST, |_, node, out| node.write_copies(out)),
             (MEMBERS_REQUEST, |_, node, out| node.write_members(out)),
@@ -674,8 +678,4 @@ impl LineSession {
         reply.encode_into(context.dialect, replies.buffer());
         Next::Continue
     }
-}
-
-fn write_databases(context: &ServerContext, node: &Node, out: &mut Vec<u8>) {
-    database_use::write_databases(&context.databases, &context.redis, node, out);
 }

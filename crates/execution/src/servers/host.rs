@@ -10,6 +10,7 @@ use redis::{Exchange, Facts, Failure, KeyPage, Member, Request};
 
 use super::handle::ServerHandle;
 use super::{exact_count, key_counts, questions, scans};
+use crate::activity::gathering;
 use crate::cache;
 use crate::context::process_usage::{peak_resident_len, processor_times, resident_len};
 use crate::context::server_context::ServerContext;
@@ -63,6 +64,10 @@ impl Servers for ServerHandle {
         let mut reads: Vec<_> = requests.into_iter().map(job_of).collect();
         let replies = read_apart(&self.node, self.number, &mut reads).into_iter();
         replies.map(|reply| reply.unwrap_or_else(|Failure(text)| error(&text))).collect()
+    }
+
+    fn report(&self, report: redis::host::Report<'_>) -> redis::Outcome<Vec<u8>> {
+        Ok(gathering::report(&self.context, &self.node, report))
     }
 
     fn spread_script(&self, source: &[u8]) {

@@ -13,7 +13,7 @@
 //!
 //! **Owns** the form of these questions and answers.
 //!
-//! **May call** `request/` to execute reads, `cache/` for eviction, `wire/` and `context/`.
+//! **May call** `activity/` for reports, `request/` to execute reads, `cache/` for eviction, `wire/` and `context/`.
 
 pub(crate) mod answers;
 mod compat;

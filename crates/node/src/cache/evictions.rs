@@ -1,7 +1,8 @@
 //! Gives the keys that a round has chosen to the state machine.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cluster::feed::Eviction;
@@ -28,6 +29,10 @@ impl Program for Eviction {
     }
 }
 
+fn database_of(name: &[u8]) -> Option<u8> {
+    names::key_in(name).map(|(database, _)| database)
+}
+
 #[doc(hidden)]
 impl Node {
     /// Evicts keys, which come slot by slot, unless the time is `until_ms` or later. It waits for the
@@ -50,26 +55,37 @@ impl Node {
         let classes = self.classes_to_announce();
         // A tombstone is final, so a clock that has jumped forward must not call a value expired.
         let now_ms = wall_clock::merge_ms();
-        let chunks = by_slot.iter().flat_map(|all| all.chunks(UPDATE_COUNT_MAX));
-        let updates = chunks.filter_map(|some| {
-            let victims = some.iter().map(|it| (it.key.key.to_vec(), it.key.lsn)).collect();
-            Some((
-                SlotId::new(some.first()?.slot)?,
-                Eviction { victims, now_ms, until_ms, classes },
-            ))
-        });
-        let updates: Vec<_> = updates.collect();
+        // An update tells only how many keys it has evicted, so each has those of one database.
+        let mut updates = Vec::new();
+        for candidates in by_slot {
+            let Some(slot) = candidates.first().and_then(|it| SlotId::new(it.slot)) else {
+                continue;
+            };
+            let mut all: Vec<_> = candidates.iter().map(|it| &it.key).collect();
+            all.sort_by_key(|it| database_of(&it.key));
+            let by_database =
+                all.chunk_by(|one, next| database_of(&one.key) == database_of(&next.key));
+            for some in by_database.flat_map(|keys| keys.chunks(UPDATE_COUNT_MAX)) {
+                let victims = some.iter().map(|it| (it.key.to_vec(), it.lsn)).collect();
+                updates.push((slot, Eviction { victims, now_ms, until_ms, classes }));
+            }
+        }
         // All are submitted before any is awaited, so that they share their syncs.
         let batches: Vec<_> =
             updates.chunks(BATCH_COUNT_MAX).map(|it| self.submit_all(it)).collect();
         let begun_at = self.now();
         let mut has_written = false;
-        for batch in batches {
+        for (batch, updates) in batches.into_iter().zip(updates.chunks(BATCH_COUNT_MAX)) {
             while !batch.wait(OUTCOME_MAX / 8) && self.now().since(begun_at) < OUTCOME_MAX {}
-            batch.take(|_, outcome| {
+            batch.take(|index, outcome| {
                 let reply = outcome.into_reply();
                 has_written |= matches!(reply, cluster::Reply::Updated { has_written: true, .. });
-                self.cache.evicted_count.fetch_add(Eviction::evicted_count(&reply), Relaxed);
+                let count = Eviction::evicted_count(&reply);
+                self.cache.evicted_count.fetch_add(count, Relaxed);
+                let first = updates.get(index).and_then(|(_, update)| update.victims.first());
+                if let Some(database) = first.and_then(|(name, _)| database_of(name)) {
+                    *self.untaken_evictions().entry(database).or_default() += count;
+                }
             });
         }
         has_written
@@ -89,6 +105,15 @@ impl Node {
     /// Returns how many keys this server has evicted since its start.
     pub fn evicted_count(&self) -> u64 {
         self.cache.evicted_count.load(Relaxed)
+    }
+
+    fn untaken_evictions(&self) -> MutexGuard<'_, BTreeMap<u8, u64>> {
+        self.cache.untaken_evictions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns how many keys of each database this server has evicted since the last call.
+    pub fn take_evicted_counts(&self) -> BTreeMap<u8, u64> {
+        std::mem::take(&mut self.untaken_evictions())
     }
 
     /// Says whether any database has a limit of data. Expired values are then deleted at once,

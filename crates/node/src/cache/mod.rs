@@ -15,6 +15,8 @@ mod evictions;
 mod gate;
 pub(crate) mod hot_keys;
 
+use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use gate::Gate;
@@ -25,6 +27,8 @@ use hot_keys::HotKeys;
 pub(crate) struct Cache {
     gate: Gate,
     evicted_count: AtomicU64,
+    /// The evictions of each database that nobody has taken for its counts yet.
+    untaken_evictions: Mutex<BTreeMap<u8, u64>>,
     /// Whether any database has a limit of data.
     has_limit: AtomicBool,
     hot_keys: HotKeys,

@@ -138,11 +138,16 @@ impl Node {
 
     /// Returns about how many bytes each database has in the slots that this server leads.
     pub fn own_database_lens(&self) -> Vec<u64> {
-        let mut lens = self.disk.pages_lens();
+        let mut lens = self.disk.page_sizes().lens();
         for slot in self.map().slots_led_by(self.id).iter() {
             self.store.add_database_lens(crate::engine_slot(slot), &mut lens);
         }
         lens
+    }
+
+    /// Returns a database's largest collections in the slots that this server leads, the largest first.
+    pub fn own_largest_keys(&self, database: u8) -> Vec<crate::LargeKey> {
+        self.disk.page_sizes().largest_in(database).to_vec()
     }
 
     /// Appends, as one line, how many keys each database has in the slots that this server leads.

@@ -10,6 +10,7 @@
 //! | `held_copy`, `copies` | read a backup that a client pulls, and prepare any copy for reading |
 //! | `backup_repairs` | gives such a backup the records that it cannot read |
 //! | `sweeper`, `expiring_fields` | delete the pages of collections that are gone, and expired fields |
+//! | `largest` | notes the bytes of each database's pages, and its largest collections |
 //! | `disk_watch`, `descriptors` | watch the free space, and reserve file descriptors |
 //!
 //! **Owns** the records that are not written yet, the order of syncs, and the folder `cluster`.
@@ -27,6 +28,7 @@ pub(crate) mod disk_watch;
 pub(crate) mod expiring_fields;
 pub(crate) mod held_copy;
 pub(crate) mod immediate_commits;
+pub(crate) mod largest;
 pub(crate) mod metadata;
 pub(crate) mod metadata_updates;
 mod pass_plan;
@@ -37,9 +39,10 @@ pub(crate) mod unsynced_replies;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use crate::storage::expiring_fields::RemoveFields;
+use crate::storage::largest::PageSizes;
 use crate::storage::metadata::Metadata;
 use crate::storage::sync::Syncer;
 use crate::storage::unsynced_replies::UnsyncedReplies;
@@ -57,8 +60,8 @@ pub(crate) struct Disk {
     /// Whether the server takes part in a cluster's backup.
     is_cutting: AtomicBool,
     swept_count: AtomicU64,
-    /// About how many bytes the pages of each database have in the slots that this server leads.
-    pages_lens: [AtomicU64; names::STORED_DATABASE_COUNT as usize],
+    /// The pages of each database in the slots that this server leads.
+    page_sizes: Mutex<PageSizes>,
     field_remover: OnceLock<Box<dyn RemoveFields>>,
 }
 
@@ -75,7 +78,7 @@ impl Disk {
             metadata: metadata.map(|metadata| Arc::new(Mutex::new(metadata))),
             is_cutting: AtomicBool::new(false),
             swept_count: AtomicU64::new(0),
-            pages_lens: std::array::from_fn(|_| AtomicU64::new(0)),
+            page_sizes: Mutex::default(),
             field_remover: OnceLock::new(),
         }
     }
@@ -86,8 +89,8 @@ impl Disk {
     }
 
     /// Returns the sweeper's last estimate of what the pages of each database take.
-    pub(crate) fn pages_lens(&self) -> Vec<u64> {
-        self.pages_lens.iter().map(|len| len.load(Ordering::Relaxed)).collect()
+    pub(crate) fn page_sizes(&self) -> MutexGuard<'_, PageSizes> {
+        self.page_sizes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns how many pages and anchors the sweeper has deleted.

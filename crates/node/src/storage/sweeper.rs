@@ -16,12 +16,13 @@ use std::time::Duration;
 use bitcask::Store;
 use cluster::{CutSweep, Epoch, Lsn, Owner, Reply, SlotId, Sweep, Time, Update};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
-use names::{Cut, FieldExpiry, PagesId, STORED_DATABASE_COUNT};
+use names::{Cut, FieldExpiry, PagesId};
 
 use crate::node::Node;
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 use crate::request::outcomes::{OperationOutcome, Outcomes};
 use crate::storage::adapter::{engine_slot, ring_slots};
+use crate::storage::largest::PageSizes;
 use crate::{clock, simulation, wall_clock};
 
 /// The pause between two rounds.
@@ -175,28 +176,23 @@ impl Sweeper<'_> {
                 all.push((slot, epoch, garbage));
             }
         }
-        self.post_pages_lens();
+        self.post_page_sizes();
         self.remove_expired_fields()?;
         self.looked_at = clock::now();
         Some(all)
     }
 
-    /// Estimates what the pages of each database take. Only their owners tell whose they are, and this
-    /// thread has read those anyway.
-    fn post_pages_lens(&self) {
-        let mut lens = [0; STORED_DATABASE_COUNT as usize];
+    /// Estimates what the pages of each database take, and notes its largest collections. Only their
+    /// owners tell whose they are, and this thread has read those anyway.
+    fn post_page_sizes(&self) {
+        let mut sizes = PageSizes::default();
         for (slot, collections) in &self.live {
             let page_len = self.node.store.mean_page_len(engine_slot(*slot));
             for live in collections.values() {
-                let database = names::key_in(&live.owner).map(|(database, _)| database);
-                if let Some(len) = database.and_then(|it| lens.get_mut(usize::from(it))) {
-                    *len += live.page_count * page_len;
-                }
+                sizes.note(&live.owner, live.page_count * page_len);
             }
         }
-        for (posted, len) in self.node.disk.pages_lens.iter().zip(lens) {
-            posted.store(len, Ordering::Relaxed);
-        }
+        *self.node.disk.page_sizes() = sizes;
     }
 
     /// Pauses between two deletions. These can go on for minutes, so expired fields get their turn

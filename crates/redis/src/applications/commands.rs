@@ -10,6 +10,7 @@ use resp::{Arg, Writer};
 
 use super::confirmation::{Needed, await_servers};
 use super::remove::remove;
+use super::reports;
 use crate::call::{Call, Failure, Outcome, count};
 use crate::command::Run::Session;
 use crate::command::{Command, command};
@@ -32,11 +33,14 @@ pub(crate) static COMMANDS: &[Command] = &[
     command("app|connections", 3, &[Admin, NoScript], (0, 0, 0), Session(connections), ORIGIN, "Counts the connections of each password of an application").with_all(MANAGES),
     command("app|dropnew", 3, &[Admin, NoScript], (0, 0, 0), Session(|call, cx, out| drop_password(call, cx, out, Age::New)), ORIGIN, "Ends the newer of an application's two passwords").with_all(MANAGES),
     command("app|dropold", 3, &[Admin, NoScript], (0, 0, 0), Session(|call, cx, out| drop_password(call, cx, out, Age::Old)), ORIGIN, "Ends the older of an application's two passwords").with_all(MANAGES),
+    command("app|largest", 3, &[Admin, NoScript], (0, 0, 0), Session(reports::largest), ORIGIN, "Lists the largest collections of an application").with_all(MANAGES),
     command("app|list", 2, &[Admin, NoScript], (0, 0, 0), Session(list), ORIGIN, "Describes all applications").with_all(MANAGES),
     command("app|remove", 3, &[Admin, NoScript], (0, 0, 0), Session(remove), ORIGIN, "Removes an application with its keys").with_all(MANAGES),
     command("app|reserve", 4, &[Admin, NoScript], (0, 0, 0), Session(reserve), ORIGIN, "Reserves the name and the databases of an application").with_all(MANAGES),
     command("app|set", 4, &[Admin, NoScript], (0, 0, 0), Session(set), ORIGIN, "Changes an application").with_all(MANAGES),
     command("app|setpasswords", -4, &[Admin, NoScript], (0, 0, 0), Session(set_passwords), ORIGIN, "Replaces the passwords of an application, by their digests").with_all(MANAGES),
+    command("app|slowlog", 3, &[Admin, NoScript], (0, 0, 0), Session(reports::slow_log), ORIGIN, "Lists the slow commands of an application at all servers").with_all(MANAGES),
+    command("app|stats", 2, &[Admin, NoScript], (0, 0, 0), Session(reports::stats), ORIGIN, "Returns the data, connections and requests of all applications").with_all(MANAGES),
     command("app|use", 3, &[Admin, NoScript], (0, 0, 0), Session(use_application), ORIGIN, "Makes the connection one of an application").with_all(MANAGES),
 ];
 

@@ -64,6 +64,14 @@ impl Known {
         self.by_database.get(&database).map(|(home, _)| *home)
     }
 
+    /// Returns the databases that their applications no longer have in a `newer` revision.
+    fn given_up_in(&self, newer: &Self) -> impl Iterator<Item = u8> {
+        self.by_database.iter().filter_map(|(database, (_, old))| {
+            let is_kept = newer.of_database(*database).is_some_and(|new| Arc::ptr_eq(old, new));
+            (!is_kept).then_some(*database)
+        })
+    }
+
     fn is_current(&self, settings: &Settings, own_channels: OwnChannels) -> bool {
         let mut pairs = self.by_name.iter().zip(&settings.applications);
         self.own_channels == own_channels
@@ -178,7 +186,9 @@ impl Shared {
         let mut state = directory.lock();
         let outdated = state.logins.apply(settings);
         if !state.known.is_current(settings, own_channels) {
-            state.known = Arc::new(state.known.renewed(settings, own_channels));
+            let renewed = state.known.renewed(settings, own_channels);
+            state.known.given_up_in(&renewed).for_each(|it| self.stats.forget_database(it));
+            state.known = Arc::new(renewed);
             directory.version.fetch_add(1, Ordering::Release);
         }
         drop(state);

@@ -9,7 +9,7 @@
 //! | `directory` | the applications as this server has last read them, and their connections |
 //! | `local` | what this server keeps for one application |
 //! | `login` | lets a connection enter and leave an application |
-//! | `commands`, `remove`, `addresses` | `APP` |
+//! | `commands`, `remove`, `addresses`, `reports` | `APP` |
 //! | `confirmation` | waits until all servers go by a change |
 //!
 //! **Owns** this server's copy of the applications, and which connection belongs to which.
@@ -25,6 +25,7 @@ mod directory;
 mod local;
 mod login;
 mod remove;
+mod reports;
 
 pub(crate) use commands::set_event_letters;
 pub use directory::Directory;

@@ -76,6 +76,17 @@ impl EvictionStats {
         drop(self.posted.wait_timeout_while(self.lock(), IN_FORCE_WAIT_MAX, is_old));
     }
 
+    /// Returns the pool of a database.
+    pub fn pool_of(&self, database: u8) -> eviction::Pool {
+        self.lock().settings.pool_of(database)
+    }
+
+    /// Returns the bytes of some databases in the whole cluster, while servers make rounds.
+    pub fn total_len(&self, databases: &[u8]) -> Option<u64> {
+        let databases = eviction::Databases::of(|it| databases.contains(&it));
+        Some(self.lock().totals.as_ref()?.of(databases).len)
+    }
+
     /// Waits a moment until a complete round has gone by this revision of the settings.
     pub(crate) fn await_revision(&self, revision: u64) {
         let is_old =

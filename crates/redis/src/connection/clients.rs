@@ -123,6 +123,17 @@ impl Clients {
         self.lock().values().filter(|info| is_counted(info)).count()
     }
 
+    /// Returns how many connections have selected each stored database.
+    pub(crate) fn counts_by_database(&self) -> Vec<u64> {
+        let mut counts = vec![0; names::STORED_DATABASE_COUNT.into()];
+        for info in self.lock().values() {
+            if let Some(count) = counts.get_mut(usize::from(info.database)) {
+                *count += 1;
+            }
+        }
+        counts
+    }
+
     pub(crate) fn get(&self, id: i64) -> Option<ClientInfo> {
         self.lock().get(&id).cloned()
     }

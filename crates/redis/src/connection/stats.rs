@@ -1,33 +1,24 @@
-//! How often each command ran and how long it took (`INFO commandstats`), and the slow ones (`SLOWLOG`).
+//! How often each command ran and how long it took (`INFO commandstats`), and the meter that
+//! also feeds each database's counts and the slow log.
 //!
 //! A command's time is how long its connection waited for it, so in a cluster it includes the other
 //! servers. Commands of a pipeline that are executed together share their time equally, and the slow
 //! log has one of them for all.
 
-use std::collections::VecDeque;
+use std::ptr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::call::Call;
 use crate::command::Command;
+use crate::connection::database_counts::{Counted, DatabaseCounts};
 use crate::connection::error_counts::ErrorCounts;
 use crate::connection::hits;
 use crate::connection::rate::{Rate, SAMPLE_EVERY};
-use crate::flag::Flag;
+use crate::connection::slow_log::{self, SLOW, SlowEntry, SlowLog};
 use crate::shared::Shared;
 use crate::table;
-
-/// The time from which a command is slow, and how many are kept. These are Redis's defaults.
-pub(crate) const SLOW: Duration = Duration::from_millis(10);
-pub(crate) const SLOW_COUNT_MAX: usize = 128;
-
-/// The slow log keeps so much of a client's name, which may be as long as a value.
-const SLOW_NAME_LEN_MAX: usize = 1024;
-
-/// How many arguments of a slow command are kept, and how much of each.
-const ARG_COUNT_MAX: usize = 32;
-const ARG_LEN_MAX: usize = 128;
 
 /// The counts of one command: calls, nanoseconds, rejected calls and failed calls.
 type Counts = [u64; 4];
@@ -40,24 +31,13 @@ pub(crate) type Totals = [(&'static str, u64); 9];
 pub(crate) struct Stats {
     /// In the order of the table.
     counts: Vec<[AtomicU64; 4]>,
-    /// The newest first.
-    slow: Mutex<VecDeque<SlowEntry>>,
-    slow_count: AtomicU64,
+    pub(crate) slow_log: SlowLog,
+    /// `CONFIG RESETSTAT` leaves these, because they are metrics.
+    pub(crate) databases: DatabaseCounts,
     /// The totals at the last `CONFIG RESETSTAT`. Metrics share their counters, which must not fall.
     at_reset: Mutex<Totals>,
     pub(crate) errors: ErrorCounts,
     rate: Mutex<Rate>,
-}
-
-/// An entry of the slow log.
-#[derive(Debug)]
-pub(crate) struct SlowEntry {
-    pub(crate) id: u64,
-    pub(crate) at_ms: u64,
-    pub(crate) took: Duration,
-    pub(crate) args: Vec<Vec<u8>>,
-    /// The client's address and name.
-    pub(crate) client: (String, Vec<u8>),
 }
 
 impl Default for Stats {
@@ -65,8 +45,8 @@ impl Default for Stats {
         let counts = table::all().iter().map(|_| Default::default()).collect();
         Self {
             counts,
-            slow: Mutex::default(),
-            slow_count: AtomicU64::new(0),
+            slow_log: SlowLog::default(),
+            databases: DatabaseCounts::default(),
             at_reset: Mutex::default(),
             errors: ErrorCounts::default(),
             rate: Mutex::default(),
@@ -75,8 +55,11 @@ impl Default for Stats {
 }
 
 impl Stats {
-    pub(crate) fn slow_log(&self) -> MutexGuard<'_, VecDeque<SlowEntry>> {
-        self.slow.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Forgets what has happened in a database that an application has given up, so that its next
+    /// owner sees neither the counts nor the slow commands.
+    pub(crate) fn forget_database(&self, database: u8) {
+        self.databases.forget(database);
+        self.slow_log.forget(database);
     }
 
     /// Lets all counts begin at zero again.
@@ -127,16 +110,51 @@ impl Stats {
     }
 }
 
+#[doc(hidden)]
+impl Shared {
+    /// Returns the counts of each stored database.
+    #[must_use]
+    pub fn database_counts(&self) -> &DatabaseCounts {
+        &self.stats.databases
+    }
+
+    /// Returns the slow log.
+    #[must_use]
+    pub fn slow_log(&self) -> &SlowLog {
+        &self.stats.slow_log
+    }
+
+    /// Returns how many connections have selected each stored database.
+    #[must_use]
+    pub fn connection_counts(&self) -> Vec<u64> {
+        self.clients.counts_by_database()
+    }
+}
+
 /// Counts and times the commands of one connection.
 #[derive(Debug)]
 pub struct Meter {
     shared: Arc<Shared>,
     client: i64,
     since: Instant,
-    /// When it next offers a sample for the server's rate.
+    /// When it next offers a sample for the server's rates.
     sample_at: Instant,
-    /// The commands since then, with their positions in the table. The last entry stays, for its position.
-    noted: Vec<(&'static Command, usize, Counts)>,
+    /// The commands since then. The last entry stays, for its position.
+    noted: Vec<Noted>,
+}
+
+/// The calls of one command in one stored database.
+#[derive(Debug)]
+struct Noted {
+    command: &'static Command,
+    database: u8,
+    /// The command's position in the table.
+    position: usize,
+    counts: Counts,
+}
+
+fn nanos_of(time: Duration) -> u64 {
+    time.as_nanos().try_into().unwrap_or(u64::MAX)
 }
 
 impl Meter {
@@ -151,97 +169,94 @@ impl Meter {
     }
 
     /// Counts a command that was executed.
-    pub fn note(&mut self, command: &'static Command, has_failed: bool) {
-        self.add(command, [1, 0, 0, has_failed.into()]);
+    pub fn note(&mut self, call: &Call<'_>, has_failed: bool) {
+        self.add(call.command, call.cx.database, [1, 0, 0, has_failed.into()]);
     }
 
-    /// Counts a reply if it is an error. Returns whether it is.
+    /// Counts a reply to a command in a stored database, if it is an error. Returns whether it is.
     #[inline]
-    pub fn note_if_error(&self, reply: &[u8]) -> bool {
-        reply.strip_prefix(b"-").inspect(|text| self.note_error(text)).is_some()
+    pub fn note_if_error(&self, database: u8, reply: &[u8]) -> bool {
+        reply.strip_prefix(b"-").inspect(|text| self.note_error(database, text)).is_some()
     }
 
     /// Counts an error reply by its text.
     #[cold]
-    pub fn note_error(&self, text: &[u8]) {
-        self.shared.stats.errors.add(text);
+    pub fn note_error(&self, database: u8, text: &[u8]) {
+        let stats = &self.shared.stats;
+        stats.errors.add(text);
+        stats.databases.add(database, Counted::Errors, 1);
+        if text.starts_with(b"OOM") {
+            stats.databases.add_sampled(database, Counted::Refusals, 1);
+        }
     }
 
     #[cold]
-    fn sample_rate(&mut self, now: Instant) {
+    fn sample_rates(&mut self, now: Instant) {
         self.sample_at = now + SAMPLE_EVERY;
         let stats = &self.shared.stats;
         stats.rate().sample(now, || stats.call_count());
+        stats.databases.sample(now);
     }
 
-    /// Counts a command that was refused before it ran.
-    pub fn note_rejected(&mut self, command: &'static Command) {
-        self.add(command, [0, 0, 1, 0]);
+    /// Counts a command that was refused before it ran. An unknown one has no row.
+    #[cold]
+    pub fn note_rejected(&mut self, database: u8, command: Option<&'static Command>) {
+        match command {
+            Some(command) => self.add(command, database, [0, 0, 1, 0]),
+            None => self.shared.stats.databases.add(database, Counted::Requests, 1),
+        }
     }
 
-    fn add(&mut self, command: &'static Command, counts: Counts) {
-        match self.noted.iter_mut().rfind(|(noted, ..)| std::ptr::eq(*noted, command)) {
-            Some((_, _, sums)) => sums.iter_mut().zip(counts).for_each(|(sum, more)| *sum += more),
-            None => self.noted.extend(table::position_of(command).map(|at| (command, at, counts))),
+    fn add(&mut self, command: &'static Command, database: u8, counts: Counts) {
+        let is_same = |it: &&mut Noted| ptr::eq(it.command, command) && it.database == database;
+        match self.noted.iter_mut().rfind(is_same) {
+            Some(noted) => noted.counts.iter_mut().zip(counts).for_each(|(sum, more)| *sum += more),
+            None => self.noted.extend(table::position_of(command).map(|position| Noted {
+                command,
+                database,
+                position,
+                counts,
+            })),
         }
     }
 
     /// Shares the time since the last call among the commands that were counted meanwhile. If it is
     /// long, `slowest` goes into the slow log.
     pub fn charge(&mut self, slowest: Option<&Call<'_>>) {
-        if self.noted.iter().all(|(_, _, counts)| *counts == [0; 4]) {
+        if self.noted.iter().all(|noted| noted.counts == [0; 4]) {
             return;
         }
         let now = Instant::now();
         let took = now - std::mem::replace(&mut self.since, now);
         if now >= self.sample_at {
-            self.sample_rate(now);
+            self.sample_rates(now);
         }
-        let call_count: u64 = self.noted.iter().map(|(_, _, [calls, ..])| calls).sum();
-        let each = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX) / call_count.max(1);
-        for (_, position, counts) in &mut self.noted {
+        let call_count: u64 =
+            self.noted.iter().map(|Noted { counts: [calls, ..], .. }| calls).sum();
+        let each = nanos_of(took) / call_count.max(1);
+        let stats = &self.shared.stats;
+        for Noted { database, position, counts, .. } in &mut self.noted {
             let [calls, _, rejected, failed] = std::mem::take(counts);
-            let sums = self.shared.stats.counts.get(*position).into_iter().flatten();
+            let sums = stats.counts.get(*position).into_iter().flatten();
             for (sum, more) in
                 sums.zip([calls, calls * each, rejected, failed]).filter(|(_, more)| *more > 0)
             {
                 sum.fetch_add(more, Relaxed);
             }
+            stats.databases.add_sampled(*database, Counted::Requests, calls + rejected);
+            stats.databases.add_sampled(*database, Counted::RequestNanos, calls * each);
         }
         self.noted.drain(..self.noted.len() - 1);
-        // The commands that need no login have passwords among their arguments.
-        if let Some(call) =
-            slowest.filter(|it| took >= SLOW && !it.command.is_any(&[Flag::NoAuth, Flag::Secret]))
-        {
+        if let Some(call) = slowest.filter(|it| took >= SLOW && slow_log::may_show(it.command)) {
             self.log_slow(call, took);
         }
     }
 
+    #[cold]
     fn log_slow(&self, call: &Call<'_>, took: Duration) {
-        let shorten = |arg: &[u8]| match arg.split_at_checked(ARG_LEN_MAX) {
-            Some((shown, more @ [_, ..])) => {
-                [shown, format!("... ({} more bytes)", more.len()).as_bytes()].concat()
-            }
-            _ => arg.to_vec(),
-        };
-        let group = call.command.name.split_once('|').map(|(group, _)| group.as_bytes());
-        let all = group.into_iter().chain(call.args.iter().map(|arg| &**arg));
-        let count = all.clone().count();
-        let shown_count = if count > ARG_COUNT_MAX { ARG_COUNT_MAX - 1 } else { count };
-        let mut args: Vec<_> = all.take(shown_count).map(shorten).collect();
-        args.extend(
-            (count > shown_count)
-                .then(|| format!("... ({} more arguments)", count - shown_count).into()),
-        );
-        let info = self.shared.clients.get(self.client);
-        let client = info.map(|info| {
-            let name = info.name.get(..SLOW_NAME_LEN_MAX).unwrap_or(&info.name);
-            (info.endpoints.remote.to_string(), name.to_vec())
-        });
-        let client = client.unwrap_or_default();
-        let mut log = self.shared.stats.slow_log();
-        let id = self.shared.stats.slow_count.fetch_add(1, Relaxed);
-        log.push_front(SlowEntry { id, at_ms: call.cx.now_ms, took, args, client });
-        log.truncate(SLOW_COUNT_MAX);
+        let Shared { stats, clients, .. } = &*self.shared;
+        stats.slow_log.push(SlowEntry::new(call, took, clients.get(self.client)));
+        stats.databases.add_sampled(call.cx.database, Counted::SlowCommands, 1);
+        stats.databases.add_sampled(call.cx.database, Counted::SlowNanos, nanos_of(took));
     }
 }

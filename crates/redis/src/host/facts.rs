@@ -105,3 +105,14 @@ pub struct Unconfirmed {
     /// tell.
     pub is_serving: bool,
 }
+
+/// What an operator asks all servers about applications (R124).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Report<'a> {
+    /// The data, the connections and the counts of each one.
+    Stats,
+    /// The slow commands of the one with this name.
+    SlowCommands(&'a str),
+    /// Its largest collections.
+    Largest(&'a str),
+}

@@ -21,7 +21,7 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 pub use facts::{
-    CURSOR_END, ConnectionRoom, Facts, KeyPage, Member, MemoryUsage, ProcessorTimes,
+    CURSOR_END, ConnectionRoom, Facts, KeyPage, Member, MemoryUsage, ProcessorTimes, Report,
     ServerSettings, Traffic, Unconfirmed,
 };
 
@@ -143,6 +143,14 @@ pub trait Servers {
 
     /// Gives a script to the other servers, as far as they can be reached.
     fn spread_script(&self, source: &[u8]);
+
+    /// Returns what the servers that answer in time report of applications, as JSON.
+    ///
+    /// # Errors
+    /// This host keeps no such figures.
+    fn report(&self, _report: Report<'_>) -> Outcome<Vec<u8>> {
+        Err("ERR this server has no reports of applications".into())
+    }
 
     /// Gives an application's script to the other servers, as far as they can be reached.
     fn spread_script_of(&self, _application: &str, _source: &[u8]) {}

@@ -66,7 +66,7 @@ impl DatabaseStatus {
 impl Status {
     /// Adds up the shares of all servers, and names the databases that should be pinned.
     pub fn add_databases<'s>(&mut self, shares: impl Iterator<Item = &'s DatabaseStatus> + Clone) {
-        for database in 0..names::DATABASE_COUNT {
+        for database in 0..names::STORED_DATABASE_COUNT {
             let is_pinned = self.pinned.iter().any(|pinned| pinned.database == database);
             let mut sum = DatabaseStatus { database, is_pinned, ..DatabaseStatus::default() };
             for share in shares.clone().filter(|share| share.database == database) {

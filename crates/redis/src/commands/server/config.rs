@@ -16,7 +16,7 @@ use crate::command::Run::Session;
 use crate::command::{Command, command};
 use crate::connection::permissions::check_all_databases;
 use crate::connection::session::Context;
-use crate::connection::stats::{SLOW, SLOW_COUNT_MAX};
+use crate::connection::slow_log::{SLOW, SLOW_COUNT_MAX};
 use crate::events::letters;
 use crate::flag::Flag::{Admin, Loading, NoScript, Stale};
 use crate::flag::{Flag, Group};

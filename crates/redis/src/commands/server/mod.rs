@@ -2,7 +2,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `mod` | `SLOWLOG`, `WAIT`, `MONITOR` and their like |
+//! | `mod` | `WAIT`, `MONITOR` and their like, and the rows of `SLOWLOG` |
 //! | `info`, `config` | the fields of `INFO`; the settings of `CONFIG` |
 //! | `introspection`, `acl` | what `COMMAND` says of each command; their categories |
 //!
@@ -17,11 +17,12 @@ pub(super) mod introspection;
 
 use resp::{Writer, parse_integer};
 
-use crate::call::{Call, Failure, Outcome, count};
+use crate::call::{Call, Outcome, count};
 use crate::command::Run::{Plain, Session};
 use crate::command::{Command, command};
 use crate::connection::monitors;
 use crate::connection::session::Context;
+use crate::connection::slow_log;
 use crate::execution::run_time::write_time;
 use crate::flag::Flag::{Admin, Fast, Loading, NoScript, Stale};
 use crate::flag::{Flag, Group};
@@ -38,9 +39,9 @@ pub(super) static COMMANDS: &[Command] = &[
     command("memory|stats", 2, &[], (0, 0, 0), Session(memory_stats), Group::Server.since("4.0.0"), "Describes the server's memory"),
     command("module|list", 2, &[Admin, NoScript], (0, 0, 0), Session(nothing), Group::Server.since("4.0.0"), "Returns no modules, because there are none").with(Flag::Confined),
     command("monitor", 1, &[Admin, NoScript, Loading, Stale], (0, 0, 0), Session(monitor), Group::Server.since("1.0.0"), "Shows the commands of this server's clients").with_all(&[Flag::NoMulti, Flag::Confined]),
-    command("slowlog|get", -2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_get), Group::Server.since("2.2.12"), "Returns the latest slow commands"),
-    command("slowlog|len", 2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_len), Group::Server.since("2.2.12"), "Counts the entries of the slow log"),
-    command("slowlog|reset", 2, &[Admin, Loading, Stale], (0, 0, 0), Session(slowlog_reset), Group::Server.since("2.2.12"), "Empties the slow log"),
+    command("slowlog|get", -2, &[Admin, Loading, Stale], (0, 0, 0), Session(slow_log::get), Group::Server.since("2.2.12"), "Returns the latest slow commands").with(Flag::Confined),
+    command("slowlog|len", 2, &[Admin, Loading, Stale], (0, 0, 0), Session(slow_log::len), Group::Server.since("2.2.12"), "Counts the entries of the slow log").with(Flag::Confined),
+    command("slowlog|reset", 2, &[Admin, Loading, Stale], (0, 0, 0), Session(slow_log::reset), Group::Server.since("2.2.12"), "Empties the slow log").with(Flag::Confined),
     command("time", 1, &[Loading, Stale, Fast], (0, 0, 0), Plain(time), Group::Server.since("2.6.0"), "Returns the time").with(Flag::ShowsTime),
     command("wait", 3, &[NoScript], (0, 0, 0), Session(wait), Group::Generic.since("3.0.0"), "Returns how many other servers have all writes"),
     command("waitaof", 4, &[NoScript], (0, 0, 0), Session(waitaof), Group::Generic.since("7.2.0"), "Returns how many copies have all writes on disk"),
@@ -112,46 +113,6 @@ fn check_timeout(text: &[u8]) -> Outcome<()> {
         Some(..0) => Err("ERR timeout is negative".into()),
         Some(_) => Ok(()),
     }
-}
-
-/// `SLOWLOG GET [count]`; -1 is all.
-fn slowlog_get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let wanted_count =
-        match call.args_from(1) {
-            [] => Some(10),
-            [count] => parse_integer(count).filter(|count| *count >= -1),
-            _ => return Err(
-                "ERR unknown subcommand or wrong number of arguments for 'GET'. Try SLOWLOG HELP."
-                    .into(),
-            ),
-        };
-    let wanted_count =
-        wanted_count.ok_or(Failure::from("ERR count should be greater than or equal to -1"))?;
-    let log = cx.session.shared.stats.slow_log();
-    let entries = log.iter().take(usize::try_from(wanted_count).unwrap_or(usize::MAX));
-    out.array(entries.len());
-    for entry in entries {
-        out.array(6);
-        out.integer(number(entry.id));
-        out.integer(number(entry.at_ms / 1000));
-        out.integer(number(entry.took.as_micros()));
-        out.array(entry.args.len());
-        entry.args.iter().for_each(|arg| out.bulk(arg));
-        out.bulk(&entry.client.0);
-        out.bulk(&entry.client.1);
-    }
-    Ok(())
-}
-
-fn slowlog_len(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    out.integer(count(cx.session.shared.stats.slow_log().len()));
-    Ok(())
-}
-
-fn slowlog_reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    cx.session.shared.stats.slow_log().clear();
-    out.simple("OK");
-    Ok(())
 }
 
 fn resetstat(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {

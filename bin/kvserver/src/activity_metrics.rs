@@ -1,0 +1,132 @@
+//! A server's metrics by application, and by database for plain clients (R124).
+//!
+//! There are 64 stored databases, and each application has at least one. So a metric has at most
+//! 64 series, except for the shares, which have one for each thing that is divided.
+
+use cluster::coordinator::{Activity, ApplicationStatus};
+use execution::{ServerContext, activity};
+use net::MetricsText;
+use node::Node;
+
+/// A count of what has happened: its names for an application and for a database, and its help.
+type Counter = ([&'static str; 2], fn(&Activity) -> f64, &'static str);
+
+const COUNTERS: [Counter; 7] = [
+    (
+        ["ringcask_application_requests_total", "ringcask_database_requests_total"],
+        |it| it.requests as f64,
+        "Commands that Redis's clients have sent to this server.",
+    ),
+    (
+        ["ringcask_application_request_seconds_total", "ringcask_database_request_seconds_total"],
+        |it| it.request_us as f64 / 1e6,
+        "Time that connections have waited for their commands.",
+    ),
+    (
+        ["ringcask_application_errors_total", "ringcask_database_errors_total"],
+        |it| it.errors as f64,
+        "Replies that were errors.",
+    ),
+    (
+        ["ringcask_application_slow_commands_total", "ringcask_database_slow_commands_total"],
+        |it| it.slow_commands as f64,
+        "Entries that the slow log has got.",
+    ),
+    (
+        ["ringcask_application_slow_seconds_total", "ringcask_database_slow_seconds_total"],
+        |it| it.slow_us as f64 / 1e6,
+        "Time that the slow log's commands have taken.",
+    ),
+    (
+        ["ringcask_application_refusals_total", "ringcask_database_refusals_total"],
+        |it| it.refusals as f64,
+        "Commands and logins that were refused at a limit or a share.",
+    ),
+    (
+        ["ringcask_application_evicted_keys_total", "ringcask_database_evicted_keys_total"],
+        |it| it.evictions as f64,
+        "Keys that this server has evicted.",
+    ),
+];
+
+/// A figure of this server's part of an application.
+type Gauge = (&'static str, fn(&ApplicationStatus) -> u64, &'static str);
+
+const GAUGES: [Gauge; 5] = [
+    (
+        "ringcask_application_connections",
+        |it| it.connections,
+        "Connections that have logged in to the application.",
+    ),
+    (
+        "ringcask_application_keys",
+        |it| it.keys,
+        "The application's keys in the slots that this server leads.",
+    ),
+    (
+        "ringcask_application_bytes",
+        |it| it.bytes,
+        "The application's data in the slots that this server leads. The sum of all servers counts for its limit.",
+    ),
+    (
+        "ringcask_application_max_bytes",
+        |it| it.max_bytes,
+        "The application's limit of data, or 0 if it has none of its own.",
+    ),
+    (
+        "ringcask_application_largest_collection_bytes",
+        |it| it.largest_bytes,
+        "About the size of the application's largest collection in the slots that this server leads.",
+    ),
+];
+
+/// Adds the metrics of all applications, and of the other databases that clients have used.
+pub(crate) fn add_activity(text: &mut MetricsText, context: &ServerContext, node: &Node) {
+    let applications = activity::own_applications(context, node);
+    let mut databases = activity::database_activities(context);
+    databases.retain(|it| it.application.is_none() && it.total != Activity::default());
+    for ([of_application, of_database], count, help) in COUNTERS {
+        text.metric(of_application, help);
+        for application in &applications {
+            text.sample(&[("application", &application.name)], count(&application.total));
+        }
+        text.metric(of_database, help);
+        for database in &databases {
+            text.sample(&[("database", &database.database.to_string())], count(&database.total));
+        }
+    }
+    text.metric("ringcask_database_connections", "Connections that have selected the database.");
+    for database in &databases {
+        text.sample(&[("database", &database.database.to_string())], database.connections);
+    }
+    for (name, figure, help) in GAUGES {
+        text.metric(name, help);
+        for application in &applications {
+            text.sample(&[("application", &application.name)], figure(application));
+        }
+    }
+    add_ratios(text, context, &applications);
+}
+
+/// Adds how much of its limit and of its shares each application has used.
+fn add_ratios(text: &mut MetricsText, context: &ServerContext, applications: &[ApplicationStatus]) {
+    text.metric(
+        "ringcask_application_limit_used_ratio",
+        "The application's data in the whole cluster, as a part of its limit.",
+    );
+    for application in applications.iter().filter(|it| it.max_bytes > 0) {
+        let Some(len) = context.redis.cache.total_len(&application.databases) else { continue };
+        let labels = [("application", &*application.name), ("policy", &application.policy)];
+        text.sample(&labels, len as f64 / application.max_bytes as f64);
+    }
+    text.metric(
+        "ringcask_application_share_used_ratio",
+        "What the application holds at this server, as a part of its share.",
+    );
+    for application in applications {
+        for share in &application.shares {
+            let labels = [("application", &*application.name), ("share", &share.of)];
+            text.sample(&labels, share.percent() as f64 / 100.0);
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! This server's part of each application: its counts, its slow commands and its largest collections.
+
+use cluster::coordinator::{ApplicationStatus, LargeCollection, SlowCommand};
+use eviction::{Amount, Amounts, Rule};
+use node::Node;
+use redis::LocalApplication;
+
+use super::databases::database_activities;
+use super::write_line;
+use crate::cache::holdings;
+use crate::context::server_context::ServerContext;
+
+/// Returns the address by which operators know this server.
+pub(super) fn own_address(context: &ServerContext, node: &Node) -> String {
+    let map = node.map();
+    match map.servers().get(&node.identity().0) {
+        Some(server) if node.cluster().is_some() => server.address.clone(),
+        _ => context.facts.advertise.unwrap_or(context.facts.address).to_string(),
+    }
+}
+
+/// Returns the keys and bytes of each database in the slots that this server leads.
+fn own_amounts(context: &ServerContext, node: &Node) -> Amounts {
+    // These are what a limit counts, and they cost no walk over the keys.
+    if context.rounds.measured_settings().is_some() {
+        return holdings::primary_amounts(context, node);
+    }
+    let key_counts = context.databases.key_counts(node);
+    let lens = node.own_database_lens();
+    Amounts(std::array::from_fn(|index| Amount {
+        key_count: key_counts.get(index).map_or(0, |counts| counts.live as u64),
+        len: lens.get(index).copied().unwrap_or(0),
+        ..Amount::default()
+    }))
+}
+
+/// Returns an application's policy, with its limit if no other database shares that.
+fn rule_of(context: &ServerContext, application: &LocalApplication) -> Rule {
+    let entry = application.entry();
+    entry.rule.unwrap_or_else(|| {
+        let pool = context.redis.cache.pool_of(entry.home());
+        if pool.databases == entry.mask() { pool.rule } else { Rule { len_max: 0, ..pool.rule } }
+    })
+}
+
+/// Returns this server's part of each application, by name.
+#[must_use]
+pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<ApplicationStatus> {
+    let applications = context.redis.applications.all();
+    if applications.is_empty() {
+        return Vec::new();
+    }
+    let amounts = own_amounts(context, node);
+    let databases = database_activities(context);
+    let part_of = |application: &LocalApplication| {
+        let entry = application.entry();
+        let rule = rule_of(context, application);
+        let amount = amounts.of(entry.mask());
+        let largest = entry.databases.iter().flat_map(|it| node.own_largest_keys(*it));
+        let mut part = ApplicationStatus {
+            name: application.name.clone(),
+            databases: entry.databases.clone(),
+            is_pinned: node.forms().pinned.has(entry.home()),
+            policy: rule.policy.name().to_owned(),
+            is_cache: rule.policy.evicts(),
+            keys: amount.key_count,
+            bytes: amount.len,
+            max_bytes: rule.len_max,
+            largest_bytes: largest.map(|large| large.len).max().unwrap_or(0),
+            connections: application.connection_count() as u64,
+            ..ApplicationStatus::default()
+        };
+        for database in databases.iter().filter(|it| entry.mask().has(it.database)) {
+            part.total.add(&database.total);
+            part.recent.add(&database.recent);
+        }
+        part
+    };
+    applications.iter().map(|application| part_of(application)).collect()
+}
+
+/// Appends the answer to `applications`.
+pub(crate) fn write_applications(context: &ServerContext, node: &Node, out: &mut Vec<u8>) {
+    write_line("applications", serde_json::to_vec(&own_applications(context, node)), out);
+}
+
+/// Returns the stored databases of an application, in the order of its numbers.
+fn databases_of(context: &ServerContext, name: &str) -> Vec<u8> {
+    let application = context.redis.applications.by_name(name);
+    application.map(|it| it.entry().databases.clone()).unwrap_or_default()
+}
+
+/// Returns the entries of this server's slow log in an application's databases.
+pub(super) fn own_slow_commands(
+    context: &ServerContext,
+    node: &Node,
+    name: &str,
+) -> Vec<SlowCommand> {
+    let databases = databases_of(context, name);
+    let server = own_address(context, node);
+    let entries = context.redis.slow_log().entries_of(&databases).into_iter();
+    let commands = entries.map(|entry| SlowCommand {
+        server: server.clone(),
+        at_ms: entry.at_ms,
+        took_us: entry.took.as_micros().try_into().unwrap_or(u64::MAX),
+        database: (0..).zip(&databases).find(|(_, it)| **it == entry.database).map_or(0, |it| it.0),
+        user: entry.user,
+        client: entry.client,
+        client_name: text_of(&entry.client_name),
+        args: entry.args.iter().map(|arg| text_of(arg)).collect(),
+    });
+    commands.collect()
+}
+
+/// Returns the largest collections of each of an application's databases, in the slots that this
+/// server leads.
+pub(super) fn own_largest(
+    context: &ServerContext,
+    node: &Node,
+    name: &str,
+) -> Vec<LargeCollection> {
+    let mut all = Vec::new();
+    for (database, stored) in (0..).zip(databases_of(context, name)) {
+        for large in node.own_largest_keys(stored) {
+            all.push(LargeCollection { database, key: text_of(&large.key), bytes: large.len });
+        }
+    }
+    all
+}
+
+/// Returns a client's bytes as text for JSON. A byte that is not UTF-8 becomes `\xff`.
+fn text_of(bytes: &[u8]) -> String {
+    bytes.utf8_chunks().map(|it| format!("{}{}", it.valid(), it.invalid().escape_ascii())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_bytes_that_are_not_utf8_are_escaped() {
+        assert_eq!(text_of(b"caf\xc3\xa9 \xff\"\n\xc3"), "caf\u{e9} \\xff\"\n\\xc3");
+    }
+}

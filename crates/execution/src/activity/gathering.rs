@@ -1,0 +1,100 @@
+//! Asks all servers about applications, and puts their answers together. It needs format level 8.
+//!
+//! | words | the answer, as one string |
+//! |---|---|
+//! | `application-stats` | JSON: the server's address, and its part of each application |
+//! | `application-slowlog <name>` | JSON: its address, and its slow commands of that application |
+//! | `application-largest <name>` | JSON: its address, and that application's largest collections there |
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use cluster::Standing;
+use cluster::coordinator::{ApplicationStatus, Gathered, LargeCollection, SlowCommand};
+use node::{LARGEST_COUNT_MAX, Node};
+use redis::SLOW_COUNT_MAX;
+use redis::host::Report;
+use resp::{Arg, Protocol, Writer};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::applications::{own_address, own_applications, own_largest, own_slow_commands};
+use crate::cache::questions::ask;
+use crate::context::server_context::ServerContext;
+
+const STATS: &[u8] = b"application-stats";
+const SLOW_LOG: &[u8] = b"application-slowlog";
+const LARGEST: &[u8] = b"application-largest";
+
+/// Our own types can always be written as JSON.
+fn json_of(value: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).unwrap_or_default()
+}
+
+/// Returns this server's answer, if the words are one of these questions.
+pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) -> Option<Vec<u8>> {
+    let name = || str::from_utf8(words.get(1)?).ok();
+    let address = || own_address(context, node);
+    let json = match &**words.first()? {
+        STATS => json_of(&(address(), own_applications(context, node))),
+        SLOW_LOG => json_of(&(address(), own_slow_commands(context, node, name()?))),
+        LARGEST => json_of(&(address(), own_largest(context, node, name()?))),
+        _ => return None,
+    };
+    let mut answer = Vec::new();
+    Writer::new(&mut answer, Protocol::Resp2).bulk(json);
+    Some(answer)
+}
+
+/// Returns this server's items with those that the other servers answer to `words`.
+fn gather<T: DeserializeOwned>(
+    context: &ServerContext,
+    node: &Arc<Node>,
+    words: &[&[u8]],
+    mut items: Vec<T>,
+) -> Gathered<T> {
+    // A server that is away or on standby has no data, and is not expected to answer.
+    let map = node.map();
+    let own = node.identity().0;
+    let expected =
+        map.servers().iter().filter(|(id, it)| **id != own && it.standing == Standing::Serving);
+    let mut silent: BTreeSet<_> = expected.map(|(_, server)| server.address.clone()).collect();
+    for json in ask(node, words) {
+        if let Ok((address, more)) = serde_json::from_slice::<(String, Vec<T>)>(&json) {
+            silent.remove(&address);
+            items.extend(more);
+        }
+    }
+    // This server may have taken the place of one whose disk is lost.
+    silent.remove(&own_address(context, node));
+    Gathered { items, silent_servers: silent.into_iter().collect() }
+}
+
+/// Returns the JSON of a report about the whole cluster.
+pub(crate) fn report(context: &ServerContext, node: &Arc<Node>, report: Report<'_>) -> Vec<u8> {
+    match report {
+        Report::Stats => {
+            let mut all = gather(context, node, &[STATS], own_applications(context, node));
+            all.items = ApplicationStatus::add_up(all.items.iter());
+            json_of(&all)
+        }
+        Report::SlowCommands(name) => {
+            let own = own_slow_commands(context, node, name);
+            let mut all = gather(context, node, &[SLOW_LOG, name.as_bytes()], own);
+            all.items.sort_by_key(|it: &SlowCommand| Reverse(it.at_ms));
+            all.items.truncate(SLOW_COUNT_MAX);
+            json_of(&all)
+        }
+        Report::Largest(name) => {
+            let own = own_largest(context, node, name);
+            let mut all = gather(context, node, &[LARGEST, name.as_bytes()], own);
+            all.items.sort_by_key(|it: &LargeCollection| Reverse(it.bytes));
+            // For a moment after a hand-over, both primaries list a collection.
+            let mut seen = BTreeSet::new();
+            all.items.retain(|it| seen.insert((it.database, it.key.clone())));
+            all.items.truncate(LARGEST_COUNT_MAX);
+            json_of(&all)
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! What the sweeper notes of the collections that it visits: their bytes by database, and the largest.
+
+use names::STORED_DATABASE_COUNT;
+
+/// So many of each database's largest collections are noted.
+pub const LARGEST_COUNT_MAX: usize = 10;
+
+/// A collection or a large string.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LargeKey {
+    /// Its key, without its database.
+    pub key: Vec<u8>,
+    /// About how many bytes its pages have.
+    pub len: u64,
+}
+
+/// The pages of one database in the slots that this server leads.
+#[derive(Clone, Debug, Default)]
+struct DatabasePages {
+    len: u64,
+    /// The largest first.
+    largest: Vec<LargeKey>,
+}
+
+/// The pages of all stored databases, as of one round of the sweeper.
+#[derive(Debug)]
+pub(crate) struct PageSizes(Vec<DatabasePages>);
+
+impl Default for PageSizes {
+    fn default() -> Self {
+        Self(vec![DatabasePages::default(); STORED_DATABASE_COUNT.into()])
+    }
+}
+
+impl PageSizes {
+    /// Notes that the pages of the collection with this [name](names) have `len` bytes.
+    pub(super) fn note(&mut self, name: &[u8], len: u64) {
+        let Some((database, key)) = names::key_in(name) else { return };
+        let Some(pages) = self.0.get_mut(usize::from(database)) else { return };
+        pages.len += len;
+        let index = pages.largest.partition_point(|known| known.len >= len);
+        if index < LARGEST_COUNT_MAX {
+            pages.largest.insert(index, LargeKey { key: key.to_vec(), len });
+            pages.largest.truncate(LARGEST_COUNT_MAX);
+        }
+    }
+
+    /// Returns about how many bytes the pages of each database have.
+    pub(crate) fn lens(&self) -> Vec<u64> {
+        self.0.iter().map(|pages| pages.len).collect()
+    }
+
+    /// Returns a database's largest collections, the largest first.
+    pub(crate) fn largest_in(&self, database: u8) -> &[LargeKey] {
+        self.0.get(usize::from(database)).map_or(&[], |pages| &pages.largest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_database_keeps_its_ten_largest_and_the_sum_of_all() {
+        let mut sizes = PageSizes::default();
+        for len in [5, 1, 11, 9, 2, 7, 3, 10, 8, 4, 6] {
+            sizes.note(&names::of_key(3, len.to_string().as_bytes()), len);
+        }
+        sizes.note(b"other", 99);
+        let lens: Vec<_> = sizes.largest_in(3).iter().map(|large| large.len).collect();
+        assert_eq!(lens, [11, 10, 9, 8, 7, 6, 5, 4, 3, 2]);
+        assert_eq!(sizes.largest_in(3)[0].key, b"11");
+        assert_eq!(sizes.lens()[..4], [99, 0, 0, 66]);
+    }
+}

@@ -1,0 +1,235 @@
+//! The slow log, and the command `SLOWLOG`.
+//!
+//! An entry has keys and values, so not everybody sees all (R122):
+//!
+//! | who | sees, counts and resets the entries |
+//! |---|---|
+//! | an application | of its own connections |
+//! | a user with `db=` | of the commands that plain clients have sent in its databases |
+//! | any other administrator | all |
+//!
+//! A full log drops the oldest entry of whoever has the most, so that one application's flood
+//! leaves the entries of the others.
+
+use std::collections::VecDeque;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use names::STORED_DATABASE_COUNT;
+use resp::{Writer, parse_integer};
+
+use crate::call::{Call, Failure, Outcome, count};
+use crate::command::Command;
+use crate::connection::clients::ClientInfo;
+use crate::connection::reach::Reach;
+use crate::connection::session::Context;
+use crate::flag::Flag;
+
+/// The time from which a command is slow. It is Redis's default.
+pub(crate) const SLOW: Duration = Duration::from_millis(10);
+
+/// How many entries are kept. That is Redis's default too.
+pub const SLOW_COUNT_MAX: usize = 128;
+
+/// The slow log keeps so much of a client's name, which may be as long as a value.
+const NAME_LEN_MAX: usize = 1024;
+
+/// How many arguments of a slow command are kept, and how much of each.
+const ARG_COUNT_MAX: usize = 32;
+const ARG_LEN_MAX: usize = 128;
+
+/// An entry of the slow log.
+#[derive(Clone, Debug, Default)]
+pub struct SlowEntry {
+    id: u64,
+    /// When the command arrived, in milliseconds since 1970.
+    pub at_ms: u64,
+    /// How long its connection waited for it.
+    pub took: Duration,
+    /// The command with its arguments, shortened.
+    pub args: Vec<Vec<u8>>,
+    /// The stored database in which it was sent.
+    pub database: u8,
+    /// The stored database 0 of its connection's application; `None` for a plain connection.
+    home: Option<u8>,
+    /// The user of its connection.
+    pub user: String,
+    /// The client's address.
+    pub client: String,
+    /// The name that the client has given itself.
+    pub client_name: Vec<u8>,
+}
+
+/// Returns whether a command may go into the log. The others have passwords or their digests among
+/// their arguments, and are slow by design.
+pub(super) fn may_show(command: &Command) -> bool {
+    !command.is_any(&[Flag::NoAuth, Flag::Secret])
+}
+
+impl SlowEntry {
+    /// Returns the entry of a call. Its `client` is missing if it has been killed meanwhile.
+    pub(super) fn new(call: &Call<'_>, took: Duration, client: Option<ClientInfo>) -> Self {
+        let mut entry = Self {
+            at_ms: call.cx.now_ms,
+            took,
+            args: shortened_args(call),
+            database: call.cx.database,
+            home: call.cx.numbering.home(),
+            ..Self::default()
+        };
+        if let Some(ClientInfo { user, endpoints, name, .. }) = client {
+            entry.user = user;
+            entry.client = endpoints.remote.to_string();
+            entry.client_name = name.get(..NAME_LEN_MAX).unwrap_or(&name).to_vec();
+        }
+        entry
+    }
+
+    /// Returns the number of the application or the plain database that it counts for in a full log.
+    fn owner(&self) -> usize {
+        self.home.unwrap_or(self.database).into()
+    }
+
+    fn is_within(&self, reach: &Reach) -> bool {
+        match reach {
+            Reach::All => true,
+            Reach::Application(home) => self.home == Some(*home),
+            Reach::Databases { databases, .. } => {
+                self.home.is_none() && databases.has(self.database)
+            }
+        }
+    }
+}
+
+fn shortened_args(call: &Call<'_>) -> Vec<Vec<u8>> {
+    let shorten = |arg: &[u8]| match arg.split_at_checked(ARG_LEN_MAX) {
+        Some((shown, more @ [_, ..])) => {
+            [shown, format!("... ({} more bytes)", more.len()).as_bytes()].concat()
+        }
+        _ => arg.to_vec(),
+    };
+    let group = call.command.name.split_once('|').map(|(group, _)| group.as_bytes());
+    let all = group.into_iter().chain(call.args.iter().map(|arg| &**arg));
+    let count = all.clone().count();
+    let shown_count = if count > ARG_COUNT_MAX { ARG_COUNT_MAX - 1 } else { count };
+    let mut args: Vec<_> = all.take(shown_count).map(shorten).collect();
+    if count > shown_count {
+        args.push(format!("... ({} more arguments)", count - shown_count).into());
+    }
+    args
+}
+
+/// A server's slow log.
+#[derive(Debug, Default)]
+pub struct SlowLog(Mutex<Entries>);
+
+#[derive(Debug, Default)]
+struct Entries {
+    /// The newest first.
+    kept: VecDeque<SlowEntry>,
+    next_id: u64,
+}
+
+impl SlowLog {
+    fn lock(&self) -> MutexGuard<'_, Entries> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn push(&self, entry: SlowEntry) {
+        let Entries { kept, next_id } = &mut *self.lock();
+        kept.push_front(SlowEntry { id: *next_id, ..entry });
+        *next_id += 1;
+        if kept.len() <= SLOW_COUNT_MAX {
+            return;
+        }
+        let mut counts = [0_usize; STORED_DATABASE_COUNT as usize];
+        for entry in &*kept {
+            if let Some(count) = counts.get_mut(entry.owner()) {
+                *count += 1;
+            }
+        }
+        let most = counts.iter().max();
+        let oldest = kept.iter().rposition(|entry| counts.get(entry.owner()) == most);
+        kept.remove(oldest.unwrap_or(SLOW_COUNT_MAX));
+    }
+
+    /// Drops the entries of a database.
+    pub(super) fn forget(&self, database: u8) {
+        self.lock().kept.retain(|entry| entry.database != database);
+    }
+
+    /// Returns the entries of some stored databases, the newest first.
+    #[must_use]
+    pub fn entries_of(&self, databases: &[u8]) -> Vec<SlowEntry> {
+        self.lock().kept.iter().filter(|it| databases.contains(&it.database)).cloned().collect()
+    }
+}
+
+/// `SLOWLOG GET [count]`; -1 is all. An entry has Redis's six fields, which libraries count.
+pub(crate) fn get(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let wanted_count = match call.args_from(1) {
+        [] => Some(10),
+        [count] => parse_integer(count).filter(|count| *count >= -1),
+        _ => {
+            let text =
+                "ERR unknown subcommand or wrong number of arguments for 'GET'. Try SLOWLOG HELP.";
+            return Err(text.into());
+        }
+    };
+    let wanted_count =
+        wanted_count.ok_or(Failure::from("ERR count should be greater than or equal to -1"))?;
+    let number = |value: u128| i64::try_from(value).unwrap_or(i64::MAX);
+    let reach = cx.session.reach();
+    let log = cx.session.shared.stats.slow_log.lock();
+    let shown = log.kept.iter().filter(|entry| entry.is_within(&reach));
+    let entries: Vec<_> = shown.take(usize::try_from(wanted_count).unwrap_or(usize::MAX)).collect();
+    out.array(entries.len());
+    for entry in entries {
+        out.array(6);
+        out.integer(number(entry.id.into()));
+        out.integer(number((entry.at_ms / 1000).into()));
+        out.integer(number(entry.took.as_micros()));
+        out.array(entry.args.len());
+        entry.args.iter().for_each(|arg| out.bulk(arg));
+        out.bulk(&entry.client);
+        out.bulk(&entry.client_name);
+    }
+    Ok(())
+}
+
+/// `SLOWLOG LEN`.
+pub(crate) fn len(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let reach = cx.session.reach();
+    let log = cx.session.shared.stats.slow_log.lock();
+    out.integer(count(log.kept.iter().filter(|entry| entry.is_within(&reach)).count()));
+    Ok(())
+}
+
+/// `SLOWLOG RESET`.
+pub(crate) fn reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let reach = cx.session.reach();
+    cx.session.shared.stats.slow_log.lock().kept.retain(|entry| !entry.is_within(&reach));
+    out.simple("OK");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_pushes_out_only_its_own_oldest_entries() {
+        let log = SlowLog::default();
+        let push = |database, home| log.push(SlowEntry { database, home, ..SlowEntry::default() });
+        push(3, None);
+        push(17, Some(16));
+        // An application with many databases has no more room than one with a single database.
+        (0..1000).for_each(|number| push(20 + u8::try_from(number % 16).unwrap(), Some(20)));
+        let ids: Vec<_> = log.lock().kept.iter().map(|entry| entry.id).collect();
+        assert_eq!(ids, (876..1002).rev().chain([1, 0]).collect::<Vec<_>>());
+
+        (0..1000).for_each(|_| push(3, None));
+        let counts = [3, 17].map(|database| log.entries_of(&[database]).len());
+        assert_eq!((counts, log.lock().kept.len()), ([64, 1], SLOW_COUNT_MAX));
+    }
+}
