@@ -99,7 +99,8 @@ fn a_large_flush_or_a_change_of_form_ends_no_cache_and_no_watch_of_another_r122(
     let [noisy, quiet] = ["noisy", "quiet"].map(|name| add_store(server, name));
     let [mut noisy_cache, mut quiet_cache] = [&noisy, &quiet].map(|password| {
         let mut client = log_in(cluster.servers[1].address(), password);
-        assert_eq!(client.last_of("HELLO 3,CLIENT TRACKING ON,GET k,WATCH k absent"), "+OK");
+        assert_eq!(client.last_of("SET watched 1"), "+OK");
+        assert_eq!(client.last_of("HELLO 3,CLIENT TRACKING ON,GET k,WATCH watched"), "+OK");
         client
     });
 
