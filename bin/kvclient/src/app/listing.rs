@@ -27,20 +27,20 @@ pub(super) fn gather(admin: &mut Admin<'_>) -> Result<Gathered<ApplicationStatus
     admin.json(&["STATS"])
 }
 
-/// Returns what the servers answer to a subcommand, and adds to `notes` what is missing.
+/// Returns what the servers answer to a subcommand, if any does. Adds to `notes` what is missing.
 fn items<T: DeserializeOwned>(
     admin: &mut Admin<'_>,
     words: &[&str],
     notes: &mut Vec<String>,
-) -> Vec<T> {
+) -> Option<Vec<T>> {
     let (items, missing) = match admin.json::<Gathered<T>>(words) {
-        Ok(all) if all.silent_servers.is_empty() => return all.items,
+        Ok(all) if all.silent_servers.is_empty() => return Some(all.items),
         Ok(all) => {
             let servers = all.silent_servers.join(", ");
-            (all.items, format!("no answer from {servers}, so the counts are too low"))
+            (Some(all.items), format!("no answer from {servers}, so the counts are too low"))
         }
         // The settings are of use without the counts.
-        Err(answer) => (Vec::new(), format!("the counts are missing: {}", answer.lines.concat())),
+        Err(answer) => (None, format!("the counts are missing: {}", answer.lines.concat())),
     };
     if !notes.contains(&missing) {
         notes.push(missing);
@@ -56,7 +56,7 @@ pub(super) fn list(admin: &mut Admin<'_>) -> Result<Report, Answer> {
         return Ok(Report::new(vec![line.to_owned()], json!([])));
     }
     let mut notes = Vec::new();
-    let statuses: Vec<ApplicationStatus> = items(admin, &["STATS"], &mut notes);
+    let statuses: Vec<ApplicationStatus> = items(admin, &["STATS"], &mut notes).unwrap_or_default();
     let status_of = |it: &Description| statuses.iter().find(|status| status.name == it.name);
     let mut lines = overview(all.iter().map(|it| (it, status_of(it))));
     add_part(&mut lines, all.iter().flat_map(|it| warnings(it, status_of(it))));
@@ -68,20 +68,20 @@ pub(super) fn list(admin: &mut Admin<'_>) -> Result<Report, Answer> {
 pub(super) fn show(admin: &mut Admin<'_>, name: &str) -> Result<Report, Answer> {
     let application = admin.get(name)?;
     let mut notes = Vec::new();
-    let statuses: Vec<ApplicationStatus> = items(admin, &["STATS"], &mut notes);
+    let statuses: Vec<ApplicationStatus> = items(admin, &["STATS"], &mut notes).unwrap_or_default();
     let status = statuses.iter().find(|status| status.name == name);
-    let (mut slow, mut largest) = (Vec::new(), Vec::new());
+    let (mut slow, mut largest) = (None, None);
     if application.stage == Stage::Ready {
-        slow = items(admin, &["SLOWLOG", name], &mut notes);
-        largest = items(admin, &["LARGEST", name], &mut notes);
+        slow = items::<SlowCommand>(admin, &["SLOWLOG", name], &mut notes);
+        largest = items::<LargeCollection>(admin, &["LARGEST", name], &mut notes);
     }
 
     let mut lines = overview([(&application, status)].into_iter());
     add_part(&mut lines, details(&application, status));
     add_part(&mut lines, warnings(&application, status));
     add_part(&mut lines, status.map(|status| share_lines(&status.shares)).unwrap_or_default());
-    add_part(&mut lines, slow_lines(&slow));
-    add_part(&mut lines, largest_lines(&largest));
+    add_part(&mut lines, slow.as_deref().map(slow_lines).unwrap_or_default());
+    add_part(&mut lines, largest.as_deref().map(largest_lines).unwrap_or_default());
     let mut json = to_json(&application, status);
     extend(&mut json, json!({ "slow_log": slow, "largest": largest }));
     Ok(Report { notes, ..Report::new(lines, json) })

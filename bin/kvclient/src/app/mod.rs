@@ -36,11 +36,6 @@ use terminal::exit_status::{Status, complain};
 pub(crate) use add::{Added, add};
 pub(crate) use passwords::Passwords;
 
-/// Returns all applications, in the order of their names.
-pub(crate) fn list(client: &mut Client) -> Result<Vec<applications::Description>, Answer> {
-    Admin::new(client).list()
-}
-
 /// Runs one command, and writes its result.
 pub(crate) fn run(client: &mut Client, args: &AppArgs) -> io::Result<Status> {
     match execute(&mut Admin::new(client), &args.verb) {

@@ -112,7 +112,7 @@ pub(super) fn run(admin: &mut Admin<'_>, args: &PasswordArgs) -> Result<Report, 
         }
         None => Passwords::New.store(admin, name)?,
     };
-    let first = format!("{name} has this password too");
+    let first = format!("{name} takes this address besides the old one");
     let mut report = Report::new(vec![first], json!({ "name": name }));
     report.add_address(name, &addresses, stored.new_password.as_deref());
     report.lines.push(format!(

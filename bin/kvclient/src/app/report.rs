@@ -43,9 +43,10 @@ impl Report {
     /// Adds an application's address, with its password if that is new.
     pub(super) fn add_address(&mut self, name: &str, at: &Addresses, password: Option<&str>) {
         if let Some(line) = self.lines.last_mut() {
-            line.push_str(match password {
-                Some(_) => ". Its password is shown only now:",
-                None => ". Its address:",
+            line.push_str(if password.is_some() {
+                ". Its password is shown only now:"
+            } else {
+                ":"
             });
         }
         let address = at.url(name, password.unwrap_or(PLACEHOLDER));

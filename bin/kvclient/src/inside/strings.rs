@@ -98,12 +98,14 @@ fn queue(connection: &mut RedisConnection, key: &[u8], change: Change<'_>) {
 
 /// Sends the queued commands, and then `EXEC`. Returns the numbers among their replies.
 fn execute(connection: &mut RedisConnection, queued_count: usize) -> Result<Vec<i64>, Answer> {
-    connection.send()?;
+    // A server that refuses a long value says why before it closes the connection.
+    let sent = connection.send();
     for _ in 0..queued_count {
         if let Some(error) = connection.reply(error_in)? {
             return Err(error.into());
         }
     }
+    sent?;
     // Only from here on can anything take effect.
     let executed = connection.call(&[b"EXEC"], |reply| match reply {
         Reply::Array(replies) => {
