@@ -9,7 +9,7 @@ use super::{METRICS, gathered, metrics, stats_of, sum_of};
 
 const STORE: &str = r#"{"kind":"store","database_count":2}"#;
 
-/// Sends 12 commands in one write, of which 4 fail. With its `AUTH`, a connection has then sent 13.
+/// Sends 12 commands in one write, of which 4 fail.
 fn send_mixture(client: &mut Resp) {
     let requests =
         "SET a x,GET a,INCR a,NONSENSE,GET,SELECT 1,SET b 1,MULTI,INCR b,EXEC,LPOP b,PUBLISH c m";
@@ -34,7 +34,8 @@ fn every_command_counts_once_for_its_application_wherever_it_is_sent_or_forwarde
     clients.iter_mut().for_each(send_mixture);
     send_mixture(&mut Resp::connect(addresses[1]));
 
-    let expected = [39, 12, 3, 2];
+    // An `AUTH` counts for the database in which it is sent, which is not yet the application's.
+    let expected = [36, 12, 3, 2];
     for address in &addresses {
         eventually("a server has all counts", || figures(&stats_of(*address, "shop")) == expected);
     }
@@ -43,7 +44,7 @@ fn every_command_counts_once_for_its_application_wherever_it_is_sent_or_forwarde
         Some(cluster.status()).filter(|it| it.applications.get(1).map(figures) == Some(expected))
     });
     assert!(status.applications[1].total.request_us > 0);
-    for (name, count) in [("requests_total", 39.0), ("errors_total", 12.0), ("connections", 3.0)] {
+    for (name, count) in [("requests_total", 36.0), ("errors_total", 12.0), ("connections", 3.0)] {
         let sample = format!("ringcask_application_{name}{{application=\"shop\"}}");
         assert_eq!(sum_of(&cluster.servers, &sample), count, "{name}");
     }
@@ -53,14 +54,14 @@ fn every_command_counts_once_for_its_application_wherever_it_is_sent_or_forwarde
     let row = shown.lines().find(|line| line.starts_with("shop")).unwrap();
     assert!(row.contains(" of 1") && row.contains("noeviction"), "{shown}");
 
-    // The plain client's `SELECT` counts for the database that it selects.
-    for (name, count) in [("requests", 7.0), ("errors", 1.0)] {
+    // The plain client has sent six commands behind its `SELECT`.
+    for (name, count) in [("requests", 6.0), ("errors", 1.0)] {
         let sample = format!("ringcask_database_{name}_total{{database=\"1\"}}");
         assert_eq!(sum_of(&cluster.servers, &sample), count, "{name}");
     }
     eventually("the status has the plain database", || {
         let databases = cluster.status().databases;
-        databases.iter().any(|it| (it.database, it.total.requests) == (1, 7))
+        databases.iter().any(|it| (it.database, it.total.requests) == (1, 6))
     });
 
     // The servers answer without the ECS, and name the one whose part is missing.
@@ -69,7 +70,7 @@ fn every_command_counts_once_for_its_application_wherever_it_is_sent_or_forwarde
     cluster.servers[2].kill();
     let all = gathered::<ApplicationStatus>(&mut admin, "APP STATS");
     assert_eq!(all.silent_servers, [addresses[2].to_string()]);
-    assert_eq!(all.items[1].total.requests, 26);
+    assert_eq!(all.items[1].total.requests, 24);
 }
 
 #[test]
