@@ -6,6 +6,8 @@ mod logins;
 mod outages;
 mod privacy;
 mod removal;
+mod sentinel;
+mod shares;
 mod watching;
 mod whole_table;
 

@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, PipeWriter, Write as _};
 use std::net::SocketAddr;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
 
@@ -166,7 +167,7 @@ fn the_manuals_haproxy_takes_clients_away_from_a_server_that_hangs() {
 }
 
 /// A program of `clients/sentinel`, with its worker if it has one.
-struct Client {
+pub(crate) struct Client {
     name: &'static str,
     programs: Vec<Group>,
     input: PipeWriter,
@@ -176,14 +177,26 @@ struct Client {
 
 impl Client {
     fn start(name: &'static str, cluster: &Cluster, secrets: Option<&Secrets>) -> Self {
+        let authority = secrets.map(|secrets| secrets.path("certs/ca.pem"));
+        let mut variables = vec![("REDIS_USER", "jobs"), ("REDIS_PASSWORD", "jobs-word")];
+        variables
+            .extend(authority.as_ref().map(|path| ("TLS_CA", Path::new(path).to_str().unwrap())));
+        Self::start_with(name, &cluster.addresses(), &variables)
+    }
+
+    /// Starts a client with some of the variables that `run.sh` describes.
+    pub(crate) fn start_with(
+        name: &'static str,
+        sentinels: &[String],
+        variables: &[(&str, &str)],
+    ) -> Self {
         let home = TempDir::new_in(scratch()).unwrap();
         let output = File::create(home.path().join("output")).unwrap();
         let start = |action: &str, input: Stdio| {
             let mut command = Command::new(top().join("tests/clients/sentinel/run.sh"));
-            command.args([name, action]).args(cluster.addresses());
+            command.args([name, action]).args(sentinels);
             command.env("JOB_LOG", home.path().join("runs")).env_remove("TLS_CA");
-            command.envs(secrets.map(|secrets| ("TLS_CA", secrets.path("certs/ca.pem"))));
-            command.envs([("REDIS_USER", "jobs"), ("REDIS_PASSWORD", "jobs-word")]);
+            command.envs(variables.iter().copied());
             command.stdout(output.try_clone().unwrap()).stderr(output.try_clone().unwrap());
             Group::spawn(command.stdin(input).current_dir(&home))
         };
@@ -239,7 +252,7 @@ impl Drop for Client {
     }
 }
 
-fn run_jobs(clients: &mut [Client]) {
+pub(crate) fn run_jobs(clients: &mut [Client]) {
     clients.iter_mut().for_each(Client::send);
     clients.iter_mut().for_each(Client::await_all_jobs);
 }

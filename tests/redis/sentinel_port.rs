@@ -9,7 +9,7 @@ use harness::{Server, Setup, eventually, eventually_some};
 
 const ASK: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster";
 
-fn sentinel_address(server: &Server) -> SocketAddr {
+pub(crate) fn sentinel_address(server: &Server) -> SocketAddr {
     eventually_some("the server names its port for Sentinel clients", || {
         let log = server.log();
         let (_, rest) = log.rsplit_once("listening for Sentinel clients on ")?;

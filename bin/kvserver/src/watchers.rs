@@ -47,11 +47,14 @@ impl Watchers {
         let sentinel = context.redis.sentinel();
         let (stop, stopped) = bounded(0);
         if node.cluster().is_none() {
-            sentinel.begin(run_id, addresses, Duration::MAX);
+            sentinel.begin(run_id, addresses, Duration::MAX, || 0);
             sentinel.note_ready(now_ms());
             return Ok(Self { stop, threads: Vec::new() });
         }
-        sentinel.begin(run_id, addresses, failure_timeout + FAILOVER_MARGIN);
+        // The node holds the Sentinel, so the Sentinel must not hold the node.
+        let weak_node = Arc::downgrade(node);
+        let led = move || weak_node.upgrade().map_or(0, |node| led_databases(&node));
+        sentinel.begin(run_id, addresses, failure_timeout + FAILOVER_MARGIN, led);
         let spawn = |name: &str, round: Round| {
             let context = Arc::clone(context);
             let node = Arc::clone(node);
@@ -78,6 +81,14 @@ impl Watchers {
             }
         }
     }
+}
+
+/// Returns the bits of the pinned databases whose primary this server is.
+fn led_databases(node: &Node) -> u64 {
+    let map = node.map();
+    let (id, _) = node.identity();
+    let is_led = |database: &u8| map.slot(map.pinned_slot(*database)).primary_id() == Some(id);
+    node.forms().pinned.iter().filter(is_led).fold(0, |bits, database| bits | 1 << database)
 }
 
 /// Checks this server as `/readyz` does, and announces a change of the master.

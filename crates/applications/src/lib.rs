@@ -14,6 +14,7 @@
 //! | `changes` | adds and changes entries, and chooses their databases |
 //! | `logins` | knows a server's connections of applications, and which must end |
 //! | `removal` | the steps of a removal |
+//! | `shares` | how much of a server one application may hold |
 
 #[macro_use]
 extern crate mutant;
@@ -24,6 +25,7 @@ mod error;
 mod logins;
 mod options;
 mod removal;
+mod shares;
 
 pub use description::Description;
 pub use error::Error;
@@ -31,6 +33,7 @@ pub use eviction::{Application, Kind, Stage};
 pub use logins::{ConnectionId, Grant, Logins};
 pub use options::{LEN_MAX_DEFAULT, NAME_LEN_MAX, Options, check_name};
 pub use removal::{Removal, RemovalStep};
+pub use shares::{KeyShares, KeySpaces, Share, Shares, SpaceShare};
 
 /// The first word of the error for a change that is stored, but that not all servers have confirmed.
 pub const UNCONFIRMED: &str = "UNCONFIRMED";

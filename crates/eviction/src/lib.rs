@@ -31,6 +31,8 @@ pub use application::{Application, Kind, Stage};
 pub use coldest::ColdKeys;
 pub use planner::{Admissions, Plan, Planner, Task};
 pub use policy::Policy;
-pub use report::{Amount, Amounts, Holdings, Report, Space, Tightness, digest_of};
+pub use report::{
+    Amount, Amounts, Holdings, Overrun, Report, Space, Tightness, digest_of, millionths,
+};
 pub use settings::{Databases, LEASE, Pool, Rule, Settings, parse_len};
 pub use victims::{Candidate, SampleProgress};

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use crate::coldest::ColdKeys;
 use crate::policy::Policy;
-use crate::report::{Amount, Amounts, MILLION, Report, Tightness, share};
+use crate::report::{Amount, Amounts, MILLION, Overrun, Report, Tightness, share};
 use crate::settings::{Databases, Pool, Settings};
 use crate::victims::Candidate;
 
@@ -145,6 +145,7 @@ impl Planner {
             old.disk = Tightness::Roomy;
             old.memory = Tightness::Roomy;
             old.coldest = None;
+            old.overruns.clear();
         }
         self.own_id = own.server;
         self.reports.extend(others.into_iter().chain([own]).map(|report| (report.server, report)));
@@ -164,6 +165,9 @@ impl Planner {
         plan.admissions.credit_len = free_len.unwrap_or(u64::MAX) / part_count;
         for pool in settings.pools() {
             self.plan_pool(pool, own, &mut plan);
+        }
+        for overrun in self.reports.values().flat_map(|report| &report.overruns) {
+            plan_overrun(overrun, settings, own, &mut plan);
         }
         // A sum without some slots is too low, and would let writes pass at each change of the map.
         let counts = |id: &u128| self.counted_reports().any(|report| report.server == *id);
@@ -263,6 +267,24 @@ impl Planner {
         if len > 0 {
             let excess_len = if for_space_len > 0 { 0 } else { excess_len };
             plan.tasks.push(Task { pool, len, excess_len, evictable });
+        }
+    }
+}
+
+/// Refuses or evicts for an application that has more than its share at some server (R123).
+fn plan_overrun(overrun: &Overrun, settings: &Settings, own: &Report, plan: &mut Plan) {
+    if overrun.is_refused {
+        plan.admissions.refused.0 |= overrun.databases;
+    }
+    // An adopted database may be in one pool with those of others.
+    for pool in settings.pools().filter_map(|pool| pool.within(Databases(overrun.databases))) {
+        let evictable = own.primary.evictable(pool);
+        let len = share(evictable.len, overrun.surplus_ppm, MILLION);
+        let task = Task { pool, len, excess_len: 0, evictable };
+        match plan.tasks.iter_mut().find(|planned| planned.pool == pool) {
+            Some(planned) if planned.len < len => *planned = task,
+            None if len > 0 => plan.tasks.push(task),
+            Some(_) | None => {}
         }
     }
 }

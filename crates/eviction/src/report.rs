@@ -106,6 +106,12 @@ impl Amount {
     }
 }
 
+/// Returns how many millionths of `all` a part is, rounded up; zero if `all` is.
+#[must_use]
+pub fn millionths(part: u64, all: u64) -> u64 {
+    share(MILLION, part, all)
+}
+
 /// What each database takes. Its JSON ends with the [listed](Self::listed) ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<Amount>", into = "Vec<Amount>")]
@@ -182,10 +188,17 @@ impl Space {
         self.len_max.saturating_sub(live_len.saturating_sub(evictable_len))
     }
 
+    /// Returns the bytes that caches may have, if `evictable_len` of the `live_len` bytes are theirs.
+    #[must_use]
+    pub fn caches_len_max(self, live_len: u64, evictable_len: u64) -> u64 {
+        share(self.room_len(live_len, evictable_len), CACHE_PERCENT, 100)
+    }
+
     /// Returns the millionths of the evictable data that must go, and how short the space is.
     fn judge(self, live_len: u64, evictable_len: u64) -> (u64, Tightness) {
         let room_len = self.room_len(live_len, evictable_len);
-        let surplus_len = evictable_len.saturating_sub(share(room_len, CACHE_PERCENT, 100));
+        let surplus_len =
+            evictable_len.saturating_sub(self.caches_len_max(live_len, evictable_len));
         let free_len = self.len_max.saturating_sub(self.used_len);
         let tightness = if free_len < room_len / CROWDED_PART {
             Tightness::Crowded
@@ -194,7 +207,7 @@ impl Space {
         } else {
             Tightness::Roomy
         };
-        (share(MILLION, surplus_len, evictable_len), tightness)
+        (millionths(surplus_len, evictable_len), tightness)
     }
 }
 
@@ -241,6 +254,20 @@ pub struct Report {
     pub coldest: Option<ColdKeys>,
     /// The last two fields of each [`Amount`] in `primary`, for which its released form has no place.
     pub expiring_lens: Vec<[u64; 2]>,
+    /// The applications that have more than their shares of its disk or memory.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub overruns: Vec<Overrun>,
+}
+
+/// An application that has more than its share of a server's disk or memory (R123).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Overrun {
+    /// The bits of the application's databases.
+    pub databases: u64,
+    /// Whether its keys that cannot be evicted are too many.
+    pub is_refused: bool,
+    /// The millionths of its evictable data that must go.
+    pub surplus_ppm: u64,
 }
 
 /// Returns a number by which two servers can tell whether they mean the same slots, in rising order.
@@ -280,6 +307,7 @@ impl Report {
             evicted_count,
             slots_digest: None,
             coldest: None,
+            overruns: Vec::new(),
             expiring_lens: primary
                 .listed()
                 .map(|it| [it.expiring_len, it.expiring_memory_len])

@@ -61,6 +61,15 @@ pub struct Pool {
     pub rule: Rule,
 }
 
+impl Pool {
+    /// Returns the part of the pool that lies in these databases, if any does.
+    #[must_use]
+    pub fn within(self, databases: Databases) -> Option<Self> {
+        let databases = Databases(self.databases.0 & databases.0);
+        (databases.0 != 0).then_some(Self { databases, ..self })
+    }
+}
+
 /// The settings of a cluster's databases: all that decides about eviction, their channels, and the
 /// applications that they belong to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -185,10 +194,17 @@ impl Settings {
         single.map(|database| self.pool_of(*database)).chain(of_applications).chain(of_cluster)
     }
 
-    /// Returns whether any limit or policy is set, so that servers must make rounds.
+    /// Returns whether any limit or policy is set, or space is divided, so that servers must make rounds.
     #[must_use]
     pub fn is_active(&self) -> bool {
-        self.pools().any(|pool| pool.rule != Rule::default())
+        self.has_shares() || self.pools().any(|pool| pool.rule != Rule::default())
+    }
+
+    /// Returns whether disks and the memory for keys are divided. The only application starves no
+    /// other, so it may fill them (R123).
+    #[must_use]
+    pub fn has_shares(&self) -> bool {
+        self.applications.len() > 1
     }
 
     /// Returns whether any policy evicts.

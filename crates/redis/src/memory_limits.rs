@@ -3,7 +3,7 @@
 //! | what | is limited by |
 //! |---|---|
 //! | a run: what it reads, changes and replies, and Lua's heap | [`request_len_max`] |
-//! | queued commands, watched keys, subscriptions, blocked commands and names of connections | one budget for all connections |
+//! | queued commands, watched keys, subscriptions, blocked commands and names of connections | one budget for all connections, of which an application has a share (R123) |
 //! | a flush, and reading or changing the functions | a [`MemoryTurn`] |
 //!
 //! All of them also get no more than the rest of the server has left ([`SPARE`]).
@@ -13,6 +13,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use applications::Share;
 use spare::{Pool, RUN_LEN_MIN, SPARE};
 
 use crate::call::{Failure, Outcome};
@@ -23,6 +24,9 @@ pub const NO_MEMORY: &str =
 
 const NO_CLIENT_MEMORY: &str = "OOM transactions, watched keys and subscriptions hold all the memory \
                                 that --buffer-bytes and --max-memory allow";
+
+const NO_SHARE: &str = "OOM this application's transactions, watched keys and subscriptions hold its \
+                        share of the memory that --buffer-bytes and --max-memory allow";
 
 /// A claim of this size is not counted, so ordinary transactions pass whatever others hold.
 const UNCOUNTED_LEN_MAX: usize = 16 << 10;
@@ -70,9 +74,17 @@ impl MemoryTurn {
     }
 }
 
-/// The memory that all connections hold from one command to the next.
+/// The memory that connections hold from one command to the next.
 #[derive(Debug)]
 pub(crate) struct ClientBudget {
+    /// What all connections of the server hold.
+    whole: Arc<Whole>,
+    /// The part of that which an application holds. `None` for plain clients, who have no share.
+    application_len: Option<AtomicUsize>,
+}
+
+#[derive(Debug)]
+struct Whole {
     len_max: usize,
     held_len: AtomicUsize,
 }
@@ -84,12 +96,59 @@ impl Default for ClientBudget {
 }
 
 impl ClientBudget {
+    /// Returns the plain clients' budget at a new server.
     pub(crate) fn new(len_max: usize) -> Self {
-        Self { len_max, held_len: 0.into() }
+        Self { whole: Arc::new(Whole { len_max, held_len: 0.into() }), application_len: None }
     }
 
+    /// Returns the budget of a new application at the same server.
+    pub(crate) fn for_application(&self) -> Self {
+        Self { whole: Arc::clone(&self.whole), application_len: Some(0.into()) }
+    }
+
+    /// Returns what all connections of the server hold.
     pub(crate) fn held_len(&self) -> usize {
-        self.held_len.load(Relaxed)
+        self.whole.held_len.load(Relaxed)
+    }
+
+    fn len_max(&self) -> usize {
+        self.whole.len_max.min(lone_request_len_max()).min(SPARE.left_for(Pool::Sessions))
+    }
+
+    /// Returns what the application holds, and may hold.
+    pub(crate) fn share(&self) -> Share {
+        self.share_with(self.application_len.as_ref().map_or(0, |len| len.load(Relaxed)))
+    }
+
+    fn share_with(&self, own_len: usize) -> Share {
+        Share::of(self.len_max() as u64, self.held_len() as u64, own_len as u64)
+    }
+
+    fn take(&self, len: usize) -> Outcome<()> {
+        if let Some(own) = &self.application_len {
+            let grown = |held| self.share_with(held).admits(len as u64).then_some(held + len);
+            own.fetch_update(Relaxed, Relaxed, grown).or(Err(NO_SHARE))?;
+        }
+        let len_max = self.len_max();
+        let grown = |held_len: usize| Some(held_len + len).filter(|sum| *sum <= len_max);
+        if self.whole.held_len.fetch_update(Relaxed, Relaxed, grown).is_err() {
+            self.lessen_application(len);
+            return Err(Failure::from(NO_CLIENT_MEMORY));
+        }
+        SPARE.add(Pool::Sessions, len);
+        Ok(())
+    }
+
+    fn give_back(&self, len: usize) {
+        self.whole.held_len.fetch_sub(len, Relaxed);
+        self.lessen_application(len);
+        SPARE.remove(Pool::Sessions, len);
+    }
+
+    fn lessen_application(&self, len: usize) {
+        if let Some(own) = &self.application_len {
+            own.fetch_sub(len, Relaxed);
+        }
     }
 }
 
@@ -118,14 +177,15 @@ impl Claim {
     pub(crate) fn grow(&mut self, more_len: usize, budget: &Arc<ClientBudget>) -> Outcome<()> {
         let added_len = counted_len(self.len + more_len) - counted_len(self.len);
         if added_len > 0 {
-            let len_max =
-                budget.len_max.min(lone_request_len_max()).min(SPARE.left_for(Pool::Sessions));
-            let grown = |held_len: usize| Some(held_len + added_len).filter(|sum| *sum <= len_max);
-            if budget.held_len.fetch_update(Relaxed, Relaxed, grown).is_err() {
-                return Err(Failure::from(NO_CLIENT_MEMORY));
+            if self.budget.as_ref().is_some_and(|own| Arc::ptr_eq(own, budget)) {
+                budget.take(added_len)?;
+            } else {
+                // After a login to another application, all of the claim moves to the new budget.
+                budget.take(counted_len(self.len) + added_len)?;
+                if let Some(old) = self.budget.replace(Arc::clone(budget)) {
+                    old.give_back(counted_len(self.len));
+                }
             }
-            SPARE.add(Pool::Sessions, added_len);
-            self.budget.get_or_insert_with(|| Arc::clone(budget));
         }
         self.len += more_len;
         Ok(())
@@ -135,8 +195,7 @@ impl Claim {
     pub(crate) fn shrink(&mut self, less_len: usize) {
         let freed_len = counted_len(self.len) - counted_len(self.len - less_len);
         if let Some(budget) = &self.budget {
-            budget.held_len.fetch_sub(freed_len, Relaxed);
-            SPARE.remove(Pool::Sessions, freed_len);
+            budget.give_back(freed_len);
         }
         self.len -= less_len;
     }
@@ -176,5 +235,18 @@ mod tests {
         assert!(small.grow(1, &budget).is_ok());
         drop((large, small));
         assert_eq!(budget.held_len(), 0);
+    }
+
+    #[test]
+    fn a_claim_that_grows_after_a_login_counts_for_the_new_application_r123() {
+        let plain = ClientBudget::new(100);
+        let [first, second] = [(); 2].map(|()| Arc::new(plain.for_application()));
+        let mut claim = Claim::default();
+        assert!(claim.grow(UNCOUNTED_LEN_MAX + 20, &first).is_ok());
+        assert!(claim.grow(41, &second).is_err());
+        assert!(claim.grow(40, &second).is_ok());
+        assert_eq!((first.share().held, second.share().held, plain.held_len()), (0, 60, 60));
+        drop(claim);
+        assert_eq!((second.share(), plain.held_len()), (Share { held: 0, limit: 75 }, 0));
     }
 }

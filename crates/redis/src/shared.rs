@@ -17,7 +17,7 @@ use crate::peers::key_counts::ReportedCounts;
 use crate::peers::receivers::RecentReceivers;
 use crate::peers::sentinel::Sentinel;
 use crate::pubsub::subscriptions::Registry;
-use crate::script::cache::ScriptCache;
+use crate::script::cache::{ForwardedSources, ScriptCache};
 use crate::tracking;
 
 /// How a server presents itself to clients.
@@ -48,8 +48,7 @@ pub struct Shared {
     pub(crate) clients: Arc<Clients>,
     pub(crate) monitors: Arc<Monitors>,
     pub(crate) scripts: ScriptCache,
-    /// The scripts and libraries that other servers have forwarded. No client can name these.
-    pub(crate) forwarded_sources: ScriptCache,
+    pub(crate) forwarded_sources: ForwardedSources,
     pub(crate) stats: Stats,
     pub(crate) subscriptions: Arc<Registry>,
     pub(crate) recent_receivers: RecentReceivers,
@@ -107,7 +106,7 @@ impl Shared {
         let client_budget = Arc::new(ClientBudget::new(clients_len));
         let tracking = Arc::new(tracking::registry::Registry::within(clients_len));
         let scripts = ScriptCache::within(scripts_len);
-        let forwarded_sources = ScriptCache::within(scripts_len);
+        let forwarded_sources = ForwardedSources::within(scripts_len);
         Self { client_budget, tracking, scripts, forwarded_sources, ..self }
     }
 

@@ -6,7 +6,8 @@ const Redis = require('ioredis');
 
 const { SENTINELS, JOB_LOG, TLS_CA, REDIS_USER: username, REDIS_PASSWORD: password } = process.env;
 const sentinels = SENTINELS.split(' ').map((it) => it.split(':')).map(([host, port]) => ({ host, port: Number(port) }));
-const options = { sentinels, name: 'mymaster' };
+const { MASTER_NAME = 'mymaster', APPLICATION_PASSWORD } = process.env;
+const options = { sentinels, name: MASTER_NAME, password: APPLICATION_PASSWORD, sentinelPassword: APPLICATION_PASSWORD };
 if (TLS_CA) {
     const tls = { ca: fs.readFileSync(TLS_CA) };
     Object.assign(options, { username, password, sentinelUsername: username, sentinelPassword: password });

@@ -1,9 +1,13 @@
 # The Sentinel client of redis-py.
+import os
+
 import jobs
 from redis import RedisError, Sentinel
 
 sentinels = [(host, int(port)) for host, port in (it.rsplit(":", 1) for it in jobs.ADDRESSES)]
-master = Sentinel(sentinels, sentinel_kwargs=jobs.OPTIONS, **jobs.OPTIONS).master_for("mymaster")
+options = {"password": os.environ.get("APPLICATION_PASSWORD"), **jobs.OPTIONS}
+sentinel = Sentinel(sentinels, sentinel_kwargs=jobs.OPTIONS, **options)
+master = sentinel.master_for(os.environ.get("MASTER_NAME", "mymaster"))
 
 
 def write(name: str) -> None:

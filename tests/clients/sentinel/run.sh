@@ -6,6 +6,7 @@
 #
 # A job appends its name and the time to the file $JOB_LOG. For redis_py and ioredis, a job is a write to the set of that name.
 # With $TLS_CA the clients use TLS, and log in with $REDIS_USER and $REDIS_PASSWORD.
+# redis_py and ioredis ask for $MASTER_NAME if it is set, and log in with $APPLICATION_PASSWORD. Only ioredis sends that to Sentinel too.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)

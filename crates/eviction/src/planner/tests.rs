@@ -185,3 +185,22 @@ fn a_refusal_lasts_for_two_seconds_while_a_primary_has_not_reported_r93() {
         assert_eq!(plan.admissions.refused.0, refused);
     }
 }
+
+#[test]
+fn an_application_over_its_share_at_any_server_is_refused_or_evicted_r123() {
+    let settings = settings(0, Policy::AllkeysLru);
+    let own = report(1, [10, 10]);
+    let with = |server, overruns| Report { overruns, ..report(server, [10, 10]) };
+    let kept = Overrun { databases: 0b01, is_refused: true, surplus_ppm: 0 };
+    let cache = |surplus_ppm| Overrun { databases: 0b10, is_refused: false, surplus_ppm };
+    let others = vec![with(2, vec![kept, cache(MILLION / 10)]), with(3, vec![cache(MILLION / 5)])];
+    assert_eq!(Report::from_bytes(&others[0].to_bytes()).unwrap().overruns, others[0].overruns);
+    let mut planner = Planner::default();
+    let plan = planner.step(0, &settings, own.clone(), others, &[1, 2, 3]);
+    assert_eq!((lens(&plan), plan.admissions.refused.0), (vec![200], 0b01));
+    assert_eq!(plan.tasks[0].pool.databases, Databases(0b10));
+
+    // A silent server cannot say that it has space again.
+    let plan = planner.step(0, &settings, own, vec![], &[1, 2, 3]);
+    assert_eq!((lens(&plan), plan.admissions.refused.0), (vec![], 0));
+}

@@ -53,7 +53,8 @@ pub(super) fn report(
     let evicted_count = node.evicted_count();
     let holdings = Holdings { primary, held, disk, memory: Some(memory), evicted_count };
     let slots_digest = Some(digest_of(slots.iter().map(SlotId::index)));
-    Report { slots_digest, coldest, ..Report::new(id.0, settings, &holdings) }
+    let overruns = context.redis.divide_space(settings, &holdings);
+    Report { slots_digest, coldest, overruns, ..Report::new(id.0, settings, &holdings) }
 }
 
 /// Returns the data of the slots that this server leads, while it makes rounds.

@@ -82,7 +82,7 @@ impl Known {
     }
 
     /// Returns the applications in new settings. Those that go on keep what this server has for them.
-    fn renewed(&self, settings: &Settings, own_channels: OwnChannels) -> Self {
+    fn renewed(&self, settings: &Settings, own_channels: OwnChannels, shared: &Shared) -> Self {
         let mut new = Self { own_channels, ..Self::default() };
         for (name, entry) in &settings.applications {
             let local = match self.by_name.get(name).filter(|old| old.entry().id == entry.id) {
@@ -90,7 +90,7 @@ impl Known {
                     old.set_entry(entry);
                     Arc::clone(old)
                 }
-                None => Arc::new(LocalApplication::new(name, entry)),
+                None => Arc::new(LocalApplication::new(name, entry, shared)),
             };
             for database in entry.mask().iter() {
                 new.by_database.insert(database, (entry.home(), Arc::clone(&local)));
@@ -118,6 +118,11 @@ impl Directory {
     /// Returns all applications, in the order of their names.
     pub fn all(&self) -> Vec<Arc<LocalApplication>> {
         self.lock().known.by_name.values().cloned().collect()
+    }
+
+    /// Returns how many applications there are.
+    pub(super) fn count(&self) -> usize {
+        self.lock().known.by_name.len()
     }
 
     /// Returns the application of this name.
@@ -186,7 +191,7 @@ impl Shared {
         let mut state = directory.lock();
         let outdated = state.logins.apply(settings);
         if !state.known.is_current(settings, own_channels) {
-            let renewed = state.known.renewed(settings, own_channels);
+            let renewed = state.known.renewed(settings, own_channels, self);
             state.known.given_up_in(&renewed).for_each(|it| self.stats.forget_database(it));
             state.known = Arc::new(renewed);
             directory.version.fetch_add(1, Ordering::Release);

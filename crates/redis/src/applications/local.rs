@@ -6,8 +6,11 @@ use std::time::{Duration, Instant};
 
 use applications::Application;
 
+use super::shares::Usage;
 use crate::functions::KnownCatalog;
+use crate::memory_limits::ClientBudget;
 use crate::script::cache::ScriptCache;
+use crate::shared::Shared;
 
 /// Least time between two warnings that an application lacks a database. Its clients may try often.
 const WARNING_EVERY: Duration = Duration::from_secs(60);
@@ -20,16 +23,20 @@ pub struct LocalApplication {
     entry: RwLock<Arc<Application>>,
     pub(crate) scripts: ScriptCache,
     pub(crate) functions: KnownCatalog,
+    pub(crate) client_budget: Arc<ClientBudget>,
+    pub(super) usage: Usage,
     pub(super) connection_count: AtomicUsize,
     warned_at: Mutex<Option<Instant>>,
 }
 
 impl LocalApplication {
-    pub(super) fn new(name: &str, entry: &Application) -> Self {
+    pub(super) fn new(name: &str, entry: &Application, shared: &Shared) -> Self {
         Self {
             name: name.to_owned(),
             entry: RwLock::new(Arc::new(entry.clone())),
-            scripts: ScriptCache::default(),
+            scripts: shared.scripts.for_application(),
+            client_budget: Arc::new(shared.client_budget.for_application()),
+            usage: Usage::default(),
             functions: KnownCatalog::default(),
             connection_count: AtomicUsize::new(0),
             warned_at: Mutex::default(),

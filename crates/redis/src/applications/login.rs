@@ -13,6 +13,7 @@ use names::Numbering;
 use protocol::Credentials;
 
 use super::local::LocalApplication;
+use super::shares::Place;
 use crate::call::{Call, Outcome};
 use crate::commands::connection::WRONG_PASSWORD;
 use crate::connection::session::Session;
@@ -29,6 +30,8 @@ pub(crate) struct Membership {
     shared: Arc<Shared>,
     connection: ConnectionId,
     application: Arc<LocalApplication>,
+    /// `None` for an administrator, and at the port that is only a Sentinel.
+    place: Option<Place>,
 }
 
 impl Membership {
@@ -40,7 +43,7 @@ impl Membership {
     ) -> Option<Self> {
         let application = shared.applications.open(connection, grant)?;
         application.connection_count.fetch_add(1, Relaxed);
-        Some(Self { shared: Arc::clone(shared), connection, application })
+        Some(Self { shared: Arc::clone(shared), connection, application, place: None })
     }
 }
 
@@ -127,6 +130,9 @@ impl Session {
             return Err(WRONG_PASSWORD.into());
         };
 
+        if has_password && !self.is_sentinel {
+            self.count_for_share(&application)?;
+        }
         if has_password {
             self.login.enter_application(&application.name, numbering);
         } else {
@@ -137,6 +143,18 @@ impl Session {
             self.set_numbering(numbering)
         } else {
             self.begin_anew(numbering)
+        }
+        Ok(())
+    }
+
+    /// Turns the connection away if the application has its share of connections (R123).
+    fn count_for_share(&mut self, application: &Arc<LocalApplication>) -> Outcome<()> {
+        if self.membership.as_ref().is_some_and(|membership| membership.place.is_some()) {
+            return Ok(());
+        }
+        let Some(place) = self.take_place(application) else { return Err(self.turn_away()) };
+        if let Some(membership) = &mut self.membership {
+            membership.place = Some(place);
         }
         Ok(())
     }

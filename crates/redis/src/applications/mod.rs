@@ -9,6 +9,7 @@
 //! | `directory` | the applications as this server has last read them, and their connections |
 //! | `local` | what this server keeps for one application |
 //! | `login` | lets a connection enter and leave an application |
+//! | `shares` | holds an application to its shares of connections, disk and memory |
 //! | `commands`, `remove`, `addresses`, `reports` | `APP` |
 //! | `confirmation` | waits until all servers go by a change |
 //!
@@ -26,6 +27,7 @@ mod local;
 mod login;
 mod remove;
 mod reports;
+mod shares;
 
 pub(crate) use commands::set_event_letters;
 pub use directory::Directory;

@@ -213,7 +213,7 @@ impl Session {
         let mut claim = Claim::default();
         let keys_len = call.awaited_keys().map(|key| AWAITED_KEY_LEN + NAME_COPY_COUNT * key.len());
         let input_len = self.input_len.saturating_sub(ORDINARY_INPUT_LEN);
-        claim.grow(keys_len.sum::<usize>() + input_len, &self.shared.client_budget)?;
+        claim.grow(keys_len.sum::<usize>() + input_len, &self.client_budget())?;
         // A client that does not read its earlier replies must not hold up a queue.
         self.cx.now_ms = connection.wait(&mut || {});
         let mut call = Call { cx: self.cx, ..call.clone() };

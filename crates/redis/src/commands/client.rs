@@ -60,7 +60,8 @@ pub(super) fn set_name(cx: &mut Context<'_>, name: &[u8]) -> Outcome<()> {
     }
     let session = &mut *cx.session;
     let old_len = session.registration.info.name.len();
-    session.names_claim.replace(old_len, name.len(), &session.shared.client_budget)?;
+    let budget = session.client_budget();
+    session.names_claim.replace(old_len, name.len(), &budget)?;
     session.registration.change(|info| info.name = name.to_vec());
     Ok(())
 }
@@ -81,7 +82,8 @@ fn setinfo(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
     }
     let session = &mut *cx.session;
     let old_len = session.registration.info.library.get(index).map_or(0, Vec::len);
-    session.names_claim.replace(old_len, text.len(), &session.shared.client_budget)?;
+    let budget = session.client_budget();
+    session.names_claim.replace(old_len, text.len(), &budget)?;
     session.registration.change(|info| {
         info.library.get_mut(index).into_iter().for_each(|place| *place = text.to_vec());
     });

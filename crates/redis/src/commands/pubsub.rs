@@ -1,8 +1,6 @@
 //! `PUBLISH`, `SUBSCRIBE`, `PUBSUB` and their like. Channels belong to no slot. The databases
 //! share them, except for those that have their own (R104).
 
-use std::sync::Arc;
-
 use access::Need;
 use resp::{Arg, Writer};
 
@@ -160,7 +158,7 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
         // Changes are announced from the present master on.
         cx.servers().exchange().look_up_master();
     }
-    let budget = Arc::clone(&cx.session.shared.client_budget);
+    let budget = cx.session.client_budget();
     let len = names.iter().map(|name| subscription_len(name)).sum();
     change(cx, |own| own.claim.grow(len, &budget))?;
     change_each(cx, names, |own, name| own.add(kind, name, call.cx.subscribing_database()));

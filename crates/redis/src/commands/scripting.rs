@@ -23,7 +23,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("evalsha_ro", -3, &[ReadOnly, NoScript, Stale, SkipMonitor, NoMandatoryKeys, MovableKeys], (0, 0, 0), Keys(eval), Group::Scripting.since("7.0.0"), "Runs a Lua script that the server knows and that only reads").with_all(SCRIPT).with(Flag::Hashed),
     command("script|exists", -3, &[NoScript], (0, 0, 0), Session(exists), Group::Scripting.since("2.6.0"), "Tells which scripts the server knows"),
     command("script|flush", -2, &[NoScript], (0, 0, 0), Session(flush), Group::Scripting.since("2.6.0"), "Lets the server forget all scripts").with_all(&[Flag::NeedsAdmin, Flag::FlushesScripts, Flag::Confined]),
-    command("script|kill", 2, &[NoScript, Flag::AllowBusy], (0, 0, 0), Session(kill), Group::Scripting.since("2.6.0"), "Ends the long scripts of all servers").with(Flag::NeedsAdmin),
+    command("script|kill", 2, &[NoScript, Flag::AllowBusy], (0, 0, 0), Session(kill), Group::Scripting.since("2.6.0"), "Ends the long scripts of all servers").with_all(&[Flag::NeedsAdmin, Flag::Confined]),
     command("script|load", 3, &[NoScript, Stale], (0, 0, 0), Session(load), Group::Scripting.since("2.6.0"), "Gives the server a Lua script").with_all(&[Flag::NeedsRead, Flag::LoadsScript]),
 ];
 
@@ -40,13 +40,12 @@ fn load(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
     let source = call.arg(1);
     check(source, &call.cx)?;
     let scripts = cx.session.scripts();
-    let sha = scripts.add(source).ok_or_else(|| {
-        let len_max = scripts.loaded_len_max;
-        format!(
-            "ERR the scripts of SCRIPT LOAD have at most {len_max} bytes together; \
-             SCRIPT FLUSH removes them"
-        )
-    })?;
+    let Some(sha) = scripts.add(source) else {
+        if let Some(home) = call.cx.numbering.home() {
+            cx.session.shared.stats.databases.note_refusal(home);
+        }
+        return Err(scripts.no_space());
+    };
     // Clients may use it at another server. One that lacks it asks for the source.
     match cx.session.application() {
         Some(application) => cx.servers().spread_script_of(&application.name, source),
@@ -77,8 +76,10 @@ fn flush(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
 /// `SCRIPT KILL`. The operator cannot know at which server a script runs, so it goes to all.
 pub(crate) fn kill(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     call.cx.check_redis_74_commands()?;
-    let own_count = kill_long_runs();
-    if cx.servers().exchange().sum_of_peers(SCRIPT_KILL, &[]) == 0 && own_count == 0 {
+    let reach = cx.session.reach();
+    let own_count = kill_long_runs(&reach);
+    let (name, args) = reach.request(SCRIPT_KILL, &[]);
+    if cx.servers().exchange().sum_of_peers(name, &args) == 0 && own_count == 0 {
         return Err("NOTBUSY No scripts in execution right now.".into());
     }
     out.simple("OK");

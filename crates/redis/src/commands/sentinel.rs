@@ -2,6 +2,7 @@
 //!
 //! Every server is a Sentinel and a master. None is listed as a replica, because clients check that
 //! a replica calls itself one. With `--sentinel-port`, only that port is a Sentinel, and nothing else.
+//! An application's connection sees no other application's name (R125).
 
 use resp::Writer;
 
@@ -13,6 +14,7 @@ use crate::flag::Flag::{Fast, Loading, NoScript, Stale};
 use crate::flag::Group;
 use crate::peers::address::HostPort;
 use crate::peers::master::Candidate;
+use crate::peers::sentinel::MasterName;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -59,11 +61,11 @@ type Fields = Vec<(&'static str, String)>;
 
 fn role(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     if cx.session.is_sentinel {
-        let names = &cx.session.shared.appearance.sentinel_names;
+        let names = names(cx);
         out.array(2);
         out.bulk("sentinel");
         out.array(names.len());
-        names.iter().for_each(|name| out.bulk(name));
+        names.iter().for_each(|name| out.bulk(&name.text));
         return Ok(());
     }
     out.array(3);
@@ -73,16 +75,35 @@ fn role(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()>
     Ok(())
 }
 
-/// Returns the name in argument 1, if it is one of the master's.
-fn known_name<'c>(call: &Call<'_>, cx: &'c Context<'_>) -> Outcome<Option<&'c String>> {
+/// Returns the names that the client can ask for.
+fn names(cx: &Context<'_>) -> Vec<MasterName> {
+    cx.session.shared.master_names(cx.session.cx.numbering.home())
+}
+
+/// Returns the name in argument 1, if it is one of those. The client then hears of its changes.
+fn known_name(call: &Call<'_>, cx: &Context<'_>) -> Outcome<Option<MasterName>> {
     call.cx.check_redis_74_commands()?;
-    let names = &cx.session.shared.appearance.sentinel_names;
-    Ok(names.iter().find(|name| name.as_bytes() == call.arg(1)))
+    let name = names(cx).into_iter().find(|name| name.text.as_bytes() == call.arg(1));
+    if let Some(name) = &name {
+        cx.session.shared.sentinel.note_interest(name, cx.session.cx.numbering.home());
+    }
+    Ok(name)
+}
+
+fn look_up(name: &MasterName, cx: &Context<'_>) -> Option<Candidate> {
+    cx.servers().exchange().look_up_master().master_of(name).cloned()
+}
+
+/// Returns each name that the client can ask for with its master, if any server is ready.
+fn look_up_all(cx: &Context<'_>) -> Vec<(String, Candidate)> {
+    let found = cx.servers().exchange().look_up_master();
+    let with_master = |name: MasterName| found.master_of(&name).map(|it| (name.text, it.clone()));
+    names(cx).into_iter().filter_map(with_master).collect()
 }
 
 /// A null reply makes clients ask the next Sentinel.
 fn master_address(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    match known_name(call, cx)?.and_then(|_| cx.servers().exchange().look_up_master().master) {
+    match known_name(call, cx)?.and_then(|name| look_up(&name, cx)) {
         Some(master) => {
             let address = cx.reachable(master.addresses.server);
             out.array(2);
@@ -96,32 +117,28 @@ fn master_address(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -
 
 fn master(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let name = known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
-    let master = cx.servers().exchange().look_up_master().master;
+    let master = look_up(&name, cx);
     let master = master.ok_or("MASTERDOWN this server reaches no server that is ready")?;
-    write_fields(master_fields(name, &master, cx), out);
+    write_fields(master_fields(&name.text, &master, cx), out);
     Ok(())
 }
 
 fn masters(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     call.cx.check_redis_74_commands()?;
-    let Some(master) = cx.servers().exchange().look_up_master().master else {
-        out.array(0);
-        return Ok(());
-    };
-    let names = &cx.session.shared.appearance.sentinel_names;
-    out.array(names.len());
-    for name in names {
-        write_fields(master_fields(name, &master, cx), out);
+    let masters = look_up_all(cx);
+    out.array(masters.len());
+    for (name, master) in &masters {
+        write_fields(master_fields(name, master, cx), out);
     }
     Ok(())
 }
 
 /// `SENTINEL CKQUORUM`. Any one Sentinel that reaches a ready server can name it.
 fn ckquorum(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
+    let name = known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
     let found = cx.servers().exchange().look_up_master();
-    let count = found.peers.len() + 1;
-    if found.master.is_none() {
+    let count = found.peers().len() + 1;
+    if found.master_of(&name).is_none() {
         return Err(format!("NOQUORUM {count} usable Sentinels. No server is ready").into());
     }
     out.simple(&format!(
@@ -148,12 +165,10 @@ pub(super) fn info(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) 
         String::new(),
         "# Sentinel".to_owned(),
     ];
-    let found = call.cx.has_peer_questions.then(|| cx.servers().exchange().look_up_master());
-    let master = found.and_then(|found| found.master);
-    let names = master.as_ref().map_or(&[][..], |_| &cx.session.shared.appearance.sentinel_names);
-    lines.push(format!("sentinel_masters:{}", names.len()));
-    for ((index, name), master) in names.iter().enumerate().zip(master.iter().cycle()) {
-        let address = cx.reachable(master.addresses.server.clone());
+    let masters = if call.cx.has_peer_questions { look_up_all(cx) } else { Vec::new() };
+    lines.push(format!("sentinel_masters:{}", masters.len()));
+    for (index, (name, master)) in masters.into_iter().enumerate() {
+        let address = cx.reachable(master.addresses.server);
         let count = cx.status().peer_count() + 1;
         lines.push(format!(
             "master{index}:name={name},status=ok,address={address},slaves=0,sentinels={count}"
@@ -171,7 +186,7 @@ fn replicas(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outc
 
 fn sentinels(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
-    let mut peers = cx.servers().exchange().look_up_master().peers;
+    let mut peers = cx.servers().exchange().look_up_master().peers().to_vec();
     peers.sort_by_key(|peer| peer.addresses.ip_address);
     out.array(peers.len());
     for peer in peers {

@@ -197,7 +197,8 @@ fn watch(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     if cx.session.queue.calls.is_some() {
         return Err("ERR WATCH inside MULTI is not allowed".into());
     }
-    cx.session.queue.claim_watched(call, &cx.session.shared.client_budget)?;
+    let budget = cx.session.client_budget();
+    cx.session.queue.claim_watched(call, &budget)?;
     let keys = call.args_from(1);
     let replies = watch::versions_of(keys, call.cx, &mut |requests| {
         cx.connection.execute(requests, Retries::Usual)

@@ -282,7 +282,8 @@ impl Session {
             let error = b"ERR a login to or from an application is not supported in a transaction";
             return self.reject(Some(call.command), error.to_vec(), out);
         }
-        if let Err(error) = self.queue.push(&call, &self.shared.client_budget) {
+        let budget = self.client_budget();
+        if let Err(error) = self.queue.push(&call, &budget) {
             return self.reject(Some(call.command), error.into_bytes(), out);
         }
         out.extend_from_slice(b"+QUEUED\r\n");

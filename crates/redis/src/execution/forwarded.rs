@@ -38,7 +38,8 @@ use crate::commands::transactions::{EXEC, VERSION};
 use crate::execution::request::{KEY_COUNT_MAX, Multi, MultiStep, Request, Scope};
 use crate::execution::watch::DELETE_EXPIRED;
 use crate::flag::Flag;
-use crate::script::cache::ScriptCache;
+use crate::script::cache::ForwardedSources;
+use crate::script::owner::Owner;
 use crate::shared::Shared;
 use crate::system_keys::{EXCHANGE, PEEK};
 use crate::table::find;
@@ -164,7 +165,7 @@ fn push_call<'r>(call: &'r Call<'_>, sources: Sources, args: &mut Vec<Arg<'r>>) 
 fn read_call<'a>(
     mut args: Vec<Arg<'a>>,
     cx: CallContext,
-    known: &ScriptCache,
+    known: &ForwardedSources,
 ) -> Outcome<Call<'a>> {
     // Take the marks off the name.
     let name = args.first().map_or(&[][..], |name| name);
@@ -194,6 +195,7 @@ fn read_call<'a>(
     call.check_lengths()?;
     if call.runs_script() {
         let source = library.as_deref().unwrap_or(call.arg(1));
+        let known = known.of(Owner::of(&call.cx));
         let script = if is_hashed { known.get(source) } else { Some(known.add_evaluated(source)) };
         call.script = Some(script.ok_or(UNKNOWN_SOURCE)?);
     }
@@ -336,6 +338,7 @@ impl<'a> Request<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::script::cache::ScriptCache;
 
     #[test]
     fn a_source_from_the_limit_on_travels_as_its_hash_once_it_was_forwarded_r107() {

@@ -26,6 +26,7 @@ use crate::execution::run_time::{RunTime, write_time};
 use crate::flag::Flag;
 use crate::pubsub::envelope::Notices;
 use crate::queries::Asker;
+use crate::script::owner::Owner;
 use crate::script::{self, seed_random, take_turn_for};
 
 impl Request<'_> {
@@ -33,7 +34,12 @@ impl Request<'_> {
     /// time, or the usual time if that is `None`. Runs with the same `seed` draw the same random numbers.
     pub fn run_apart<T>(&self, limit: Option<Duration>, seed: u64, run: impl FnOnce() -> T) -> T {
         seed_random(seed);
-        if self.has_script() { take_turn_for(limit, seed, run) } else { run() }
+        if self.has_script() { take_turn_for(self.owner(), limit, seed, run) } else { run() }
+    }
+
+    /// Returns whose turns the request's scripts take. A forwarded `EXEC` does not tell that itself.
+    fn owner(&self) -> Owner {
+        Owner::of(&self.calls().next().unwrap_or(&self.call).cx)
     }
 
     /// Runs a command for one key, which needs no keyspace unless its string has pages.
@@ -271,7 +277,7 @@ impl Request<'_> {
     ) -> T {
         self.run_apart(None, seed, || {
             if self.has_script() && self.call.cx.may_run_long {
-                script::with_extension(long_limit, seed, on_long, run)
+                script::with_extension(self.owner(), long_limit, seed, on_long, run)
             } else {
                 run()
             }
@@ -280,7 +286,7 @@ impl Request<'_> {
 
     /// Calls `run`, which runs it as a read, unless its script would have to wait for another.
     pub fn run_at_once<T>(&self, run: impl FnOnce() -> T) -> Option<T> {
-        if self.has_script() { script::try_turn(run) } else { Some(run()) }
+        if self.has_script() { script::try_turn(self.owner(), run) } else { Some(run()) }
     }
 }
 

@@ -18,6 +18,7 @@ use crate::flag::Flag::{
 };
 use crate::flag::{Flag, Group, Origin};
 use crate::glob;
+use crate::script::owner::Owner;
 
 const ORIGIN: Origin = Group::Scripting.since("7.0.0");
 
@@ -34,7 +35,7 @@ pub(crate) static COMMANDS: &[Command] = &[
     command("function|delete", 3, &[Write, NoScript], (0, 0, 0), Session(delete), ORIGIN, "Removes a library").with_all(CHANGES),
     command("function|dump", 2, &[NoScript], (0, 0, 0), Session(dump), ORIGIN, "Returns all libraries as a payload").with(Flag::NeedsRead),
     command("function|flush", -2, &[Write, NoScript], (0, 0, 0), Session(flush), ORIGIN, "Removes all libraries").with_all(CHANGES),
-    command("function|kill", 2, &[NoScript, AllowBusy], (0, 0, 0), Session(kill), ORIGIN, "Ends the long functions and scripts of all servers").with(Flag::NeedsAdmin),
+    command("function|kill", 2, &[NoScript, AllowBusy], (0, 0, 0), Session(kill), ORIGIN, "Ends the long functions and scripts of all servers").with_all(&[Flag::NeedsAdmin, Flag::Confined]),
     command("function|list", -2, &[NoScript], (0, 0, 0), Session(list), ORIGIN, "Describes the libraries").with(Flag::NeedsRead),
     command("function|load", -3, &[Write, DenyOom, NoScript], (0, 0, 0), Session(load), ORIGIN, "Stores a library for all servers").with_all(CHANGES),
     command("function|restore", -3, &[Write, DenyOom, NoScript], (0, 0, 0), Session(restore), ORIGIN, "Stores the libraries of a payload").with_all(CHANGES),
@@ -70,7 +71,7 @@ fn load(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         return Err(format!("ERR Unknown option given: {unknown:.128}").into());
     }
     let existing = if options.is_empty() { Existing::Kept } else { Existing::Replaced };
-    let library = Arc::new(Library::load(source)?);
+    let library = Arc::new(Library::load(source, Owner::of(&call.cx))?);
     store::change(cx, |catalog| add_all(std::slice::from_ref(&library), existing, catalog))?;
     out.bulk(&library.name);
     Ok(())
@@ -98,7 +99,8 @@ fn restore(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
             _ => "ERR given type is not a function",
         },
     )?;
-    let libraries = sources.iter().map(|source| Library::load(source).map(Arc::new));
+    let libraries =
+        sources.iter().map(|source| Library::load(source, Owner::of(&call.cx)).map(Arc::new));
     let libraries = libraries.collect::<Outcome<Vec<_>>>()?;
     store::change(cx, |catalog| add_all(&libraries, existing, catalog))?;
     out.simple("OK");

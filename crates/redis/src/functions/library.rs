@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::call::{KnownScript, Outcome};
+use crate::script::owner::Owner;
 use crate::script::{register_functions, sha1_hex};
 
 /// The flag of a function that only reads.
@@ -37,9 +38,9 @@ impl Library {
     }
 
     /// Runs a source, and returns the library that it makes.
-    pub(super) fn load(source: &[u8]) -> Outcome<Self> {
+    pub(super) fn load(source: &[u8], owner: Owner) -> Outcome<Self> {
         let name = name_in(source)?;
-        let functions = register_functions(source)?;
+        let functions = register_functions(source, owner)?;
         if functions.is_empty() {
             return Err("ERR No functions registered".into());
         }

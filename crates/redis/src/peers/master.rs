@@ -7,6 +7,7 @@
 use std::time::{Duration, Instant};
 
 use super::address::{HostPort, SentinelAddresses};
+use super::application_master::Homes;
 
 /// What a server says about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,16 +19,18 @@ pub(crate) struct Candidate {
     pub(crate) ready_since_ms: Option<u64>,
     /// Whether it takes more clients.
     pub(crate) has_room: bool,
+    pub(crate) homes: Homes,
 }
 
 impl Candidate {
-    /// Returns `<run id> <IP address> <ready since, or -> <server> <sentinel> <room, or full>`. Older
-    /// servers write and read only the first three.
+    /// Returns `<run id> <IP address> <ready since, or -> <server> <sentinel> <room, or full>`, and
+    /// then its [`Homes`]. Older servers write and read only the first three words, or six.
     pub(super) fn to_text(&self) -> String {
         let SentinelAddresses { ip_address, server, sentinel } = &self.addresses;
         let since = self.ready_since_ms.map_or("-".to_owned(), |ms| ms.to_string());
         let room = if self.has_room { "room" } else { "full" };
-        format!("{} {ip_address} {since} {server} {sentinel} {room}", self.run_id)
+        let homes = self.homes.to_text();
+        format!("{} {ip_address} {since} {server} {sentinel} {room} {homes}", self.run_id)
     }
 
     pub(super) fn parse(text: &str) -> Option<Self> {
@@ -40,7 +43,8 @@ impl Candidate {
             (Some(server), Some(sentinel)) => SentinelAddresses { ip_address, server, sentinel },
             _ => ip_address.into(),
         };
-        Some(Self { run_id, addresses, ready_since_ms, has_room: words.next() != Some("full") })
+        let has_room = words.next() != Some("full");
+        Some(Self { run_id, addresses, ready_since_ms, has_room, homes: Homes::parse(words) })
     }
 }
 
@@ -153,6 +157,7 @@ mod tests {
                     addresses: address(id).into(),
                     ready_since_ms,
                     has_room: id > 0,
+                    homes: Homes::default(),
                 };
                 heard.push(Candidate::parse(&own.to_text()).unwrap());
             }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `requests` | what servers ask each other, besides pub/sub |
 //! | `master`, `sentinel` | decide which server Sentinel clients use; ask the servers, and announce a change |
+//! | `application_master` | decides the same for an application's name |
 //! | `address` | the addresses that clients are told |
 //! | `key_counts` | the other servers' counts for `INFO keyspace` |
 //! | `receivers` | all servers' subscribers, for `PUBLISH` in a script |
@@ -14,6 +15,7 @@
 //! `connection/` and `script/` for answers.
 
 pub(crate) mod address;
+pub(crate) mod application_master;
 pub(crate) mod key_counts;
 pub(crate) mod master;
 pub(crate) mod receivers;

@@ -97,7 +97,7 @@ impl Shared {
                 write_counts(&[client::unblock_here(self, &reach, args).ok()?.into()], out)
             }
             PASSWORD_COUNTS => write_counts(&self.applications.password_counts(args), out),
-            SCRIPT_KILL => write_counts(&[kill_long_runs()], out),
+            SCRIPT_KILL => write_counts(&[kill_long_runs(&reach)], out),
             _ => return None,
         }
         Some(())

@@ -1,13 +1,21 @@
-//! Looks the master up, and tells this server's subscribers when it has changed.
+//! Looks the masters up, and tells this server's subscribers when one has changed.
+//!
+//! The `--sentinel-name`s have one master (R72), and each application has its own (R125).
 //!
 //! Each look-up asks all servers, so a killed master is not named again, and a cluster without
 //! Sentinel clients sends nothing.
 
+use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use applications::Stage;
+use eviction::Databases;
+
 use super::address::{HostPort, SentinelAddresses};
+use super::application_master::{Homes, Interest, NamedServers, choose_for};
 use super::master::{Candidate, Named, Readiness, choose, choose_with_room};
 use super::requests::CANDIDATE;
 use crate::glob;
@@ -19,7 +27,11 @@ use crate::shared::Shared;
 /// The channels on which a change of the master is announced, in that order.
 const CHANNELS: [&[u8]; 3] = [b"+sdown", b"+odown", b"+switch-master"];
 
-/// New clients are sent elsewhere while no more than this part of the connections is free.
+/// The subscriptions of plain clients and of applications.
+const ALL_CHANNELS: ChannelSpace = ChannelSpace { kind: Kind::Channel, databases: Databases::ALL };
+
+/// New clients are sent elsewhere while no more than this part of the connections is free,
+/// or of their application's share.
 const SPARE_PART: usize = 10;
 
 /// What go-redis and node-redis subscribe to besides. No such event happens here.
@@ -51,26 +63,63 @@ pub(crate) fn hears_of_changes(kind: Kind, name: &[u8]) -> bool {
 pub struct Sentinel {
     /// `None` until the server takes clients.
     own: Mutex<Option<Own>>,
-    named: Mutex<Named>,
+    named: Mutex<NamedMasters>,
+    interest: Mutex<Interest>,
     /// Whether any server has looked the master up. Until then `PSUBSCRIBE *` hears of no change.
     is_used: AtomicBool,
     /// The subscribers at `--sentinel-port`. No message of a client reaches them.
     pub(crate) subscriptions: Arc<Registry>,
 }
 
-#[derive(Debug)]
+/// What this server has found in its look-ups.
+#[derive(Debug, Default)]
+struct NamedMasters {
+    common: Named,
+    by_application: BTreeMap<String, NamedServers>,
+}
+
 struct Own {
     run_id: u128,
     addresses: SentinelAddresses,
     readiness: Readiness,
+    /// Returns the pinned databases whose primary this server is.
+    led_databases: Box<dyn Fn() -> Databases + Send>,
+}
+
+impl fmt::Debug for Own {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Own").field("readiness", &self.readiness).finish_non_exhaustive()
+    }
+}
+
+/// A name for which clients can ask.
+#[derive(Clone, Debug)]
+pub(crate) struct MasterName {
+    pub(crate) text: String,
+    /// The stored database 0 of its application; `None` for a `--sentinel-name`.
+    home: Option<u8>,
 }
 
 /// The result of a look-up.
 pub(crate) struct Found {
-    /// The server for one more client.
-    pub(crate) master: Option<Candidate>,
-    /// The other servers that have answered.
-    pub(crate) peers: Vec<Candidate>,
+    /// The other servers that have answered, and then this one.
+    all: Vec<Candidate>,
+    peer_count: usize,
+}
+
+impl Found {
+    /// Returns the server for one more client of a name.
+    pub(crate) fn master_of(&self, name: &MasterName) -> Option<&Candidate> {
+        match name.home {
+            Some(home) => choose_for(home, &self.all),
+            None => choose_with_room(&self.all),
+        }
+    }
+
+    /// Returns the other servers that have answered.
+    pub(crate) fn peers(&self) -> &[Candidate] {
+        self.all.get(..self.peer_count).unwrap_or_default()
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -79,9 +128,28 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Sentinel {
     /// Says that this server takes Redis clients at `addresses`. It counts as ready for `lapse_max`
-    /// after each call of [`note_ready`](Self::note_ready).
-    pub fn begin(&self, run_id: u128, addresses: SentinelAddresses, lapse_max: Duration) {
-        *lock(&self.own) = Some(Own { run_id, addresses, readiness: Readiness::new(lapse_max) });
+    /// after each call of [`note_ready`](Self::note_ready). `led_databases` returns the bits of the pinned
+    /// databases whose primary it is.
+    pub fn begin(
+        &self,
+        run_id: u128,
+        addresses: SentinelAddresses,
+        lapse_max: Duration,
+        led_databases: impl Fn() -> u64 + Send + 'static,
+    ) {
+        let readiness = Readiness::new(lapse_max);
+        let led_databases = Box::new(move || Databases(led_databases()));
+        *lock(&self.own) = Some(Own { run_id, addresses, readiness, led_databases });
+    }
+
+    /// Notes that a client has asked for a name. `asker` is the home of the client's application.
+    pub(crate) fn note_interest(&self, name: &MasterName, asker: Option<u8>) {
+        let mut interest = lock(&self.interest);
+        match (name.home, asker) {
+            (Some(home), None) => interest.of_plain.0 |= 1 << home,
+            (None, Some(home)) => interest.in_common_names.0 |= 1 << home,
+            (Some(_), Some(_)) | (None, None) => {}
+        }
     }
 
     /// Says that this server is ready, at this time of day.
@@ -110,29 +178,22 @@ impl Sentinel {
 }
 
 impl Exchange {
-    /// Asks all servers, and announces the master if it has changed.
+    /// Asks all servers, and announces the masters that have changed.
     pub(crate) fn look_up_master(&self) -> Found {
-        let sentinel = &self.shared.sentinel;
         let begun_at = Instant::now();
         let answers = self.texts_of_peers(CANDIDATE, &[]);
-        let peers: Vec<_> = answers.iter().filter_map(|text| Candidate::parse(text)).collect();
-        let all: Vec<_> = peers.iter().cloned().chain(self.shared.candidate()).collect();
-        // The lock keeps announcements in order. Their delivery never waits.
-        let mut named = lock(&sentinel.named);
-        if let Some(new) = choose(all.iter()).map(|master| &master.addresses.server)
-            && let Some(old) = named.update(new, begun_at)
-        {
-            self.shared.announce_switch(&old, new);
-        }
-        Found { master: choose_with_room(&all).cloned(), peers }
+        let mut all: Vec<_> = answers.iter().filter_map(|text| Candidate::parse(text)).collect();
+        let peer_count = all.len();
+        all.extend(self.shared.candidate());
+        self.shared.announce_changes(&all, begun_at);
+        Found { all, peer_count }
     }
 
     /// Looks the master up if a client of this server listens for a change. Returns whether one does.
     #[doc(hidden)]
     pub fn watch_master(&self) -> bool {
         let subscriptions = self.shared.sentinel_subscriptions();
-        let space = ChannelSpace::everywhere(Kind::Channel);
-        let is_heard = |channel| subscriptions.receiver_count(space, channel) > 0;
+        let is_heard = |channel| subscriptions.receiver_count(ALL_CHANNELS, channel) > 0;
         let has_listeners = self.shared.sentinel.is_used() && CHANNELS.into_iter().any(is_heard);
         if has_listeners {
             self.look_up_master();
@@ -152,12 +213,38 @@ impl Shared {
     pub(super) fn candidate(&self) -> Option<Candidate> {
         self.sentinel.is_used.store(true, Relaxed);
         let room = self.connection_room(None);
+        let mut crowded = Databases::default();
+        for application in self.applications.all() {
+            let share = application.connection_share(room.free_count);
+            if !share.admits(1 + share.limit / SPARE_PART as u64) {
+                crowded.0 |= application.entry().mask().0;
+            }
+        }
+        let interest = *lock(&self.sentinel.interest);
         lock(&self.sentinel.own).as_ref().map(|own| Candidate {
+            homes: Homes { led: (own.led_databases)(), crowded, interest },
             run_id: own.run_id,
             addresses: own.addresses.clone(),
             has_room: room.free_count > room.count_max / SPARE_PART,
             ready_since_ms: own.readiness.since_ms(Instant::now()),
         })
+    }
+
+    /// Returns the names that a client can ask for. `asker` is the home of the client's application,
+    /// which learns no other application's name.
+    pub(crate) fn master_names(&self, asker: Option<u8>) -> Vec<MasterName> {
+        let common = &self.appearance.sentinel_names;
+        let mut names: Vec<_> =
+            common.iter().map(|text| MasterName { text: text.clone(), home: None }).collect();
+        for application in self.applications.all() {
+            let entry = application.entry();
+            let is_shown = asker.is_none_or(|home| home == entry.home());
+            // A server may have been restarted with an application's name as a `--sentinel-name`.
+            if is_shown && entry.stage == Stage::Ready && !common.contains(&application.name) {
+                names.push(MasterName { text: application.name.clone(), home: Some(entry.home()) });
+            }
+        }
+        names
     }
 
     /// Returns whether Sentinel clients would take a message for a change of their master. They
@@ -169,10 +256,17 @@ impl Shared {
         // Some clients trim the message, or ignore the case of names.
         let mut words = message.payload.trim_ascii_start().split(u8::is_ascii_whitespace);
         let first = words.find(|word| *word != b"master").unwrap_or_default();
-        let is_named = |name: &String| {
-            first.eq_ignore_ascii_case(name.as_bytes()) || name.eq_ignore_ascii_case("master")
+        let is_named = |name: &MasterName| {
+            first.eq_ignore_ascii_case(name.text.as_bytes())
+                || name.text.eq_ignore_ascii_case("master")
         };
-        self.appearance.sentinel_names.iter().any(is_named)
+        // Where only one application listens, a refusal must not tell it another's name.
+        let databases = message.space.databases;
+        let only_listener = match databases.iter().next() {
+            Some(first) if !Databases::PLAIN.has(first) => self.applications.of_database(first),
+            _ => None,
+        };
+        self.master_names(only_listener.map(|it| it.entry().home())).iter().any(is_named)
     }
 
     fn sentinel_subscriptions(&self) -> &Registry {
@@ -183,20 +277,55 @@ impl Shared {
         }
     }
 
-    /// Announces a change as a Sentinel does. Some clients listen only for the old master's failure.
-    fn announce_switch(&self, old: &HostPort, new: &HostPort) {
-        for name in &self.appearance.sentinel_names {
-            let master = format!("{name} {} {}", old.host, old.port);
-            let texts = [
-                format!("master {master}"),
-                format!("master {master} #quorum 1/1"),
-                format!("{master} {} {}", new.host, new.port),
-            ];
-            for (channel, text) in CHANNELS.into_iter().zip(&texts) {
-                let space = ChannelSpace::everywhere(Kind::Channel);
-                let message = Message { space, channel, payload: text.as_bytes() };
-                self.sentinel_subscriptions().announce(message);
+    /// Takes the answers to a look-up, and announces the masters that have changed.
+    fn announce_changes(&self, candidates: &[Candidate], begun_at: Instant) {
+        let interest = {
+            let mut interest = lock(&self.sentinel.interest);
+            candidates.iter().for_each(|candidate| interest.add(candidate.homes.interest));
+            *interest
+        };
+        let Some(common) = choose(candidates.iter()).map(|it| &it.addresses.server) else { return };
+        let names = self.master_names(None);
+
+        // The lock keeps announcements in order. Their delivery never waits.
+        let named = &mut *lock(&self.sentinel.named);
+        named.by_application.retain(|text, _| names.iter().any(|name| name.text == *text));
+        let old_common = named.common.update(common, begun_at);
+        for name in &names {
+            let Some(home) = name.home else {
+                let hears = |own: Option<u8>| own.is_none_or(|it| interest.in_common_names.has(it));
+                old_common.iter().for_each(|old| self.announce_switch(name, old, common, &hears));
+                continue;
+            };
+            let Some(master) = choose_for(home, candidates) else { continue };
+            let new = &master.addresses.server;
+            let hears = |own: Option<u8>| own.map_or(interest.of_plain.has(home), |it| it == home);
+            let servers = named.by_application.entry(name.text.clone()).or_default();
+            for old in servers.update(new, candidates, begun_at) {
+                self.announce_switch(name, &old, new, &hears);
             }
+        }
+    }
+
+    /// Announces a change as a Sentinel does. Some clients listen only for the old master's failure.
+    /// `hears` chooses the subscribers, by the homes of their applications.
+    fn announce_switch(
+        &self,
+        name: &MasterName,
+        old: &HostPort,
+        new: &HostPort,
+        hears: &dyn Fn(Option<u8>) -> bool,
+    ) {
+        let master = format!("{} {} {}", name.text, old.host, old.port);
+        let texts = [
+            format!("master {master}"),
+            format!("master {master} #quorum 1/1"),
+            format!("{master} {} {}", new.host, new.port),
+        ];
+        for (channel, text) in CHANNELS.into_iter().zip(&texts) {
+            let message = Message { space: ALL_CHANNELS, channel, payload: text.as_bytes() };
+            self.sentinel_subscriptions()
+                .announce(message, |login| hears(login.numbering().home()));
         }
     }
 }

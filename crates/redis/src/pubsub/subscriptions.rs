@@ -223,10 +223,12 @@ impl Registry {
         })
     }
 
-    /// Sends a message of the server itself, which any user may hear.
-    pub(crate) fn announce(&self, message: Message<'_>) {
-        let admit = |login: &Login, _: &[u8]| {
-            if login.is_pending() { Admission::Goes } else { Admission::Hears }
+    /// Sends a message of the server itself, which needs no permission, to the chosen users.
+    pub(crate) fn announce(&self, message: Message<'_>, is_chosen: impl Fn(&Login) -> bool) {
+        let admit = |login: &Login, _: &[u8]| match (login.is_pending(), is_chosen(login)) {
+            (true, _) => Admission::Goes,
+            (false, true) => Admission::Hears,
+            (false, false) => Admission::Skips,
         };
         self.deliver_to(&[message], OwnChannels::NONE, |_| true, admit);
     }

@@ -7,15 +7,24 @@
 //!
 //! Clients of `EVAL` have the source, and send it again after `NOSCRIPT`. No operation but `clear`
 //! takes longer when more scripts are known.
+//!
+//! The plain clients have one cache, and each application has its own. All lie in one *space*. An
+//! application's `SCRIPT LOAD` is refused beyond its share of that (R123). An `EVAL` evicts from
+//! the cache that has most, so an application that writes its arguments into its sources evicts
+//! only its own.
 
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use applications::Share;
 use foldhash::HashMap;
 use foldhash::fast::RandomState;
 use lru::LruCache;
 
 use crate::call::{Call, Failure, KnownScript, Outcome};
 use crate::flag::Flag;
+use crate::script::owner::{ByOwner, Owner};
 use crate::script::sha1_hex;
 
 /// Most bytes of the scripts of `SCRIPT LOAD`: thousands of times what applications load.
@@ -34,12 +43,53 @@ const SHA_LEN: usize = 40;
 /// The error for a hash whose script is not known.
 pub(crate) const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
-/// Known scripts, by their hashes.
+/// The number of the plain clients' cache in its space.
+const PLAIN_NUMBER: u64 = 0;
+
+/// Known scripts, by their hashes. They go when this is dropped.
 #[derive(Debug)]
 pub(crate) struct ScriptCache {
-    known: Mutex<Known>,
-    pub(crate) loaded_len_max: usize,
+    space: Arc<Space>,
+    number: u64,
+}
+
+/// The scripts of several caches, and their common limits.
+#[derive(Debug)]
+struct Space {
+    caches: Mutex<Caches>,
+    last_number: AtomicU64,
+    loaded_len_max: usize,
     evaluated_len_max: usize,
+}
+
+#[derive(Debug, Default)]
+struct Caches {
+    by_number: BTreeMap<u64, Known>,
+    /// The sums of all caches.
+    loaded_len: usize,
+    evaluated_len: usize,
+}
+
+/// The scripts and libraries that other servers have forwarded. No client can name these.
+#[derive(Debug)]
+pub(crate) struct ForwardedSources(ByOwner<ScriptCache>);
+
+impl Default for ForwardedSources {
+    fn default() -> Self {
+        Self::within(usize::MAX)
+    }
+}
+
+impl ForwardedSources {
+    /// Returns caches that take as much as the scripts of `EVAL` do [within](ScriptCache::within) `len`.
+    pub(crate) fn within(len: usize) -> Self {
+        let first = ScriptCache::within(len);
+        Self(ByOwner(std::array::from_fn(|_| first.for_application())))
+    }
+
+    pub(crate) fn of(&self, owner: Owner) -> &ScriptCache {
+        self.0.get(owner)
+    }
 }
 
 impl Default for ScriptCache {
@@ -75,30 +125,92 @@ impl Known {
     }
 }
 
+impl Caches {
+    /// Evicts scripts of `EVAL` until all have at most `len_max` bytes, or only the newest script
+    /// of the cache `newest_in` is left.
+    fn evict(&mut self, len_max: usize, newest_in: u64) {
+        while self.evaluated_len > len_max {
+            let has_victim = |(number, known): &(&u64, &mut Known)| {
+                known.evaluated.len() > usize::from(**number == newest_in)
+            };
+            let candidates = self.by_number.iter_mut().filter(has_victim);
+            let Some((_, largest)) = candidates.max_by_key(|(_, known)| known.evaluated_len) else {
+                return;
+            };
+            let Some((_, old)) = largest.evaluated.pop_lru() else { return };
+            largest.evaluated_len -= ENTRY_LEN + old.source.len();
+            self.evaluated_len -= ENTRY_LEN + old.source.len();
+        }
+    }
+}
+
 impl ScriptCache {
-    /// Returns an empty cache whose parts have their usual sizes, or `len` bytes together if that is less.
+    /// Returns the plain clients' cache in a new space. Its parts have their usual sizes, or `len`
+    /// bytes together if that is less.
     pub(crate) fn within(len: usize) -> Self {
         let evaluated_len_max = EVALUATED_LEN_MAX.min(len / 5);
-        let loaded_len_max = LOADED_LEN_MAX.min(len - evaluated_len_max);
-        Self { known: Mutex::default(), loaded_len_max, evaluated_len_max }
+        let space = Space {
+            caches: Mutex::default(),
+            last_number: PLAIN_NUMBER.into(),
+            loaded_len_max: LOADED_LEN_MAX.min(len - evaluated_len_max),
+            evaluated_len_max,
+        };
+        Self { space: Arc::new(space), number: PLAIN_NUMBER }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Returns an empty cache in the same space.
+    pub(crate) fn for_application(&self) -> Self {
+        let number = self.space.last_number.fetch_add(1, Relaxed) + 1;
+        Self { space: Arc::clone(&self.space), number }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Caches> {
+        self.space.caches.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the bytes that this cache has of `SCRIPT LOAD`, and those that it may have.
+    pub(crate) fn loaded_share(&self) -> Share {
+        self.share_in(&self.lock())
+    }
+
+    fn share_in(&self, caches: &Caches) -> Share {
+        let held = caches.by_number.get(&self.number).map_or(0, |known| known.loaded_len) as u64;
+        let whole = self.space.loaded_len_max as u64;
+        let all_held = caches.loaded_len as u64;
+        if self.number == PLAIN_NUMBER {
+            return Share { held, limit: whole - (all_held - held) };
+        }
+        Share::of(whole, all_held, held)
+    }
+
+    /// Returns the error of a `SCRIPT LOAD` for which there is no space.
+    pub(crate) fn no_space(&self) -> Failure {
+        let len_max = self.loaded_share().limit;
+        let whose = if self.number == PLAIN_NUMBER { "" } else { " (this application's share)" };
+        let text = format!(
+            "ERR the scripts of SCRIPT LOAD have at most {len_max} bytes together{whose}; \
+             SCRIPT FLUSH removes them"
+        );
+        text.into()
     }
 
     /// Keeps a script of `SCRIPT LOAD` and returns its hash; `None` if there is no space for it.
     pub(crate) fn add(&self, source: &[u8]) -> Option<String> {
-        let (sha, len) = (sha1_hex(source), ENTRY_LEN + source.len());
-        let mut known = self.lock();
+        let sha = sha1_hex(source);
+        let len = ENTRY_LEN + source.len();
+        let caches = &mut *self.lock();
+        let has_space = self.share_in(caches).admits(len as u64);
+        let known = caches.by_number.entry(self.number).or_default();
         if !known.loaded.contains_key(&sha) {
-            if known.loaded_len + len > self.loaded_len_max {
+            if !has_space {
                 return None;
             }
             if known.evaluated.pop(&sha).is_some() {
                 known.evaluated_len -= len;
+                caches.evaluated_len -= len;
             }
             known.loaded_len += len;
+            caches.loaded_len += len;
             known.loaded.insert(sha.clone(), Arc::new(KnownScript::new(sha.clone(), source)));
         }
         Some(sha)
@@ -107,18 +219,16 @@ impl ScriptCache {
     /// Keeps a script of `EVAL` for as long as there is space.
     pub(crate) fn add_evaluated(&self, source: &[u8]) -> Arc<KnownScript> {
         let sha = sha1_hex(source);
-        let mut known = self.lock();
+        let caches = &mut *self.lock();
+        let known = caches.by_number.entry(self.number).or_default();
         if let Some(script) = known.get(&sha) {
             return Arc::clone(script);
         }
-        known.evaluated_len += ENTRY_LEN + source.len();
-        while known.evaluated_len > self.evaluated_len_max
-            && let Some((_, old)) = known.evaluated.pop_lru()
-        {
-            known.evaluated_len -= ENTRY_LEN + old.source.len();
-        }
         let script = Arc::new(KnownScript::new(sha.clone(), source));
         known.evaluated.put(sha, Arc::clone(&script));
+        known.evaluated_len += ENTRY_LEN + source.len();
+        caches.evaluated_len += ENTRY_LEN + source.len();
+        caches.evict(self.space.evaluated_len_max, self.number);
         script
     }
 
@@ -137,19 +247,32 @@ impl ScriptCache {
     pub(crate) fn get(&self, sha: &[u8]) -> Option<Arc<KnownScript>> {
         let mut sha: [u8; SHA_LEN] = sha.try_into().ok()?;
         sha.make_ascii_lowercase();
-        self.lock().get(str::from_utf8(&sha).ok()?).cloned()
+        self.lock().by_number.get_mut(&self.number)?.get(str::from_utf8(&sha).ok()?).cloned()
     }
 
     /// Returns how much it holds.
     pub(crate) fn size(&self) -> CacheSize {
-        let known = self.lock();
+        let caches = self.lock();
+        let Some(known) = caches.by_number.get(&self.number) else {
+            return CacheSize { count: 0, len: 0 };
+        };
         let count = known.loaded.len() + known.evaluated.len();
         CacheSize { count, len: known.loaded_len + known.evaluated_len }
     }
 
     pub(crate) fn clear(&self) {
+        let mut caches = self.lock();
+        let Some(old) = caches.by_number.remove(&self.number) else { return };
+        caches.loaded_len -= old.loaded_len;
+        caches.evaluated_len -= old.evaluated_len;
         // The scripts are freed after the lock is released.
-        let _old = std::mem::take(&mut *self.lock());
+        drop(caches);
+    }
+}
+
+impl Drop for ScriptCache {
+    fn drop(&mut self) {
+        self.clear();
     }
 }
 
@@ -176,7 +299,7 @@ mod tests {
         scripts.add_evaluated(b"loaded");
         scripts.add(b"loaded").unwrap();
         (0..8).for_each(|number| drop(scripts.add_evaluated(&source(number, LEN))));
-        assert_eq!(scripts.lock().evaluated.len(), 8);
+        assert_eq!(scripts.size().count, 9);
         assert!(is_known(&scripts, &source(0, LEN)));
         scripts.add_evaluated(&source(1, LEN));
         scripts.add_evaluated(b"one more");
@@ -186,5 +309,28 @@ mod tests {
         scripts.add_evaluated(&large);
         assert!(is_known(&scripts, &large) && is_known(&scripts, b"loaded"));
         assert_eq!(scripts.lock().evaluated_len, EVALUATED_LEN_MAX + 1);
+    }
+
+    #[test]
+    fn an_application_loads_its_share_and_not_one_byte_more_and_plain_clients_the_rest_r123() {
+        // That leaves 16,000 bytes for `SCRIPT LOAD`.
+        let plain = ScriptCache::within(20_000);
+        let [first, second] = [(); 2].map(|()| plain.for_application());
+        for (cache, len_max) in [(&first, 12_000), (&second, 3000), (&plain, 1000)] {
+            assert!(cache.add(&source(0, len_max + 1)).is_none());
+            assert!(cache.add(&source(0, len_max)).is_some());
+        }
+        drop(first);
+        assert_eq!(second.loaded_share(), Share { held: 3000, limit: 11_250 });
+    }
+
+    #[test]
+    fn a_flood_of_sources_evicts_only_those_of_its_own_application_r123() {
+        let sources = ForwardedSources::within(20_000);
+        let [quiet, noisy] = [16, 17].map(|number| sources.of(Owner::of_home(number).unwrap()));
+        quiet.add_evaluated(&source(0, 1000));
+        (1..100).for_each(|number| drop(noisy.add_evaluated(&source(number, 500))));
+        assert!(is_known(quiet, &source(0, 1000)) && !is_known(noisy, &source(0, 1000)));
+        assert_eq!((quiet.size().len, noisy.size().len), (1000, 3000));
     }
 }

@@ -12,6 +12,7 @@ use budget::Allowance;
 use rustix::time::{ClockId, clock_gettime};
 
 use super::kill::{LongRun, Watch};
+use super::owner::Owner;
 use super::pool;
 
 /// Longest time of the processor for a script that is not long: a quarter of a lease.
@@ -35,6 +36,7 @@ struct Deadline {
 
 /// The long time limit that a script may get without starting again.
 struct Extension {
+    owner: Owner,
     limit: Duration,
     seed: u64,
     on_long: Rc<dyn Fn()>,
@@ -77,12 +79,13 @@ pub(crate) fn with_time<T>(limit: Duration, work: impl FnOnce() -> T) -> T {
 
 /// Runs `work`, whose scripts may go on up to `limit` when this thread's present limit has passed.
 pub(crate) fn with_extension<T>(
+    owner: Owner,
     limit: Duration,
     seed: u64,
     on_long: Rc<dyn Fn()>,
     work: impl FnOnce() -> T,
 ) -> T {
-    EXTENSION.set(Some(Extension { limit, seed, on_long }));
+    EXTENSION.set(Some(Extension { owner, limit, seed, on_long }));
     let done = work();
     EXTENSION.set(None);
     EXTENDED.set(None);
@@ -92,11 +95,11 @@ pub(crate) fn with_extension<T>(
 /// Makes the running script long, and returns whether it has. The script does not wait for another
 /// long one, because each waiting script would keep its memory.
 fn extend(deadline: Deadline) -> bool {
-    let Some(Extension { limit, seed, on_long }) = EXTENSION.take() else { return false };
-    if !pool::try_long_turn() {
+    let Some(Extension { owner, limit, seed, on_long }) = EXTENSION.take() else { return false };
+    if !pool::try_long_turn(owner) {
         return false;
     }
-    let run = LongRun::begin(seed);
+    let run = LongRun::begin(owner, seed);
     let until = deadline.until + limit.saturating_sub(deadline.limit);
     DEADLINE.set(Some(Deadline { limit, until, watch: Some(run.0), ..deadline }));
     EXTENDED.set(Some(run));

@@ -14,6 +14,7 @@ use std::cell::Cell;
 
 use spare::{Pool, SPARE};
 
+use super::turns::LONG_COUNT_MAX;
 use crate::memory_limits::lone_request_len_max;
 
 /// Most memory of a script, in bytes: a few of the largest values.
@@ -22,8 +23,9 @@ const LEN_MAX: usize = 256 << 20;
 /// A heap may always grow by so much, whatever other clients hold.
 const GROWTH_LEN_MIN: usize = 1 << 20;
 
-/// Most scripts that run at the same time: one under the state machine's lock, and two beside it.
-const RUNNING_COUNT_MAX: usize = 3;
+/// Most scripts that run at the same time: one under the state machine's lock, a short one beside
+/// it, and the long ones.
+const RUNNING_COUNT_MAX: usize = 2 + LONG_COUNT_MAX;
 
 /// Growth is counted in such steps, so an ordinary script counts nothing.
 const STEP_LEN: usize = 128 << 10;
@@ -147,7 +149,7 @@ mod tests {
     #[test]
     fn all_heaps_together_keep_within_their_pool_and_what_the_others_leave_r78() {
         for (all_len, left_len, expected) in
-            [(0, 90, 30), (0, 30, 10), (20, 90, 10), (21, 30, 3), (30, 90, 0), (31, 90, 0)]
+            [(0, 120, 30), (0, 40, 10), (20, 90, 10), (18, 30, 3), (30, 90, 0), (31, 90, 0)]
         {
             assert_eq!(growth_until_count(all_len, left_len, 30), expected, "{all_len} {left_len}");
         }

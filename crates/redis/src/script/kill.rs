@@ -1,4 +1,4 @@
-//! `SCRIPT KILL`: ends the long runs of this process as if their time were over.
+//! `SCRIPT KILL`: ends long runs of this process as if their time were over.
 //!
 //! A short run ends by itself within 100 ms, or becomes a long one. A request may run again, for
 //! example after a wrong guess of a key, so its thread remembers that it was killed.
@@ -6,12 +6,23 @@
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 
+use super::owner::{ByOwner, Owner};
+use crate::connection::reach::Reach;
+
 /// Clients know the reply to a killed script by its beginning.
 pub(crate) const KILLED: &str =
     "ERR Script killed by user with SCRIPT KILL, so nothing of it was done";
 
-static KILL_COUNT: AtomicU64 = AtomicU64::new(0);
-static LONG_RUN_COUNT: AtomicUsize = AtomicUsize::new(0);
+/// The long runs of one owner.
+#[derive(Debug)]
+struct Runs {
+    count: AtomicUsize,
+    kill_count: AtomicU64,
+}
+
+static RUNS: ByOwner<Runs> = ByOwner(
+    [const { Runs { count: AtomicUsize::new(0), kill_count: AtomicU64::new(0) } }; Owner::COUNT],
+);
 
 thread_local! {
     /// This thread's last long run.
@@ -23,13 +34,14 @@ thread_local! {
 pub(super) struct Watch {
     /// All runs of a request have the same seed.
     seed: u64,
+    runs: &'static Runs,
     /// The kills before its first long run.
     kill_count: u64,
 }
 
 impl Watch {
     pub(super) fn was_killed(self) -> bool {
-        KILL_COUNT.load(SeqCst) != self.kill_count
+        self.runs.kill_count.load(SeqCst) != self.kill_count
     }
 }
 
@@ -37,26 +49,39 @@ impl Watch {
 pub(super) struct LongRun(pub(super) Watch);
 
 impl LongRun {
-    pub(super) fn begin(seed: u64) -> Self {
+    pub(super) fn begin(owner: Owner, seed: u64) -> Self {
+        let runs = RUNS.get(owner);
         let earlier = LAST.get().filter(|last| last.seed == seed);
-        let watch = earlier.unwrap_or(Watch { seed, kill_count: KILL_COUNT.load(SeqCst) });
+        let watch =
+            earlier.unwrap_or(Watch { seed, runs, kill_count: runs.kill_count.load(SeqCst) });
         LAST.set(Some(watch));
-        LONG_RUN_COUNT.fetch_add(1, SeqCst);
+        watch.runs.count.fetch_add(1, SeqCst);
         Self(watch)
     }
 }
 
 impl Drop for LongRun {
     fn drop(&mut self) {
-        LONG_RUN_COUNT.fetch_sub(1, SeqCst);
+        self.0.runs.count.fetch_sub(1, SeqCst);
     }
 }
 
-/// Kills the long runs that have begun, and returns how many there are.
-pub(crate) fn kill_long_runs() -> usize {
-    let count = LONG_RUN_COUNT.load(SeqCst);
-    if count > 0 {
-        KILL_COUNT.fetch_add(1, SeqCst);
+impl Runs {
+    fn kill(&self) -> usize {
+        let count = self.count.load(SeqCst);
+        if count > 0 {
+            self.kill_count.fetch_add(1, SeqCst);
+        }
+        count
     }
-    count
+}
+
+/// Kills the long runs that have begun within a reach, and returns how many there are. Plain clients
+/// are one owner, so a user with `db=` reaches the scripts of all of them.
+pub(crate) fn kill_long_runs(reach: &Reach) -> usize {
+    match reach {
+        Reach::All => RUNS.0.iter().map(Runs::kill).sum(),
+        Reach::Application(home) => Owner::of_home(*home).map_or(0, |it| RUNS.get(it).kill()),
+        Reach::Databases { .. } => RUNS.get(Owner::PLAIN).kill(),
+    }
 }

@@ -14,6 +14,7 @@
 //! |---|---|
 //! | `source`, `shebang`, `run` | a script with its arguments; its flags; running it on a keyspace |
 //! | `pool`, `vm`, `prelude.lua` | the Lua states and their stacks; one state; its globals |
+//! | `owner`, `turns` | whose script it is; which scripts run at the same time |
 //! | `deadline`, `heap`, `limits`, `kill` | the time of scripts; their memory; how a script is held to its limits; `SCRIPT KILL` |
 //! | `arguments`, `errors`, `values`, `tables` | what passes between Lua and Rust |
 //! | `string_library`, `pattern` | Lua's own functions, in versions that can be interrupted |
@@ -24,7 +25,7 @@
 //! **Owns** the Lua states and the cache of scripts.
 //!
 //! **May call** the keyspace of `execution/`, commands by their rows, `connection/` for what a
-//! user may call, and `functions/` for what a library registers.
+//! user may call or kill, and `functions/` for what a library registers.
 
 mod arguments;
 mod bit;
@@ -38,6 +39,7 @@ mod json_settings;
 mod kill;
 mod limits;
 mod msgpack;
+pub(crate) mod owner;
 mod pattern;
 mod pool;
 mod random;
@@ -48,6 +50,7 @@ mod source;
 mod string_library;
 mod structs;
 mod tables;
+mod turns;
 mod values;
 mod vm;
 

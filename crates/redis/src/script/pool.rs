@@ -2,17 +2,19 @@
 //!
 //! Any thread that holds the state machine's lock may run a script, and most have small stacks. So a
 //! thread borrows a state and switches to its stack, which takes a few nanoseconds. One script runs
-//! under the state machine's lock and two beside it ([`take_turn_for`]). A script that waits for a
+//! under the state machine's lock and three beside it ([`turns`]). A script that waits for a
 //! record keeps its state, and its request has claimed that memory.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use corosensei::stack::DefaultStack;
 
 use super::kill::LongRun;
+use super::owner::Owner;
+use super::turns::{self, Turn, Turns};
 use super::vm::{Stop, Vm};
 use super::{deadline, heap, limits, random};
 
@@ -26,18 +28,6 @@ const IDLE_COUNT_MAX: usize = 16;
 
 /// The states that no thread uses. A stack has none after a script that left a large heap.
 static IDLE: Mutex<Vec<(DefaultStack, Option<Box<Vm>>)>> = Mutex::new(Vec::new());
-
-/// Held by the thread that runs or compiles a script without the state machine's lock.
-static TURN: Mutex<()> = Mutex::new(());
-
-/// The same for a script that has proved long, so that short ones do not wait for it.
-static LONG_TURN: Mutex<()> = Mutex::new(());
-
-/// A turn that a thread has.
-struct Turn {
-    mutex: &'static Mutex<()>,
-    _guard: MutexGuard<'static, ()>,
-}
 
 thread_local! {
     static OWN_TURN: Cell<Option<Turn>> = const { Cell::new(None) };
@@ -55,11 +45,11 @@ fn skips_turns() -> bool {
     cfg!(feature = "mutants") && SKIPS_TURNS.get()
 }
 
-fn take_turn(mutex: &'static Mutex<()>) {
+fn take_turn(turns: &'static Turns, owner: Owner) {
     if skips_turns() {
         return;
     }
-    OWN_TURN.set(Some(Turn { mutex, _guard: lock(mutex) }));
+    OWN_TURN.set(Some(turns.take(owner)));
 }
 
 /// Ends the turn, also after a panic.
@@ -70,25 +60,21 @@ impl Drop for End {
     }
 }
 
-/// Takes a turn in place of this thread's present one, unless another thread has it.
-fn try_take_turn(mutex: &'static Mutex<()>) -> bool {
-    let guard = match mutex.try_lock() {
-        Ok(guard) => guard,
-        Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
-        Err(TryLockError::WouldBlock) => return false,
-    };
-    OWN_TURN.set(Some(Turn { mutex, _guard: guard }));
+/// Takes a turn in place of this thread's present one, unless it would have to wait.
+fn try_take_turn(turns: &'static Turns, owner: Owner) -> bool {
+    let Some(turn) = turns.try_take(owner) else { return false };
+    OWN_TURN.set(Some(turn));
     true
 }
 
-/// Exchanges this thread's turn for that of long scripts. Returns whether that was free.
-pub(super) fn try_long_turn() -> bool {
-    try_take_turn(&LONG_TURN)
+/// Exchanges this thread's turn for one of long scripts. Returns whether one was free.
+pub(super) fn try_long_turn(owner: Owner) -> bool {
+    try_take_turn(&turns::LONG, owner)
 }
 
 /// Runs scripts without the state machine's lock, unless they would have to wait for their turn.
-pub(crate) fn try_turn<T>(work: impl FnOnce() -> T) -> Option<T> {
-    if !skips_turns() && !try_take_turn(&TURN) {
+pub(crate) fn try_turn<T>(owner: Owner, work: impl FnOnce() -> T) -> Option<T> {
+    if !skips_turns() && !try_take_turn(&turns::SHORT, owner) {
         return None;
     }
     let _end = End;
@@ -102,14 +88,15 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Runs scripts without the state machine's lock. Threads take turns, or each could use all the memory
 /// of a script, and a processor. `seed` is the same for all runs of a request.
 pub(crate) fn take_turn_for<T>(
+    owner: Owner,
     long_limit: Option<Duration>,
     seed: u64,
     work: impl FnOnce() -> T,
 ) -> T {
     let _end = End;
-    take_turn(if long_limit.is_some() { &LONG_TURN } else { &TURN });
+    take_turn(if long_limit.is_some() { &turns::LONG } else { &turns::SHORT }, owner);
     let Some(limit) = long_limit else { return deadline::share_time(work) };
-    let run = LongRun::begin(seed);
+    let run = LongRun::begin(owner, seed);
     deadline::with_limit(limit, Some(run.0), work)
 }
 
@@ -117,10 +104,10 @@ pub(crate) fn take_turn_for<T>(
 /// may be waiting for one of them.
 #[doc(hidden)]
 pub fn suspend_scripts<T>(wait: impl FnOnce() -> T) -> T {
-    let mutex = OWN_TURN.take().map(|turn| turn.mutex);
+    let given_up = OWN_TURN.take().map(|turn| (turn.turns, turn.owner));
     let waited = deadline::suspend(|| random::suspend(|| limits::suspend(wait)));
-    if let Some(mutex) = mutex {
-        take_turn(mutex);
+    if let Some((turns, owner)) = given_up {
+        take_turn(turns, owner);
     }
     waited
 }

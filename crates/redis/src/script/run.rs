@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use resp::Writer;
 
+use super::owner::Owner;
 use super::pool::{take_turn_for, with_vm};
 use super::shebang::Shebang;
 use super::source::Script;
@@ -83,17 +84,17 @@ impl<'a> Script<'a> {
 /// Checks that a source can be compiled in the time of a script.
 pub(crate) fn check(source: &[u8], cx: &CallContext) -> Outcome<()> {
     Shebang::of(source, cx)?;
-    let compiled = take_turn_for(None, 0, || {
+    let compiled = take_turn_for(Owner::of(cx), None, 0, || {
         with_vm(|vm| vm.compiled(source, None, Origin::Script).map(drop))
     });
     compiled.map_err(|stop| String::from_utf8_lossy(&stop.text).into_owned().into())
 }
 
 /// Runs the source of a library in the time of a script, and returns what it registers.
-pub(crate) fn register_functions(source: &[u8]) -> Outcome<Vec<Function>> {
+pub(crate) fn register_functions(source: &[u8], owner: Owner) -> Outcome<Vec<Function>> {
     let mut functions = Vec::new();
     let register = |vm: &mut Vm| vm.registered(source).map(|found| functions = found);
-    let ran = take_turn_for(None, 0, || with_vm(register));
+    let ran = take_turn_for(owner, None, 0, || with_vm(register));
     ran.map_err(|stop| String::from_utf8_lossy(&stop.text).into_owned())?;
     Ok(functions)
 }

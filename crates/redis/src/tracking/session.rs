@@ -51,6 +51,7 @@ impl Session {
     ) -> Outcome<()> {
         let client = self.tracked_client(&options);
         let id = self.registration.info.id;
+        let budget = self.client_budget();
         let tracking = self.tracking.get_or_insert_with(|| {
             Box::new(Tracking {
                 registry: Arc::clone(&self.shared.tracking),
@@ -63,7 +64,7 @@ impl Session {
             })
         });
         let len = options.prefixes.iter().map(|prefix| subscription_len(prefix)).sum();
-        tracking.claim.replace(tracking.claim.len(), len, &self.shared.client_budget)?;
+        tracking.claim.replace(tracking.claim.len(), len, &budget)?;
         tracking.tracker.set_client(client);
         // The client comes first, so that it is disconnected if another server ends the feed now.
         tracking.registry.add(id, &tracking.tracker, &options.prefixes);

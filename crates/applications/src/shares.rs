@@ -1,0 +1,257 @@
+//! How much of a server one application may hold (R123).
+//!
+//! One formula divides everything: an application may hold three quarters of what the others have
+//! left. So one that leaks stops at three quarters, the next at three sixteenths, and something is
+//! always left. Applications that all want more end with equal parts, if they can give some back.
+
+use eviction::{Amount, Databases, Holdings, Pool, Settings, Space, millionths};
+
+/// No application gets the last so many connections of a server. They are the operator's.
+const RESERVED_CONNECTION_COUNT: u64 = 16;
+
+/// What an application holds of something, and how much of it the application may hold now.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Share {
+    /// What the application holds.
+    pub held: u64,
+    /// The most that it may hold while the others hold what they do.
+    pub limit: u64,
+}
+
+impl Share {
+    /// Returns the share of an application that has `held` of `whole`. `all_held` includes that.
+    #[must_use]
+    pub fn of(whole: u64, all_held: u64, held: u64) -> Self {
+        let left_by_others = whole.saturating_sub(all_held.saturating_sub(held));
+        Self { held, limit: left_by_others - left_by_others.div_ceil(4) }
+    }
+
+    /// Returns the share of an application that has `held_count` connections at a server that can
+    /// take `free_count` more.
+    #[must_use]
+    pub fn of_connections(held_count: u64, free_count: u64) -> Self {
+        let left_by_others = held_count.saturating_add(free_count);
+        let share = Self::of(left_by_others, held_count, held_count);
+        let unreserved_count = left_by_others.saturating_sub(RESERVED_CONNECTION_COUNT);
+        Self { limit: share.limit.min(unreserved_count), ..share }
+    }
+
+    /// Returns whether the application may take so much more.
+    #[must_use]
+    pub fn admits(self, more: u64) -> bool {
+        self.held.saturating_add(more) <= self.limit
+    }
+
+    /// Returns how much of its share the application holds, in hundredths.
+    #[must_use]
+    pub fn percent(self) -> u64 {
+        self.held.saturating_mul(100) / self.limit.max(1)
+    }
+}
+
+/// An application's shares of one server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Shares {
+    /// Its connections.
+    pub connections: Share,
+    /// The bytes of its scripts of `SCRIPT LOAD`.
+    pub scripts: Share,
+    /// The bytes of its open transactions, watched keys, subscriptions and the like.
+    pub client_memory: Share,
+    /// The memory of its keys that cannot be evicted. `None` while it is the only application.
+    pub key_memory: Option<Share>,
+    /// Their bytes on the disk, likewise.
+    pub disk: Option<Share>,
+}
+
+impl Shares {
+    /// Returns each share with what it is a share of.
+    pub fn iter(&self) -> impl Iterator<Item = (&'static str, Share)> {
+        let all = [
+            ("connections", Some(self.connections)),
+            ("loaded scripts", Some(self.scripts)),
+            ("memory of transactions and subscriptions", Some(self.client_memory)),
+            ("memory for keys", self.key_memory),
+            ("disk", self.disk),
+        ];
+        all.into_iter().filter_map(|(what, share)| Some((what, share?)))
+    }
+}
+
+/// An application's shares of a disk, or of the memory for keys.
+///
+/// Caches yield to data that must be kept, and have only a part of the room that it leaves (R93).
+/// So the two kinds of data are divided apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SpaceShare {
+    /// The data that cannot be evicted, against the whole space.
+    pub kept: Share,
+    /// The data that can, against the part of all caches. `None` unless two applications evict.
+    pub evictable: Option<Share>,
+}
+
+/// An application's shares of one server's space for keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeyShares {
+    /// `None` if the disk does not tell its free space.
+    pub disk: Option<SpaceShare>,
+    /// `None` if the memory has no limit.
+    pub memory: Option<SpaceShare>,
+}
+
+impl KeyShares {
+    fn spaces(self) -> impl Iterator<Item = SpaceShare> {
+        self.disk.into_iter().chain(self.memory)
+    }
+
+    /// Returns whether the application's writes that add data must be refused.
+    #[must_use]
+    pub fn is_over(self) -> bool {
+        self.spaces().any(|space| !space.kept.admits(0))
+    }
+
+    /// Returns the millionths of the application's evictable data that must go.
+    #[must_use]
+    pub fn surplus_ppm(self) -> u64 {
+        let caches = self.spaces().filter_map(|space| space.evictable);
+        let surplus_ppm = |Share { held, limit }| millionths(held.saturating_sub(limit), held);
+        caches.map(surplus_ppm).max().unwrap_or(0)
+    }
+}
+
+/// Divides one server's disk and memory for keys.
+#[derive(Debug)]
+pub struct KeySpaces<'h> {
+    holdings: &'h Holdings,
+    evicting_pools: Vec<Pool>,
+    all: Data,
+    /// What the applications can evict, if two or more can. Plain clients' caches do not count: they
+    /// have no share, and would displace all others.
+    caches: Option<Amount>,
+}
+
+/// What some databases take at a server.
+#[derive(Clone, Copy, Debug, Default)]
+struct Data {
+    live: Amount,
+    evictable: Amount,
+}
+
+impl<'h> KeySpaces<'h> {
+    /// Returns the spaces of a server that has measured `holdings` by these settings.
+    #[must_use]
+    pub fn new(settings: &Settings, holdings: &'h Holdings) -> Self {
+        let evicting_pools = settings.pools().filter(|pool| pool.rule.policy.evicts()).collect();
+        let spaces = Self { holdings, evicting_pools, all: Data::default(), caches: None };
+        let evicts = |databases: &Databases| {
+            spaces.evicting_pools.iter().any(|pool| pool.within(*databases).is_some())
+        };
+        let caches: Vec<_> =
+            settings.applications.values().map(|entry| entry.mask()).filter(evicts).collect();
+        let evictable = caches.iter().map(|databases| spaces.data_of(*databases).evictable).sum();
+        let all = spaces.data_of(Databases::ALL);
+        Self { all, caches: (caches.len() > 1).then_some(evictable), ..spaces }
+    }
+
+    fn data_of(&self, databases: Databases) -> Data {
+        let held = &self.holdings.held;
+        let parts = self.evicting_pools.iter().filter_map(|pool| pool.within(databases));
+        Data { live: held.of(databases), evictable: parts.map(|part| held.evictable(part)).sum() }
+    }
+
+    /// Returns the shares of the application that has these databases.
+    #[must_use]
+    pub fn shares_of(&self, databases: Databases) -> KeyShares {
+        let own = self.data_of(databases);
+        let divide = |space: Space, len_of: fn(Amount) -> u64| {
+            let kept_len = |data: Data| len_of(data.live).saturating_sub(len_of(data.evictable));
+            let caches_len =
+                space.caches_len_max(len_of(self.all.live), len_of(self.all.evictable));
+            SpaceShare {
+                kept: Share::of(space.len_max, kept_len(self.all), kept_len(own)),
+                evictable: self
+                    .caches
+                    .map(|all| Share::of(caches_len, len_of(all), len_of(own.evictable))),
+            }
+        };
+        KeyShares {
+            disk: self.holdings.disk.map(|space| divide(space, |amount| amount.len)),
+            memory: self.holdings.memory.map(|space| divide(space, |amount| amount.memory_len)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eviction::{Application, Kind, Rule, Stage};
+
+    use super::*;
+
+    #[test]
+    fn an_application_may_hold_three_quarters_of_what_the_others_have_left_r123() {
+        for (whole, others, limit) in
+            [(1600, 0, 1200), (1600, 1200, 300), (1600, 1599, 0), (1600, 1700, 0), (7, 0, 5)]
+        {
+            let share = Share::of(whole, others + limit, limit);
+            assert_eq!(share, Share { held: limit, limit });
+            assert!(share.admits(0) && !share.admits(1));
+        }
+        assert!(Share::of(u64::MAX, 0, 0).admits(1 << 62));
+    }
+
+    #[test]
+    fn no_application_gets_the_last_16_connections_r123() {
+        for (held_count, free_count, is_admitted) in
+            [(74, 26, true), (75, 25, false), (0, 17, true), (1, 16, false), (0, 0, false)]
+        {
+            let share = Share::of_connections(held_count, free_count);
+            assert_eq!(share.admits(1), is_admitted, "{held_count} {free_count}");
+        }
+    }
+
+    #[test]
+    fn kept_data_shares_the_whole_space_and_caches_share_their_part_r123() {
+        let entry = |database: u8, kind: Kind| {
+            let entry = Application {
+                id: 1,
+                stage: Stage::Ready,
+                kind,
+                databases: vec![database],
+                reserved: Vec::new(),
+                rule: Some(Rule { len_max: 0, policy: kind.policy() }),
+                passwords: Vec::new(),
+                event_letters: String::new(),
+                has_cluster_clients: false,
+            };
+            (format!("app{database}"), entry)
+        };
+        // Databases 0 and 1 keep their keys, 2 and 3 are caches, and so are the plain ones from 4 on.
+        let kinds = [Kind::Queue, Kind::Store, Kind::Cache, Kind::Cache];
+        let settings = Settings {
+            cluster: Rule { len_max: 0, policy: Kind::Cache.policy() },
+            applications: (0..).zip(kinds).map(|(database, kind)| entry(database, kind)).collect(),
+            ..Settings::default()
+        };
+        for (lens, database, is_over, surplus_ppm) in [
+            ([6000, 2000, 500, 0, 1000], 0, false, 0),
+            ([6001, 2000, 500, 0, 1000], 0, true, 0),
+            ([6001, 2000, 500, 0, 1000], 1, false, 0),
+            ([10_000, 0, 0, 0, 1000], 1, false, 0),
+            ([2000, 0, 3000, 800, 1000], 2, false, 0),
+            ([2000, 0, 4000, 800, 1000], 2, false, 250_000),
+            ([2000, 0, 3000, 800, 1000], 3, false, 0),
+        ] {
+            let space = Some(Space { len_max: 10_000, used_len: 0 });
+            for (disk, memory) in [(space, None), (None, space)] {
+                let mut holdings = Holdings { disk, memory, ..Holdings::default() };
+                for (amount, len) in holdings.held.0.iter_mut().zip(lens) {
+                    *amount = [1, 0, len, len].into();
+                }
+                let spaces = KeySpaces::new(&settings, &holdings);
+                let shares = spaces.shares_of(Databases(1 << database));
+                let found = (shares.is_over(), shares.surplus_ppm());
+                assert_eq!(found, (is_over, surplus_ppm), "{lens:?} {database}");
+            }
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! Whose script it is: an application's, or a plain client's.
+
+use names::STORED_DATABASE_COUNT;
+
+use crate::call::CallContext;
+
+/// An application, by its stored database 0, or all plain clients together. A forwarded request
+/// has the same owner as at its client's server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Owner(u8);
+
+/// One value for each owner.
+#[derive(Debug)]
+pub(crate) struct ByOwner<T>(pub(crate) [T; Owner::COUNT]);
+
+impl Owner {
+    pub(crate) const PLAIN: Self = Self(STORED_DATABASE_COUNT);
+    pub(crate) const COUNT: usize = STORED_DATABASE_COUNT as usize + 1;
+
+    /// Returns the owner of a call.
+    pub(crate) fn of(cx: &CallContext) -> Self {
+        cx.numbering.home().and_then(Self::of_home).unwrap_or(Self::PLAIN)
+    }
+
+    /// Returns the application with this stored database 0, if there can be one.
+    pub(crate) fn of_home(home: u8) -> Option<Self> {
+        (home < STORED_DATABASE_COUNT).then_some(Self(home))
+    }
+}
+
+impl<T> ByOwner<T> {
+    #[expect(clippy::indexing_slicing, reason = "the array has a value for each owner")]
+    pub(crate) fn get(&self, owner: Owner) -> &T {
+        &self.0[usize::from(owner.0)]
+    }
+}
