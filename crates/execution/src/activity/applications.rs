@@ -1,6 +1,6 @@
 //! This server's part of each application: its counts, its slow commands and its largest collections.
 
-use cluster::coordinator::{ApplicationStatus, LargeCollection, SlowCommand};
+use cluster::coordinator::{ApplicationStatus, LargeCollection, ShareStatus, SlowCommand};
 use eviction::{Amount, Amounts, Rule};
 use node::Node;
 use redis::LocalApplication;
@@ -52,11 +52,19 @@ pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<Application
     }
     let amounts = own_amounts(context, node);
     let databases = database_activities(context);
+    let server = own_address(context, node);
     let part_of = |application: &LocalApplication| {
         let entry = application.entry();
         let rule = rule_of(context, application);
         let amount = amounts.of(entry.mask());
         let largest = entry.databases.iter().flat_map(|it| node.own_largest_keys(*it));
+        let shares = context.redis.shares_of(application);
+        let shares = shares.iter().map(|(of, share)| ShareStatus {
+            of: of.to_owned(),
+            server: server.clone(),
+            used: share.held,
+            max: share.limit,
+        });
         let mut part = ApplicationStatus {
             name: application.name.clone(),
             databases: entry.databases.clone(),
@@ -68,6 +76,7 @@ pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<Application
             max_bytes: rule.len_max,
             largest_bytes: largest.map(|large| large.len).max().unwrap_or(0),
             connections: application.connection_count() as u64,
+            shares: shares.collect(),
             ..ApplicationStatus::default()
         };
         for database in databases.iter().filter(|it| entry.mask().has(it.database)) {

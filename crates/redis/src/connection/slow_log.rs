@@ -5,7 +5,7 @@
 //! | who | sees, counts and resets the entries |
 //! |---|---|
 //! | an application | of its own connections |
-//! | a user with `db=` | of the commands that plain clients have sent in its databases |
+//! | a user with `db=` | of its own connections, and of plain clients in its databases |
 //! | any other administrator | all |
 //!
 //! A full log drops the oldest entry of whoever has the most, so that one application's flood
@@ -94,8 +94,8 @@ impl SlowEntry {
         match reach {
             Reach::All => true,
             Reach::Application(home) => self.home == Some(*home),
-            Reach::Databases { databases, .. } => {
-                self.home.is_none() && databases.has(self.database)
+            Reach::Databases { databases, user } => {
+                self.home.is_none() && (databases.has(self.database) || self.user == *user)
             }
         }
     }
