@@ -90,7 +90,15 @@ impl Plan {
         !self.tasks.is_empty() || slowed.0 | stopped.0 != 0
     }
 
-    /// Drops all of that, because data is being moved in or restored.
+    /// Returns by how many bytes a pool's data exceeds its limit.
+    fn excess_len(&self, pool: Pool) -> u64 {
+        match pool.rule.len_max {
+            0 => 0,
+            len_max => self.totals.of(pool.databases).len.saturating_sub(len_max),
+        }
+    }
+
+    /// Drops all evictions and the waits for them, because data is being moved in or restored.
     pub fn pause(&mut self) {
         self.tasks.clear();
         self.can_evict = false;
@@ -163,8 +171,12 @@ impl Planner {
         let free_len = self.reports.values().filter_map(|report| report.disk_free_len).min();
         let part_count = CREDIT_PART * self.reports.len() as u64;
         plan.admissions.credit_len = free_len.unwrap_or(u64::MAX) / part_count;
+        let paused = settings.paused_databases(now_ms);
         for pool in settings.pools() {
-            self.plan_pool(pool, own, &mut plan);
+            self.plan_refusal(pool, &mut plan);
+            if pool.databases.0 & paused.0 == 0 {
+                self.plan_eviction(pool, own, &mut plan);
+            }
         }
         for overrun in self.reports.values().flat_map(|report| &report.overruns) {
             plan_overrun(overrun, settings, own, &mut plan);
@@ -179,7 +191,9 @@ impl Planner {
         } else if last.revision == revision && now_ms.abs_diff(last.at_ms) < DOUBT_MAX_MS {
             plan.admissions.refused.0 |= last.refused.0;
         }
-        if now_ms < settings.paused_until_ms {
+        // While all that can evict is paused, no write waits for a credit or for memory either.
+        let may_evict = |pool: Pool| pool.rule.policy.evicts() && pool.databases.0 & paused.0 == 0;
+        if paused != Databases::default() && !settings.pools().any(may_evict) {
             plan.pause();
         }
 
@@ -227,12 +241,9 @@ impl Planner {
         }))
     }
 
-    fn plan_pool(&self, pool: Pool, own: &Report, plan: &mut Plan) {
-        let len_max = pool.rule.len_max;
-        let len = plan.totals.of(pool.databases).len;
-        let excess_len = if len_max == 0 { 0 } else { len.saturating_sub(len_max) };
+    fn plan_refusal(&self, pool: Pool, plan: &mut Plan) {
+        let excess_len = plan.excess_len(pool);
         let all = plan.totals.evictable(pool);
-        let admissions = &mut plan.admissions;
         // Eviction cannot make room if the keys that it must keep are over the limit. A server of
         // version 0.1.13 does not tell their size.
         let has_sizes = self.counted_reports().all(|report| !report.expiring_lens.is_empty());
@@ -240,8 +251,15 @@ impl Planner {
             && (has_sizes || all.key_count == 0)
             && !mutant!("no write refused over the limit")
         {
-            admissions.refused.0 |= pool.databases.0;
+            plan.admissions.refused.0 |= pool.databases.0;
         }
+    }
+
+    fn plan_eviction(&self, pool: Pool, own: &Report, plan: &mut Plan) {
+        let len_max = pool.rule.len_max;
+        let excess_len = plan.excess_len(pool);
+        let all = plan.totals.evictable(pool);
+        let admissions = &mut plan.admissions;
         if all.key_count == 0 {
             // An empty cache can fill a small memory before the next round sees its keys.
             if pool.rule.policy != Policy::Noeviction && own.memory == Tightness::Roomy {

@@ -74,6 +74,12 @@ impl Policy {
         })
     }
 
+    /// Returns the one of two policies that may evict fewer keys, or else the first.
+    #[must_use]
+    pub fn safer(self, other: Self) -> Self {
+        if other.reach() < self.reach() { other } else { self }
+    }
+
     pub(crate) fn reach(self) -> Reach {
         match self {
             Self::Noeviction => Reach::None,

@@ -81,8 +81,11 @@ pub struct Settings {
     pub cluster: Rule,
     /// The databases that have their own. The cluster's limit does not count their data.
     pub databases: BTreeMap<u8, Rule>,
-    /// Nothing is evicted before this time, in milliseconds since 1970.
+    /// Nothing is evicted from databases 0 to 15 before this time, in milliseconds since 1970.
     pub paused_until_ms: u64,
+    /// Such times for single stored databases. They need format level 8.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub pauses: BTreeMap<u8, u64>,
     /// Whether a change has protected keys, and nobody has waited out the [`LEASE`] since.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_lease_open: bool,
@@ -163,6 +166,28 @@ impl Settings {
         settings
     }
 
+    /// Keeps these databases from being evicted before `until_ms`, and forgets the pauses that are over.
+    pub fn pause(&mut self, databases: Databases, now_ms: u64, until_ms: u64) {
+        self.pauses.retain(|_, end_ms| *end_ms > now_ms);
+        if databases == Databases::PLAIN {
+            self.paused_until_ms = self.paused_until_ms.max(until_ms);
+            return;
+        }
+        for database in databases.iter() {
+            let end_ms = self.pauses.entry(database).or_default();
+            *end_ms = until_ms.max(*end_ms);
+        }
+    }
+
+    /// Returns the databases that have a pause. Nothing is evicted from their pools.
+    #[must_use]
+    pub fn paused_databases(&self, now_ms: u64) -> Databases {
+        let plain = if now_ms < self.paused_until_ms { Databases::PLAIN.0 } else { 0 };
+        let paused = self.pauses.iter().filter(|(_, end_ms)| now_ms < **end_ms);
+        let bit = |database: u8| 1_u64.checked_shl(database.into()).unwrap_or(0);
+        Databases(paused.fold(plain, |bits, (database, _)| bits | bit(*database)))
+    }
+
     /// Returns the databases of the applications that have their own rule.
     fn ruled_by_applications(&self) -> Databases {
         let ruled = self.applications.values().filter(|entry| entry.rule.is_some());
@@ -229,12 +254,12 @@ impl Settings {
     /// Returns whether these settings keep any key that `earlier` ones may evict at `now_ms`.
     #[must_use]
     pub fn protects_more_than(&self, earlier: &Self, now_ms: u64) -> bool {
-        let is_paused = |settings: &Self| settings.paused_until_ms > now_ms;
+        let newly_paused =
+            Databases(self.paused_databases(now_ms).0 & !earlier.paused_databases(now_ms).0);
         (0..STORED_DATABASE_COUNT).any(|database| {
             let reach = |settings: &Self| settings.rule_of(database).policy.reach();
-            let begins_pause = is_paused(self) && !is_paused(earlier);
             reach(self) < reach(earlier)
-                || begins_pause && earlier.rule_of(database).policy.evicts()
+                || newly_paused.has(database) && earlier.rule_of(database).policy.evicts()
         })
     }
 }
@@ -291,6 +316,18 @@ mod tests {
         assert!(paused(AllkeysLru, 9).protects_more_than(&paused(AllkeysLru, 5), 5));
         assert!(!paused(AllkeysLru, 9).protects_more_than(&paused(AllkeysLru, 6), 5));
         assert!(!paused(Noeviction, 9).protects_more_than(&paused(Noeviction, 0), 5));
+    }
+
+    #[test]
+    fn a_pause_covers_only_its_databases_and_is_never_shortened_r93() {
+        let earlier = with_policy(Policy::AllkeysLru);
+        let mut settings = earlier.clone();
+        settings.pause(Databases(1 << 63 | 1 << 3), 0, 9);
+        settings.pause(Databases(1 << 63), 0, 5);
+        assert!(settings.protects_more_than(&earlier, 0));
+        assert_eq!([8, 9].map(|now_ms| settings.paused_databases(now_ms).0), [1 << 63 | 1 << 3, 0]);
+        settings.pause(Databases::PLAIN, 9, 12);
+        assert_eq!(settings, Settings { paused_until_ms: 12, ..earlier });
     }
 
     #[test]

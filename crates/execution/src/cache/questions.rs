@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `eviction-report` | the server's report, or nothing while it makes no rounds. It then begins |
 //! | `eviction-changed` | nothing. The server reads the settings now |
-//! | `eviction-paused <time 8>` | nothing. The server evicts no key before that time, in milliseconds |
+//! | `eviction-paused <time 8> <databases 8>` | nothing. The server evicts no key of these before that time, in milliseconds. Both are one word. Older servers send only the time, for databases 0 to 15, and read no more |
 //! | `settings-confirmed` | from format level 8 on: the server's id 16, and the revision 8 that it confirms (R117) |
 //! | `coldness { <slot 2> <length 2> <name> } …` | four bytes for each: its coldness there, or all ones |
 //! | `hot-key` | nothing, or the share 1, the length of the server's address 1, that, and a name |
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cluster::ServerId;
-use eviction::Report;
+use eviction::{Databases, Report};
 use names::token_of;
 use node::{Node, engine_slot};
 use redis::cache::HotKey;
@@ -59,8 +59,10 @@ pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) ->
             context.rounds.wake();
             Vec::new()
         }
-        (PAUSED, [_, time]) => {
-            context.rounds.pause_until(u64::from_be_bytes(*time.first_chunk()?));
+        (PAUSED, [_, word]) => {
+            let (time, rest) = word.split_first_chunk()?;
+            let mask = rest.first_chunk().map_or(Databases::PLAIN.0, |it| u64::from_be_bytes(*it));
+            context.rounds.pause(Databases(mask), u64::from_be_bytes(*time));
             Vec::new()
         }
         (CONFIRMED, [_]) => confirmation(context, node),
@@ -119,10 +121,15 @@ pub(crate) fn unconfirmed(
     describe.collect()
 }
 
-/// Has all servers evict nothing before `until_ms`.
-pub(crate) fn pause_all(context: &ServerContext, node: &Arc<Node>, until_ms: u64) {
-    context.rounds.pause_until(until_ms);
-    ask(node, &[PAUSED, &until_ms.to_be_bytes()]);
+/// Has all servers evict nothing from these databases before `until_ms`.
+pub(crate) fn pause_all(
+    context: &ServerContext,
+    node: &Arc<Node>,
+    databases: Databases,
+    until_ms: u64,
+) {
+    context.rounds.pause(databases, until_ms);
+    ask(node, &[PAUSED, &[until_ms.to_be_bytes(), databases.0.to_be_bytes()].concat()]);
 }
 
 pub(super) fn is_tracking_used_elsewhere(node: &Arc<Node>) -> bool {

@@ -147,13 +147,16 @@ impl Rounds {
             self.planner = Planner::default();
             self.apply(&Plan::default(), Tightness::Roomy);
         }
-        let is_paused = false;
-        self.context.redis.cache.post(settings, None, is_paused);
+        self.context.redis.cache.post(settings, None, Databases::default());
     }
 
     /// Makes a round, whose evictions must happen before `until_ms`. Returns the next pause.
     fn round(&mut self, stored: &Settings, until_ms: u64) -> Duration {
-        let settings = &Arc::new(stored.sparing(self.moving));
+        let mut settings = stored.sparing(self.moving);
+        let now_ms = wall_clock::now_ms();
+        settings.pause(self.context.rounds.paused_databases(now_ms), now_ms, u64::MAX);
+        let paused = settings.paused_databases(now_ms);
+        let settings = &Arc::new(settings);
         let context = Arc::clone(&self.context);
         let node = Arc::clone(&self.node);
         context.store.measure(settings.counted_databases().0, names::summarize_head);
@@ -166,17 +169,12 @@ impl Rounds {
         let primaries: Vec<_> = digests.keys().copied().collect();
         self.planner.note_slots(digests);
         let mut plan = self.planner.step(wall_clock::now_ms(), settings, own, others, &primaries);
-        let is_paused = context.rounds.is_paused(wall_clock::now_ms());
         let is_moving = self.moving != Databases::default();
-        if (plan.needs_eviction() || is_moving) && self.finds_new_move(&plan, stored) || is_paused {
+        if (plan.needs_eviction() || is_moving) && self.finds_new_move(&plan, stored) {
             plan.pause();
         }
         self.apply(&plan, disk);
-        context.redis.cache.post(
-            stored,
-            Some(&plan),
-            self.moving != Databases::default() || is_paused,
-        );
+        context.redis.cache.post(stored, Some(&plan), Databases(self.moving.0 | paused.0));
 
         // Evict, and then tell the other servers what is left.
         let mut is_behind = false;

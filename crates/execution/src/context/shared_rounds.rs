@@ -1,12 +1,12 @@
 //! What the thread `evict` shares with the threads that answer other servers.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bitcask::Store;
 use crossbeam_channel::{Receiver, Sender, bounded};
-use eviction::{ColdKeys, Settings};
+use eviction::{ColdKeys, Databases, Settings};
 
 /// How long the feed for clients' caches stays on without a client. Applications restart in less.
 const TRACKING_UNUSED_MAX: Duration = Duration::from_secs(300);
@@ -20,8 +20,8 @@ pub struct SharedRounds {
     /// The coldest keys that the last round has left.
     coldest: Mutex<ColdKeys>,
     tracking_used_at: Mutex<Instant>,
-    /// The end of the latest pause that was announced. The stored settings may lack it.
-    paused_until_ms: AtomicU64,
+    /// The end of the latest pause that was announced for each database. The stored settings may lack it.
+    pauses: Mutex<BTreeMap<u8, u64>>,
     wake: Sender<()>,
     pub(crate) woken: Receiver<()>,
 }
@@ -42,7 +42,7 @@ impl SharedRounds {
             measured: Mutex::default(),
             coldest: Mutex::default(),
             tracking_used_at,
-            paused_until_ms: AtomicU64::new(0),
+            pauses: Mutex::default(),
             wake,
             woken,
         };
@@ -50,12 +50,17 @@ impl SharedRounds {
         rounds
     }
 
-    pub(crate) fn pause_until(&self, until_ms: u64) {
-        self.paused_until_ms.fetch_max(until_ms, Relaxed);
+    pub(crate) fn pause(&self, databases: Databases, until_ms: u64) {
+        let mut pauses = lock(&self.pauses);
+        for database in databases.iter() {
+            let end_ms = pauses.entry(database).or_default();
+            *end_ms = until_ms.max(*end_ms);
+        }
     }
 
-    pub(crate) fn is_paused(&self, now_ms: u64) -> bool {
-        now_ms < self.paused_until_ms.load(Relaxed)
+    pub(crate) fn paused_databases(&self, now_ms: u64) -> Databases {
+        let pauses = lock(&self.pauses);
+        Databases::of(|database| pauses.get(&database).is_some_and(|end_ms| now_ms < *end_ms))
     }
 
     /// Has the thread read the settings now.

@@ -189,8 +189,8 @@ impl Caches for ServerHandle {
         cache::questions::unconfirmed(&self.context, &self.node, revision)
     }
 
-    fn announce_pause(&self, until_ms: u64) {
-        cache::questions::pause_all(&self.context, &self.node, until_ms);
+    fn announce_pause(&self, databases: eviction::Databases, until_ms: u64) {
+        cache::questions::pause_all(&self.context, &self.node, databases, until_ms);
     }
 
     fn allows_own_channels(&self) -> bool {

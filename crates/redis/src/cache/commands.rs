@@ -1,5 +1,6 @@
 //! `CACHE`, which only Ringcask has: the rules of single databases, pauses, and hot keys.
 
+use access::Need;
 use eviction::{Databases, Policy, Pool, Rule, Settings, parse_len};
 use resp::Writer;
 
@@ -17,7 +18,7 @@ const ORIGIN: Origin = Group::Server.since("7.4.0");
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[
     command("cache|hotkeys", 2, &[NoScript], (0, 0, 0), Session(hot_keys), ORIGIN, "Names the keys that take most of a server's requests").with_all(&[Flag::Newer, Flag::NeedsRead]),
-    command("cache|pause", 3, &[Write, NoScript], (0, 0, 0), Session(pause), ORIGIN, "Evicts nothing for some milliseconds").with_all(&[Flag::Newer, Flag::NeedsFullWrite]),
+    command("cache|pause", -3, &[Write, NoScript], (0, 0, 0), Session(pause), ORIGIN, "Evicts nothing for some milliseconds").with_all(&[Flag::Newer, Flag::NeedsFullWrite]),
     command("cache|reset", 3, &[Admin, NoScript], (0, 0, 0), Session(reset), ORIGIN, "Lets a database have the cluster's limit and policy").with(Flag::Newer).names_database(|_, index| index == 1),
     command("cache|set", 5, &[Admin, NoScript], (0, 0, 0), Session(set), ORIGIN, "Gives a database its own limit and policy").with(Flag::Newer).names_database(|_, index| index == 1),
     command("cache|status", 2, &[Admin, NoScript], (0, 0, 0), Session(status), ORIGIN, "Returns all limits and policies, with the bytes that count for each").with_all(&[Flag::Newer, Flag::Confined]),
@@ -66,20 +67,38 @@ fn reset(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
     Ok(())
 }
 
-/// `CACHE PAUSE milliseconds`. It writes nothing while no policy evicts. The servers then keep the
-/// pause in memory, for a policy that is set meanwhile.
+/// `CACHE PAUSE milliseconds [database …]`. It writes nothing while their policies evict nothing. The
+/// servers then keep the pause in memory, for a policy that is set meanwhile.
 fn pause(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let time_ms = u64::try_from(call.integer(1)?).ok().filter(|ms| *ms <= PAUSE_MAX_MS);
     let time_ms = time_ms.ok_or_else(|| format!("ERR a pause has 0 to {PAUSE_MAX_MS} ms"))?;
     let until_ms = call.cx.now_ms + time_ms;
+    let databases = databases_to_pause(call, cx)?;
     settings::change(cx, |settings| {
-        if settings.evicts() {
-            settings.paused_until_ms = settings.paused_until_ms.max(until_ms);
+        if databases.iter().any(|database| settings.rule_of(database).policy.evicts()) {
+            settings.pause(databases, call.cx.now_ms, until_ms);
         }
     })?;
-    cx.servers().caches().announce_pause(until_ms);
+    cx.servers().caches().announce_pause(databases, until_ms);
     out.simple("OK");
     Ok(())
+}
+
+/// Returns the stored databases that a `CACHE PAUSE` names, or else all plain ones.
+fn databases_to_pause(call: &Call<'_>, cx: &Context<'_>) -> Outcome<Databases> {
+    let mut named = Databases::default();
+    for index in 2..2 + call.args_from(2).len() {
+        let database = u8::try_from(call.integer(index)?).ok().filter(|it| Databases::ALL.has(*it));
+        named.0 |= 1 << database.ok_or("ERR DB index is out of range")?;
+    }
+    if named.0 & !Databases::PLAIN.0 != 0 {
+        let login = &cx.session.login;
+        if !login.has_all_databases() || login.check(Need::Admin).is_err() {
+            return Err("NOPERM pausing an application needs an administrator without db=".into());
+        }
+    }
+    // An older server would not keep the pause of single databases (R48).
+    Ok(if named.0 == 0 || !call.cx.has_applications { Databases::PLAIN } else { named })
 }
 
 fn write_number(number: Option<u64>, out: &mut Writer<'_>) {
@@ -95,7 +114,8 @@ fn status(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcom
     let settings = settings::read(cx.connection, call.cx)?;
     let status = cx.session.shared.cache.status();
     out.array(3);
-    out.integer((status.is_paused || settings.paused_until_ms > call.cx.now_ms).into());
+    let paused = status.paused.0 | settings.paused_databases(call.cx.now_ms).0;
+    out.integer((paused & call.cx.numbering.mask() != 0).into());
     write_number(Some(status.evicted_count), out);
     let rows = status_rows(&settings, call, cx);
     out.array(rows.len());

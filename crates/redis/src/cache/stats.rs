@@ -3,7 +3,7 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use eviction::{Amounts, Plan, Rule, Settings};
+use eviction::{Amounts, Databases, Plan, Rule, Settings};
 
 /// How long a change waits until it is in force at its own server.
 const IN_FORCE_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -26,8 +26,8 @@ pub(crate) struct Status {
     /// The data of the whole cluster; `None` while no limit and no policy is set.
     pub(crate) totals: Option<Amounts>,
     pub(crate) evicted_count: u64,
-    /// Whether a move from Redis or a restore keeps keys from being evicted.
-    pub(crate) is_paused: bool,
+    /// The databases whose keys a move from Redis or a restore keeps from being evicted.
+    pub(crate) paused: Databases,
     /// Whether all primaries go by these settings.
     is_complete: bool,
 }
@@ -45,13 +45,13 @@ impl EvictionStats {
     }
 
     /// Shows the outcome of a round. There is no plan while the settings need none.
-    pub fn post(&self, settings: &Settings, plan: Option<&Plan>, is_paused: bool) {
+    pub fn post(&self, settings: &Settings, plan: Option<&Plan>, paused: Databases) {
         let mut status = self.lock();
         *status = Status {
             settings: settings.clone(),
             totals: plan.map(|plan| plan.totals),
             evicted_count: plan.map_or(status.evicted_count, |plan| plan.evicted_count),
-            is_paused,
+            paused,
             is_complete: plan.is_none_or(|plan| plan.is_complete),
         };
         self.posted.notify_all();

@@ -230,9 +230,9 @@ pub trait Caches {
         Vec::new()
     }
 
-    /// Has all servers evict nothing before `until_ms`, whatever the settings become. A server that
-    /// restarts forgets that.
-    fn announce_pause(&self, _until_ms: u64) {}
+    /// Has all servers evict nothing from these databases before `until_ms`, whatever the settings
+    /// become. A server that restarts forgets that.
+    fn announce_pause(&self, _databases: eviction::Databases, _until_ms: u64) {}
 
     /// Returns whether all servers know that a database can have its own channels (R48).
     fn allows_own_channels(&self) -> bool {
