@@ -3,6 +3,7 @@
 mod cli;
 mod limited_users;
 mod logins;
+mod moves;
 mod outages;
 mod privacy;
 mod removal;

@@ -16,6 +16,7 @@ use crate::data::selection::Selection;
 use crate::inside::entry::is_address;
 use crate::keys::parse_database;
 use terminal::server_address::{join, parse_server};
+use transfer::connections::redis_address::RedisOptions;
 
 /// The longest time limit of an operation: a day. A longer one is probably a mistake.
 const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
@@ -175,7 +176,7 @@ pub(crate) enum OneShot {
         /// Make every server of the cluster do so, each in a folder inside this one, and write down what is where.
         #[arg(long)]
         cluster: bool,
-        /// Pull all data over the network into this file, or with - to standard output.
+        /// Pull all data, or that of --app, over the network into this file, or with - to standard output.
         #[arg(long, value_name = "FILE", conflicts_with = "folder")]
         to: Option<PathBuf>,
         /// Do not tell the servers that the backup is saved. Run --confirm when it is stored for good.
@@ -192,7 +193,7 @@ pub(crate) enum OneShot {
     ///
     /// The backup is only read, so it may be on read-only media. Only --cluster needs a server.
     Restore {
-        /// Store the data of `backup --to` or `backup --cluster` in a cluster or a standalone server. Without further options it must be empty.
+        /// Store the data of `backup --to` or `backup --cluster` in a cluster or a standalone server. Without further options it must be empty. Missing applications are added; --app restores only one.
         #[arg(long, conflicts_with = "folder")]
         cluster: bool,
         /// Begin at this part, where an earlier restore of a cluster ended.
@@ -238,7 +239,19 @@ impl OneShot {
         match self {
             Self::Put { .. } | Self::Get { .. } | Self::Delete { .. } | Self::Ping => true,
             Self::Show { .. } | Self::Keys { .. } | Self::Ttl { .. } => true,
+            Self::Import(_) | Self::Compare(_) | Self::Export(_) => true,
+            Self::Backup { to, .. } => to.is_some(),
+            Self::Restore { cluster, .. } => *cluster,
             _ => false,
+        }
+    }
+
+    /// Returns the options for the source that it reads into Ringcask, or compares with it.
+    pub(crate) fn redis_options(&mut self) -> Option<&mut RedisOptions> {
+        match self {
+            Self::Import(args) => Some(&mut args.redis),
+            Self::Compare(args) => Some(&mut args.redis),
+            _ => None,
         }
     }
 

@@ -6,6 +6,7 @@
 //! Ctrl-C gives up a waiting request. The program reports the outcome, and ends by the signal. Commands that write files or can be
 //! continued do the same for SIGTERM and SIGHUP.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _, Read as _, Write as _};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
@@ -37,6 +38,7 @@ use crate::shell::contents;
 use terminal::exit_status::{Status, complain};
 use terminal::signals::Signals;
 use transfer::connections::redis_address::Redis;
+use transfer::connections::scope::Scope;
 use transfer::connections::server_info;
 use transfer::moves::unfinished::Unfinished;
 
@@ -97,17 +99,27 @@ pub(crate) fn run(
 
 /// Runs a command that reads or writes files of data.
 fn run_with_files(
-    command: OneShot,
+    mut command: OneShot,
     session: &mut Session,
     interrupt: Interrupt,
 ) -> io::Result<Status> {
+    let application = session.application().map(str::to_owned);
+    let application = application.as_deref();
+    if let Some(options) = command.redis_options().filter(|_| session.is_inside()) {
+        match session.client().map(|client| Scope::of(client, application)) {
+            Ok(Ok(scope)) => options.scope = scope,
+            Ok(Err(why)) => return write(&Answer::failed(Status::Refused, why)),
+            Err(answer) => return write(&answer),
+        }
+    }
     match command {
         OneShot::Backup { confirm: true, .. } => {
             with_client(session, |client| Ok(pull::confirm(client)))
         }
         OneShot::Backup { to: Some(file), no_confirm, .. } => {
             let confirming = if no_confirm { Confirming::Later } else { Confirming::AtOnce };
-            let status = with_client(session, |client| pull::run(client, &file, confirming))?;
+            let status =
+                with_client(session, |client| pull::run(client, &file, application, confirming))?;
             Ok(note_moves(session, status))
         }
         OneShot::Backup { folder: Some(folder), .. } => {
@@ -127,7 +139,7 @@ fn run_with_files(
         }
         OneShot::Restore { backup, folder: None, from_part, selection, .. } => {
             with_client(session, |client| {
-                restore_cluster::run(client, &backup, from_part, selection)
+                restore_cluster::run(client, &backup, from_part, application, selection)
             })
         }
         OneShot::Import(args) if args.dry_run => {
@@ -150,7 +162,9 @@ fn run_with_files(
         }
         OneShot::Compare(args) => with_client(session, |client| Ok(compare::run(client, &args))),
         OneShot::Export(args) => {
-            let mut work = || with_client(session, |client| Ok(export::run(client, &args)?.tell()));
+            let mut work = || {
+                with_client(session, |client| Ok(export::run(client, &args, application)?.tell()))
+            };
             // A pipe may block for ever, and leaves nothing to clean up.
             if args.is_to_file() { Signals::take_all(interrupt)?.finish(work) } else { work() }
         }
@@ -162,10 +176,15 @@ fn run_with_files(
 fn note_moves(session: &mut Session, status: Status) -> Status {
     const EFFECT: &str =
         "Expiry times in this backup are 1,115 years late; make another one after --finish";
+    let application = session.application().map(str::to_owned);
     if status == Status::Done
         && let Ok(client) = session.client()
     {
-        for note in Unfinished::find(client).notes(EFFECT) {
+        let mut scopes = [vec![Scope::PLAIN], Scope::of_all_applications(client)].concat();
+        scopes.retain(|scope| application.is_none() || scope.name() == application.as_deref());
+        let notes = scopes.iter().flat_map(|scope| Unfinished::find(client, scope).notes(EFFECT));
+        // The move into an adopted database is found twice.
+        for note in notes.collect::<BTreeSet<_>>() {
             complain(&note);
         }
     }

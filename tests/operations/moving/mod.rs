@@ -121,6 +121,11 @@ impl Redis {
         replica
     }
 
+    /// Returns the folder in which it saves its dump.
+    pub(crate) fn folder(&self) -> &Path {
+        self.home.path()
+    }
+
     /// Executes requests that are separated by commas.
     pub(crate) fn write(&mut self, requests: &str) {
         for request in requests.split(',') {

@@ -8,7 +8,6 @@ use client::Client;
 use terminal::exit_status::{Status, complain};
 use terminal::show;
 use transfer::connections::redis_address::Redis;
-use transfer::connections::redis_connection::RedisConnection;
 use transfer::connections::redis_info::Info;
 use transfer::keys::piece::shown_key;
 
@@ -22,7 +21,7 @@ pub(crate) fn around(
 ) -> io::Result<Status> {
     // The import explains why a Redis cannot be reached.
     let Ok(before) = redis.connect().map(|mut it| it.info()) else { return import(client) };
-    let counts = RedisConnection::beside(client).and_then(|mut target| target.key_counts());
+    let counts = redis.scope().beside(client).and_then(|mut target| target.key_counts());
     let was_empty = counts.is_ok_and(|counts| counts.iter().all(|(_, count)| *count == 0));
     let mut status = import(client)?;
     let interrupt = client.config().interrupt.clone().unwrap_or_default();

@@ -28,7 +28,7 @@ pub(crate) struct CompareArgs {
     #[arg(long, value_name = "TIME", value_parser = terminal::ttl::parse, default_value = "5s")]
     ttl_tolerance: Duration,
     #[command(flatten)]
-    redis: RedisOptions,
+    pub(crate) redis: RedisOptions,
 }
 
 /// Compares all keys. The status is [`Status::Done`] only if all were read, and are equal.

@@ -6,6 +6,7 @@ use protocol::Limits;
 
 use terminal::exit_status::{Status, complain};
 use terminal::show;
+use transfer::connections::scope::Scope;
 use transfer::keys::entry::{Entry, Found};
 use transfer::keys::piece::{self, Piece};
 use transfer::sources::source::Source;
@@ -25,6 +26,7 @@ pub(crate) fn run(
     name: &str,
     from_line: u64,
     limits: Limits,
+    scope: &Scope,
     has_limits: bool,
 ) -> io::Result<Status> {
     let mut out = io::stdout().lock();
@@ -47,7 +49,7 @@ pub(crate) fn run(
             Ok(Found::Nothing) => continue,
             Ok(_) if is_skipped => continue,
             Ok(Found::Bad(why)) => why,
-            Ok(found) => match check(&found, limits) {
+            Ok(found) => match check(&found, limits, scope) {
                 Ok(()) => {
                     let line = shown(&found);
                     count += u64::from(line.is_some());
@@ -100,9 +102,12 @@ pub(crate) fn run(
 }
 
 /// Returns why the client would not send an entry or a piece.
-fn check(found: &Found, limits: Limits) -> Result<(), String> {
+fn check(found: &Found, limits: Limits, scope: &Scope) -> Result<(), String> {
     match found {
         Found::Entry(entry) => piece::check_lengths(&entry.key, entry.value.len(), limits),
+        Found::Piece(piece) if piece.is_last && piece.database >= scope.database_count() => {
+            Err(scope.lack_of(piece.database.into()))
+        }
         Found::Piece(piece) => piece.check(limits),
         _ => Ok(()),
     }

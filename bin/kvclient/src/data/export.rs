@@ -11,6 +11,7 @@
 //! together.
 //!
 //! A scan has only the strings of database 0. The other keys follow in pieces, over Redis's protocol.
+//! A scan reaches no application, so all keys of an application come that way.
 //!
 //! The databases that the user may not use are left out silently, like the keys that it may not read.
 //!
@@ -33,6 +34,7 @@ use terminal::exit_status::{Status, complain};
 use terminal::progress;
 use terminal::show;
 use transfer::connections::redis_connection::RedisConnection;
+use transfer::connections::scope::Scope;
 use transfer::connections::server_info;
 use transfer::formats::format::Format;
 use transfer::formats::part::Part;
@@ -122,8 +124,8 @@ pub(crate) fn parse(words: &[String]) -> Option<ExportArgs> {
 }
 
 /// Exports, and returns the outcome for the prompt or a pipe.
-pub(crate) fn answer(client: &mut Client, args: &ExportArgs) -> Answer {
-    let exported = run(client, args)
+pub(crate) fn answer(client: &mut Client, args: &ExportArgs, application: Option<&str>) -> Answer {
+    let exported = run(client, args, application)
         .unwrap_or_else(|error| Exported::failed(Status::Refused, error.to_string()));
     let lines: Vec<String> = exported.summary.into_iter().chain(exported.remarks).collect();
     let (short, status) = (Some(lines.join("; ")), exported.status);
@@ -131,7 +133,15 @@ pub(crate) fn answer(client: &mut Client, args: &ExportArgs) -> Answer {
 }
 
 /// Writes every entry to a file, or to standard output. The only error is a closed pipe.
-pub(crate) fn run(client: &mut Client, args: &ExportArgs) -> io::Result<Exported> {
+pub(crate) fn run(
+    client: &mut Client,
+    args: &ExportArgs,
+    application: Option<&str>,
+) -> io::Result<Exported> {
+    let scope = match Scope::of(client, application) {
+        Ok(scope) => scope,
+        Err(why) => return Ok(Exported::failed(Status::Refused, why)),
+    };
     let path = args.file.as_path();
     let extras = Extras { has_ends: args.with_ttl, has_versions: args.with_version };
     let named = Format::of(path);
@@ -139,6 +149,7 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs) -> io::Result<Exported
     let is_plain = extras == Extras::default() && named != Format::Rdb;
     let usual = if is_plain { Format::Put } else { named };
     let form = Form {
+        scope: &scope,
         prefix: args.prefix.as_bytes(),
         loader: args.load_into,
         format: args.format.unwrap_or(usual),
@@ -154,7 +165,7 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs) -> io::Result<Exported
     } else {
         to_file(client, path, form)
     };
-    let Written { count, left_out, notes } = match written {
+    let Written { count, left_out, notes, has_expiring_keys } = match written {
         Ok(written) => written,
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Err(error),
         Err(error) => {
@@ -171,7 +182,14 @@ pub(crate) fn run(client: &mut Client, args: &ExportArgs) -> io::Result<Exported
     let mut remarks: Vec<String> = is_misnamed.then_some(misnamed).into_iter().collect();
     remarks.extend(notes);
     if !args.with_ttl && form.format != Format::Rdb {
-        remarks.extend(note_of_ttls(client));
+        let has_any = match application {
+            Some(_) => Some(has_expiring_keys),
+            None => server_info::has_expiring_values(client),
+        };
+        remarks.extend(note_of_ttls(has_any));
+    }
+    if application.is_none() {
+        remarks.extend(note_of_applications(client));
     }
     remarks.extend(left_out.iter().map(|part| format!("not exported: {part}")));
     if left_out.iter().any(|part| part.ends_with(ONLY_STRINGS)) {
@@ -190,6 +208,9 @@ fn misuse(form: Form<'_>, path: &Path) -> Option<&'static str> {
         Format::Put if form.extras != Extras::default() => Some(
             "`put` lines have no place for expiry times and versions; choose --format csv, tsv or jsonl",
         ),
+        _ if form.extras.has_versions && form.scope.name().is_some() => {
+            Some("the keys of an application show no versions; leave out --with-version")
+        }
         Format::Rdb if form.extras.has_versions => Some("a Redis dump has no place for versions"),
         Format::Rdb if path == Path::new("-") && io::stdout().is_terminal() => {
             Some("a Redis dump is no text; name a file, or pipe it into a program")
@@ -198,9 +219,24 @@ fn misuse(form: Form<'_>, path: &Path) -> Option<&'static str> {
     }
 }
 
-/// Returns a note if an export without times to live drops any.
-fn note_of_ttls(client: &mut Client) -> Option<String> {
-    let has = match server_info::has_expiring_values(client) {
+/// Returns a note if there are applications with databases that plain clients cannot select.
+fn note_of_applications(client: &mut Client) -> Option<String> {
+    let scopes = Scope::of_all_applications(client);
+    let applications = scopes.iter().filter_map(Scope::application);
+    let unseen =
+        applications.filter(|it| it.databases.iter().any(|it| *it >= names::DATABASE_COUNT));
+    let names: Vec<&str> = unseen.map(|application| application.name.as_str()).collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "note: this export has only databases 0 to 15, and leaves out these applications: {}. --app NAME exports one, and `backup` saves all",
+            names.join(", ")
+        )
+    })
+}
+
+/// Returns a note if an export without times to live drops any, or if that is unknown.
+fn note_of_ttls(has_any: Option<bool>) -> Option<String> {
+    let has = match has_any {
         Some(false) => return None,
         Some(true) => "has",
         None => "may have",
@@ -213,6 +249,7 @@ fn note_of_ttls(client: &mut Client) -> Option<String> {
 /// What is written.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Form<'a> {
+    pub(super) scope: &'a Scope,
     pub(super) prefix: &'a [u8],
     pub(super) loader: Option<Loader>,
     format: Format,
@@ -225,6 +262,8 @@ pub(super) struct Written {
     pub(super) count: u64,
     pub(super) left_out: Vec<String>,
     pub(super) notes: Vec<String>,
+    /// Whether a key that came over Redis's protocol has a time to live.
+    pub(super) has_expiring_keys: bool,
 }
 
 fn to_file(client: &mut Client, path: &Path, form: Form<'_>) -> io::Result<Written> {
@@ -258,20 +297,27 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
     // The limits may have been lowered since a key was stored.
     client.set_limits(server_info::CEILINGS);
     let has_pieces = server_info::knows_collections(&info);
-    let mut moves = if has_pieces { Unfinished::find(client) } else { Unfinished::default() };
+    let mut moves =
+        if has_pieces { Unfinished::find(client, form.scope) } else { Unfinished::default() };
     let output = BufWriter::with_capacity(WRITE_LEN, output);
     let mut output = EntryWriter::new(output, form.format, form.extras)?;
-    let key_count = server_info::figure(&info, "keys").unwrap_or_default();
+    let is_plain = form.scope.name().is_none();
+    let key_count = if is_plain {
+        server_info::figure(&info, "keys").unwrap_or_default()
+    } else {
+        let counts = form.scope.beside(client).and_then(|mut own| own.key_counts());
+        counts.unwrap_or_default().iter().map(|(_, count)| count).sum()
+    };
     let progress = progress::bar(progress::RECORDS, "exporting", Some(key_count));
     let mut written = Written::default();
-    if !has_pieces || !is_denied_database_0(client) {
+    if is_plain && (!has_pieces || !is_denied_database_0(client)) {
         written = export_strings(client, &mut output, form, &mut moves, &progress)?;
     }
     if has_pieces {
         export_pieces(client, &mut output, form, &mut moves, &mut written, &progress)?;
     }
     written.notes = moves.notes_of_export();
-    if form.prefix.is_empty() && libraries::are_any(client) {
+    if form.prefix.is_empty() && libraries::are_any(client, form.scope) {
         written
             .notes
             .push("note: only --format rdb and `backup` save libraries of functions".into());
@@ -287,9 +333,9 @@ fn is_denied_database_0(client: &mut Client) -> bool {
 }
 
 /// Returns the databases that have keys, and that the user may use.
-fn usable_databases(connection: &mut RedisConnection) -> io::Result<Vec<u8>> {
+fn usable_databases(connection: &mut RedisConnection, scope: &Scope) -> io::Result<Vec<u8>> {
     let mut databases = Vec::new();
-    for database in 0..names::DATABASE_COUNT {
+    for database in 0..scope.database_count() {
         match connection.select(database.into()) {
             Err(error) if error.to_string().starts_with("NOPERM") => continue,
             // A cluster at a low format level has only database 0.
@@ -340,10 +386,11 @@ fn export_strings(
         }
     }
     let left_out = left_out.iter().map(ToString::to_string).collect();
-    Ok(Written { count, left_out, notes: Vec::new() })
+    Ok(Written { count, left_out, ..Written::default() })
 }
 
 /// Writes the collections and databases 1 to 15, or counts their keys if the format cannot hold them.
+/// For an application it also writes the strings of database 0.
 fn export_pieces(
     client: &mut Client,
     output: &mut EntryWriter<impl Write>,
@@ -352,19 +399,23 @@ fn export_pieces(
     written: &mut Written,
     progress: &ProgressBar,
 ) -> io::Result<()> {
-    const REST: &str = "collections and databases 1 to 15";
+    let is_plain = form.scope.name().is_none();
+    let rest = if is_plain { "collections and databases 1 to 15" } else { "keys" };
     let wanted = match form.format {
         Format::Jsonl => Wanted::Pieces,
         _ => Wanted::Types(ONLY_STRINGS),
     };
-    let opened = RedisConnection::beside(client).and_then(|mut own| {
-        let databases = usable_databases(&mut own)?;
-        Ok(RedisKeys::of_own_databases(own, &databases, wanted, form.prefix))
+    let opened = form.scope.beside(client).and_then(|mut own| {
+        let databases = usable_databases(&mut own, form.scope)?;
+        let keys = RedisKeys::of_own_databases(own, &databases, wanted, form.prefix);
+        Ok(if is_plain { keys } else { keys.with_entries() })
     });
     let mut keys = match opened {
         Ok(keys) => keys,
+        // An earlier export must not be replaced by one without any key.
+        Err(error) if !is_plain => return Err(error),
         Err(error) => {
-            written.left_out.push(format!("{REST}, if there are any: {error}"));
+            written.left_out.push(format!("{rest}, if there are any: {error}"));
             return Ok(());
         }
     };
@@ -373,6 +424,7 @@ fn export_pieces(
         match keys.next().map(|found| moves.as_finished(found)) {
             Ok(Found::Piece(piece)) => {
                 output.write_piece(&piece)?;
+                written.has_expiring_keys |= piece.end.is_some();
                 written.count += u64::from(piece.is_last);
                 progress.inc(piece.is_last.into());
             }
@@ -380,17 +432,19 @@ fn export_pieces(
                 output.write_piece(&entry.into())?;
                 written.count += 1;
             }
-            // A collection that has become a string since the scan.
+            // A string of an application, or a collection that has become one since the scan.
             Ok(Found::Entry(entry)) => {
                 output.write(&entry)?;
+                written.has_expiring_keys |= entry.end.is_some();
                 written.count += 1;
+                progress.inc(1);
             }
             Ok(Found::Nothing) => {}
             ended => {
                 written.left_out.extend(keys.left_out());
                 written
                     .left_out
-                    .extend(ended.err().map(|why| format!("the rest of the {REST}: {why}")));
+                    .extend(ended.err().map(|why| format!("the rest of the {rest}: {why}")));
                 return Ok(());
             }
         }

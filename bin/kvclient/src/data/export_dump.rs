@@ -6,10 +6,12 @@ use std::io::{self, Seek as _, Write};
 use client::Client;
 
 use terminal::progress;
+use transfer::formats::backup_contents::SavedApplication;
+use transfer::keys::entry::Found;
 use transfer::moves::unfinished::Unfinished;
 use transfer::sinks::rdb_sink::RdbSink;
 use transfer::sinks::sink;
-use transfer::sources::cluster::pulled_copy::PulledCopy;
+use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy};
 use transfer::sources::source::Source as _;
 
 use super::export::{Form, Written};
@@ -17,22 +19,38 @@ use super::export::{Form, Written};
 /// Writes the keys into an empty file.
 pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::Result<Written> {
     // A move that ends before the cut leaves no shifted deadline, so looking early is safe.
-    let mut moves = Unfinished::find(client);
-    let mut copy = PulledCopy::open(client, form.prefix).map_err(io::Error::other)?;
+    let mut moves = Unfinished::find(client, form.scope);
+    let extent = form.scope.name().map_or(Extent::Plain, Extent::Application);
+    let mut copy = PulledCopy::open(client, extent, form.prefix).map_err(io::Error::other)?;
+    let application = copy.contents.applications.first().cloned();
     let progress = progress::bar(progress::RECORDS, "exporting", Some(copy.key_count));
     let mut sink = RdbSink::new(file, form.loader)?;
     let mut left_out = Vec::new();
-    for source in copy.libraries() {
+    let libraries = match &application {
+        Some(application) if form.prefix.is_empty() => application.libraries.clone(),
+        _ => copy.libraries(),
+    };
+    for source in libraries {
         if !sink.write_library(&source)? {
             let name = rdb::library_name(&source);
             left_out.push(format!("the function library {name}; Redis 6 has no functions"));
         }
     }
-    let count = sink::copy(&mut copy, &mut sink, &progress, |found| moves.as_finished(found))?;
+    let adapt = |found| moves.as_finished(with_own_number(found, application.as_ref()));
+    let count = sink::copy(&mut copy, &mut sink, &progress, adapt)?;
     let mut notes = [copy.notes(), moves.notes_of_export()].concat();
     notes.push(format!("note: loading this dump needs {}", sink.finish()?));
     left_out.extend(copy.left_out());
-    Ok(Written { count, left_out, notes })
+    Ok(Written { count, left_out, notes, has_expiring_keys: false })
+}
+
+/// Returns a key in the database in which its application has it.
+fn with_own_number(found: Found, application: Option<&SavedApplication>) -> Found {
+    let Some(((stored, _), application)) = found.key().zip(application) else { return found };
+    match (0..).zip(&application.databases).find(|(_, number)| **number == stored) {
+        Some((database, _)) => found.moved_to(database),
+        None => Found::Bad("a server has sent a key of another application".to_owned()),
+    }
 }
 
 /// Writes them to a pipe. The dump's header is written last, so it is made in a temporary file.

@@ -7,6 +7,7 @@ use client::Client;
 use terminal::exit_status::{Status, complain};
 use transfer::connections::clock::Clock;
 use transfer::connections::redis_address::{Redis, RedisOptions, shown};
+use transfer::connections::routes::Routes;
 use transfer::connections::server_info;
 use transfer::formats::reading::{Form, Reading};
 use transfer::moves::unfinished::Unfinished;
@@ -57,6 +58,7 @@ pub(crate) fn show(
             &shown(&args.file),
             args.from_line,
             config.limits,
+            &args.redis.scope,
             has_limits,
         ),
         None => Ok(Status::Refused),
@@ -73,7 +75,9 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
     let Some((source, amount)) = open(args, client.config(), clock) else {
         return Ok(Status::Refused);
     };
-    let moves = if has_pieces { Unfinished::find(client) } else { Unfinished::default() };
+    let scope = args.redis.scope.clone();
+    let routes = Routes::within(&scope);
+    let moves = if has_pieces { Unfinished::find(client, &scope) } else { Unfinished::default() };
     for note in
         moves.notes("Its keys do not expire; --finish --without-source ends it and keeps them")
     {
@@ -86,14 +90,17 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
         has_pieces,
         existing: Existing::Replace,
         clock,
-        forecast: if has_pieces { foresee(client, args) } else { Forecast::default() },
+        forecast: if has_pieces { foresee(client, args, &routes) } else { Forecast::default() },
+        scope,
+        routes,
+        libraries: Vec::new(),
     };
     store(client, source, amount, &args.file, rules)
 }
 
 /// Warns of what the policies of a running Redis tell, and returns what warns of the rest.
-fn foresee(client: &mut Client, args: &ImportArgs) -> Forecast {
-    let forecast = Forecast::read(client);
+fn foresee(client: &mut Client, args: &ImportArgs, routes: &Routes) -> Forecast {
+    let forecast = Forecast::read(client, routes);
     let Ok(redis) = Redis::parse(&args.file, &args.redis, client.config().timeout) else {
         return forecast;
     };

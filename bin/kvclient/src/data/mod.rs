@@ -5,13 +5,13 @@
 //!   import --follow, --finish        `follow`
 //!   export, backup --to              a cluster ──▶ a sink (`export`, `export_dump`, `pull`)
 //!   backup --cluster FOLDER          `copy_cluster` has each server copy its data to its own disk
-//!   restore --cluster                a backup ──▶ `selection` ──▶ the writer
+//!   restore --cluster                a backup ──▶ `selection` ──▶ the writer; `restore_plan` says where keys go
 //!   compare, verify                  `compare`, `verify_cluster`, `verify_file`
 //! ```
 //!
 //! **Owns** the flags of these commands.
 //!
-//! **May call** the crate `transfer`, and no other folder.
+//! **May call** the crate `transfer`, and `app/` to add the applications that a restore needs.
 
 pub(crate) mod audit;
 pub(crate) mod compare;
@@ -23,7 +23,9 @@ mod export_dump;
 pub(crate) mod follow;
 pub(crate) mod import;
 pub(crate) mod pull;
+mod restore_applications;
 pub(crate) mod restore_cluster;
+mod restore_plan;
 pub(crate) mod selection;
 pub(crate) mod verify_cluster;
 pub(crate) mod verify_file;

@@ -18,7 +18,7 @@ use transfer::formats::part::Part;
 use transfer::sources::source::Source as _;
 
 use transfer::formats::backup_file::BackupWriter;
-use transfer::sources::cluster::pulled_copy::{PulledCopy, confirm_backup};
+use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy, confirm_backup};
 use transfer::sources::cluster::pulled_share::SERVER_LOST;
 
 /// How many bytes are collected for one write.
@@ -58,23 +58,35 @@ pub(crate) fn confirm(client: &mut Client) -> Status {
 }
 
 /// Pulls a backup to `path`, and reports on standard error. A file is replaced when it is complete.
-pub(crate) fn run(client: &mut Client, path: &Path, confirming: Confirming) -> io::Result<Status> {
+/// With an `application`, it has only that one's data.
+pub(crate) fn run(
+    client: &mut Client,
+    path: &Path,
+    application: Option<&str>,
+    confirming: Confirming,
+) -> io::Result<Status> {
+    let extent = application.map_or(Extent::Everything, Extent::Application);
     if path == Path::new("-") {
         if io::stdout().is_terminal() {
             complain(&"a backup is no text; name a file, or pipe it into a program");
             return Ok(Status::Usage);
         }
         let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-        return Ok(report(pull(client, &output), "standard output", confirming));
+        return Ok(report(pull(client, extent, &output), "standard output", confirming));
     }
     let name = path.display().to_string();
     // A pipe or a device may block for ever, and leaves nothing to clean up after a signal.
     if path.exists() && !path.is_file() {
         let output = File::options().write(true).open(path);
-        return Ok(report(output.and_then(|output| pull(client, &output)), &name, confirming));
+        return Ok(report(
+            output.and_then(|output| pull(client, extent, &output)),
+            &name,
+            confirming,
+        ));
     }
     let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
-    signals.finish(|| Ok(report(replace_file_with_retries(client, path), &name, confirming)))
+    signals
+        .finish(|| Ok(report(replace_file_with_retries(client, extent, path), &name, confirming)))
 }
 
 /// A backup that is written.
@@ -83,8 +95,12 @@ struct Pulled {
     len: u64,
 }
 
-fn replace_file_with_retries(client: &mut Client, path: &Path) -> io::Result<Pulled> {
-    let mut error = match replace_file(client, path) {
+fn replace_file_with_retries(
+    client: &mut Client,
+    extent: Extent<'_>,
+    path: &Path,
+) -> io::Result<Pulled> {
+    let mut error = match replace_file(client, extent, path) {
         Err(error) if error.kind() == SERVER_LOST => error,
         pulled => return pulled,
     };
@@ -93,7 +109,7 @@ fn replace_file_with_retries(client: &mut Client, path: &Path) -> io::Result<Pul
             break;
         }
         complain(&format!("{error}; the backup begins again"));
-        error = match replace_file(client, path) {
+        error = match replace_file(client, extent, path) {
             Err(error) => error,
             pulled => return pulled,
         };
@@ -113,20 +129,20 @@ fn pause(interrupt: Option<&Interrupt>) -> bool {
     false
 }
 
-fn replace_file(client: &mut Client, path: &Path) -> io::Result<Pulled> {
+fn replace_file(client: &mut Client, extent: Extent<'_>, path: &Path) -> io::Result<Pulled> {
     // A symbolic link stays, and its target is replaced.
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let (part, file) = Part::create_file(&path, 0o600)?;
-    let pulled = pull(client, &file)?;
+    let pulled = pull(client, extent, &file)?;
     part.finish()?;
     Ok(pulled)
 }
 
-fn pull(client: &mut Client, output: &File) -> io::Result<Pulled> {
-    let mut copy = PulledCopy::open(client, b"").map_err(io::Error::other)?;
+fn pull(client: &mut Client, extent: Extent<'_>, output: &File) -> io::Result<Pulled> {
+    let mut copy = PulledCopy::open(client, extent, b"").map_err(io::Error::other)?;
     let progress = progress::bar(progress::RECORDS, "pulling", Some(copy.key_count));
     let buffered = BufWriter::with_capacity(WRITE_LEN, output);
-    let mut writer = BackupWriter::new(buffered, copy.cut_at, &copy.libraries())?;
+    let mut writer = BackupWriter::new(buffered, copy.cut_at, &copy.contents, &copy.libraries())?;
     copy.save(&mut writer, &progress)?;
     let len = writer.finish()?;
     if output.metadata()?.is_file() {
@@ -144,13 +160,21 @@ fn report(pulled: io::Result<Pulled>, name: &str, confirming: Confirming) -> Sta
             return Status::Refused;
         }
     };
-    if confirming == Confirming::AtOnce {
+    // The backup of one application must not silence the alert for an old backup of all.
+    if confirming == Confirming::AtOnce && !copy.contents.is_partial {
         copy.confirm();
     }
     for note in copy.notes() {
         complain(&note);
     }
-    let keys = show::count(copy.position(), "key");
+    let mut keys = show::count(copy.position(), "key");
+    match copy.contents.applications.as_slice() {
+        [] => {}
+        [only] if copy.contents.is_partial => {
+            keys = format!("the application {} with {keys}", only.name)
+        }
+        all => keys += &format!(" and {}", show::count(all.len(), "application")),
+    }
     let len = HumanBytes(len);
     drop(writeln!(io::stderr(), "saved {keys} of {} to {name}: {len}", copy.cut_at));
     Status::Done

@@ -3,6 +3,7 @@
 use std::io::{self, BufReader, Seek as _};
 use std::path::Path;
 
+use applications::{Description, Stage};
 use client::Client;
 
 use crate::answer;
@@ -11,28 +12,38 @@ use terminal::exit_status::{Status, complain};
 use terminal::show;
 use terminal::signals::Signals;
 use transfer::connections::clock::Clock;
-use transfer::connections::redis_connection::RedisConnection;
+use transfer::connections::redis_connection::{RedisConnection, unless_refused};
+use transfer::connections::scope::{self, Scope};
 use transfer::connections::server_info;
 use transfer::moves::unfinished::Unfinished;
 use transfer::preflight::forecast::Forecast;
 use transfer::sources::source::Amount;
 use transfer::sources::source::Source;
+use transfer::writer::libraries::Libraries;
 use transfer::writer::store::{Rules, store};
 
+use super::restore_applications;
+use super::restore_plan::{Plan, Wanted};
 use super::selection::{Selected, Selection};
 use super::verify_file;
+use transfer::formats::backup_contents::Contents;
 use transfer::formats::backup_file::BackupReader;
 use transfer::formats::backup_manifest::{self, Manifest, Slots};
 use transfer::sources::cluster::backup_source::{self, BackupSource, Chosen};
+use transfer::sources::cluster::saved_applications;
 
-/// An open backup, and how much there is in it.
-type Opened = (Box<dyn Source>, Amount);
+const WITH_DATA: &str = "--keep-existing restores the keys that it lacks, and --replace also overwrites those that it has";
 
-/// Checks the backup at `path` and stores its selected keys, from part `from_part` on.
+/// An open backup, how much there is in it, and whose keys they are.
+type Opened = (Box<dyn Source>, Amount, Contents);
+
+/// Checks the backup at `path` and stores its selected keys, from part `from_part` on. With an
+/// `application`, only that one is restored.
 pub(crate) fn run(
     client: &mut Client,
     path: &Path,
     from_part: u64,
+    application: Option<&str>,
     selection: Selection,
 ) -> io::Result<Status> {
     let has_pieces = match server_info::adopt_limits(client) {
@@ -44,38 +55,104 @@ pub(crate) fn run(
     } else {
         open_folder(path, from_part)
     };
-    let (source, amount) = match opened {
-        Ok(opened) => opened,
+    let planned = opened.and_then(|(source, amount, contents)| {
+        let nothing = |why| format!("nothing was restored: {why}");
+        let present =
+            if has_pieces { applications_of(client).map_err(nothing)? } else { Vec::new() };
+        let mut plan = Plan::new(contents, application, &selection, &present).map_err(nothing)?;
+        if selection.needs_empty_cluster() && from_part <= 1 {
+            check_targets_are_empty(client, &plan, has_pieces)?;
+        }
+        let libraries = provide_applications(client, &mut plan, &selection, &present)?;
+        Ok((source, amount, plan, libraries))
+    });
+    let (source, amount, Plan { routes, refusals, is_whole, notes, .. }, libraries) = match planned
+    {
+        Ok(planned) => planned,
         Err(why) => return Ok(refuse(&why)),
     };
-    if selection.needs_empty_cluster()
-        && from_part <= 1
-        && let Err(why) = check_empty(client, has_pieces)
-    {
-        return Ok(refuse(&why));
-    }
-    let existing = selection.existing();
+    notes.iter().for_each(|note| complain(note));
     // The move may have come with an earlier part of this restore, so it is no reason to refuse.
-    if has_pieces {
-        for note in
-            Unfinished::find(client).notes("Only its follower should write to its databases")
-        {
+    for scope in routes.scopes().iter().filter(|_| has_pieces) {
+        let moves = Unfinished::find(client, scope);
+        for note in moves.notes("Only its follower should write to its databases") {
             complain(&note);
         }
     }
-    let moves = Unfinished::default();
     let rules = Rules {
-        moves,
+        scope: Scope::PLAIN,
+        routes: routes.clone(),
+        libraries,
+        moves: Unfinished::default(),
         from: from_part,
         keep_going: false,
         has_pieces,
-        existing,
+        existing: selection.existing(),
         clock: if has_pieces { Clock::beside(client) } else { Clock::LOCAL },
-        forecast: if has_pieces { Forecast::read(client) } else { Forecast::default() },
+        forecast: if has_pieces { Forecast::read(client, &routes) } else { Forecast::default() },
     };
-    let source = Box::new(Selected { source, selection, moves: Unfinished::default() });
+    let source = Box::new(Selected {
+        source,
+        selection,
+        routes,
+        refused: refusals.into_iter().map(|(database, why)| (database, (why, 0))).collect(),
+        has_libraries: is_whole,
+        moves: Unfinished::default(),
+    });
     let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
     signals.finish(|| store(client, source, amount, path, rules))
+}
+
+/// Returns the target's applications. An older server has none, and a user without `admin` is a
+/// plain client like any other.
+fn applications_of(client: &mut Client) -> Result<Vec<Description>, String> {
+    let listed = RedisConnection::beside(client).and_then(|mut own| scope::applications(&mut own));
+    let listed = unless_refused(listed).map(Option::unwrap_or_default);
+    listed.map_err(|error| format!("cannot read the list of applications: {error}"))
+}
+
+/// Adds the wanted applications that are missing, and gives each its routes. Returns their libraries.
+fn provide_applications(
+    client: &mut Client,
+    plan: &mut Plan,
+    selection: &Selection,
+    present: &[Description],
+) -> Result<Vec<Libraries>, String> {
+    // Only a whole restore speaks for the plain databases. Otherwise an empty one may be a queue's.
+    let mut free = Vec::new();
+    if plan.is_whole && !plan.wanted.is_empty() {
+        free = restore_applications::free_databases(client, present)
+            .map_err(|error| format!("nothing was restored: {error}"))?;
+    }
+    let mut libraries = Vec::new();
+    for wanted in std::mem::take(&mut plan.wanted) {
+        let scope = restore_applications::provide(client, &wanted, &free)
+            .map_err(|why| format!("no key was restored: {why}"))?;
+        plan.route(&wanted.saved, &scope, selection);
+        if !selection.is_partial() {
+            libraries.push(Libraries { scope, sources: wanted.saved.libraries });
+        }
+    }
+    Ok(libraries)
+}
+
+/// Checks that the plain databases and the applications that get keys have none.
+fn check_targets_are_empty(
+    client: &mut Client,
+    plan: &Plan,
+    has_pieces: bool,
+) -> Result<(), String> {
+    if plan.is_whole {
+        check_empty(client, has_pieces)?;
+    }
+    for Wanted { name, present, .. } in &plan.wanted {
+        let Some(present) = present.clone().filter(|it| it.stage == Stage::Ready) else { continue };
+        let counts = Scope::from(present).beside(client).and_then(|mut own| own.key_counts());
+        if counts.map_err(|error| error.to_string())?.iter().any(|(_, count)| *count > 0) {
+            return Err(format!("the application {name} has data; {WITH_DATA}"));
+        }
+    }
+    Ok(())
 }
 
 /// Opens a pulled backup. A plain file is checked first; a pipe can be read only once.
@@ -88,7 +165,9 @@ fn open_file(path: &Path) -> io::Result<Opened> {
         file.rewind()?;
         amount = Amount::Bytes(metadata.len());
     }
-    Ok((Box::new(BackupReader::open(BufReader::new(file))?), amount))
+    let reader = BackupReader::open(BufReader::new(file))?;
+    let contents = reader.contents.clone();
+    Ok((Box::new(reader), amount, contents))
 }
 
 /// Checks the servers' copies in `folder`, and opens those that are needed.
@@ -110,10 +189,13 @@ fn open_folder(folder: &Path, from_part: u64) -> Result<Opened, String> {
         );
     }
     let count = copies.iter().map(|chosen| expected_count(&manifest, chosen)).sum();
-    Ok((Box::new(BackupSource::new(copies, first_part, from_part)), Amount::Keys(count)))
+    let folders: Vec<_> = copies.iter().map(|copy| (copy.folder.as_path(), &copy.slots)).collect();
+    let contents = saved_applications::of_folders(&folders);
+    let contents = contents.map_err(|why| format!("nothing was restored: {why}"))?;
+    Ok((Box::new(BackupSource::new(copies, first_part, from_part)), Amount::Keys(count), contents))
 }
 
-/// Checks that the cluster has no key, in any database.
+/// Checks that databases 0 to 15 have no key.
 fn check_empty(client: &mut Client, has_databases: bool) -> Result<(), String> {
     let first = client.entries().next().transpose().map_err(|error| answer::explain(&error))?;
     let mut has_data = first.is_some();
@@ -121,8 +203,7 @@ fn check_empty(client: &mut Client, has_databases: bool) -> Result<(), String> {
         let counts = RedisConnection::beside(client).and_then(|mut own| own.key_counts());
         has_data = counts.map_err(|error| error.to_string())?.iter().any(|(_, count)| *count > 0);
     }
-    let why = "the cluster has data; --keep-existing restores the keys that it lacks, and --replace also overwrites those that it has";
-    if has_data { Err(why.to_owned()) } else { Ok(()) }
+    if has_data { Err(format!("the cluster has data; {WITH_DATA}")) } else { Ok(()) }
 }
 
 /// More than the parts of a backup.

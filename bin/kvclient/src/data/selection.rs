@@ -1,9 +1,13 @@
 //! Which keys of a backup are restored, and what happens to those that the cluster has already.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
 
 use crate::keys::parse_database;
+use terminal::show;
+use transfer::connections::routes::Routes;
+use transfer::connections::scope::Scope;
 use transfer::keys::entry::{Found, Place};
 use transfer::moves::unfinished::Unfinished;
 use transfer::sources::source::Source;
@@ -13,33 +17,44 @@ use transfer::writer::pieces::Existing;
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
 #[group(multiple = true, conflicts_with = "folder")]
 pub(crate) struct Selection {
-    /// Restore only this database. The cluster may have data.
+    /// Restore only this database; with --app, by the application's own number. The cluster may have data.
     #[arg(long, value_name = "NUMBER", value_parser = parse_database)]
-    database: Option<u8>,
+    pub(super) database: Option<u8>,
     /// Restore only keys that begin with this. The cluster may have data.
     #[arg(long, value_name = "PREFIX")]
-    prefix: Option<OsString>,
+    pub(super) prefix: Option<OsString>,
     /// Restore into a cluster that has data, and keep its keys as they are [default with --database or --prefix].
     #[arg(long, conflicts_with = "replace")]
     keep_existing: bool,
     /// Restore into a cluster that has data, and replace its keys by those of the backup.
     #[arg(long)]
     replace: bool,
+    /// With --app: restore it under this name; a new application gets a new password. With --database alone: restore it into this application, which has adopted it.
+    #[arg(long = "as", value_name = "NAME", value_parser = parse_name)]
+    pub(super) new_name: Option<String>,
+}
+
+fn parse_name(name: &str) -> Result<String, applications::Error> {
+    applications::check_name(name).map(|()| name.to_owned())
 }
 
 impl Selection {
-    /// Returns whether no option is given, so that the cluster must be empty.
+    /// Returns whether no option says what becomes of existing keys, so that there must be none.
     pub(super) fn needs_empty_cluster(&self) -> bool {
-        *self == Self::default()
+        !(self.is_partial() || self.keep_existing || self.replace)
+    }
+
+    /// Returns whether only a database or a prefix is wanted, and so no library of functions.
+    pub(super) fn is_partial(&self) -> bool {
+        self.database.is_some() || self.prefix.is_some()
     }
 
     pub(super) fn existing(&self) -> Existing {
         if self.replace || self.needs_empty_cluster() { Existing::Replace } else { Existing::Keep }
     }
 
-    fn has(&self, database: u8, key: &[u8]) -> bool {
-        self.database.is_none_or(|chosen| chosen == database)
-            && self.prefix.as_ref().is_none_or(|prefix| key.starts_with(prefix.as_encoded_bytes()))
+    fn has(&self, key: &[u8]) -> bool {
+        self.prefix.as_ref().is_none_or(|prefix| key.starts_with(prefix.as_encoded_bytes()))
     }
 }
 
@@ -47,6 +62,12 @@ impl Selection {
 pub(super) struct Selected {
     pub(super) source: Box<dyn Source>,
     pub(super) selection: Selection,
+    /// Where the selected databases go.
+    pub(super) routes: Routes,
+    /// Why other selected databases have no route, and how many of their keys have come so far.
+    pub(super) refused: BTreeMap<u8, (String, u64)>,
+    /// Whether the plain clients' libraries of functions are restored.
+    pub(super) has_libraries: bool,
     /// The moves from a Redis during which the backup was made.
     pub(super) moves: Unfinished,
 }
@@ -54,8 +75,18 @@ pub(super) struct Selected {
 impl Source for Selected {
     fn next(&mut self) -> io::Result<Found> {
         let mut found = self.source.next()?;
-        self.moves.look_for_checkpoint(&found);
-        if found.key().is_some_and(|(database, key)| !self.selection.has(database, key)) {
+        let Some((database, key)) = found.key() else { return Ok(found) };
+        let is_selected = self.selection.has(key);
+        let Some(route) = self.routes.get(database) else {
+            if let Some((_, count)) = self.refused.get_mut(&database).filter(|_| is_selected) {
+                *count += u64::from(!matches!(&found, Found::Piece(piece) if piece.number > 1));
+            }
+            // A checkpoint may lie in another database than the keys of its move.
+            self.moves.look_for_checkpoint(&found, &Scope::PLAIN);
+            return Ok(Found::Nothing);
+        };
+        self.moves.look_for_checkpoint(&found, &route.scope);
+        if !is_selected {
             return Ok(Found::Nothing);
         }
         self.moves.count_shifted(&mut found);
@@ -70,10 +101,8 @@ impl Source for Selected {
         self.source.position()
     }
 
-    /// Libraries belong to no database and have no prefix.
     fn libraries(&self) -> Vec<Vec<u8>> {
-        let Selection { database, prefix, .. } = &self.selection;
-        if database.is_none() && prefix.is_none() { self.source.libraries() } else { Vec::new() }
+        if self.has_libraries { self.source.libraries() } else { Vec::new() }
     }
 
     fn notes(&self) -> Vec<String> {
@@ -81,6 +110,8 @@ impl Source for Selected {
     }
 
     fn left_out(&self) -> Vec<String> {
-        [self.source.left_out(), self.moves.left_out_of_restore()].concat()
+        let refused = self.refused.values().filter(|(_, count)| *count > 0);
+        let refused = refused.map(|(why, count)| format!("{} {why}", show::count(*count, "key")));
+        [self.source.left_out(), refused.collect(), self.moves.left_out_of_restore()].concat()
     }
 }

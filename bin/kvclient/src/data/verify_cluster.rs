@@ -13,6 +13,7 @@ use super::verify_file;
 use transfer::formats::backup_manifest::{
     self, Manifest, NAME, Slots, copy_names, is_store, label_of, slot_of,
 };
+use transfer::sources::cluster::saved_applications;
 
 /// Checks a server's folder or any backup, and reports the result.
 pub(crate) fn run(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
@@ -28,8 +29,18 @@ pub(crate) fn run(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
     else {
         return Ok(Status::Refused);
     };
+    if is_whole {
+        list_applications(&[(folder, &slots.unwrap_or_else(backup_manifest::all_slots))], out)?;
+    }
     writeln!(out, "{text}")?;
     Ok(if is_whole { Status::Done } else { Status::Refused })
+}
+
+/// Writes a line for each application that these copies have in their whole slots.
+fn list_applications(copies: &[(&Path, &Slots)], out: &mut impl Write) -> io::Result<()> {
+    let contents = saved_applications::of_folders(copies).map_err(io::Error::other)?;
+    let mut lines = contents.applications.iter().map(verify_file::shown_application);
+    lines.try_for_each(|line| writeln!(out, "{line}"))
 }
 
 /// Returns whether `folder` is the backup of a cluster, and not of one server.
@@ -58,10 +69,12 @@ fn run_for_cluster(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
             examined => examined.unwrap_or_else(|why| (why, false)),
         };
         writeln!(out, "{}: {text}", copy.name)?;
-        whole.extend(is_whole.then_some(slots));
+        whole.extend(is_whole.then_some((path, slots)));
         damaged_count += usize::from(!is_whole);
     }
-    let missing = backup_manifest::missing(whole.iter());
+    let whole: Vec<_> = whole.iter().map(|(path, slots)| (path.as_path(), slots)).collect();
+    list_applications(&whole, out)?;
+    let missing = backup_manifest::missing(whole.iter().map(|(_, slots)| *slots));
     let verdict = match (missing.len(), damaged_count) {
         (0, 0) => "every slot is in a whole copy".to_owned(),
         (0, _) => {

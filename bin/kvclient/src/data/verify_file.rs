@@ -12,6 +12,7 @@ use terminal::progress;
 use terminal::show;
 use transfer::sources::source::Source as _;
 
+use transfer::formats::backup_contents::SavedApplication;
 use transfer::formats::backup_file::BackupReader;
 
 /// Returns whether `path` names a file, a pipe or standard input, and not a folder.
@@ -39,12 +40,29 @@ pub(super) fn check(file: &File) -> io::Result<String> {
         pace.advance(&progress, reader.position());
     }
     let mut text = String::new();
-    for (database, count) in reader.key_counts.iter().enumerate().filter(|(_, it)| **it > 0) {
-        text += &format!("database {database}: {}\n", show::count(*count, "key"));
+    let key_count =
+        |database: &u8| reader.key_counts.get(usize::from(*database)).map_or(0, |it| *it);
+    for database in reader.contents.plain.iter().filter(|database| key_count(database) > 0) {
+        text += &format!("database {database}: {}\n", show::count(key_count(database), "key"));
+    }
+    for application in &reader.contents.applications {
+        let keys = show::count(application.databases.iter().map(key_count).sum::<u64>(), "key");
+        text += &format!("{}, {keys}\n", shown_application(application));
     }
     let keys = show::count(reader.key_counts.iter().sum::<u64>(), "key");
     let len = HumanBytes(reader.position());
     Ok(format!("{text}checked the backup of {}, {keys}, {len}: no damage", reader.cut_at))
+}
+
+/// Returns how the line of an application in a backup begins.
+pub(super) fn shown_application(application: &SavedApplication) -> String {
+    let SavedApplication { name, databases, libraries, .. } = application;
+    let databases = show::count(databases.len(), "database");
+    match libraries.len() {
+        0 => format!("application {name}: {databases}"),
+        1 => format!("application {name}: {databases}, 1 library of functions"),
+        count => format!("application {name}: {databases}, {count} libraries of functions"),
+    }
 }
 
 /// Checks a backup, and reports the result.

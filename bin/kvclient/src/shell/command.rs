@@ -56,7 +56,8 @@ impl Command<'_> {
     pub(crate) fn takes_application(&self) -> bool {
         match self {
             Self::Ask(ask) => ask.takes_application(),
-            Self::Cluster(_) | Self::Export(_) | Self::Bench(_) => false,
+            Self::Cluster(_) | Self::Bench(_) => false,
+            Self::Export(_) => true,
             Self::Connect(_) | Self::Disconnect | Self::Transaction(_) => true,
             Self::LogLevel(_) | Self::Help(_) | Self::Quit => true,
         }
@@ -80,9 +81,13 @@ impl Command<'_> {
             }
             Self::Quit => Answer::done("bye"),
             Self::Cluster(args) => cluster::answer(&args, session),
-            Self::Export(args) => session
-                .client()
-                .map_or_else(|answer| answer, |client| export::answer(client, &args)),
+            Self::Export(args) => {
+                let application = session.application().map(str::to_owned);
+                session.client().map_or_else(
+                    |answer| answer,
+                    |client| export::answer(client, &args, application.as_deref()),
+                )
+            }
             Self::Bench(flags) => bench::answer(&flags, session),
             Self::Ask(ask) => transaction::ask(ask, session),
             Self::Transaction(verb) => verb.answer(session),

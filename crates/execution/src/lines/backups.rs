@@ -57,6 +57,7 @@ impl Backup {
     pub(super) fn step(
         &mut self,
         step: &[u8],
+        login: &Login,
         node: &Arc<Node>,
         context: &ServerContext,
         replies: &mut Replies,
@@ -71,7 +72,7 @@ impl Backup {
             (b"saved", _) => note_time(context),
             (_, Self::None) => return Err("the first step is prepare".into()),
             (_, Self::Pulling(pull)) => {
-                return pull.step(step, node, context).inspect_err(|_| *self = Self::None);
+                return pull.step(step, login, node, context).inspect_err(|_| *self = Self::None);
             }
             (_, Self::Cutting(cut)) => {
                 let progress = cut.step(step)?;

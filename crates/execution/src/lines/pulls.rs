@@ -4,19 +4,25 @@
 //! and small collections as the file of a backup has them. The client then reads the other collections
 //! with `read`, which executes Redis's commands on the copy. Requests and replies are in Redis's
 //! protocol, and travel in Base64.
+//!
+//! Before it chooses its slots, a client reads the applications with `system`, and names the
+//! databases that it wants with `databases`. A client of a version without these steps would miss
+//! the applications' keys, so it is refused once there are any (R127).
 
 use std::collections::BTreeSet;
 use std::{panic, thread};
 
+use access::Login;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bitcask::{Record, SlotId};
 use cluster::memory_limit::headroom_len;
+use eviction::{Databases, Settings};
 use node::{HeldCopy, Node, Pass, copies, engine_slot};
 use redis::copy_reads::{SlotRecords, encode_small_collection, execute};
 use redis::piece_body::{PieceBody, PieceHead};
 use redis::pieces::Part;
-use redis::{CallContext, FieldExpiry};
+use redis::{CallContext, EVICTION_KEY, FieldExpiry};
 use resp::{Protocol, Reply, Writer, read_reply};
 
 use crate::context::process_usage::resident_len;
@@ -26,6 +32,11 @@ use crate::context::server_context::ServerContext;
 const ANSWER_LEN_GOAL: usize = 256 * 1024;
 
 const MALFORMED: &str = "the step's argument is malformed";
+
+const OLD_CLIENT: &str = "there are applications, whose keys this kvclient would leave out. Use kvclient 0.1.15 or later, also for an export as a Redis dump";
+
+const SOME_DATABASES: &str =
+    "permission denied: a backup with applications needs a user without db= in its permissions";
 
 /// By how much the thread of a step lowers its priority. It then has a tenth of a client's weight.
 const NICE_INCREMENT: i32 = 10;
@@ -46,6 +57,8 @@ pub(super) struct Pull {
     /// The pass that has the keys of the last answer to `keys`.
     pass: Option<Pass>,
     cx: CallContext,
+    /// Whether the client has named its databases, and so knows of applications.
+    has_named_databases: bool,
 }
 
 impl Pull {
@@ -56,33 +69,83 @@ impl Pull {
             value_len_max: bitcask::Config::VALUE_LEN_CEILING,
         });
         cx.now_ms = copy.cut_at_ms;
-        Self { copy, pass: None, cx }
+        Self { copy, pass: None, cx, has_named_databases: false }
     }
 
     /// Takes a step, and returns the JSON of its reply.
     pub(super) fn step(
         &mut self,
         step: &[u8],
+        login: &Login,
         node: &Node,
         context: &ServerContext,
     ) -> Result<String, String> {
-        match step.strip_prefix(b"choose ") {
-            Some(bits) => Ok(self.choose(&decode(bits)?, node, context).to_string()),
-            None => at_low_priority(|| self.send(step, node))?,
+        if let Some(keys) = step.strip_prefix(b"system ") {
+            return at_low_priority(|| self.system_values(keys, login, node))?;
         }
+        if let Some(mask) = step.strip_prefix(b"databases ") {
+            return self.name_databases(mask, login).map(|()| "null".to_owned());
+        }
+        let Some(bits) = step.strip_prefix(b"choose ") else {
+            return at_low_priority(|| self.send(step, node))?;
+        };
+        if !self.has_named_databases && !context.redis.applications.all().is_empty() {
+            return Err(OLD_CLIENT.into());
+        }
+        Ok(self.choose(&decode(bits)?, node, context).to_string())
+    }
+
+    /// Takes a decimal number with a bit for each database whose keys the client wants.
+    fn name_databases(&mut self, mask: &[u8], login: &Login) -> Result<(), String> {
+        let mask: u64 =
+            str::from_utf8(mask).ok().and_then(|it| it.parse().ok()).ok_or(MALFORMED)?;
+        if mask & !Databases::PLAIN.0 != 0 && !login.has_all_databases() {
+            return Err(SOME_DATABASES.into());
+        }
+        self.copy.databases = mask;
+        self.has_named_databases = true;
+        Ok(())
+    }
+
+    /// Returns the values that the first of these system keys had at the cut, at least one. They are
+    /// a JSON array of Base64 or null.
+    fn system_values(&self, keys: &[u8], login: &Login, node: &Node) -> Result<String, String> {
+        let keys: Vec<&[u8]> = keys.split(|byte| *byte == b' ').collect();
+        let name_of = |key| names::of_key(names::SYSTEM_DATABASE, key);
+        let slot_of = |key| engine_slot(node.slot_of(names::token_of(&name_of(key))));
+        let explain = |error| explain(&error, node);
+        let slots = keys.iter().copied().map(slot_of).collect();
+        let store = self.copy.open_system_keys(slots).map_err(explain)?;
+        let mut values = Vec::new();
+        let mut len = 0;
+        for key in keys.iter().copied() {
+            let mut read = store.record(slot_of(key), &name_of(key));
+            while read.is_err() && node.repair_copy(&store) {
+                read = store.record(slot_of(key), &name_of(key));
+            }
+            let value = read.map_err(explain)?.and_then(|record| record.value);
+            if !login.has_all_databases() && !is_without_applications(key, value.as_deref()) {
+                return Err(SOME_DATABASES.into());
+            }
+            len += value.as_ref().map_or(0, Vec::len);
+            values.push(value.map(|value| BASE64.encode(value)));
+            if len >= ANSWER_LEN_GOAL {
+                break;
+            }
+        }
+        Ok(serde_json::Value::from(values).to_string())
     }
 
     /// Takes a step that reads the copy. It needs no lock that clients wait for, unless it meets damage.
     fn send(&mut self, step: &[u8], node: &Node) -> Result<String, String> {
-        let explain = |error: bitcask::Error| {
-            node.note_failed_backup(&error);
-            format!("{error}; try again, unless `kvclient cluster verify` says that this is lost")
-        };
+        let explain = |error| explain(&error, node);
         let answer = match step.strip_prefix(b"read ") {
             Some(requests) => self.read(&decode(requests)?, node).ok_or(MALFORMED)?,
             None if step == b"keys" => self.keys(SmallKeys::Listed, node).map_err(explain)?,
             None if step == b"values" => self.keys(SmallKeys::Encoded, node).map_err(explain)?,
-            None => return Err("the next step was choose, keys, read or end".into()),
+            None => {
+                return Err("the next step was system, databases, choose, keys, read or end".into());
+            }
         };
         Ok(format!("\"{}\"", BASE64.encode(answer)))
     }
@@ -100,7 +163,9 @@ impl Pull {
         let slots: BTreeSet<SlotId> =
             firsts.iter().filter(|it| is_chosen(it)).map(own_slot).collect();
         self.pass = None;
-        let key_count = node.key_counts_of(&slots).iter().sum();
+        let counts = node.key_counts_of(&slots);
+        let wanted = names::databases_in(self.copy.databases);
+        let key_count = wanted.filter_map(|database| counts.get(usize::from(database))).sum();
         let memory = context.memory.read();
         let headroom_len = headroom_len(memory.limit_len, resident_len().unwrap_or(0));
         self.copy.choose(slots, memory.keys_len, headroom_len);
@@ -155,7 +220,9 @@ impl Pull {
             };
             let slot = SlotId::new(u16::try_from(*slot).ok()?)?;
             let mut cx = self.cx;
-            cx.database = u8::try_from(*database).ok().filter(|it| *it < names::DATABASE_COUNT)?;
+            cx.database = u8::try_from(*database)
+                .ok()
+                .filter(|it| Databases(self.copy.databases).has(*it))?;
             let words = words.iter().map(|word| match word {
                 Reply::Bulk(word) => Some(word.to_vec()),
                 _ => None,
@@ -170,6 +237,17 @@ impl Pull {
         }
         Some(out)
     }
+}
+
+/// Notes that the copy cannot be read, and returns why.
+fn explain(error: &bitcask::Error, node: &Node) -> String {
+    node.note_failed_backup(error);
+    format!("{error}; try again, unless `kvclient cluster verify` says that this is lost")
+}
+
+/// Returns whether a system key has settings in which there is no application.
+fn is_without_applications(key: &[u8], value: Option<&[u8]>) -> bool {
+    key == EVICTION_KEY && Settings::from_stored(value).is_ok_and(|it| it.applications.is_empty())
 }
 
 fn decode(text: &[u8]) -> Result<Vec<u8>, &'static str> {

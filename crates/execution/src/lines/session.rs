@@ -312,7 +312,7 @@ impl LineSession {
     fn administer(&mut self, line: &[u8], replies: &mut Replies) -> Result<String, String> {
         if let Some(step) = line.strip_prefix(CUT_REQUEST) {
             self.backup.check(step, &self.login).map_err(|denial| denial.to_string())?;
-            let json = self.backup.step(step, &self.node, &self.context, replies)?;
+            let json = self.backup.step(step, &self.login, &self.node, &self.context, replies)?;
             return Ok(format!("cut_success {json}"));
         }
         if let Some(step) = line.strip_prefix(VERIFY_REQUEST) {

@@ -19,6 +19,9 @@ use super::pass_plan::{PassMemory, Planned, Share, plan};
 /// About the most names that a pass lists at once.
 const NAME_COUNT_MAX: usize = 1 << 14;
 
+/// The databases of a client that chooses none.
+const PLAIN_DATABASES: u64 = (1 << DATABASE_COUNT) - 1;
+
 /// A server's data at the moment of a cut. No other cut can begin while it exists.
 #[doc(hidden)]
 #[derive(Debug)]
@@ -28,6 +31,8 @@ pub struct HeldCopy {
     pub cut_at_ms: u64,
     /// The forms of the databases at the cut.
     pub forms: Forms,
+    /// A bit for each database whose keys the passes return.
+    pub databases: u64,
     /// The chosen slots and the memory for them, until their passes are planned.
     unplanned: Option<(BTreeSet<SlotId>, PassMemory)>,
     /// The passes that have not begun.
@@ -42,6 +47,8 @@ pub struct Pass {
     /// A store with these keys.
     pub store: Store,
     selection: Selection,
+    /// A bit for each database whose keys it returns.
+    databases: u64,
     /// The keys of a share that wait for their pages.
     postponed: PagedKeys,
     unread_slots: BTreeSet<SlotId>,
@@ -55,6 +62,8 @@ pub struct Pass {
 #[derive(Debug)]
 enum Selection {
     All,
+    /// None, because only the servers' own records are read.
+    Internal,
     /// Those of a share of this slot that have no pages.
     Unpaged(SlotId, Share),
     /// Those that such a pass has postponed.
@@ -83,6 +92,7 @@ impl HeldCopy {
             snapshot,
             cut_at_ms,
             forms,
+            databases: PLAIN_DATABASES,
             unplanned: None,
             passes: Vec::new().into_iter(),
             _turn: turn,
@@ -114,7 +124,16 @@ impl HeldCopy {
                 None => return Ok(None),
             },
         };
-        Pass::open_selected(&self.snapshot, slots, selection, self.cut_at_ms).map(Some)
+        let pass = Pass::open_selected(&self.snapshot, slots, selection, self.cut_at_ms)?;
+        Ok(Some(Pass { databases: self.databases, ..pass }))
+    }
+
+    /// Opens a store with the system keys of these slots, and with no key of a client.
+    ///
+    /// # Errors
+    /// The files are damaged or cannot be read.
+    pub fn open_system_keys(&self, slots: BTreeSet<SlotId>) -> Result<Store> {
+        Ok(Pass::open_selected(&self.snapshot, slots, Selection::Internal, self.cut_at_ms)?.store)
     }
 }
 
@@ -171,6 +190,7 @@ impl Pass {
                 return Ok(Self {
                     store,
                     selection,
+                    databases: u64::MAX,
                     postponed: PagedKeys::default(),
                     unread_slots: slots,
                     next_page: None,
@@ -209,9 +229,13 @@ impl Pass {
                     return Ok(Some((slot, record)));
                 }
             }
-            let first_of = |slot| NamePage { slot, database: 0, from: ScanHash::FIRST };
-            let page =
-                self.next_page.take().or_else(|| self.unread_slots.pop_first().map(first_of));
+            let databases = self.databases;
+            let first_from = |slot, least| {
+                let database = names::databases_in(databases).find(|it| *it >= least)?;
+                Some(NamePage { slot, database, from: ScanHash::FIRST })
+            };
+            let page = self.next_page.take();
+            let page = page.or_else(|| first_from(self.unread_slots.pop_first()?, 0));
             let Some(NamePage { slot, database, from }) = page else { return Ok(None) };
             let (mut names, next) = self.store.keys_from(database, slot, from, NAME_COUNT_MAX);
             // A settled vote may have added keys of other passes.
@@ -219,10 +243,7 @@ impl Pass {
             self.unread_names = names.into_iter().map(|name| (slot, name)).collect();
             self.next_page = match next {
                 Some(from) => Some(NamePage { slot, database, from }),
-                None if database + 1 < DATABASE_COUNT => {
-                    Some(NamePage { database: database + 1, ..first_of(slot) })
-                }
-                None => None,
+                None => first_from(slot, database + 1),
             };
         }
     }

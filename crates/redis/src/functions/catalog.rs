@@ -132,5 +132,11 @@ pub fn sources_in(name: &[u8], value: &[u8]) -> Option<Vec<Vec<u8>>> {
     if names::key_in(name)? != (names::SYSTEM_DATABASE, crate::system_keys::LIBRARIES_KEY) {
         return None;
     }
+    sources_of(value)
+}
+
+/// Returns the sources in the stored value of any catalog, unless it is damaged.
+#[must_use]
+pub fn sources_of(value: &[u8]) -> Option<Vec<Vec<u8>>> {
     Some(Catalog::from_stored(value)?.libraries().map(|it| it.script.source.clone()).collect())
 }

@@ -23,5 +23,5 @@ pub(crate) mod commands;
 pub(crate) mod library;
 mod store;
 
-pub use catalog::sources_in;
+pub use catalog::{sources_in, sources_of};
 pub(crate) use store::{CheckedCatalog, KnownCatalog, Size, copy_shared, delete};

@@ -8,7 +8,7 @@ use client::Client;
 
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::Redis;
-use crate::connections::redis_connection::{RedisConnection, Scanned, integer, is_moved};
+use crate::connections::redis_connection::{Scanned, integer, is_moved};
 use crate::connections::redis_databases::Survey;
 use crate::moves::checkpoint;
 use crate::sources::redis_keys::RedisKeys;
@@ -32,7 +32,7 @@ pub struct Sides {
 impl Sides {
     pub fn open(client: &mut Client, redis: &Redis) -> io::Result<Self> {
         let mut source = redis.connect()?;
-        let mut target = RedisConnection::beside(client)?;
+        let mut target = redis.scope().beside(client)?;
         let clock = Clock::of(&mut target)?.unwrap_or(Clock::LOCAL);
         let stored =
             checkpoint::read(&mut target, checkpoint::home(&redis.databases)).ok().flatten();

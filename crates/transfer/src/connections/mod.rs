@@ -1,4 +1,5 @@
 //! Connections in Redis's protocol, to a Redis or to a Ringcask server, and what they tell of it.
+//! `scope` says whose keys a connection to Ringcask reaches, and `routes` where a source's keys go.
 //!
 //! **Owns** a socket, and the requests and replies on it.
 //!
@@ -12,4 +13,6 @@ pub mod redis_connection;
 pub mod redis_databases;
 pub mod redis_info;
 pub(crate) mod retries;
+pub mod routes;
+pub mod scope;
 pub mod server_info;

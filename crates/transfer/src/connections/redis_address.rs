@@ -11,6 +11,7 @@ use terminal::server_address::{join, parse_server};
 
 use super::redis_connection::RedisConnection;
 use super::redis_databases::DatabaseMap;
+use super::scope::Scope;
 
 /// The port of Redis.
 const PORT: u16 = 6379;
@@ -37,6 +38,9 @@ pub struct RedisOptions {
     /// For rediss://: PEM file with its private key.
     #[arg(long, value_name = "FILE", requires = "redis_tls_cert")]
     redis_tls_key: Option<PathBuf>,
+    /// Whose databases get the keys, by the global option `--app`.
+    #[arg(skip)]
+    pub scope: Scope,
 }
 
 impl RedisOptions {
@@ -73,6 +77,7 @@ impl Redis {
             (Some(number), None) => DatabaseMap::only(number),
             (None, map) => map.unwrap_or_default(),
         };
+        let databases = databases.within(&options.scope)?;
         Ok(Self { address, options: options.clone(), databases, timeout })
     }
 
@@ -83,6 +88,16 @@ impl Redis {
         node.address.server = join(if host.is_empty() { own_host } else { host }, port);
         node.address.named_host.get_or_insert_with(|| own_host.trim_matches(['[', ']']).to_owned());
         node
+    }
+
+    /// Returns whose databases get its keys.
+    pub fn scope(&self) -> &Scope {
+        &self.databases.scope
+    }
+
+    /// Returns whether the password is one with which Ringcask finds an application.
+    pub(crate) fn has_password_of_application(&self) -> bool {
+        self.address.password().is_some_and(|it| access::application_password::has_shape(&it))
     }
 
     /// Returns its host and port.
@@ -141,11 +156,14 @@ impl RedisAddress {
         })
     }
 
+    fn password(&self) -> Option<Vec<u8>> {
+        self.password.clone().or_else(|| Some(std::env::var_os(PASSWORD)?.into_encoded_bytes()))
+    }
+
     /// Connects, logs in and selects the database.
     fn connect(&self, options: &RedisOptions, timeout: Duration) -> io::Result<RedisConnection> {
         let tls = self.has_tls.then(|| options.load_tls()).transpose()?;
-        let of_variable = || Some(std::env::var_os(PASSWORD)?.into_encoded_bytes());
-        let password = self.password.clone().or_else(of_variable);
+        let password = self.password();
         let credentials =
             password.map(|password| Credentials { user: self.user.clone(), password });
         let open = |tls: Option<&Tls>| {

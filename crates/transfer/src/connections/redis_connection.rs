@@ -273,7 +273,7 @@ pub fn is_transient(error: &io::Error) -> bool {
 }
 
 /// Returns `None` for a request that the server will never execute, such as one that the user may not give.
-pub(crate) fn unless_refused<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
+pub fn unless_refused<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
     match outcome {
         Err(error) if error.kind() == io::ErrorKind::Other && !is_transient(&error) => Ok(None),
         outcome => outcome.map(Some),

@@ -10,31 +10,64 @@ use serde::{Deserialize, Serialize};
 use terminal::show;
 
 use super::redis_connection::RedisConnection;
+use super::scope::Scope;
 
 /// The error of a survey at such a node.
 pub(crate) const CLUSTER_REPLICA: &str = "this is a replica in a Redis Cluster; name its primary";
 
 /// The chosen databases with their new numbers. Without a choice, all keep their numbers.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DatabaseMap(BTreeMap<u32, u8>);
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct DatabaseMap {
+    chosen: BTreeMap<u32, u8>,
+    /// Whose databases the new numbers name. A checkpoint does not store it, so it is not compared.
+    #[serde(skip)]
+    pub(crate) scope: Scope,
+}
+
+impl PartialEq for DatabaseMap {
+    fn eq(&self, other: &Self) -> bool {
+        self.chosen == other.chosen
+    }
+}
+
+impl Eq for DatabaseMap {}
 
 impl DatabaseMap {
     /// Returns the map for an address that ends with a database: that one becomes database 0.
     pub(crate) fn only(source: u32) -> Self {
-        Self([(source, 0)].into())
+        Self { chosen: [(source, 0)].into(), scope: Scope::PLAIN }
+    }
+
+    /// Returns the map that leads into the databases of `scope`, or names a chosen one that it lacks.
+    pub(crate) fn within(self, scope: &Scope) -> Result<Self, String> {
+        match self.chosen.values().max().filter(|target| **target >= scope.database_count()) {
+            Some(target) => Err(scope.lack_of((*target).into())),
+            None => Ok(Self { scope: scope.clone(), ..self }),
+        }
     }
 
     /// Returns whether the user has chosen databases, and so wants no others.
     pub(crate) fn is_chosen(&self) -> bool {
-        !self.0.is_empty()
+        !self.chosen.is_empty()
     }
 
     /// Returns each database's number in the Redis and in Ringcask.
     pub fn pairs(&self) -> Vec<(u32, u8)> {
         if self.is_chosen() {
-            self.0.clone().into_iter().collect()
+            self.chosen.clone().into_iter().collect()
         } else {
-            (0..DATABASE_COUNT).map(|number| (number.into(), number)).collect()
+            (0..self.scope.database_count()).map(|number| (number.into(), number)).collect()
+        }
+    }
+
+    /// Returns the databases of the Redis whose changes matter. Without a choice they include those
+    /// that an application lacks, so that a write there stops the move and is not lost.
+    pub(crate) fn watched(&self) -> Vec<u32> {
+        if self.is_chosen() {
+            self.chosen.keys().copied().collect()
+        } else {
+            (0..DATABASE_COUNT.into()).collect()
         }
     }
 
@@ -45,18 +78,18 @@ impl DatabaseMap {
 
     /// Returns the source's number for one of the [`targets`](Self::targets).
     pub(crate) fn source_of(&self, target: u8) -> u32 {
-        let chosen = self.0.iter().find(|(_, number)| **number == target);
+        let chosen = self.chosen.iter().find(|(_, number)| **number == target);
         chosen.map_or(target.into(), |(source, _)| *source)
     }
 
     /// Returns whether this database of Ringcask gets keys.
     pub(crate) fn has_target(&self, target: u8) -> bool {
-        !self.is_chosen() || self.0.values().any(|number| *number == target)
+        !self.is_chosen() || self.chosen.values().any(|number| *number == target)
     }
 
     /// Returns the option that makes this choice, after a space, or nothing.
     pub(crate) fn option(&self) -> String {
-        let pairs: Vec<_> = self.0.iter().map(|(from, to)| format!("{from}:{to}")).collect();
+        let pairs: Vec<_> = self.chosen.iter().map(|(from, to)| format!("{from}:{to}")).collect();
         if self.is_chosen() { format!(" --map-db {}", pairs.join(",")) } else { String::new() }
     }
 
@@ -70,11 +103,11 @@ impl DatabaseMap {
     /// wanted and has none.
     pub(crate) fn target_of(&self, source: u32) -> Result<Option<u8>, String> {
         if self.is_chosen() {
-            return Ok(self.0.get(&source).copied());
+            return Ok(self.chosen.get(&source).copied());
         }
         match u8::try_from(source) {
-            Ok(number @ ..DATABASE_COUNT) => Ok(Some(number)),
-            _ => Err(format!("Ringcask has no database {source}; choose others with --map-db")),
+            Ok(number) if number < self.scope.database_count() => Ok(Some(number)),
+            _ => Err(self.scope.lack_of(source)),
         }
     }
 }
@@ -94,7 +127,7 @@ impl FromStr for DatabaseMap {
                 return Err("a database may appear only once on each side");
             }
         }
-        Ok(Self(map))
+        Ok(Self { chosen: map, scope: Scope::PLAIN })
     }
 }
 
@@ -103,6 +136,8 @@ impl FromStr for DatabaseMap {
 pub(crate) struct Survey {
     /// The keys in each database that is wanted and can be selected.
     pub(crate) key_counts: BTreeMap<u32, u64>,
+    /// The databases up to 15 that have keys, and that the application lacks.
+    pub(crate) lacking: BTreeSet<u32>,
     /// What is wanted and cannot be read, one line each.
     pub(crate) left_out: Vec<String>,
     /// The keys in databases that are not wanted, one line each.
@@ -121,9 +156,16 @@ impl Survey {
     pub(crate) fn of(connection: &mut RedisConnection, map: &DatabaseMap) -> io::Result<Self> {
         let mut survey = Self::default();
         if !map.is_chosen() {
-            survey.key_counts.extend(connection.key_counts()?);
+            for (number, key_count) in connection.key_counts()? {
+                if map.target_of(number).is_ok() {
+                    survey.key_counts.insert(number, key_count);
+                } else if key_count > 0 {
+                    survey.lacking.insert(number);
+                    survey.note_unreadable(number, key_count, map);
+                }
+            }
         }
-        for &number in map.0.keys() {
+        for &number in map.chosen.keys() {
             connection.select(number)?;
             survey.key_counts.insert(number, connection.key_count()?);
         }
@@ -145,7 +187,7 @@ impl Survey {
         };
         survey.unchosen = map.unchosen(info.key_counts());
         for (number, key_count) in info.key_counts() {
-            if !survey.key_counts.contains_key(&number) {
+            if !survey.key_counts.contains_key(&number) && !survey.lacking.contains(&number) {
                 survey.note_unreadable(number, key_count, map);
             }
         }
@@ -175,6 +217,7 @@ impl Survey {
         match map.target_of(number) {
             Ok(None) => {}
             Ok(Some(_)) => self.left_out.push(format!("{keys}, which this user cannot select")),
+            Err(why) if map.scope.name().is_some() => self.left_out.push(format!("{keys}: {why}")),
             Err(_) => self.left_out.push(format!(
                 "{keys}, and Ringcask has databases 0 to 15; --map-db {number}:1 reads that one into database 1"
             )),

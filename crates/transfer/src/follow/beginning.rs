@@ -63,12 +63,14 @@ fn check_empty(redis: &Redis, target: &mut Target) -> Result<(), Stop> {
             continue;
         }
         let why = match target.checkpoint {
+            None if redis.scope().name().is_some() => ", and --follow needs it empty".to_owned(),
             None => ", and --follow needs it empty; --map-db chooses other databases".to_owned(),
             Some(_) => format!(
                 " of a first copy that is not complete, or of clients. --finish --without-source keeps them and ends the move. {START_OVER}"
             ),
         };
-        return Err(format!("database {database} of Ringcask has keys{why}").into());
+        let owner = redis.scope().name().unwrap_or("Ringcask");
+        return Err(format!("database {database} of {owner} has keys{why}").into());
     }
     Ok(())
 }

@@ -23,6 +23,7 @@ use client::Client;
 pub use options::Options;
 
 use crate::connections::redis_address::Redis;
+use crate::connections::redis_databases::Survey;
 use crate::moves::checkpoint::Phase;
 use crate::moves::stop::Stop;
 use crate::preflight::{self, Way};
@@ -36,6 +37,7 @@ pub fn follow(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
     let begun = target.checkpoint.as_ref().filter(|_| !options.start_over);
     let is_by_events = options.by_events || begun.is_some_and(|stored| stored.events.is_some());
     let way = if is_by_events { Way::Events } else { Way::ReplicaIfAllowed };
+    check_databases(redis)?;
     let risks = preflight::before_copy(client, redis, way).map_err(|error| error.to_string())?;
     // A move that has begun can always continue.
     risks.report(begun.is_some() || options.accept_risks)?;
@@ -49,6 +51,22 @@ pub fn follow(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
         other => other.map_err(explain)?,
     }
     Ok(())
+}
+
+/// Refuses a source with keys in a database that the application lacks, before anything is copied.
+fn check_databases(redis: &Redis) -> Result<(), String> {
+    if redis.scope().name().is_none() {
+        return Ok(());
+    }
+    // The move itself explains a source that cannot be read.
+    let survey = redis.connect().and_then(|mut source| Survey::of(&mut source, &redis.databases));
+    match survey.ok().and_then(|survey| survey.lacking.last().copied()) {
+        Some(database) => Err(format!(
+            "the Redis has keys in database {database}, and {}. Nothing was changed",
+            redis.scope().lack_of(database)
+        )),
+        None => Ok(()),
+    }
 }
 
 fn follow_either_way(redis: &Redis, target: &mut Target, options: &Options) -> Result<(), Stop> {

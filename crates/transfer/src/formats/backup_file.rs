@@ -1,7 +1,7 @@
 //! The file of a pulled backup. It is written and read in one pass, so it may be a pipe.
 //!
 //! ```text
-//! file:   "RINGCASK BACKUP\n"  head  library …  piece …  end       each of the four is a frame
+//! file:   "RINGCASK BACKUP\n"  head  application …  library …  piece …  end      all five are frames
 //! frame:  length 4 │ body │ checksum 4                  little-endian
 //! ```
 //!
@@ -10,18 +10,22 @@
 //!
 //! | frame | body |
 //! |---|---|
-//! | head | the format's version; the time of the cut in Unix milliseconds |
-//! | library | `library`; the source of a library of functions. Only version 2 has such frames, and only a file with them has that version |
+//! | head | the format's version; the time of the cut in Unix milliseconds. In version 3 also whether the backup is of one application, the plain databases as bytes, and the number of applications |
+//! | application | a [`SavedApplication`] as JSON; the source of each of its libraries |
+//! | library | `library`; the source of one of the plain clients' libraries of functions |
 //! | piece | see `redis::piece_body` |
 //! | end | empty |
+//!
+//! A file has the lowest version that can hold it: 3 with applications, 2 with libraries, and otherwise 1.
 
 use std::io::{self, Read, Write};
 
 use crc32fast::Hasher;
-use names::DATABASE_COUNT;
+use names::STORED_DATABASE_COUNT;
 use redis::piece_body::{PieceBody, PieceHead};
 use rmp::{decode, encode};
 
+use super::backup_contents::{Contents, SavedApplication};
 use crate::keys::entry::{End, Found, Place};
 use crate::keys::piece::{Part, Piece, Row};
 use crate::sources::source::Source;
@@ -31,6 +35,7 @@ const MAGIC: &[u8] = b"RINGCASK BACKUP\n";
 
 const VERSION: u64 = 1;
 const VERSION_WITH_LIBRARIES: u64 = 2;
+const VERSION_WITH_APPLICATIONS: u64 = 3;
 
 /// How the body of a library begins. No part has this name.
 const LIBRARY: &[u8] = b"library";
@@ -46,14 +51,36 @@ pub struct BackupWriter<W> {
 }
 
 impl<W: Write> BackupWriter<W> {
-    pub fn new(mut output: W, cut_at: End, libraries: &[Vec<u8>]) -> io::Result<Self> {
+    pub fn new(
+        mut output: W,
+        cut_at: End,
+        contents: &Contents,
+        libraries: &[Vec<u8>],
+    ) -> io::Result<Self> {
         output.write_all(MAGIC)?;
         let mut writer = Self { output, checksum: Hasher::new(), len: MAGIC.len() as u64 };
-        let version = if libraries.is_empty() { VERSION } else { VERSION_WITH_LIBRARIES };
+        let version = match (contents.applications.is_empty(), libraries.is_empty()) {
+            (false, _) => VERSION_WITH_APPLICATIONS,
+            (true, false) => VERSION_WITH_LIBRARIES,
+            (true, true) => VERSION,
+        };
         let mut body = Vec::new();
         encode::write_uint(&mut body, version)?;
         encode::write_uint(&mut body, cut_at.0)?;
+        if version == VERSION_WITH_APPLICATIONS {
+            encode::write_bool(&mut body, contents.is_partial)?;
+            encode::write_bin(&mut body, &contents.plain)?;
+            encode::write_uint(&mut body, contents.applications.len() as u64)?;
+        }
         writer.write_frame(&body)?;
+        for application in &contents.applications {
+            body.clear();
+            encode::write_bin(&mut body, &serde_json::to_vec(application)?)?;
+            for source in &application.libraries {
+                encode::write_bin(&mut body, source)?;
+            }
+            writer.write_frame(&body)?;
+        }
         for source in libraries {
             body.clear();
             encode::write_bin(&mut body, LIBRARY)?;
@@ -105,8 +132,12 @@ pub struct BackupReader<R> {
     offset: u64,
     libraries: Vec<Vec<u8>>,
     pub cut_at: End,
+    pub contents: Contents,
+    /// A bit for each database that may have keys.
+    mask: u64,
     /// The keys so far in each database.
-    pub key_counts: [u64; DATABASE_COUNT as usize],
+    pub key_counts: [u64; STORED_DATABASE_COUNT as usize],
+    key_count: u64,
 }
 
 impl<R: Read> BackupReader<R> {
@@ -118,18 +149,40 @@ impl<R: Read> BackupReader<R> {
             offset: MAGIC.len() as u64,
             libraries: Vec::new(),
             cut_at: End(0),
-            key_counts: Default::default(),
+            contents: Contents::default(),
+            mask: 0,
+            key_counts: [0; _],
+            key_count: 0,
         };
         if reader.read_up_to(reader.offset)? != MAGIC {
             return Err(invalid("it is no file of `backup --to`; `import` reads exports".into()));
         }
-        let mut head = reader.read_frame()?;
+        let head = reader.read_frame()?.to_vec();
+        let mut head = head.as_slice();
         let numbers = (decode::read_int(&mut head), decode::read_int(&mut head));
-        let (Ok(VERSION | VERSION_WITH_LIBRARIES), Ok(cut_at_ms)) = numbers else {
+        let (Ok(version @ VERSION..=VERSION_WITH_APPLICATIONS), Ok(cut_at_ms)) = numbers else {
             return Err(invalid("it was written by a later version".into()));
         };
         reader.cut_at = End(cut_at_ms);
+        if version == VERSION_WITH_APPLICATIONS {
+            reader.contents = reader.read_contents(head)?;
+        }
+        reader.mask = reader.contents.mask();
         Ok(reader)
+    }
+
+    /// Reads the applications that the rest of the `head` announces.
+    fn read_contents(&mut self, mut head: &[u8]) -> io::Result<Contents> {
+        let malformed = || invalid("its list of applications is malformed".into());
+        let is_partial = decode::read_bool(&mut head).ok().ok_or_else(malformed)?;
+        let plain = take_bytes(&mut head).ok_or_else(malformed)?.to_vec();
+        let count: u8 = decode::read_int(&mut head).ok().ok_or_else(malformed)?;
+        let mut applications = Vec::new();
+        for _ in 0..count {
+            applications.push(parse_application(self.read_frame()?).ok_or_else(malformed)?);
+        }
+        let contents = Contents { plain, applications, is_partial };
+        if contents.is_valid() { Ok(contents) } else { Err(malformed()) }
     }
 
     /// Reads `len` bytes, or all that are left. Memory grows only with the bytes that are there.
@@ -181,7 +234,11 @@ impl<R: Read> BackupReader<R> {
         }
         let piece = parse_piece(body, rows).ok_or_else(malformed)?;
         let count = self.key_counts.get_mut(usize::from(piece.database)).ok_or_else(malformed)?;
+        if self.mask >> piece.database & 1 == 0 {
+            return Err(malformed());
+        }
         *count += u64::from(piece.number == 1);
+        self.key_count += u64::from(piece.number == 1);
         Ok(piece.into())
     }
 }
@@ -192,7 +249,7 @@ impl<R: Read> Source for BackupReader<R> {
     }
 
     fn place(&self) -> Place {
-        Place::Part(self.key_counts.iter().sum())
+        Place::Part(self.key_count)
     }
 
     fn libraries(&self) -> Vec<Vec<u8>> {
@@ -202,6 +259,14 @@ impl<R: Read> Source for BackupReader<R> {
     fn position(&self) -> u64 {
         self.offset
     }
+}
+
+fn parse_application(mut body: &[u8]) -> Option<SavedApplication> {
+    let mut application: SavedApplication = serde_json::from_slice(take_bytes(&mut body)?).ok()?;
+    while !body.is_empty() {
+        application.libraries.push(take_bytes(&mut body)?.to_vec());
+    }
+    Some(application)
 }
 
 /// What becomes of the rows of a piece that is parsed.
@@ -263,8 +328,12 @@ mod tests {
     }
 
     fn write(pieces: &[Piece]) -> Vec<u8> {
+        write_with(&Contents::default(), pieces)
+    }
+
+    fn write_with(contents: &Contents, pieces: &[Piece]) -> Vec<u8> {
         let mut file = Vec::new();
-        let mut writer = BackupWriter::new(&mut file, End(7), &[]).unwrap();
+        let mut writer = BackupWriter::new(&mut file, End(7), contents, &[]).unwrap();
         pieces.iter().for_each(|piece| writer.write(piece.clone()).unwrap());
         assert_eq!(writer.finish().unwrap(), file.len() as u64);
         file
@@ -290,6 +359,42 @@ mod tests {
             assert!(read(&changed).is_err(), "changed at {offset}");
         }
         assert!(read(&file.repeat(2)).is_err());
+    }
+
+    #[test]
+    fn each_key_of_a_file_with_applications_has_exactly_one_owner_r127() {
+        let contents = |name: &str, databases: &[u8]| Contents {
+            plain: vec![0, 1],
+            is_partial: false,
+            applications: vec![SavedApplication {
+                name: name.to_owned(),
+                kind: applications::Kind::Queue,
+                databases: databases.to_vec(),
+                len_max: 9,
+                policy: eviction::Policy::Noeviction,
+                has_cluster_clients: false,
+                event_letters: "KEA".to_owned(),
+                digests: vec!["ab".repeat(32)],
+                libraries: vec![b"one".into(), b"two".into()],
+            }],
+        };
+        let key_in = |database| [Piece::new(database, b"k".into(), None, Part::List)];
+        let proper = contents("shop", &[63, 2]);
+        let file = write_with(&proper, &key_in(63));
+        assert_eq!(BackupReader::open(&file[..]).unwrap().contents, proper);
+        assert_eq!(read(&file).unwrap(), key_in(63));
+        for (contents, database) in [
+            (proper.clone(), 3),
+            (proper, 64),
+            (Contents::default(), 16),
+            (contents("shop", &[1]), 1),
+            (contents("shop", &[64]), 0),
+            (contents("shop", &[]), 0),
+            (contents("a\nb", &[2]), 2),
+        ] {
+            let error = read(&write_with(&contents, &key_in(database))).unwrap_err();
+            assert!(error.to_string().contains("malformed"), "{contents:?}: {error}");
+        }
     }
 
     #[test]

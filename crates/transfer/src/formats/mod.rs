@@ -12,6 +12,7 @@
 //!
 //! **May call** `connections/` for the options of a Redis, `keys/`, and `sources/` and `sinks/` for their traits.
 
+pub mod backup_contents;
 pub mod backup_file;
 pub mod backup_manifest;
 pub(crate) mod cells;

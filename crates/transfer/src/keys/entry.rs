@@ -115,6 +115,15 @@ impl Found {
             _ => None,
         }
     }
+
+    /// Returns the same key in another database.
+    pub fn moved_to(self, database: u8) -> Self {
+        match self {
+            Self::Entry(entry) => Piece { database, ..entry.into() }.into(),
+            Self::Piece(piece) => Piece { database, ..piece }.into(),
+            other => other,
+        }
+    }
 }
 
 impl From<Piece> for Found {

@@ -45,6 +45,9 @@ pub(crate) struct Checkpoint {
     pub(crate) replication_id: String,
     pub(crate) position: Position,
     pub(crate) databases: DatabaseMap,
+    /// The application whose own numbers the move uses. Without one, they are the plain ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) application: Option<String>,
     /// Whether the finishing step must read the fields of hashes.
     pub(crate) has_field_deadlines: bool,
     /// From the Redis's clock to Ringcask's, for a replica's shifted deadlines.
@@ -65,10 +68,14 @@ impl Checkpoint {
 
     /// Returns the command that ends this move and deletes nothing, for messages.
     pub(crate) fn ending_command(&self) -> String {
-        format!(
-            "`kvclient import redis://HOST{} --finish --without-source`",
-            self.databases.option()
-        )
+        format!("`kvclient import redis://HOST{} --finish --without-source`", self.options())
+    }
+
+    /// Returns the options that name this move, each after a space.
+    pub(crate) fn options(&self) -> String {
+        let application =
+            self.application.as_ref().map(|it| format!(" --app {}", it.escape_debug()));
+        self.databases.option() + &application.unwrap_or_default()
     }
 }
 

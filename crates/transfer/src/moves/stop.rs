@@ -16,7 +16,7 @@ pub(crate) enum Stop {
     /// The source cannot be followed as a replica, for this reason.
     NoReplication(String),
     /// Another process has changed the checkpoint to this.
-    Superseded(Option<Checkpoint>),
+    Superseded(Option<Box<Checkpoint>>),
 }
 
 impl From<String> for Stop {

@@ -1,13 +1,14 @@
 //! What other commands must know of moves that are not finished: their databases have shifted
 //! deadlines and a checkpoint, and nobody else may write there (R86).
 
+use std::collections::BTreeMap;
 use std::io;
 
 use client::Client;
-use names::DATABASE_COUNT;
 use resp::Reply;
 
 use crate::connections::redis_connection::{RedisConnection, error_of};
+use crate::connections::scope::Scope;
 use crate::keys::entry::{End, Found};
 use crate::keys::piece::Part;
 use crate::keys::skew::Skew;
@@ -24,6 +25,8 @@ const NOT_OF_ONE_MOMENT: &str =
 #[derive(Debug, Default)]
 pub struct Unfinished {
     checkpoints: Vec<Checkpoint>,
+    /// The index of the checkpoint whose move fills each database.
+    owners: BTreeMap<u8, usize>,
     /// Why there may be further moves.
     doubt: Option<String>,
     /// How many deadlines have looked shifted, and were left as they are.
@@ -31,31 +34,44 @@ pub struct Unfinished {
 }
 
 impl Unfinished {
-    /// Reads the checkpoints of all databases, as far as the user may.
-    pub fn find(client: &mut Client) -> Self {
+    /// Reads the checkpoints of all databases of a scope, as far as the user may.
+    pub fn find(client: &mut Client, scope: &Scope) -> Self {
         let mut moves = Self::default();
-        if let Err(error) = RedisConnection::beside(client).and_then(|own| moves.read(own)) {
+        if let Err(error) = scope.beside(client).and_then(|own| moves.read(own, scope)) {
             moves.doubt = Some(error.to_string());
         }
         moves
     }
 
-    fn read(&mut self, mut connection: RedisConnection) -> io::Result<()> {
-        for database in 0..DATABASE_COUNT {
+    fn read(&mut self, mut connection: RedisConnection, scope: &Scope) -> io::Result<()> {
+        for database in 0..scope.database_count() {
             connection.add(&[b"SELECT", database.to_string().as_bytes()]);
             connection.add(&[b"GET", KEY]);
         }
         connection.send()?;
-        for _ in 0..DATABASE_COUNT {
+        for database in 0..scope.database_count() {
             let is_selected = connection.reply(error_of)?.is_none();
             connection.reply(|reply| match reply {
-                Reply::Bulk(text) if is_selected => {
-                    self.checkpoints.extend(serde_json::from_slice(text).ok());
-                }
+                Reply::Bulk(text) if is_selected => self.add(text, database, scope),
                 other => self.doubt = self.doubt.take().or_else(|| error_of(other)),
             })?;
         }
         Ok(())
+    }
+
+    /// Adds the checkpoint that a database of `scope` has.
+    fn add(&mut self, text: &[u8], home: u8, scope: &Scope) {
+        let Ok(checkpoint) = serde_json::from_slice::<Checkpoint>(text) else { return };
+        // In an adopted database, the move may number the databases in the other way.
+        let has_same_numbers = checkpoint.application.is_some() == scope.name().is_some();
+        let is_filled = |database: &u8| match has_same_numbers {
+            true => checkpoint.databases.has_target(*database),
+            false => *database == home,
+        };
+        for database in (0..scope.database_count()).filter(is_filled) {
+            self.owners.entry(database).or_insert(self.checkpoints.len());
+        }
+        self.checkpoints.push(checkpoint);
     }
 
     /// Returns a note for each move. `effect` says what shifted deadlines mean for the command that runs.
@@ -67,7 +83,9 @@ impl Unfinished {
             };
             let effect =
                 if checkpoint.has_shifted_deadlines() { effect } else { NOT_OF_ONE_MOMENT };
-            format!("note: a move from a Redis {state}. {effect}")
+            let into =
+                checkpoint.application.as_ref().map(|it| format!(" into {}", it.escape_debug()));
+            format!("note: a move from a Redis{} {state}. {effect}", into.unwrap_or_default())
         };
         self.checkpoints.iter().map(note).collect()
     }
@@ -85,7 +103,7 @@ impl Unfinished {
     }
 
     fn owner_of(&self, database: u8) -> Option<&Checkpoint> {
-        self.checkpoints.iter().find(|checkpoint| checkpoint.databases.has_target(database))
+        self.checkpoints.get(*self.owners.get(&database)?)
     }
 
     /// Returns a key as it will be after its move: with real deadlines, unless it is a checkpoint.
@@ -116,14 +134,20 @@ impl Unfinished {
         notes
     }
 
-    /// Remembers a key of a backup if it is a checkpoint.
-    pub fn look_for_checkpoint(&mut self, found: &Found) {
+    /// Remembers a key of a backup if it is a checkpoint. `scope` is where its database goes.
+    pub fn look_for_checkpoint(&mut self, found: &Found, scope: &Scope) {
         let value = match found {
             Found::Entry(entry) if entry.key == KEY => Some(&entry.value),
             Found::Piece(piece) if piece.key == KEY => piece.rows.iter().flatten().next(),
             _ => None,
         };
-        self.checkpoints.extend(value.and_then(|text| serde_json::from_slice(text).ok()));
+        let parsed = value.and_then(|text| serde_json::from_slice::<Checkpoint>(text).ok());
+        let Some(mut checkpoint) = parsed else { return };
+        // The application may be restored under another name.
+        if let (Some(stored), Some(name)) = (&mut checkpoint.application, scope.name()) {
+            name.clone_into(stored);
+        }
+        self.checkpoints.push(checkpoint);
     }
 
     /// Counts the deadlines of a key that look shifted.

@@ -40,7 +40,7 @@ pub(crate) enum Way {
 pub(crate) fn before_copy(client: &mut Client, redis: &Redis, way: Way) -> io::Result<Risks> {
     let primaries = primaries_of(redis)?;
     let mut source = SourceFacts::read(&primaries)?;
-    let mut target = TargetFacts::read(client);
+    let mut target = TargetFacts::read(client, redis.scope());
     source.estimate_sizes(&primaries)?;
     target.read_servers(client);
     let mut risks = Risks::default();
@@ -57,7 +57,7 @@ pub(crate) fn before_copy(client: &mut Client, redis: &Redis, way: Way) -> io::R
 /// Compares both sides again when the target has the keys, and its policies are about to apply.
 pub(crate) fn before_finish(client: &mut Client, redis: &Redis) -> io::Result<Risks> {
     let source = SourceFacts::read(&primaries_of(redis)?)?;
-    let target = TargetFacts::read(client);
+    let target = TargetFacts::read(client, redis.scope());
     let mut risks = Risks::default();
     risks.compare_policies(&source, &target);
     risks.compare_limits(&source, &target);
@@ -69,7 +69,7 @@ pub fn warn_before_scan(client: &mut Client, redis: &Redis) {
     // The import explains why a Redis cannot be read.
     let Ok(source) = SourceFacts::read(std::slice::from_ref(redis)) else { return };
     let mut risks = Risks::default();
-    risks.compare_policies(&source, &TargetFacts::read(client));
+    risks.compare_policies(&source, &TargetFacts::read(client, redis.scope()));
     risks.compare_clocks(&source, Clock::beside(client));
     risks.warn();
 }

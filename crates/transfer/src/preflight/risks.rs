@@ -44,14 +44,15 @@ impl Risks {
                 continue;
             };
             let own = &pool.policy;
-            let remedy = policy_command(database, policy.nearest());
+            let subject = pool.subject(database);
+            let remedy = policy_command(pool, database, policy.nearest());
             if own.reach() > policy.reach() {
                 self.losses.push(format!(
-                    "database {database} of Ringcask has the policy {own}, so it would evict keys that the source keeps with {policy}; {remedy} prevents that"
+                    "{subject} of Ringcask has the policy {own}, so it would evict keys that the source keeps with {policy}; {remedy} prevents that"
                 ));
             } else if source.has_evicted && own.reach() < policy.reach() {
                 let text = format!(
-                    "the source makes room with {policy}, but database {database} of Ringcask has the policy {own}, so it would refuse writes when it is full; {remedy} prevents that"
+                    "the source makes room with {policy}, but {subject} of Ringcask has the policy {own}, so it would refuse writes when it is full; {remedy} prevents that"
                 );
                 // Without a limit, the disks may well have room for all that the source evicts.
                 if pool.len_max.is_some() {
@@ -61,6 +62,9 @@ impl Risks {
                 }
             }
         }
+        // The databases of an application have one policy, and so one remedy.
+        self.losses.dedup();
+        self.remarks.dedup();
     }
 
     /// Finds the limits of data that the copy would exceed.
@@ -72,6 +76,7 @@ impl Risks {
             };
             let filled: Vec<_> = source.databases.iter().filter(is_filled).collect();
             let Some((first, _)) = filled.first() else { continue };
+            let subject = pool.subject(**first);
             let missing =
                 filled.iter().map(|(number, it)| missing_part(it.len, **number, it, target));
             let len = pool.len.unwrap_or(0).saturating_add(missing.sum());
@@ -79,11 +84,12 @@ impl Risks {
                 let remedy = |(number, it): &(&u8, &SourceDatabase)| {
                     let policies = [&pool.policy].into_iter().chain(&it.policy);
                     let safest = policies.min_by_key(|it| it.reach()).unwrap_or(&pool.policy);
-                    limit_command(**number, len, safest)
+                    limit_command(pool, **number, len, safest)
                 };
-                let remedies: Vec<String> = filled.iter().map(remedy).collect();
+                let mut remedies: Vec<String> = filled.iter().map(remedy).collect();
+                remedies.dedup();
                 self.losses.push(format!(
-                    "with the copy, about {} count for the limit of {} of database {first}, so {}; {} prevents that",
+                    "with the copy, about {} count for the limit of {} of {subject}, so {}; {} prevents that",
                     HumanBytes(len),
                     HumanBytes(len_max),
                     consequence(pool),
@@ -91,7 +97,7 @@ impl Risks {
                 ));
             } else if pool.len.is_none() || filled.iter().any(|(_, it)| it.has_unknown_sizes) {
                 self.add_warning(&format!(
-                    "not all sizes are known, so the copy may not fit the limit of {} of database {first}; watch `kvclient cache`",
+                    "not all sizes are known, so the copy may not fit the limit of {} of {subject}; watch `kvclient cache`",
                     HumanBytes(len_max)
                 ));
             }
@@ -169,9 +175,10 @@ fn missing_part(len: u64, number: u8, database: &SourceDatabase, target: &Target
 pub(super) fn unknown_policy_warning(database: u8, pool: &Pool) -> Option<String> {
     pool.policy.evicts().then(|| {
         format!(
-            "warning: database {database} of Ringcask has the policy {}, so it may evict these keys. Unless they are a cache, run {}",
+            "warning: {} of Ringcask has the policy {}, so it may evict these keys. Unless they are a cache, run {}",
+            pool.subject(database),
             pool.policy,
-            policy_command(database, "noeviction")
+            policy_command(pool, database, "noeviction")
         )
     })
 }
@@ -180,19 +187,28 @@ pub(super) fn unknown_policy_warning(database: u8, pool: &Pool) -> Option<String
 pub(super) fn consequence(pool: &Pool) -> String {
     let what =
         if pool.policy.evicts() { "keys would be evicted" } else { "writes would be refused" };
-    let scope = if pool.databases.len() > 1 { " in all databases that share it" } else { "" };
+    let is_shared = pool.databases.len() > 1 && pool.application.is_none();
+    let scope = if is_shared { " in all databases that share it" } else { "" };
     format!("{what}{scope}")
 }
 
-fn policy_command(database: u8, policy: &str) -> String {
-    format!("`kvclient cache --database {database} --policy {policy}`")
+/// Returns how the command begins that changes the rule of a pool's database.
+fn setting_command(pool: &Pool, database: u8) -> String {
+    match &pool.application {
+        Some(name) => format!("kvclient app set {name}"),
+        None => format!("kvclient cache --database {database}"),
+    }
+}
+
+fn policy_command(pool: &Pool, database: u8, policy: &str) -> String {
+    format!("`{} --policy {policy}`", setting_command(pool, database))
 }
 
 /// Returns the command that gives a database a limit of its own, with room for `len` bytes.
-pub(super) fn limit_command(database: u8, len: u64, policy: &Policy) -> String {
+pub(super) fn limit_command(pool: &Pool, database: u8, len: u64, policy: &Policy) -> String {
     let mebibytes = len.saturating_add(len / SPARE_PART).div_ceil(1 << 20);
     let policy = policy.nearest();
-    format!("`kvclient cache --database {database} --maxmemory {mebibytes}MiB --policy {policy}`")
+    format!("`{} --maxmemory {mebibytes}MiB --policy {policy}`", setting_command(pool, database))
 }
 
 #[cfg(test)]
@@ -208,7 +224,8 @@ mod tests {
 
     fn target(policy: &str, len_max: Option<u64>, len: u64) -> TargetFacts {
         let policy = Policy(policy.to_owned());
-        let pool = Pool { databases: vec![1, 2], policy, len_max, len: Some(len) };
+        let pool =
+            Pool { databases: vec![1, 2], application: None, policy, len_max, len: Some(len) };
         TargetFacts { pools: vec![pool], ..TargetFacts::default() }
     }
 

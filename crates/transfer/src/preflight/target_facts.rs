@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use std::{io, thread};
 
+use applications::Description;
 use client::{Client, Config};
 use names::DATABASE_COUNT;
 use resp::Reply;
 
 use super::policy::Policy;
 use crate::connections::redis_connection::{RedisConnection, integer, unless_refused};
+use crate::connections::scope::Scope;
 use crate::connections::server_info::figure;
 
 /// Servers measure their data within some rounds of 0.1 s after a first limit is set.
@@ -22,12 +24,25 @@ const SERVER_COUNT_MAX: usize = 16;
 /// Databases that share a limit and a policy.
 #[derive(Clone, Debug)]
 pub(super) struct Pool {
+    /// Their numbers, as the connections of their scope have them.
     pub(super) databases: Vec<u8>,
+    /// The application that has them.
+    pub(super) application: Option<String>,
     pub(super) policy: Policy,
     /// The limit, if there is one.
     pub(super) len_max: Option<u64>,
     /// The bytes that count for the limit, if the servers have measured them.
     pub(super) len: Option<u64>,
+}
+
+impl Pool {
+    /// Returns what messages call the owner of the rule that holds for one of its databases.
+    pub(super) fn subject(&self, database: u8) -> String {
+        match &self.application {
+            Some(name) => format!("the application {name}"),
+            None => format!("database {database}"),
+        }
+    }
 }
 
 /// What one server has left.
@@ -51,14 +66,18 @@ pub(super) struct TargetFacts {
 }
 
 impl TargetFacts {
-    /// Reads as much as the user may, except the space of the servers.
-    pub(super) fn read(client: &mut Client) -> Self {
-        let read = RedisConnection::beside(client).and_then(|mut connection| {
+    /// Reads as much of a scope as the user may, except the space of the servers.
+    pub(super) fn read(client: &mut Client, scope: &Scope) -> Self {
+        let read = scope.beside(client).and_then(|mut connection| {
             let key_counts = connection.info()?.key_counts().collect::<Vec<_>>();
             let key_counts = key_counts.into_iter();
             let key_counts =
                 key_counts.filter_map(|(it, count)| Some((it.try_into().ok()?, count)));
-            let pools = read_pools(&mut connection)?;
+            let pools = match scope.application() {
+                None => read_pools(&mut connection)?,
+                Some(it) if it.has_own_rule => pools_of(it, read_pools(&mut connection)?),
+                Some(it) => pools_of(it, read_pools(&mut RedisConnection::beside(client)?)?),
+            };
             Ok(Self { pools, key_counts: key_counts.collect(), servers: Vec::new() })
         });
         read.unwrap_or_default()
@@ -93,6 +112,23 @@ impl TargetFacts {
     }
 }
 
+/// Returns the pools of an application. Without a rule of its own, its adopted databases are still
+/// in the plain `pools`, and its other ones share the last of these. Otherwise there is only its own.
+fn pools_of(application: &Description, pools: Vec<Pool>) -> Vec<Pool> {
+    let last_index = pools.len().saturating_sub(1);
+    let translate = |(index, pool): (usize, Pool)| {
+        let is_member = |stored: &u8| match *stored {
+            _ if application.has_own_rule => true,
+            ..DATABASE_COUNT => pool.databases.contains(stored),
+            _ => index == last_index,
+        };
+        let members = (0..).zip(&application.databases).filter(|(_, stored)| is_member(stored));
+        let databases = members.map(|(database, _)| database).collect();
+        Pool { databases, application: Some(application.name.clone()), ..pool }
+    };
+    pools.into_iter().enumerate().map(translate).collect()
+}
+
 fn read_pools(connection: &mut RedisConnection) -> io::Result<Vec<Pool>> {
     let is_unmeasured = |pool: &Pool| pool.len_max.is_some() && pool.len.is_none();
     let mut try_count = 0;
@@ -121,6 +157,7 @@ fn pools_in(reply: &Reply<'_>) -> Option<Vec<Pool>> {
         let own = u8::try_from(integer(database)?).ok();
         others.retain(|other| Some(*other) != own);
         pools.push(Pool {
+            application: None,
             databases: own.map_or_else(|| others.clone(), |own| vec![own]),
             policy: Policy(String::from_utf8_lossy(policy).into_owned()),
             len_max: unsigned(len_max).filter(|len| *len > 0),
@@ -144,6 +181,7 @@ fn read_pools_from_info(connection: &mut RedisConnection) -> io::Result<Vec<Pool
         let has_limit = len.is_some() && len == info.number("used_memory");
         pools.push(Pool {
             databases: vec![database],
+            application: None,
             policy: Policy(info.field("maxmemory_policy").unwrap_or("noeviction").to_owned()),
             len_max: if has_limit { info.number("maxmemory") } else { None },
             len,

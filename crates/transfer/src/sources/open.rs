@@ -51,7 +51,10 @@ fn open_file(path: &Path, reading: Reading) -> io::Result<Opened> {
             given.map_or_else(|| detect::format(&mut input, named, &form), Ok)?
         }
     };
-    let databases = redis.map_db.unwrap_or_default();
+    let databases = match redis.map_db.unwrap_or_default().within(&redis.scope) {
+        Ok(databases) => databases,
+        Err(why) => return Ok(Err(why)),
+    };
     if databases.is_chosen() && format != Format::Rdb {
         return Ok(Err("--map-db needs the address of a Redis, or its dump".to_owned()));
     }

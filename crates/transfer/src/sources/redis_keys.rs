@@ -45,6 +45,8 @@ pub enum Wanted {
 pub struct RedisKeys {
     values: ValueReader,
     wanted: Wanted,
+    /// Whether the strings of database 0 are read whatever is wanted.
+    has_entries: bool,
     pattern: Vec<u8>,
     value_len_max: usize,
     /// The databases that are still to be read, each with the number that its keys get.
@@ -72,6 +74,7 @@ impl RedisKeys {
         Self {
             values,
             wanted,
+            has_entries: false,
             pattern: prefix_pattern(prefix),
             value_len_max,
             databases,
@@ -94,6 +97,7 @@ impl RedisKeys {
         let mut connection = redis.connect()?;
         let Survey {
             key_counts,
+            lacking: _,
             left_out,
             unchosen,
             libraries,
@@ -181,6 +185,11 @@ impl RedisKeys {
         Self { databases, ..Self::new(values, wanted, prefix, usize::MAX) }
     }
 
+    /// Makes it read the strings of database 0 too, where the line protocol does not reach them.
+    pub fn with_entries(self) -> Self {
+        Self { has_entries: true, ..self }
+    }
+
     /// Takes one step towards the next values: asks for them, scans, or selects the next database.
     /// Returns `false` after the last.
     fn advance(&mut self) -> io::Result<bool> {
@@ -190,7 +199,12 @@ impl RedisKeys {
             let (next, keys) = self.values.connection.scan(&cursor, &self.pattern)?;
             self.cursor = next;
             self.keys = keys.into();
-            if matches!((self.wanted, self.database), (Wanted::Types(_), _) | (Wanted::Pieces, 0)) {
+            let needs_types = match self.wanted {
+                Wanted::All => false,
+                Wanted::Pieces => self.database == 0 && !self.has_entries,
+                Wanted::Types(_) => true,
+            };
+            if needs_types {
                 self.sift()?;
             }
         } else {
@@ -218,8 +232,12 @@ impl RedisKeys {
                         self.left_out.push(format!("{}: {error}", Place::Key(self.database, key)))
                     }
                     (Ok(name), _) if name == "none" => {}
-                    // The line protocol's scan has found it.
-                    (Ok(name), _) if name == "string" && self.database == 0 && !key.is_empty() => {}
+                    (Ok(name), _) if name == "string" && self.database == 0 && !key.is_empty() => {
+                        // Otherwise the line protocol's scan has found it.
+                        if self.has_entries {
+                            self.keys.push_back(key);
+                        }
+                    }
                     (Ok(name), Wanted::Types(_)) => self.others.add(&name, self.database, &key),
                     _ => self.keys.push_back(key),
                 }

@@ -1,4 +1,4 @@
-//! Keeps a cluster from evicting keys while data is stored in it (R93).
+//! Keeps a cluster from evicting keys from the databases in which data is stored (R93).
 //!
 //! A pause ends by itself, and a thread prolongs it. So a killed command leaves none behind.
 
@@ -8,9 +8,11 @@ use std::thread;
 use std::time::Duration;
 
 use client::Config;
+use names::DATABASE_COUNT;
 
 use super::link::Link;
-use crate::connections::redis_connection::RedisConnection;
+use crate::connections::redis_connection::{RedisConnection, is_transient};
+use crate::connections::routes::Routes;
 use terminal::exit_status::complain;
 
 /// How long a pause lasts. It must outlast a failover, in which it cannot be prolonged.
@@ -27,44 +29,74 @@ pub(crate) struct EvictionPause {
     _stop: Sender<()>,
 }
 
-fn pause(server: &str, config: &Config, time_ms: &[u8]) -> io::Result<()> {
-    RedisConnection::to(server, config)?.call(&[b"CACHE", b"PAUSE", time_ms], |_| Some(()))
+/// The databases that are to be spared.
+#[derive(Clone, Debug)]
+struct Spared {
+    /// Their stored numbers as words. An empty list means all plain databases.
+    words: Vec<String>,
+    /// Whether all are plain, so that a server that takes no list spares them too.
+    are_plain: bool,
 }
 
-/// Begins a pause, and returns whether the cluster has taken it. An older one refuses.
-fn pause_or_warn(server: &str, config: &Config, time_ms: &[u8]) -> bool {
-    let Err(error) = pause(server, config, time_ms) else { return true };
-    if may_evict(server, config) {
-        complain(&format!("warning: the cluster may evict keys meanwhile: {error}"));
+impl Spared {
+    fn of(routes: &Routes) -> Self {
+        let listed = if routes.are_all_plain() { Vec::new() } else { routes.stored_databases() };
+        Self {
+            are_plain: listed.iter().all(|database| *database < DATABASE_COUNT),
+            words: listed.iter().map(u8::to_string).collect(),
+        }
     }
-    false
+
+    fn pause(&self, server: &str, config: &Config, time_ms: &[u8]) -> io::Result<()> {
+        let mut connection = RedisConnection::to(server, config)?;
+        let command: [&[u8]; 3] = [b"CACHE", b"PAUSE", time_ms];
+        let words: Vec<&[u8]> =
+            command.into_iter().chain(self.words.iter().map(String::as_bytes)).collect();
+        match connection.call(&words, |_| Some(())) {
+            Err(error) if self.are_plain && !self.words.is_empty() && !is_transient(&error) => {
+                connection.call(&command, |_| Some(()))
+            }
+            paused => paused,
+        }
+    }
+
+    /// Begins a pause, and returns whether the cluster has taken it. An older one refuses.
+    fn pause_or_warn(&self, link: &Link, time_ms: &[u8]) -> bool {
+        let Err(error) = self.pause(link.server(), &link.config, time_ms) else { return true };
+        if !self.are_plain || may_evict(link) {
+            complain(&format!("warning: the cluster may evict keys meanwhile: {error}"));
+        }
+        false
+    }
 }
 
-/// Pauses all eviction for a moment. Then the servers see a move's checkpoint, and spare only its
-/// databases.
+/// Pauses eviction in the link's scope for a moment. Then the servers see a move's checkpoint, and
+/// spare only its databases.
 pub(crate) fn pause_until_checkpoint_is_seen(link: &Link) {
-    pause_or_warn(link.server(), &link.config, CHECKPOINT_PAUSE_MS);
+    Spared::of(&Routes::within(link.scope())).pause_or_warn(link, CHECKPOINT_PAUSE_MS);
 }
 
-/// Returns whether a server says that its cluster's policy evicts.
-fn may_evict(server: &str, config: &Config) -> bool {
-    let info = RedisConnection::to(server, config).and_then(|mut connection| connection.info());
+/// Returns whether a server says that the policy in the link's scope evicts.
+fn may_evict(link: &Link) -> bool {
+    let info = link.connect().and_then(|mut connection| connection.info());
     info.is_ok_and(|info| info.field("maxmemory_policy").is_some_and(|it| it != "noeviction"))
 }
 
 impl EvictionPause {
-    /// Returns once nothing is evicted. It only warns if the cluster refuses, as an older one does.
-    pub(crate) fn begin(link: &Link) -> Self {
+    /// Returns once nothing is evicted where `routes` lead. It only warns if the cluster refuses, as
+    /// an older one does.
+    pub(crate) fn begin(link: &Link, routes: &Routes) -> Self {
         let (stop, stopped) = channel();
-        if !pause_or_warn(link.server(), &link.config, PAUSE_MS) {
+        let spared = Spared::of(routes);
+        if routes.scopes().is_empty() || !spared.pause_or_warn(link, PAUSE_MS) {
             return Self { _stop: stop };
         }
         let config = link.config.clone();
         let mut servers: Vec<_> = link.servers().map(str::to_owned).collect();
         thread::spawn(move || {
             while stopped.recv_timeout(PROLONG_EVERY) == Err(RecvTimeoutError::Timeout) {
-                let first_good =
-                    servers.iter().position(|server| pause(server, &config, PAUSE_MS).is_ok());
+                let is_taken = |server: &String| spared.pause(server, &config, PAUSE_MS).is_ok();
+                let first_good = servers.iter().position(is_taken);
                 servers.rotate_left(first_good.unwrap_or(0));
             }
         });

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use crate::connections::routes::{Route, Routes};
 use crate::keys::piece::{Part, Piece, shown_key};
 use terminal::show;
 
@@ -31,11 +32,15 @@ struct OfType {
 }
 
 impl OfType {
-    fn add(&mut self, database: u8, key: &[u8], element_count: usize) {
+    fn add(&mut self, route: Option<&Route>, key: &[u8], element_count: usize) {
         self.count += 1;
         let index = self.largest.partition_point(|(count, _)| *count >= element_count);
         if index < NAMED_COUNT_MAX {
-            self.largest.insert(index, (element_count, shown_key(database, key)));
+            let mut shown = shown_key(route.map_or(0, |route| route.database), key);
+            if let Some(name) = route.and_then(|route| route.scope.name()) {
+                shown += &format!(" of {name}");
+            }
+            self.largest.insert(index, (element_count, shown));
             self.largest.truncate(NAMED_COUNT_MAX);
         }
     }
@@ -61,12 +66,18 @@ pub(crate) struct KeptKeys {
     /// The keys of the present batch, by database and key.
     sent: HashMap<(u8, Vec<u8>), Sent>,
     types: BTreeMap<&'static str, OfType>,
+    /// Keys are named as the target's clients know them.
+    routes: Routes,
 }
 
 impl KeptKeys {
+    pub(crate) fn new(routes: Routes) -> Self {
+        Self { routes, ..Self::default() }
+    }
+
     /// Counts a kept string of database 0.
     pub(crate) fn keep_entry(&mut self, key: &[u8]) {
-        self.types.entry(Part::String.type_name()).or_default().add(0, key, 1);
+        self.types.entry(Part::String.type_name()).or_default().add(None, key, 1);
     }
 
     /// Counts the elements of a piece that joins the batch.
@@ -92,7 +103,8 @@ impl KeptKeys {
     pub(crate) fn end_batch(&mut self) {
         let complete = self.sent.extract_if(|_, sent| sent.is_complete);
         for ((database, key), sent) in complete.filter(|(_, sent)| sent.is_kept) {
-            self.types.entry(sent.type_name).or_default().add(database, &key, sent.element_count);
+            let route = self.routes.get(database);
+            self.types.entry(sent.type_name).or_default().add(route, &key, sent.element_count);
         }
     }
 

@@ -7,6 +7,7 @@ use client::Client;
 use super::link::{Link, final_refusal};
 use super::pieces::Existing;
 use crate::connections::redis_connection::RedisConnection;
+use crate::connections::scope::Scope;
 
 /// Loads a library. It may be repeated.
 pub fn load(connection: &mut RedisConnection, source: &[u8], existing: Existing) -> io::Result<()> {
@@ -24,19 +25,28 @@ pub fn load(connection: &mut RedisConnection, source: &[u8], existing: Existing)
     }
 }
 
-/// Loads libraries. Returns a line for each that the cluster does not take.
-pub(crate) fn load_all(link: &mut Link, sources: &[Vec<u8>], existing: Existing) -> Vec<String> {
-    let failure = |source: &Vec<u8>| {
-        let loaded = link.retry(|connection| final_refusal(load(connection, source, existing)));
-        let error = loaded.flatten().err()?;
-        Some(format!("the function library {}: {error}", rdb::library_name(source)))
-    };
-    sources.iter().filter_map(failure).collect()
+/// The sources of libraries, and the scope that gets them.
+#[derive(Debug)]
+pub struct Libraries {
+    pub scope: Scope,
+    pub sources: Vec<Vec<u8>>,
 }
 
-/// Returns whether the cluster is known to have libraries.
-pub fn are_any(client: &mut Client) -> bool {
-    RedisConnection::beside(client)
-        .and_then(|mut it| it.libraries())
-        .is_ok_and(|all| !all.is_empty())
+impl Libraries {
+    /// Loads them. Returns a line for each that the cluster does not take.
+    pub(crate) fn load(&self, link: &mut Link, existing: Existing) -> Vec<String> {
+        link.enter(&self.scope);
+        let owner = self.scope.name().map(|name| format!(" of {name}")).unwrap_or_default();
+        let failure = |source: &Vec<u8>| {
+            let loaded = link.retry(|connection| final_refusal(load(connection, source, existing)));
+            let error = loaded.flatten().err()?;
+            Some(format!("the function library {}{owner}: {error}", rdb::library_name(source)))
+        };
+        self.sources.iter().filter_map(failure).collect()
+    }
+}
+
+/// Returns whether a scope is known to have libraries.
+pub fn are_any(client: &mut Client, scope: &Scope) -> bool {
+    scope.beside(client).and_then(|mut it| it.libraries()).is_ok_and(|all| !all.is_empty())
 }

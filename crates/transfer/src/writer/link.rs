@@ -3,13 +3,14 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
-use std::{io, thread};
+use std::{io, mem, thread};
 
 use client::{Client, Config};
 use terminal::exit_status::complain;
 
 use crate::connections::redis_connection::RedisConnection;
 use crate::connections::retries::Retries;
+use crate::connections::scope::Scope;
 
 /// A connection to any server of a cluster.
 #[derive(Debug)]
@@ -19,15 +20,26 @@ pub(crate) struct Link {
     pub(crate) config: Config,
     /// After so long a request gets no further try, however few it has had.
     pub(crate) time_limit: Duration,
+    /// Whose keys the requests are for. Each new connection enters it.
+    scope: Scope,
     connection: Option<RedisConnection>,
+    /// The connections of earlier scopes, at most one for each.
+    parked: Vec<(Scope, RedisConnection)>,
 }
 
 impl Link {
     /// Returns a link to the server of `client`. It connects when it is first used.
-    pub(crate) fn beside(client: &Client) -> Self {
+    pub(crate) fn beside(client: &Client, scope: Scope) -> Self {
         let servers = VecDeque::from([client.server().unwrap_or_default().to_owned()]);
         let config = client.config().clone();
-        Self { servers, config, time_limit: Duration::MAX, connection: None }
+        Self {
+            servers,
+            config,
+            time_limit: Duration::MAX,
+            scope,
+            connection: None,
+            parked: Vec::new(),
+        }
     }
 
     /// Adds the other servers of the cluster, if `client` can name any.
@@ -45,8 +57,26 @@ impl Link {
             servers: self.servers.clone(),
             config: self.config.clone(),
             time_limit: self.time_limit,
+            scope: self.scope.clone(),
             connection: None,
+            parked: Vec::new(),
         }
+    }
+
+    /// Returns whose keys the requests are for.
+    pub(crate) fn scope(&self) -> &Scope {
+        &self.scope
+    }
+
+    /// Makes the next requests those of another scope. A connection never changes its own.
+    pub(crate) fn enter(&mut self, scope: &Scope) {
+        if self.scope == *scope {
+            return;
+        }
+        let earlier = mem::replace(&mut self.scope, scope.clone());
+        self.parked.extend(self.connection.take().map(|connection| (earlier, connection)));
+        let index = self.parked.iter().position(|(parked, _)| parked == scope);
+        self.connection = index.map(|index| self.parked.swap_remove(index).1);
     }
 
     /// Connects now, with a single try.
@@ -66,7 +96,7 @@ impl Link {
 
     /// Opens a further connection to the server that is in use.
     pub(crate) fn connect(&self) -> io::Result<RedisConnection> {
-        RedisConnection::to(self.server(), &self.config)
+        self.scope.connect(self.server(), &self.config)
     }
 
     /// Calls `work` until it succeeds, at one server after the other. It must return an error only
@@ -84,6 +114,7 @@ impl Link {
                 Err(error) => error,
             };
             self.connection = None;
+            self.parked.clear();
             let is_first_failure = retries == Retries::FOR_RINGCASK;
             let is_interrupted = self.config.interrupt.as_ref().is_some_and(|it| it.is_raised());
             let may_go_on = !is_interrupted && begun_at.elapsed() < self.time_limit;

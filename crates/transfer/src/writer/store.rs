@@ -11,7 +11,8 @@
 //! Strings of database 0 go through the client's pipeline, and all other keys as pieces through a [`PieceWriter`]. The last of
 //! several lines for one key counts, so the pipeline is emptied before a batch of pieces is sent, and a string waits for a batch
 //! that has its key. The strings of a backup join the pieces around them, with which they share a transaction. Those that
-//! expire travel as pieces, which have deadlines, unless they come from a text.
+//! expire travel as pieces, which have deadlines, unless they come from a text. All keys of an application travel as pieces,
+//! because the pipeline reaches only the plain database 0.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -30,12 +31,14 @@ use terminal::{progress, show};
 
 use super::eviction_pause::EvictionPause;
 use super::kept_keys::KeptKeys;
-use super::libraries;
+use super::libraries::Libraries;
 use super::link::Link;
 use super::pieces::{self, Existing, PieceWriter, Written};
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::shown;
 use crate::connections::redis_connection::knows;
+use crate::connections::routes::Routes;
+use crate::connections::scope::Scope;
 use crate::keys::entry::{End, Entry, Found, Place};
 use crate::keys::piece::{Piece, Tally};
 use crate::keys::skew::Skew;
@@ -47,6 +50,11 @@ use crate::sources::source::Source;
 /// Which entries are stored.
 #[derive(Debug)]
 pub struct Rules {
+    /// The scope that gets the source's own libraries.
+    pub scope: Scope,
+    pub routes: Routes,
+    /// Libraries that the source does not name, because they belong to its applications.
+    pub libraries: Vec<Libraries>,
     /// The moves whose databases must not be written.
     pub moves: Unfinished,
     /// The number of the first place that is not skipped.
@@ -66,19 +74,21 @@ pub fn store(
     source: Box<dyn Source>,
     amount: Amount,
     path: &Path,
-    Rules { moves, from, keep_going, has_pieces, existing, clock, forecast }: Rules,
+    rules: Rules,
 ) -> io::Result<Status> {
-    let mut link = Link::beside(client);
+    let Rules { scope, routes, mut libraries, has_pieces, existing, .. } = rules;
+    let mut link = Link::beside(client, scope.clone());
     // Pieces are repeated for as long as the client repeats a string.
     link.time_limit = link.config.timeout;
     if has_pieces {
         link.add_other_servers(client);
     }
-    let _pause = has_pieces.then(|| EvictionPause::begin(&link));
-    let writer = has_pieces.then(|| PieceWriter::new(link.unconnected_copy(), existing));
+    let _pause = has_pieces.then(|| EvictionPause::begin(&link, &routes));
+    let writer =
+        has_pieces.then(|| PieceWriter::new(link.unconnected_copy(), routes.clone(), existing));
     let limits = link.config.limits;
     let interrupt = client.config().interrupt.clone().unwrap_or_default();
-    let pipeline = match client.pipeline() {
+    let pipeline = match routes.allow_lines().then(|| client.pipeline()).transpose() {
         Ok(pipeline) => pipeline,
         Err(error) => {
             complain(&explain(&error));
@@ -99,13 +109,15 @@ pub fn store(
         is_key_dropped: false,
         unfit: Tally::default(),
         progress: progress::bar(form, "storing", len),
-        keep_going,
+        keep_going: rules.keep_going,
         existing,
-        kept: KeptKeys::default(),
-        moves,
-        forecast,
-        skew: Skew::between(clock, Clock::LOCAL),
-        from,
+        kept: KeptKeys::new(routes.clone()),
+        scope: scope.clone(),
+        routes,
+        moves: rules.moves,
+        forecast: rules.forecast,
+        skew: Skew::between(rules.clock, Clock::LOCAL),
+        from: rules.from,
         interrupt,
         places: VecDeque::new(),
         counts: Counts::default(),
@@ -117,10 +129,14 @@ pub fn store(
     let read = import.feed();
     // Those that were met are stored after an early end too, because a later run may skip them. But
     // a source that could not be read may be damaged.
-    let sources = if read.is_ok() { import.source.libraries() } else { Vec::new() };
-    let failures = libraries::load_all(&mut link, &sources, existing);
-    if sources.len() > failures.len() {
-        let count = sources.len() - failures.len();
+    if read.is_ok() {
+        libraries.push(Libraries { scope, sources: import.source.libraries() });
+    } else {
+        libraries.clear();
+    }
+    let failures: Vec<_> = libraries.iter().flat_map(|it| it.load(&mut link, existing)).collect();
+    let count = libraries.iter().map(|it| it.sources.len()).sum::<usize>() - failures.len();
+    if count > 0 {
         complain(&format!("note: function libraries stored: {count}"));
     }
     import.finish(path, read, failures)
@@ -145,7 +161,10 @@ struct Counts {
 /// An import that is running.
 struct Import<'c> {
     source: Box<dyn Source>,
-    pipeline: Pipeline<'c>,
+    /// There is none if the source's database 0 goes elsewhere than to the plain database 0.
+    pipeline: Option<Pipeline<'c>>,
+    scope: Scope,
+    routes: Routes,
     writer: Option<PieceWriter>,
     /// Whether the server speaks Redis's protocol, and lets the user ask if any key exists.
     takes_strings_as_pieces: bool,
@@ -207,7 +226,15 @@ impl Import<'_> {
                 }
                 _ if is_skipped => {}
                 Found::Entry(entry)
-                    if self.is_for_redis_only(&place, &entry.key)
+                    if self.pipeline.is_none()
+                        && entry.key.is_empty()
+                        && matches!(place, Place::Line(..)) =>
+                {
+                    self.refused(&place, &"the key is empty", false);
+                }
+                Found::Entry(entry)
+                    if self.pipeline.is_none()
+                        || self.is_for_redis_only(&place, &entry.key)
                         || self.needs_deadline(&place, &entry)
                         || self.joins_batch(&place) =>
                 {
@@ -269,7 +296,7 @@ impl Import<'_> {
         if self.writer.as_ref().is_some_and(|writer| writer.has_key(&entry.key)) {
             self.flush();
         }
-        while !self.pipeline.has_room() {
+        while self.pipeline.as_mut().is_some_and(|pipeline| !pipeline.has_room()) {
             self.take();
         }
         if self.has_ended {
@@ -285,7 +312,8 @@ impl Import<'_> {
             Existing::Keep => Some(Condition::Absent),
         };
         let options = PutOptions { ttl: ttl.flatten(), condition };
-        match self.pipeline.put_with(&entry.key, &entry.value, options) {
+        let Some(pipeline) = &mut self.pipeline else { unreachable!("it is sent as a piece") };
+        match pipeline.put_with(&entry.key, &entry.value, options) {
             Ok(()) => {
                 let key = (self.existing == Existing::Keep).then(|| entry.key.clone());
                 self.places.push_back((place, key));
@@ -304,7 +332,11 @@ impl Import<'_> {
                 self.unfit.add(piece.part.type_name(), piece.database, &piece.key);
             }
         }
-        if let Some(why) = piece.check(self.limits).err().filter(|_| !self.is_key_dropped) {
+        let checked = match self.routes.get(piece.database) {
+            Some(_) => piece.check(self.limits),
+            None => Err(self.scope.lack_of(piece.database.into())),
+        };
+        if let Some(why) = checked.err().filter(|_| !self.is_key_dropped) {
             self.is_key_dropped = true;
             self.refused(place, &why, false);
         }
@@ -372,7 +404,7 @@ impl Import<'_> {
     /// Reads the answer to the oldest waiting entry.
     fn take(&mut self) {
         let Some((place, key)) = self.places.pop_front() else { return };
-        match self.pipeline.next() {
+        match self.pipeline.as_mut().and_then(Pipeline::next) {
             Some(Answer::Put(Outcome::Done(stored))) => {
                 self.counts.stored += 1;
                 self.counts.replaced += u64::from(stored == Stored::Replaced);

@@ -53,7 +53,7 @@ impl Target {
     /// Connects, and reads the checkpoint.
     pub(crate) fn open(client: &mut Client, databases: &DatabaseMap) -> Result<Self, Stop> {
         server_info::adopt_limits(client).map_err(|error| explain(&error))?;
-        let mut link = Link::beside(client);
+        let mut link = Link::beside(client, databases.scope.clone());
         link.add_other_servers(client);
         link.config.timeout = link.config.timeout.max(TIMEOUT_MIN);
         let mut target = Self {
@@ -64,8 +64,13 @@ impl Target {
             batches: Batches::default(),
         };
         target.checkpoint = target.read_checkpoint()?;
-        if let Some(stored) = target.checkpoint.as_ref().filter(|it| it.databases != *databases) {
-            let option = stored.databases.option();
+        // An adopted database is reached both with and without `--app`, under different numbers.
+        let is_other = |stored: &&Checkpoint| {
+            stored.databases != *databases
+                || stored.application.is_some() != databases.scope.name().is_some()
+        };
+        if let Some(stored) = target.checkpoint.as_ref().filter(is_other) {
+            let option = stored.options();
             return Err(format!(
                 "a move of other databases is under way; name its Redis as redis://HOST:PORT{option}"
             ).into());
@@ -121,7 +126,7 @@ impl Target {
         for _ in 0..CONFLICT_COUNT_MAX {
             match self.update(&change) {
                 Err(Stop::Superseded(Some(stored))) if Some(stored.phase) == phase => {
-                    self.checkpoint = Some(stored);
+                    self.checkpoint = Some(*stored);
                 }
                 outcome => return outcome,
             }
@@ -177,7 +182,7 @@ impl Target {
         match self.retry(|connection| try_commit(connection, home, commands, &transition))? {
             Outcome::Committed => self.checkpoint = transition.after,
             Outcome::Refused(why) => return Ok(Some(why)),
-            Outcome::Superseded(stored) => return Err(Stop::Superseded(stored)),
+            Outcome::Superseded(stored) => return Err(Stop::Superseded(stored.map(Box::new))),
         }
         Ok(None)
     }

@@ -141,7 +141,7 @@ fn check_trust(
         .as_ref()
         .is_none_or(|newest| newest.events.is_none() || newest.phase == Phase::Copying)
     {
-        return Err(Stop::Superseded(newest).into());
+        return Err(Stop::Superseded(newest.map(Box::new)).into());
     }
     target.checkpoint = newest;
     let mut state = state_of(target);

@@ -362,7 +362,11 @@ impl<'a> Follower<'a> {
     fn look_at_checkpoint(&mut self) -> Result<(), Stop> {
         self.looked_at = Instant::now();
         let stored = self.target.read_checkpoint()?;
-        if stored == self.target.checkpoint { Ok(()) } else { Err(Stop::Superseded(stored)) }
+        if stored == self.target.checkpoint {
+            Ok(())
+        } else {
+            Err(Stop::Superseded(stored.map(Box::new)))
+        }
     }
 
     /// Connects again after a failure or a change, and begins a new scan if events may be missing.

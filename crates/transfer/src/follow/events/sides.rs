@@ -1,10 +1,12 @@
 //! Checks that a source and a target fit together.
 
+use resp::Reply;
 use terminal::exit_status::complain;
 
 use super::origin::Origin;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::RedisConnection;
+use crate::connections::scope::{self, Scope};
 use crate::moves::stop::Stop;
 use crate::writer::target::Target;
 
@@ -19,8 +21,7 @@ pub(super) fn check(redis: &Redis, origin: &Origin, target: &mut Target) -> Resu
         if !primary.survey.left_out.is_empty() {
             return Err(format!("cannot copy {}", primary.survey.left_out.join("; nor ")).into());
         }
-        let mut shared = redis.databases.targets();
-        shared.retain(|database| redis.databases.target_of((*database).into()) != Ok(None));
+        let shared = shared_databases(redis, &scope_of_source(redis, target));
         is_same_store |= match (primary.info.ringcask_id(), target_info.ringcask_id()) {
             (Some(source_id), Some(target_id)) => source_id == target_id,
             _ if !primary.info.is_ringcask() || target.checkpoint.is_some() => false,
@@ -38,6 +39,33 @@ pub(super) fn check(redis: &Redis, origin: &Origin, target: &mut Target) -> Resu
         }
     }
     Ok(is_same_store)
+}
+
+/// Returns the databases of the target that would also be read, if both sides were one store.
+fn shared_databases(redis: &Redis, source: &Scope) -> Vec<u8> {
+    let sources = redis.databases.pairs().into_iter();
+    let read: Vec<u8> = sources.filter_map(|(it, _)| source.stored(it.try_into().ok()?)).collect();
+    let mut shared = redis.databases.targets();
+    shared.retain(|database| redis.scope().stored(*database).is_some_and(|it| read.contains(&it)));
+    shared
+}
+
+/// Returns the scope that the source's login has, if the source is the target's own store.
+fn scope_of_source(redis: &Redis, target: &Target) -> Scope {
+    let find = || {
+        let name = redis.connect().ok()?.call(&[b"ACL", b"WHOAMI"], |reply| match reply {
+            Reply::Bulk(name) => Some(name.to_vec()),
+            _ => None,
+        });
+        let name = name.ok()?;
+        let mut own = RedisConnection::to(target.link.server(), &target.link.config).ok()?;
+        scope::applications(&mut own).ok()?.into_iter().find(|it| it.name.as_bytes() == name)
+    };
+    if redis.has_password_of_application() {
+        find().map_or(Scope::PLAIN, Scope::from)
+    } else {
+        Scope::PLAIN
+    }
 }
 
 /// Names the databases that stay behind.

@@ -53,6 +53,7 @@ pub(in crate::follow) fn follow(
             let events = EventMove { source_ids: origin.ids(), ..EventMove::default() };
             let first = Checkpoint {
                 databases: redis.databases.clone(),
+                application: redis.scope().name().map(str::to_owned),
                 events: Some(Box::new(events)),
                 ..Checkpoint::default()
             };

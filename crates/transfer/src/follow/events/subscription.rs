@@ -57,7 +57,7 @@ impl Subscription {
         let confirmed_prefix = read_prefix(&mut connection)?;
         let prefixes = confirmed_prefix.map_or(vec![BY_KEY, BY_EVENT], |prefix| vec![prefix]);
         let mut patterns = Vec::new();
-        for (database, _) in primary.redis.databases.pairs() {
+        for database in primary.redis.databases.watched() {
             patterns.extend(prefixes.iter().map(|prefix| format!("{prefix}{database}__:*")));
         }
         // One command takes effect at once, so no event comes between its replies.

@@ -131,7 +131,7 @@ fn wait_for_last(redis: &Redis, target: &mut Target, stored: &Checkpoint) -> Res
         thread::sleep(POLL_PAUSE);
         let newest = target.read_checkpoint()?;
         if newest.as_ref().is_none_or(|newest| newest.phase != Phase::Following) {
-            return Err(Stop::Superseded(newest));
+            return Err(Stop::Superseded(newest.map(Box::new)));
         } else if newest != target.checkpoint {
             target.checkpoint = newest;
             advanced_at = Instant::now();

@@ -40,6 +40,7 @@ pub(super) fn run(redis: &Redis, target: &mut Target, options: &Options) -> Resu
         // A primary selects a database before its first write.
         position: Position { offset: link.offset, database: 0 },
         databases: redis.databases.clone(),
+        application: redis.scope().name().map(str::to_owned),
         skew: link.clock.map(|clock| Skew::between(clock, target.clock)).unwrap_or_default(),
         ..Checkpoint::default()
     };

@@ -48,7 +48,7 @@ fn apply(stream: &mut Stream, target: &mut Target, goal_offset: u64) -> Result<(
         if offset == offset_before {
             let stored = target.read_checkpoint()?;
             if stored != target.checkpoint {
-                return Err(Stop::Superseded(stored));
+                return Err(Stop::Superseded(stored.map(Box::new)));
             }
         }
         let mut state = stream.state();

@@ -5,6 +5,8 @@
 //!   the folders of `backup --cluster` ──▶ backup_source ──▶ stored
 //! ```
 //!
+//! In both ways, `saved_applications` first reads whose keys the copies have.
+//!
 //! A server's copy has all slots that it holds, so a slot is usually in several copies. In a cluster with
 //! transactions the servers take the steps of a [`cut`], and each says which slots are whole in its copy.
 //! Otherwise a slot is complete in a copy if its server held it before and after, according to every server
@@ -24,5 +26,6 @@ pub mod cut;
 pub mod pulled_copy;
 mod pulled_keys;
 pub mod pulled_share;
+pub mod saved_applications;
 mod shares;
 pub mod stored;

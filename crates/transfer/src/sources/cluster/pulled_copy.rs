@@ -13,6 +13,7 @@ use indicatif::ProgressBar;
 
 use crate::connections::redis_connection::RedisConnection;
 use crate::connections::server_info;
+use crate::formats::backup_contents::Contents;
 use crate::formats::backup_file::{BackupWriter, Rows, parse_piece};
 use crate::keys::entry::{End, Found, Place};
 use crate::sources::source::Source;
@@ -23,10 +24,22 @@ use terminal::progress;
 use super::bodies::Bodies;
 use super::cut::{self, Part};
 use super::pulled_share::{Delivery, Holder, Share};
+use super::saved_applications;
 use super::shares::{bits_of, share_out};
 use crate::formats::backup_manifest::Slots;
 
-/// A consistent copy of all data. Each key comes once, and whole; otherwise reading fails.
+/// Whose keys a copy has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent<'a> {
+    /// Those of the plain databases and of all applications.
+    Everything,
+    /// Those of databases 0 to 15, as plain clients see them.
+    Plain,
+    /// Those of the application with this name.
+    Application(&'a str),
+}
+
+/// A consistent copy of data. Each key comes once, and whole; otherwise reading fails.
 pub struct PulledCopy {
     /// The servers that are still to be read. The first has made the last delivery.
     unread: VecDeque<Share>,
@@ -48,13 +61,15 @@ pub struct PulledCopy {
     problems: Vec<String>,
     /// A note if the copy keeps less of the order of writes than its cluster could.
     order_note: Option<String>,
-    /// The libraries of functions just after the cut, if all keys are read.
+    /// The owners of its databases at the cut. The keys have the numbers that it names.
+    pub contents: Contents,
+    /// The plain clients' libraries of functions just after the cut, if all keys are read.
     libraries: Vec<Vec<u8>>,
 }
 
 impl PulledCopy {
     /// Has the servers of `client` make a cut, to read the keys that begin with `prefix`.
-    pub fn open(client: &mut Client, prefix: &[u8]) -> Result<Self, String> {
+    pub fn open(client: &mut Client, extent: Extent<'_>, prefix: &[u8]) -> Result<Self, String> {
         let sign = progress::bar(progress::WAIT, "the servers are choosing a moment", None);
         sign.enable_steady_tick(Duration::from_millis(100));
         server_info::adopt_limits(client).map_err(|error| explain(&error))?;
@@ -72,36 +87,42 @@ impl PulledCopy {
             position: 0,
             problems,
             order_note,
+            contents: Contents::default(),
             libraries: Vec::new(),
         };
         // A server that has taken part in the cut is known to answer.
-        if let Some(holder) = holders.first().filter(|_| prefix.is_empty()) {
+        let has_libraries = prefix.is_empty() && !matches!(extent, Extent::Application(_));
+        if let Some(holder) = holders.first().filter(|_| has_libraries) {
             let connection = RedisConnection::to(holder.part.address(), client.config());
             let read = connection.and_then(|mut connection| connection.libraries());
             copy.libraries =
                 read.map_err(|error| format!("cannot read the libraries of functions: {error}"))?;
         }
-        copy.assign(holders, client.config().limits, prefix)?;
+        copy.assign(holders, extent, client.config().limits)?;
         Ok(copy)
     }
 
     /// Begins to read each server's slots, and releases those without any.
     fn assign(
         &mut self,
-        holders: Vec<Holder>,
+        mut holders: Vec<Holder>,
+        extent: Extent<'_>,
         limits: Limits,
-        prefix: &[u8],
     ) -> Result<(), String> {
         let whole: Vec<&Slots> = holders.iter().flat_map(|holder| &holder.part.slots).collect();
         let shares = share_out(&whole).ok_or_else(|| self.problems.join("\n"))?;
+        self.contents = read_contents(&mut holders, &shares, extent)?;
         for (mut holder, slots) in holders.into_iter().zip(shares) {
             if slots.is_empty() {
                 self.release(holder.part);
                 continue;
             }
             self.cut_at = End(self.cut_at.0.max(holder.cut_at.0));
+            if holder.knows_applications {
+                holder.part.demand::<()>(&format!("databases {}", self.contents.mask()))?;
+            }
             self.key_count += holder.part.demand::<u64>(&format!("choose {}", bits_of(&slots)))?;
-            let share = Share::start(holder, limits, prefix.to_vec());
+            let share = Share::start(holder, limits, self.prefix.clone());
             self.unread.push_back(share.map_err(|error| error.to_string())?);
         }
         Ok(())
@@ -171,6 +192,26 @@ impl PulledCopy {
     }
 }
 
+/// Reads whose keys the cut has, as far as they are wanted.
+fn read_contents(
+    holders: &mut [Holder],
+    shares: &[Slots],
+    extent: Extent<'_>,
+) -> Result<Contents, String> {
+    // While a cluster has an older server, its format level allows no application.
+    let may_have_any = holders.iter().all(|holder| holder.knows_applications);
+    let only = match extent {
+        Extent::Everything if may_have_any => None,
+        Extent::Application(name) if may_have_any => Some(name),
+        Extent::Application(_) => {
+            return Err("applications need Ringcask 0.1.15 or later on all servers".to_owned());
+        }
+        Extent::Everything | Extent::Plain => return Ok(Contents::default()),
+    };
+    let mut parts: Vec<_> = holders.iter_mut().map(|holder| &mut holder.part).zip(shares).collect();
+    saved_applications::of_cut(&mut parts, only)
+}
+
 /// Tells all servers that a backup is saved, after it was pulled without that. Returns why some
 /// have not noted it.
 ///
@@ -197,13 +238,13 @@ fn hold_cut(
     problems: &mut Vec<String>,
 ) -> Result<(Vec<Holder>, Option<String>), String> {
     let mut parts = Vec::new();
-    let mut are_new = Vec::new();
+    let mut infos = Vec::new();
     for server in servers_of(client).map_err(|error| explain(&error))? {
         // A step has minutes, which a server that hangs would take.
         match Client::new(vec![server.clone()], client.config().clone()).info() {
             Ok(info) => {
                 parts.push(Part::new(&server, cut::PULL.to_owned(), client.config(), &info));
-                are_new.push(server_info::is_at_least(&info, [0, 1, 14]));
+                infos.push(info);
             }
             Err(error) => problems.push(explain(&error)),
         }
@@ -214,9 +255,14 @@ fn hold_cut(
     })?;
     let times = at_once(&mut parts, |part| part.ask("hold").map(End));
     problems.extend(parts.iter().filter_map(|part| part.slots.clone().err()));
-    let holders = parts.into_iter().zip(times).zip(are_new);
-    let holders =
-        holders.filter_map(|((part, time), is_new)| Some(Holder { part, cut_at: time?, is_new }));
+    let holders = parts.into_iter().zip(times).zip(infos).filter_map(|((part, time), info)| {
+        Some(Holder {
+            part,
+            cut_at: time?,
+            is_new: server_info::is_at_least(&info, [0, 1, 14]),
+            knows_applications: server_info::is_at_least(&info, [0, 1, 15]),
+        })
+    });
     Ok((holders.collect(), order_note))
 }
 

@@ -27,6 +27,8 @@ pub(super) struct Holder {
     pub(super) cut_at: End,
     /// Whether it has version 0.1.14 or later, which encodes strings and small collections.
     pub(super) is_new: bool,
+    /// Whether it has version 0.1.15 or later, and so the steps `system` and `databases`.
+    pub(super) knows_applications: bool,
 }
 
 /// What comes from a server.

@@ -163,6 +163,10 @@ impl<R: Read> Source for RdbSource<R> {
         let mut lines = self.foreign_keys.lines("Ringcask has no such type");
         lines.extend(self.high_databases.iter().map(|(number, count)| {
             let keys = show::count(*count, "key");
+            if self.databases.scope.name().is_some() {
+                let why = self.databases.scope.lack_of((*number).try_into().unwrap_or(u32::MAX));
+                return format!("{keys} in database {number}: {why}");
+            }
             format!("{keys} in database {number}; Ringcask has databases 0 to 15, and --map-db chooses one of them")
         }));
         lines.extend(self.left_out.iter().cloned());

@@ -13,6 +13,7 @@ use resp::Reply;
 use super::batch::{Write, bulk_count, flight_count};
 use super::requests::{Bulk, read, store_in_bulk};
 use crate::connections::redis_connection::RedisConnection;
+use crate::connections::routes::{Route, Routes};
 use crate::writer::link::{Link, final_refusal};
 use crate::writer::pieces::{Existing, Written};
 use crate::writer::staging::staging_key;
@@ -27,6 +28,7 @@ type Outcomes<'w> = Vec<(&'w Write, Written)>;
 #[derive(Debug)]
 pub(super) struct Lane {
     link: Link,
+    routes: Routes,
     existing: Existing,
     limits: Limits,
     interrupt: Interrupt,
@@ -43,9 +45,10 @@ struct OpenKey {
 }
 
 impl Lane {
-    pub(super) fn open(link: &Link, existing: Existing) -> io::Result<Self> {
+    pub(super) fn open(link: &Link, routes: Routes, existing: Existing) -> io::Result<Self> {
         Ok(Self {
             link: link.unconnected_copy().connected()?,
+            routes,
             existing,
             limits: link.config.limits,
             interrupt: link.config.interrupt.clone().unwrap_or_default(),
@@ -93,7 +96,7 @@ impl Lane {
         outcomes
     }
 
-    /// Selects a database, and calls `work`, which is repeated if it fails. The error is the outcome
+    /// Selects the target of a database, and calls `work`, which is repeated if it fails. The error is the outcome
     /// of the writes if that never succeeds.
     fn exchange<T>(
         &mut self,
@@ -103,6 +106,10 @@ impl Lane {
         if self.interrupt.is_raised() || self.is_in_doubt {
             return Err(Written::Unsent);
         }
+        let Some(Route { scope, database }) = self.routes.get(database).cloned() else {
+            unreachable!("only pieces with a route are added")
+        };
+        self.link.enter(&scope);
         let mut has_begun = false;
         let outcome = self.link.retry(|connection| {
             // This waits for the reply: after a refusal the writes would change another database.

@@ -24,6 +24,7 @@ mod requests;
 use std::thread::{self, JoinHandle};
 use std::{io, mem, panic};
 
+use crate::connections::routes::Routes;
 use crate::keys::entry::Place;
 use crate::keys::piece::Piece;
 use crate::threads::at_once;
@@ -66,6 +67,7 @@ pub struct Outcome {
 pub(crate) struct PieceWriter {
     /// Each lane gets a copy of it.
     link: Link,
+    routes: Routes,
     existing: Existing,
     batch: Batch,
     /// They are opened for the first piece. A batch that is being stored has them.
@@ -81,8 +83,8 @@ struct SentBatch {
 }
 
 impl PieceWriter {
-    pub(crate) fn new(link: Link, existing: Existing) -> Self {
-        Self { link, existing, batch: Batch::default(), lanes: Vec::new(), sent: None }
+    pub(crate) fn new(link: Link, routes: Routes, existing: Existing) -> Self {
+        Self { link, routes, existing, batch: Batch::default(), lanes: Vec::new(), sent: None }
     }
 
     /// Returns whether all its pieces have their outcomes.
@@ -105,10 +107,10 @@ impl PieceWriter {
         self.batch.has_room()
     }
 
-    /// Adds a piece for which there is room. After an error nothing of it is done.
+    /// Adds a piece for which there is room, and whose database has a route. After an error nothing of it is done.
     pub(crate) fn add(&mut self, place: Place, piece: Piece) -> io::Result<()> {
         if self.lanes.is_empty() && self.sent.is_none() {
-            let open = || Lane::open(&self.link, self.existing);
+            let open = || Lane::open(&self.link, self.routes.clone(), self.existing);
             self.lanes.push(open()?);
             // A server that is short of connections gets fewer.
             self.lanes.extend((1..LANE_COUNT).map_while(|_| open().ok()));

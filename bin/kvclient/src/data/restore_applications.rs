@@ -1,0 +1,110 @@
+//! Adds the applications that a restore needs, and that the target lacks (R127).
+//!
+//! An application that is there keeps its settings and passwords. One that is added gets those of the
+//! backup. Under another name it gets a new password, because a password finds one application.
+
+use std::io::{self, Write as _};
+
+use applications::{Description, Options, Stage};
+use client::Client;
+use terminal::exit_status::complain;
+use transfer::connections::redis_connection::RedisConnection;
+use transfer::connections::scope::Scope;
+
+use super::restore_plan::{Wanted, adopted};
+use crate::answer::Answer;
+use crate::app::{Added, Passwords, add};
+
+/// A part of the servers' refusal of a digest that another application has.
+const TAKEN_PASSWORD: &str = "has this password already";
+
+/// Returns the scope of an application, after adding it if it is missing. `free` are the plain
+/// databases that it may adopt again.
+///
+/// # Errors
+/// Why it is not ready at all servers. The same restore can be run again.
+pub(super) fn provide(client: &mut Client, wanted: &Wanted, free: &[u8]) -> Result<Scope, String> {
+    let Wanted { saved, name, present } = wanted;
+    let adopted_before = adopted(&saved.databases);
+    let adopted = match present {
+        Some(present) if present.stage == Stage::Ready => return Ok(present.clone().into()),
+        Some(half_added) => adopted(&half_added.databases),
+        None if adopted_before.iter().all(|it| free.contains(it)) => adopted_before.clone(),
+        None => Vec::new(),
+    };
+    let is_moved = adopted != adopted_before && *name == saved.name;
+    let options = Options {
+        kind: Some(saved.kind),
+        database_count: saved.databases.len().try_into().ok(),
+        adopted: Some(adopted).filter(|databases| !databases.is_empty()),
+        len_max: Some(saved.len_max),
+        policy: Some(saved.policy),
+        has_cluster_clients: Some(saved.has_cluster_clients),
+        event_letters: Some(saved.event_letters.clone()),
+    };
+    let failed =
+        |answer: Answer| format!("cannot add the application {name}: {}", answer.lines.join(" "));
+    let (added, passwords) = add_with_free_passwords(client, wanted, &options).map_err(failed)?;
+    // A new password is shown only now, so a closed pipe must not swallow it silently.
+    let lines = added.lines.join("\n");
+    writeln!(io::stdout(), "{lines}").map_err(|error| {
+        format!("{name} is added, but its address cannot be shown: {error}; `kvclient app password {name}` makes another")
+    })?;
+    report_passwords(wanted, &passwords);
+    if is_moved {
+        let numbers: Vec<String> = adopted_before.iter().map(u8::to_string).collect();
+        complain(&format!(
+            "note: {name} has new databases, so plain clients no longer find its keys in database {}",
+            numbers.join(", ")
+        ));
+    }
+    added.failure.map_or(Ok(added.description.into()), |answer| Err(failed(answer)))
+}
+
+/// Adds an application with those of its old passwords that no other one has now, or else with a
+/// new one.
+fn add_with_free_passwords(
+    client: &mut Client,
+    Wanted { saved, name, .. }: &Wanted,
+    options: &Options,
+) -> Result<(Added, Passwords), Answer> {
+    let mut choices = Vec::new();
+    if *name == saved.name && !saved.digests.is_empty() {
+        choices.push(saved.digests.clone());
+        choices.extend(saved.digests.iter().rev().map(|digest| vec![digest.clone()]));
+        choices.dedup();
+    }
+    for passwords in choices.into_iter().map(Passwords::Digests) {
+        match add(client, name, options, &passwords) {
+            Err(answer) if answer.lines.iter().any(|line| line.contains(TAKEN_PASSWORD)) => {}
+            outcome => return outcome.map(|added| (added, passwords)),
+        }
+    }
+    add(client, name, options, &Passwords::New).map(|added| (added, Passwords::New))
+}
+
+/// Says which of the backup's passwords work again.
+fn report_passwords(Wanted { saved, name, .. }: &Wanted, passwords: &Passwords) {
+    let returned_count = match passwords {
+        Passwords::Digests(digests) => digests.len(),
+        Passwords::New => 0,
+    };
+    if returned_count > 0 {
+        complain(&format!(
+            "note: the old passwords of {name} work again, as they did at the backup. If one was given up since, run `kvclient app password {name}`"
+        ));
+    }
+    if *name == saved.name && returned_count < saved.digests.len() {
+        complain(&format!(
+            "note: an old password of {name} now belongs to another application, and stays there"
+        ));
+    }
+}
+
+/// Returns the plain databases without keys that belong to no application.
+pub(super) fn free_databases(client: &mut Client, present: &[Description]) -> io::Result<Vec<u8>> {
+    let counts = RedisConnection::beside(client)?.key_counts()?;
+    let empty = counts.into_iter().filter(|(_, count)| *count == 0);
+    let empty = empty.filter_map(|(database, _)| u8::try_from(database).ok());
+    Ok(empty.filter(|database| present.iter().all(|it| !it.databases.contains(database))).collect())
+}

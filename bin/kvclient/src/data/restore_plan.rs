@@ -1,0 +1,191 @@
+//! Decides where each database of a backup goes (R127). It has no I/O.
+//!
+//! | in the backup a database is | its keys go |
+//! |---|---|
+//! | an application's | to the application of that name, which is added if it is missing |
+//! | plain | to the plain database of that number |
+//! | plain, but an application of the target has adopted that number | nowhere, unless `--as` names that application |
+//!
+//! So each database has at most one route, and no number decides which application gets a key.
+
+use std::collections::BTreeMap;
+
+use applications::{Description, Stage};
+use names::DATABASE_COUNT;
+use transfer::connections::routes::{Route, Routes};
+use transfer::connections::scope::Scope;
+use transfer::formats::backup_contents::{Contents, SavedApplication};
+
+use super::selection::Selection;
+
+/// An application of the backup that is restored.
+#[derive(Debug)]
+pub(super) struct Wanted {
+    pub(super) saved: SavedApplication,
+    /// Its name in the target.
+    pub(super) name: String,
+    /// Its entry there, if it has one. That may be half added.
+    pub(super) present: Option<Description>,
+}
+
+/// What a restore does.
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    /// The applications of the backup. Each gets its routes once it is in the target.
+    pub(super) wanted: Vec<Wanted>,
+    pub(super) routes: Routes,
+    /// For each selected database without a route, what a message says after its number of keys.
+    pub(super) refusals: BTreeMap<u8, String>,
+    /// Whether all of a backup of all data is restored.
+    pub(super) is_whole: bool,
+    pub(super) notes: Vec<String>,
+}
+
+impl Plan {
+    /// Plans the restore of a backup's `contents` into a target with the applications `present`.
+    ///
+    /// # Errors
+    /// Why nothing can be restored.
+    pub(super) fn new(
+        contents: Contents,
+        application: Option<&str>,
+        selection: &Selection,
+        present: &[Description],
+    ) -> Result<Self, String> {
+        let only = contents.applications.first().filter(|_| contents.is_partial);
+        let application = application.or(only.map(|only| only.name.as_str()));
+        let mut plan = Self::default();
+        if let Some(name) = application {
+            let saved = find_saved(&contents, name, selection)?;
+            plan.want(saved, selection.new_name.as_deref().unwrap_or(name), present)?;
+            return Ok(plan);
+        }
+        if let Some(database) = selection.database {
+            check_is_plain(&contents, database)?;
+        }
+        match (&selection.new_name, selection.database) {
+            (Some(name), Some(database)) => plan.route_to_adopter(database, name, present)?,
+            (Some(_), None) => return Err("--as needs --app or --database".to_owned()),
+            (None, _) => plan.route_plain(&contents, selection, present),
+        }
+        plan.is_whole = !selection.is_partial();
+        if plan.is_whole {
+            for saved in &contents.applications {
+                plan.want(saved, &saved.name, present)?;
+            }
+        } else if selection.database.is_none() && !contents.applications.is_empty() {
+            plan.notes.push(format!(
+                "note: without --app, --prefix restores no keys of these applications: {}",
+                names_in(&contents)
+            ));
+        }
+        Ok(plan)
+    }
+
+    fn want(
+        &mut self,
+        saved: &SavedApplication,
+        name: &str,
+        present: &[Description],
+    ) -> Result<(), String> {
+        let present = present.iter().find(|application| application.name == name).cloned();
+        if present.as_ref().is_some_and(|application| application.stage == Stage::Removing) {
+            return Err(format!(
+                "the application {name} is half removed; `kvclient app remove {name}` finishes that"
+            ));
+        }
+        self.wanted.push(Wanted { saved: saved.clone(), name: name.to_owned(), present });
+        Ok(())
+    }
+
+    fn route_plain(&mut self, contents: &Contents, selection: &Selection, present: &[Description]) {
+        let is_selected = |database: &u8| selection.database.is_none_or(|it| it == *database);
+        for database in contents.plain.iter().copied().filter(is_selected) {
+            match present.iter().find(|application| application.databases.contains(&database)) {
+                None => self.routes.add(database, Route { scope: Scope::PLAIN, database }),
+                Some(Description { name, .. }) => {
+                    let why = format!(
+                        "of database {database}, which now belongs to the application {name}; --database {database} --as {name} restores them there"
+                    );
+                    self.refusals.insert(database, why);
+                }
+            }
+        }
+    }
+
+    /// Leads a plain database of the backup into the application that has adopted it since.
+    fn route_to_adopter(
+        &mut self,
+        stored: u8,
+        name: &str,
+        present: &[Description],
+    ) -> Result<(), String> {
+        let adopter = present.iter().find(|it| it.name == name && it.stage == Stage::Ready);
+        let route = adopter.and_then(|adopter| {
+            let (database, _) = (0..).zip(&adopter.databases).find(|(_, it)| **it == stored)?;
+            Some(Route { scope: adopter.clone().into(), database })
+        });
+        let refusal =
+            || format!("no application {} has adopted database {stored}", name.escape_debug());
+        self.routes.add(stored, route.ok_or_else(refusal)?);
+        Ok(())
+    }
+
+    /// Leads the selected databases of an application of the backup into `scope`.
+    pub(super) fn route(&mut self, saved: &SavedApplication, scope: &Scope, selection: &Selection) {
+        for (database, stored) in (0..).zip(saved.databases.iter().copied()) {
+            if selection.database.is_some_and(|chosen| chosen != database) {
+                continue;
+            }
+            if database < scope.database_count() {
+                self.routes.add(stored, Route { scope: scope.clone(), database });
+            } else {
+                let lack = scope.lack_of(database.into());
+                self.refusals.insert(stored, format!("of {} in the backup: {lack}", saved.name));
+            }
+        }
+    }
+}
+
+/// Returns the databases below 16 among an application's, which it has adopted.
+pub(super) fn adopted(databases: &[u8]) -> Vec<u8> {
+    databases.iter().copied().take_while(|database| *database < DATABASE_COUNT).collect()
+}
+
+fn names_in(contents: &Contents) -> String {
+    contents.applications.iter().map(|it| it.name.as_str()).collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the backup's application of this name, if it has the selected database.
+fn find_saved<'c>(
+    contents: &'c Contents,
+    name: &str,
+    selection: &Selection,
+) -> Result<&'c SavedApplication, String> {
+    let Some(saved) = contents.applications.iter().find(|it| it.name == name) else {
+        let name = name.escape_debug();
+        let others = match contents.applications.is_empty() {
+            true => String::new(),
+            false => format!(", only {}", names_in(contents)),
+        };
+        return Err(format!(
+            "the backup has no application {name}{others}. If {name} has adopted a database since, leave out --app, and add --database NUMBER --as {name}"
+        ));
+    };
+    match selection.database.filter(|it| usize::from(*it) >= saved.databases.len()) {
+        Some(database) => Err(format!("in the backup, {name} has no database {database}")),
+        None => Ok(saved),
+    }
+}
+
+/// Checks that a database that is named by its number belongs to no application of the backup.
+fn check_is_plain(contents: &Contents, stored: u8) -> Result<(), String> {
+    for SavedApplication { name, databases, .. } in &contents.applications {
+        if let Some(database) = databases.iter().position(|it| *it == stored) {
+            return Err(format!(
+                "in the backup, database {stored} belongs to the application {name}; --app {name} --database {database} restores it"
+            ));
+        }
+    }
+    Ok(())
+}

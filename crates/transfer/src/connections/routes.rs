@@ -1,0 +1,65 @@
+//! Where the keys of each database of a source go. A backup has the numbers under which its servers
+//! stored the keys, and in the target these may be another application's (R127).
+
+use std::collections::BTreeMap;
+
+use names::DATABASE_COUNT;
+
+use super::scope::Scope;
+
+/// A database of the target, as a connection within its scope calls it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Route {
+    pub scope: Scope,
+    pub database: u8,
+}
+
+/// The routes, by the source's numbers. A key without one is not stored.
+#[derive(Clone, Debug, Default)]
+pub struct Routes(BTreeMap<u8, Route>);
+
+impl Routes {
+    /// Returns those on which all databases of a scope keep their numbers.
+    pub fn within(scope: &Scope) -> Self {
+        let route = |database| (database, Route { scope: scope.clone(), database });
+        Self((0..scope.database_count()).map(route).collect())
+    }
+
+    pub fn add(&mut self, source: u8, route: Route) {
+        self.0.insert(source, route);
+    }
+
+    pub fn get(&self, source: u8) -> Option<&Route> {
+        self.0.get(&source)
+    }
+
+    /// Returns the scopes that get keys, each once.
+    pub fn scopes(&self) -> Vec<Scope> {
+        let mut scopes: Vec<Scope> = self.0.values().map(|route| route.scope.clone()).collect();
+        scopes.sort_by(|one, other| one.name().cmp(&other.name()));
+        scopes.dedup();
+        scopes
+    }
+
+    /// Returns the source's numbers whose keys go to these databases of a scope.
+    pub(crate) fn sources_of(&self, scope: &Scope, databases: &[u8]) -> Vec<u8> {
+        let leads_there =
+            |route: &Route| route.scope == *scope && databases.contains(&route.database);
+        self.0.iter().filter(|(_, route)| leads_there(route)).map(|(source, _)| *source).collect()
+    }
+
+    /// Returns the numbers under which the servers store the databases that get keys.
+    pub(crate) fn stored_databases(&self) -> Vec<u8> {
+        self.0.values().filter_map(|route| route.scope.stored(route.database)).collect()
+    }
+
+    /// Returns whether the strings of the source's database 0 may travel in the line protocol.
+    pub(crate) fn allow_lines(&self) -> bool {
+        self.get(0) == Some(&Route { scope: Scope::PLAIN, database: 0 })
+    }
+
+    /// Returns whether all plain databases get keys, and no others.
+    pub(crate) fn are_all_plain(&self) -> bool {
+        self.0.len() == usize::from(DATABASE_COUNT) && self.scopes() == [Scope::PLAIN]
+    }
+}

@@ -1,0 +1,133 @@
+//! Whose keys a command moves: those of the plain databases, or those of one application (R127).
+//!
+//! A connection for an application begins with `APP USE`, and then has the application's own numbers
+//! of databases. The line protocol always has the plain database 0, so it carries no key of an
+//! application.
+
+use std::io;
+use std::sync::Arc;
+
+use applications::{Description, Stage};
+use client::{Client, Config};
+use names::DATABASE_COUNT;
+use resp::Reply;
+
+use super::redis_connection::RedisConnection;
+use super::server_info;
+
+/// The plain databases, or an application as it was when the command began.
+#[derive(Clone, Debug, Default)]
+pub struct Scope(Option<Arc<Description>>);
+
+impl Scope {
+    /// Databases 0 to 15, as plain clients see them.
+    pub const PLAIN: Self = Self(None);
+
+    /// Returns the scope of the application with this name, or without a name the plain one.
+    ///
+    /// # Errors
+    /// Why the application cannot be used.
+    pub fn of(client: &mut Client, name: Option<&str>) -> Result<Self, String> {
+        let Some(name) = name else { return Ok(Self::PLAIN) };
+        let shown = name.escape_debug();
+        let all = RedisConnection::beside(client).and_then(|mut own| applications(&mut own));
+        let all = all.map_err(|error| format!("cannot use the application {shown}: {error}"))?;
+        match all.into_iter().find(|application| application.name == name) {
+            Some(application) if application.stage == Stage::Ready => Ok(application.into()),
+            Some(_) => Err(format!(
+                "the application {shown} is half added or half removed; `kvclient app list` says which"
+            )),
+            None => Err(format!(
+                "there is no application {shown}; `kvclient app list` names them, and `kvclient app add` adds one"
+            )),
+        }
+    }
+
+    /// Returns the scopes of all applications that are ready, or none if the server does not tell.
+    pub fn of_all_applications(client: &mut Client) -> Vec<Self> {
+        if !client.info().is_ok_and(|info| server_info::is_at_least(&info, [0, 1, 15])) {
+            return Vec::new();
+        }
+        let all = RedisConnection::beside(client).and_then(|mut own| applications(&mut own));
+        let all = all.unwrap_or_default().into_iter();
+        all.filter(|application| application.stage == Stage::Ready).map(Self::from).collect()
+    }
+
+    pub fn application(&self) -> Option<&Description> {
+        self.0.as_deref()
+    }
+
+    /// Returns the name of the application.
+    pub fn name(&self) -> Option<&str> {
+        self.application().map(|application| application.name.as_str())
+    }
+
+    /// Returns how many databases a connection can select.
+    pub fn database_count(&self) -> u8 {
+        let count = |it: &Description| it.databases.len().try_into().unwrap_or(DATABASE_COUNT);
+        self.application().map_or(DATABASE_COUNT, count)
+    }
+
+    /// Returns the number under which the servers store one of its databases.
+    pub fn stored(&self, database: u8) -> Option<u8> {
+        match self.application() {
+            Some(application) => application.databases.get(usize::from(database)).copied(),
+            None => (database < DATABASE_COUNT).then_some(database),
+        }
+    }
+
+    /// Says that it lacks a database, and what helps.
+    pub fn lack_of(&self, database: u32) -> String {
+        match self.name() {
+            Some(name) if database < DATABASE_COUNT.into() => format!(
+                "the application {name} has no database {database}; `kvclient app set {name} --databases {}` adds it",
+                database + 1
+            ),
+            Some(name) => format!(
+                "an application has no database {database}; choose others with --map-db, after `kvclient app set {name} --databases` if it needs more"
+            ),
+            None => format!("Ringcask has no database {database}; choose others with --map-db"),
+        }
+    }
+
+    /// Connects to the server of `client` a second time, within this scope.
+    pub fn beside(&self, client: &mut Client) -> io::Result<RedisConnection> {
+        self.enter(RedisConnection::beside(client)?)
+    }
+
+    /// Connects to a Ringcask server, within this scope.
+    pub fn connect(&self, server: &str, config: &Config) -> io::Result<RedisConnection> {
+        self.enter(RedisConnection::to(server, config)?)
+    }
+
+    fn enter(&self, mut connection: RedisConnection) -> io::Result<RedisConnection> {
+        if let Some(name) = self.name() {
+            connection.call(&[b"APP", b"USE", name.as_bytes()], |_| Some(()))?;
+        }
+        Ok(connection)
+    }
+}
+
+impl From<Description> for Scope {
+    fn from(application: Description) -> Self {
+        Self(Some(Arc::new(application)))
+    }
+}
+
+impl PartialEq for Scope {
+    fn eq(&self, other: &Self) -> bool {
+        self.name() == other.name()
+    }
+}
+
+/// Returns all applications of a plain connection's server, in any stage.
+pub fn applications(connection: &mut RedisConnection) -> io::Result<Vec<Description>> {
+    let listed = connection.call(&[b"APP", b"LIST"], |reply| match reply {
+        Reply::Bulk(json) => serde_json::from_slice(json).ok(),
+        _ => None,
+    });
+    listed.map_err(|error| match error.to_string().starts_with("ERR unknown command") {
+        true => io::Error::other("applications need Ringcask 0.1.15 or later on all servers"),
+        false => error,
+    })
+}

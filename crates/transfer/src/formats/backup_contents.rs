@@ -1,0 +1,157 @@
+//! Says whose keys a backup has (R127).
+//!
+//! The keys in a backup have the numbers under which its servers stored them. Each such database is
+//! plain, or belongs to exactly one application. The keys of any other database are not restored.
+
+use std::fmt;
+
+use applications::{Application, Kind, Stage};
+use eviction::{Policy, Settings};
+use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
+use serde::{Deserialize, Serialize};
+
+/// An application in a backup. A file has it as JSON, followed by its libraries.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedApplication {
+    pub name: String,
+    pub kind: Kind,
+    /// The numbers that the keys of its databases 0, 1 and so on have in this backup.
+    pub databases: Vec<u8>,
+    /// Its limit of data, or 0 for none.
+    pub len_max: u64,
+    pub policy: Policy,
+    pub has_cluster_clients: bool,
+    pub event_letters: String,
+    /// The digests of its passwords, the oldest first.
+    pub digests: Vec<String>,
+    /// The sources of its libraries of functions.
+    #[serde(skip)]
+    pub libraries: Vec<Vec<u8>>,
+}
+
+impl fmt::Debug for SavedApplication {
+    /// Leaves out the digests.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("SavedApplication");
+        fields.field("name", &self.name).field("databases", &self.databases).finish_non_exhaustive()
+    }
+}
+
+impl SavedApplication {
+    /// Adopted databases may have rules of their own, which a backup does not have. Their application
+    /// then gets the policy that evicts least, and room for all of their limits.
+    fn of(name: &str, entry: &Application, settings: &Settings) -> Self {
+        let is_own =
+            |pool: &eviction::Pool| entry.databases.iter().any(|it| pool.databases.has(*it));
+        let rules: Vec<_> = settings.pools().filter(is_own).map(|pool| pool.rule).collect();
+        let has_limit = rules.iter().all(|rule| rule.len_max > 0);
+        let len_max = rules.iter().fold(0, |sum: u64, rule| sum.saturating_add(rule.len_max));
+        let policies = rules.iter().map(|rule| rule.policy);
+        Self {
+            name: name.to_owned(),
+            kind: entry.kind,
+            databases: entry.databases.clone(),
+            len_max: if has_limit { len_max } else { 0 },
+            policy: policies.reduce(Policy::safer).unwrap_or_default(),
+            has_cluster_clients: entry.has_cluster_clients,
+            event_letters: entry.event_letters.clone(),
+            digests: entry.passwords.clone(),
+            libraries: Vec::new(),
+        }
+    }
+}
+
+/// The owners of a backup's databases.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Contents {
+    /// The databases of plain clients.
+    pub plain: Vec<u8>,
+    pub applications: Vec<SavedApplication>,
+    /// Whether it is the backup of one application, and has nothing else.
+    pub is_partial: bool,
+}
+
+impl Default for Contents {
+    /// Returns those of a backup without applications.
+    fn default() -> Self {
+        Self { plain: (0..DATABASE_COUNT).collect(), applications: Vec::new(), is_partial: false }
+    }
+}
+
+impl Contents {
+    /// Returns those of a copy with these settings, still without libraries. A half-added application
+    /// has no keys yet, and those of a half-removed one are about to go.
+    pub(crate) fn of(settings: &Settings) -> Self {
+        let mut contents = Self::default();
+        for (name, entry) in &settings.applications {
+            if entry.stage != Stage::Adding {
+                contents.plain.retain(|database| !entry.databases.contains(database));
+            }
+            if entry.stage == Stage::Ready {
+                contents.applications.push(SavedApplication::of(name, entry, settings));
+            }
+        }
+        contents
+    }
+
+    /// Returns the part that belongs to one application, if there is one of this name.
+    pub(crate) fn only(mut self, name: &str) -> Option<Self> {
+        self.applications.retain(|application| application.name == name);
+        (!self.applications.is_empty()).then_some(Self {
+            plain: Vec::new(),
+            is_partial: true,
+            ..self
+        })
+    }
+
+    /// Returns all databases.
+    fn databases(&self) -> impl Iterator<Item = u8> {
+        self.plain.iter().chain(self.applications.iter().flat_map(|it| &it.databases)).copied()
+    }
+
+    /// Returns a bit for each database.
+    pub(crate) fn mask(&self) -> u64 {
+        self.databases().fold(0, |mask, it| mask | 1_u64.checked_shl(it.into()).unwrap_or(0))
+    }
+
+    /// Returns whether servers can have written this: each database has one owner, and each name
+    /// is a proper one.
+    pub(crate) fn is_valid(&self) -> bool {
+        let is_proper = |it: &SavedApplication| {
+            (1..=usize::from(DATABASE_COUNT)).contains(&it.databases.len())
+                && applications::check_name(&it.name).is_ok()
+        };
+        self.plain.iter().all(|database| *database < DATABASE_COUNT)
+            && self.databases().all(|database| database < STORED_DATABASE_COUNT)
+            && self.databases().count() == self.mask().count_ones() as usize
+            && self.applications.iter().all(is_proper)
+            && self.applications.is_sorted_by(|one, next| one.name < next.name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_ready_applications_are_saved_and_the_keys_of_a_removal_go_with_it_r127() {
+        let entry = |stage: &str, databases: &str| {
+            format!(
+                r#"{{"id":1,"stage":"{stage}","kind":"store","databases":{databases},"rule":null,"passwords":["0f0f"]}}"#
+            )
+        };
+        let stored = format!(
+            r#"{{"databases":{{"3":{{"len_max":5,"policy":"allkeys-lru"}},"4":{{"len_max":6,"policy":"volatile-ttl"}}}},
+                "applications":{{"new":{},"old":{},"shop":{}}}}}"#,
+            entry("adding", "[1,16]"),
+            entry("removing", "[2,17]"),
+            entry("ready", "[3,4]"),
+        );
+        let contents = Contents::of(&Settings::from_stored(Some(stored.as_bytes())).unwrap());
+        assert_eq!(contents.plain, [0, 1].into_iter().chain(5..16).collect::<Vec<_>>());
+        assert_eq!(contents.mask(), 0xffff & !(1 << 2));
+        let [shop] = contents.applications.as_slice() else { panic!("{contents:?}") };
+        assert_eq!((shop.len_max, shop.policy), (11, Policy::VolatileTtl));
+        assert!(!format!("{shop:?}").contains("0f0f"));
+    }
+}

@@ -1,0 +1,121 @@
+//! Reads the applications of a backup from its system keys, as they were at its moment (R127).
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use bitcask::SlotId;
+use eviction::Settings;
+use names::SYSTEM_DATABASE;
+use node::copies::settle;
+use redis::functions::sources_of;
+use redis::{EVICTION_KEY, LibraryKeys};
+
+use super::cut::Part;
+use super::stored;
+use crate::formats::backup_contents::Contents;
+use crate::formats::backup_manifest::{Slots, slot_of};
+
+/// The most keys of one request, so that it fits into the shortest line that a server allows.
+const KEY_COUNT_MAX: usize = 16;
+
+/// The values of those system keys that exist.
+type Values = BTreeMap<Vec<u8>, Vec<u8>>;
+
+/// Reads the contents of a held cut, or their part that belongs to one application. Each server
+/// comes with the slots for which it is read.
+pub(super) fn of_cut(
+    parts: &mut [(&mut Part, &Slots)],
+    only: Option<&str>,
+) -> Result<Contents, String> {
+    read(only, |keys| {
+        let mut values = Values::new();
+        for (part, slots) in parts.iter_mut() {
+            let own: Vec<_> = keys.iter().filter(|key| is_in(slots, key)).collect();
+            for keys in own.chunks(KEY_COUNT_MAX) {
+                ask(part, keys, &mut values)?;
+            }
+        }
+        Ok(values)
+    })
+}
+
+/// Asks a server for system keys. An answer has the values of the first ones.
+fn ask(part: &mut Part, mut keys: &[&Vec<u8>], values: &mut Values) -> Result<(), String> {
+    while !keys.is_empty() {
+        let words: Vec<_> = keys.iter().map(|key| String::from_utf8_lossy(key)).collect();
+        let answer: Vec<Option<String>> = part.demand(&format!("system {}", words.join(" ")))?;
+        let answered = keys.split_off(..answer.len()).filter(|answered| !answered.is_empty());
+        let answered = answered.ok_or("the server's answer is malformed")?;
+        for (key, text) in answered.iter().zip(answer) {
+            let value = text.map(|text| BASE64.decode(text)).transpose();
+            values.extend(value.map_err(|why| why.to_string())?.map(|it| ((*key).clone(), it)));
+        }
+    }
+    Ok(())
+}
+
+/// Reads the contents of copies in folders. Each comes with the slots that are whole in it.
+///
+/// # Errors
+/// Why they cannot be read.
+pub fn of_folders(copies: &[(&Path, &Slots)]) -> Result<Contents, String> {
+    read(None, |keys| {
+        let mut values = Values::new();
+        let mut unread: Vec<_> = keys.iter().collect();
+        for (folder, slots) in copies {
+            let own: Vec<_> = unread.extract_if(.., |key| is_in(slots, key)).collect();
+            if !own.is_empty() {
+                let read = read_folder(folder, &own, &mut values);
+                read.map_err(|error| format!("cannot read {}: {error}", folder.display()))?;
+            }
+        }
+        Ok(values)
+    })
+}
+
+fn read_folder(folder: &Path, keys: &[&Vec<u8>], values: &mut Values) -> io::Result<()> {
+    let store = stored::open(folder)?;
+    for key in keys {
+        let name = names::of_key(SYSTEM_DATABASE, key);
+        // Nothing tells how many slots the ring had, so the key is looked for in each of its places.
+        let places = (0..=hashring::SLOT_COUNT.ilog2()).map(|shift| slot_of(&name) >> shift);
+        for slot in places.filter_map(SlotId::new).filter(|slot| store.has_slot(*slot)) {
+            settle(&store, slot).map_err(io::Error::other)?;
+            let record = store.record(slot, &name).map_err(io::Error::other)?;
+            values.extend(record.and_then(|it| it.value).map(|value| ((*key).clone(), value)));
+        }
+    }
+    Ok(())
+}
+
+fn is_in(slots: &Slots, key: &[u8]) -> bool {
+    slots.contains(&slot_of(&names::of_key(SYSTEM_DATABASE, key)))
+}
+
+/// Reads the settings, and then the libraries of the applications that are wanted.
+fn read(
+    only: Option<&str>,
+    mut values_of: impl FnMut(&[Vec<u8>]) -> Result<Values, String>,
+) -> Result<Contents, String> {
+    let stored = values_of(&[EVICTION_KEY.to_vec()])?.remove(EVICTION_KEY);
+    // The parser's error may quote a digest.
+    let settings = Settings::from_stored(stored.as_deref())
+        .or(Err("the list of applications is damaged, or of a later version"))?;
+    let mut contents = Contents::of(&settings);
+    if let Some(name) = only {
+        let missing = || format!("there is no application {}", name.escape_debug());
+        contents = contents.only(name).ok_or_else(missing)?;
+    }
+    let keys: Vec<_> =
+        contents.applications.iter().map(|it| LibraryKeys::of(Some(&it.name)).libraries).collect();
+    let values = values_of(&keys)?;
+    for (application, key) in contents.applications.iter_mut().zip(&keys) {
+        let Some(value) = values.get(key) else { continue };
+        let damaged = || format!("the libraries of {} cannot be read", application.name);
+        application.libraries = sources_of(value).ok_or_else(damaged)?;
+    }
+    Ok(contents)
+}
