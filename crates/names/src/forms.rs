@@ -123,7 +123,7 @@ pub fn in_other_form(name: &[u8]) -> Option<Cow<'_, [u8]>> {
 }
 
 /// Returns the slot of a pinned database on a full ring. They lie as far apart as they can, so
-/// that they have different primaries. Each further 16 databases halve the gaps between the others.
+/// that they have different primaries. Those above 15 lie evenly between the first 16 (R120).
 #[must_use]
 pub fn pinned_slot(database: u8) -> SlotId {
     let distance = SLOT_COUNT / u16::from(DATABASE_COUNT);

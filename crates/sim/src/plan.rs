@@ -161,6 +161,8 @@ pub struct Plan {
     pub has_clearings: bool,
     /// Whether a database is pinned and spread again while it is used.
     pub has_forms: bool,
+    /// What is added to the numbers of the databases that are pinned, or change their form.
+    pub database_offset: u8,
     /// Whether connections send transactions.
     pub has_transactions: bool,
     /// Whether their values expire while others renew and read them.
@@ -258,6 +260,7 @@ impl Plan {
             has_pipelines: false,
             has_clearings: false,
             has_forms: false,
+            database_offset: 0,
             has_transactions: false,
             has_close_deadlines: false,
             has_lists: false,

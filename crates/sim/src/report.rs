@@ -96,6 +96,8 @@ impl Report {
         self.steps += other.steps;
         self.changes += other.changes;
         self.elastic += other.elastic;
+        self.form_changes += other.form_changes;
+        self.scans += other.scans;
         self.ok += other.ok;
         self.permitted += other.permitted;
         self.routed += other.routed;

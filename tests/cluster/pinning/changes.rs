@@ -35,8 +35,8 @@ fn an_empty_database_changes_its_form_and_one_with_keys_is_refused_r106() {
         assert_eq!(client.last_of("EXISTS k list"), ":0");
         assert_eq!(client.last_of("SET k new,GET k"), "new");
     }
-    for wrong in ["16", "x"] {
-        assert!(cluster.ask(&cluster.ecs, &format!("pin {wrong}")).contains("are 0 to 15"));
+    for wrong in ["64", "x"] {
+        assert!(cluster.ask(&cluster.ecs, &format!("pin {wrong}")).contains("are 0 to 63"));
     }
 }
 

@@ -18,15 +18,14 @@ use crate::hosts::asks::Owner;
 use crate::plan::{Plan, Policy, Under};
 use crate::queue::{MS, Nanos, What};
 use crate::workloads::client::slot_of;
-use crate::workloads::scans;
 use crate::world::World;
 
-/// The database whose form changes. No other workload uses it.
-const DATABASE: u8 = 2;
 const KEY_COUNT: u8 = 4;
 
-/// The database that the workloads of transactions use beside database 0.
-pub const SHARED_DATABASE: u8 = 1;
+/// The offsets of the databases, each for so many seeds in a row. They reach the last plain database,
+/// both halves of a mask, and its last bit (R120).
+const DATABASE_OFFSETS: [u8; 4] = [0, 14, 30, 60];
+const SEEDS_PER_OFFSET: u64 = 128;
 
 /// The longest pause between two visits.
 const PAUSE_MAX: Nanos = 60 * MS;
@@ -54,12 +53,28 @@ fn other(form: Form) -> Form {
     if form == Form::Pinned { Form::Spread } else { Form::Pinned }
 }
 
-/// Returns the form of a name, if it is that of a key of [`DATABASE`].
-fn form_of(name: &[u8]) -> Option<Form> {
-    database_and_form(name).filter(|(database, _)| *database == DATABASE).map(|(_, form)| form)
-}
-
 impl Plan {
+    /// Returns the database that the workloads of transactions use beside database 0.
+    pub fn shared_database(&self) -> u8 {
+        self.database_offset + 1
+    }
+
+    /// Returns the database whose form changes. No other workload uses it.
+    fn changing_database(&self) -> u8 {
+        self.database_offset + 2
+    }
+
+    /// Returns the database that is scanned. No other workload uses it.
+    pub(super) fn scanned_database(&self) -> u8 {
+        self.database_offset + 3
+    }
+
+    /// Returns the form of a name, if it is that of a key of the changing database.
+    fn form_of(&self, name: &[u8]) -> Option<Form> {
+        let (database, form) = database_and_form(name)?;
+        (database == self.changing_database()).then_some(form)
+    }
+
     /// Returns the plan of a seed in which a database changes its form. Every third has a replicated
     /// ECS, and every second has transactions whose votes have parts. Without syncs, a committed key could be lost and so not be counted.
     pub fn with_forms(seed: u64) -> Self {
@@ -78,7 +93,8 @@ impl Plan {
     }
 
     /// Returns such a plan in which further databases are pinned from the start: one with half of the
-    /// keys of transactions, lists, crowds or caches, and one that is scanned.
+    /// keys of transactions, lists, crowds or caches, and one that is scanned. In three seeds of four,
+    /// some or all of these databases lie above 15.
     pub fn with_pinned(seed: u64) -> Self {
         let mut plan = match seed % 8 {
             2 => Self::with_crowds(seed),
@@ -87,7 +103,8 @@ impl Plan {
         };
         plan.has_forms = true;
         plan.policy = Policy::Always;
-        plan.settings.pinned = [SHARED_DATABASE, scans::DATABASE].into_iter().collect();
+        plan.database_offset = DATABASE_OFFSETS[(seed / SEEDS_PER_OFFSET % 4) as usize];
+        plan.settings.pinned = [plan.shared_database(), plan.scanned_database()].into_iter().collect();
         plan.config.lasting_request_count = 1;
         // Only the engine has parts, which may be tiny.
         if seed % 16 == 1 {
@@ -108,7 +125,7 @@ impl World {
         let form = self.present_form();
         match self.net_rng.u8(0..10) {
             0 | 1 => {
-                self.command(Command::SetForm(DATABASE, other(form)));
+                self.command(Command::SetForm(self.plan.changing_database(), other(form)));
                 // This write races with the closed map.
                 if self.net_rng.bool() {
                     self.put_key(form);
@@ -128,12 +145,13 @@ impl World {
     }
 
     fn present_form(&self) -> Form {
-        self.ecs.map.forms().pinned.form_of(DATABASE)
+        self.ecs.map.forms().pinned.form_of(self.plan.changing_database())
     }
 
     fn draw_name(&mut self, form: Form) -> Bytes {
         let key = [b'a' + self.net_rng.u8(..KEY_COUNT)];
-        Bytes::from(&*Pinned::NONE.with(DATABASE, form).name(DATABASE, &key))
+        let database = self.plan.changing_database();
+        Bytes::from(&*Pinned::NONE.with(database, form).name(database, &key))
     }
 
     fn put_key(&mut self, form: Form) {
@@ -162,7 +180,7 @@ impl World {
     /// Returns the names in the database that have a committed value.
     fn committed_keys(&self) -> Vec<Bytes> {
         let names = self.truth.iter().flat_map(|truth| {
-            truth.keys().filter(|name| form_of(name).is_some() && truth.value(name).is_some())
+            truth.keys().filter(|name| self.plan.form_of(name).is_some() && truth.value(name).is_some())
         });
         names.cloned().collect()
     }
@@ -172,7 +190,7 @@ impl World {
         let attempt = &self.attempts[attempt];
         if matches!(reply, Reply::Value(_))
             && attempt.sent_at > self.form_changed_at
-            && form_of(&attempt.key) != Some(self.present_form())
+            && self.plan.form_of(&attempt.key) != Some(self.present_form())
         {
             self.fail(format!("R106: s{} answers a read of the other form", attempt.node + 1));
         }
@@ -180,7 +198,7 @@ impl World {
 
     /// Checks a record that a primary commits.
     pub fn check_form_of_commit(&mut self, record: &Record) {
-        let form = form_of(&record.key).filter(|_| record.value.is_some());
+        let form = self.plan.form_of(&record.key).filter(|_| record.value.is_some());
         if form.is_some_and(|form| form != self.present_form()) {
             self.fail(format!("R106: a value of the other form is committed at {}", record.lsn));
         }
@@ -189,7 +207,7 @@ impl World {
     /// Checks a decision of the ECS, before its map has it.
     pub fn check_form_change(&mut self, entry: &Entry) {
         let Some((_, forms)) = entry.delta.forms else { return };
-        if forms.pinned.form_of(DATABASE) == self.present_form() {
+        if forms.pinned.form_of(self.plan.changing_database()) == self.present_form() {
             return;
         }
         self.form_changed_at = self.now;

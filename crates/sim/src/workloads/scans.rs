@@ -12,9 +12,6 @@ use names::Pinned;
 use crate::workloads::client::slot_of;
 use crate::world::World;
 
-/// No other workload uses this database.
-pub const DATABASE: u8 = 3;
-
 /// The keys fill about ten parts.
 const KEY_COUNT: u8 = 32;
 
@@ -29,15 +26,13 @@ pub struct Scan {
     due: BTreeMap<Bytes, Lsn>,
 }
 
-fn name_of(key: u8) -> Bytes {
-    Bytes::from(&*Pinned::from_iter([DATABASE]).name(DATABASE, &[key]))
-}
-
 impl World {
     /// Changes a key now and then, and reads the next page at any member of the slot.
     pub(super) fn go_on_scanning(&mut self) {
+        let database = self.plan.scanned_database();
+        let name_of = |key: u8| Bytes::from(&*Pinned::from_iter([database]).name(database, &[key]));
         let has_parts = self.plan.storage == crate::plan::Under::Engine;
-        if !has_parts || !self.ecs.map.forms().pinned.has(DATABASE) {
+        if !has_parts || !self.ecs.map.forms().pinned.has(database) {
             return;
         }
         let name = name_of(self.net_rng.u8(..KEY_COUNT));
@@ -70,7 +65,7 @@ impl World {
         scan.due.retain(|name, version| version_of(name) == Some(*version));
 
         // Read the page.
-        let (names, next) = host.disk.keys_from(DATABASE, slot, scan.cursor, PAGE_COUNT);
+        let (names, next) = host.disk.keys_from(database, slot, scan.cursor, PAGE_COUNT);
         for name in names {
             scan.due.remove(name.as_slice());
         }

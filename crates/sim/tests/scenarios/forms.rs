@@ -26,6 +26,22 @@ fn transactions_lists_crowds_caches_and_scans_are_right_in_a_pinned_database_r10
     assert!(scan_count >= 10, "{scan_count} scans have ended");
 }
 
+#[test]
+fn databases_above_15_are_pinned_scanned_and_change_their_form_like_the_others_r120() {
+    for first in [128, 256, 384] {
+        let mut sum = sim::report::Report::default();
+        for seed in [1, 2, 4, 6].map(|it| first + it) {
+            let plan = Plan::with_pinned(seed);
+            assert!(plan.settings.pinned.iter().any(|database| database > 15));
+            let report = run::run_told(&plan);
+            assert!(report.violation.is_none(), "seed {seed}: {:?}", report.violation);
+            sum.add(&report);
+        }
+        let counts = [sum.form_changes, sum.scans, sum.transactions, sum.evictions];
+        assert!(!counts.contains(&0), "seeds from {first}: {counts:?}");
+    }
+}
+
 /// Defects of pinned databases and of the groups that they use, with a seed of `--pinned` for each.
 const PINNED_SEEDS: [(&str, u64); 9] = [
     ("a form changed before a replica has the map", 101),

@@ -35,7 +35,7 @@ impl Plan {
         !self.has_caches || self.seed % 4 >= 2
     }
 
-    /// Returns when the operator's protection of database 1 is committed. The reply comes a lease
+    /// Returns when the operator's protection of the cache is committed. The reply comes a lease
     /// later. The real engine has another clock, so it goes without.
     pub(super) fn protected_at_ms(&self) -> Option<u64> {
         let at = FAULTS_FROM + self.rng(93).u64(..=self.faulty_for * 2);
@@ -44,7 +44,8 @@ impl Plan {
 
     fn eviction_settings(&self, now: Nanos) -> Settings {
         let is_protected = self.protected_at_ms().is_some_and(|at_ms| at_ms <= now / MS);
-        let protected = (0..=u8::from(is_protected)).map(|database| (database, Rule::default()));
+        let protected = [0].into_iter().chain(is_protected.then(|| self.shared_database()));
+        let protected = protected.map(|database| (database, Rule::default()));
         let cluster = Rule { len_max: 1, policy: Policy::AllkeysRandom };
         Settings { cluster, databases: protected.collect(), ..Settings::default() }
     }

@@ -53,7 +53,6 @@ use fastrand::Rng;
 
 use crate::plan::{Plan, Under};
 use crate::queue::{MS, Nanos, SECOND};
-use crate::workloads::forms::SHARED_DATABASE;
 use crate::world::World;
 pub(crate) use checks::Evidence;
 pub(crate) use commands::Drawn;
@@ -169,8 +168,8 @@ impl Transactions {
         if plan.has_caches {
             workload.add_cache_database();
         }
-        if plan.settings.pinned.has(SHARED_DATABASE) {
-            workload.pin_shared_database(plan.slots);
+        if plan.settings.pinned.has(plan.shared_database()) {
+            workload.pin_shared_database(plan.shared_database(), plan.slots);
         }
         if plan.seed % 4 == 1 {
             workload.unannounced = Some(plan.rng(71).usize(..100));

@@ -22,7 +22,6 @@ use super::{BURST_EVERY, Drawn, Happening, Transactions, deadlines};
 use crate::plan::Plan;
 use crate::queue::{MS, Nanos, SECOND, What};
 use crate::tell;
-use crate::workloads::forms::SHARED_DATABASE;
 use crate::world::World;
 
 const CONNECTION_COUNT: usize = 4;
@@ -195,7 +194,7 @@ impl World {
             let node = rng.usize(..self.servers.len().min(count));
             let host = &self.servers[node];
             let map = host.machine.as_ref().filter(|_| host.takes_requests())?.map();
-            let is_pinned = |pinned: names::Pinned| pinned.has(SHARED_DATABASE);
+            let is_pinned = |pinned: names::Pinned| pinned.has(self.plan.shared_database());
             if !map.has_transactions()
                 || is_pinned(map.forms().pinned) != is_pinned(self.plan.settings.pinned)
             {

@@ -14,7 +14,6 @@ use super::caches::Evicted;
 use super::commands::Command;
 use super::lists;
 use crate::workloads::client::slot_of;
-use crate::workloads::forms::SHARED_DATABASE;
 
 /// The digits of a run's number behind a value or a head.
 pub const MARK_LEN: usize = 8;
@@ -169,14 +168,14 @@ impl Workload {
         }
     }
 
-    /// Gives the keys of database 1 their pinned names. If there are none, every second key moves there.
-    pub fn pin_shared_database(&mut self, slot_count: u16) {
-        let is_shared = |name: &[u8]| names::key_in(name).unwrap().0 == SHARED_DATABASE;
+    /// Moves the keys of database 1 into a pinned database. If there are none, every second key moves.
+    pub fn pin_shared_database(&mut self, database: u8, slot_count: u16) {
+        let is_shared = |name: &[u8]| names::key_in(name).unwrap().0 == 1;
         let has_any = self.keys.iter().any(|(_, name)| is_shared(name));
         for (index, (slot, name)) in self.keys.iter_mut().enumerate() {
             if is_shared(name) || !has_any && index % 2 == 1 {
-                let pinned = Pinned::from_iter([SHARED_DATABASE]);
-                *name = Bytes::from(&*pinned.name(SHARED_DATABASE, names::key_of(name)));
+                let pinned = Pinned::from_iter([database]);
+                *name = Bytes::from(&*pinned.name(database, names::key_of(name)));
                 *slot = slot_of(name, slot_count);
             }
         }
