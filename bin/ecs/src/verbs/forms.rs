@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::coordinator::{Answer, Command, FormRefusal};
 use cluster::{Feature, Level};
-use names::{Form, STORED_DATABASE_COUNT};
+use names::{DATABASE_COUNT, Form, STORED_DATABASE_COUNT};
 
 use super::decide;
 use crate::host::{Host, Unanswered};
@@ -71,6 +71,10 @@ fn change(host: &Host, database: u8, form: Form) -> Result<Option<String>, Unans
 
 fn refusal_text(database: u8, refusal: FormRefusal) -> String {
     match refusal {
+        // The commands that move keys name an application, and none of its stored numbers.
+        FormRefusal::HasKeys(count) if database >= DATABASE_COUNT => {
+            format!("only an empty database changes its form, and this one has keys ({count})")
+        }
         FormRefusal::HasKeys(count) => format!(
             "only an empty database changes its form, and this one has keys ({count}): save them with `kvclient backup --to FILE`, \
              flush it, repeat this command, and run `kvclient restore --cluster --database {database} FILE`. \
