@@ -18,7 +18,7 @@ const DIGEST_LEN: usize = 64;
 
 /// What a change needs to know of the cluster.
 pub struct Facts<'f> {
-    /// A random number, for a new entry.
+    /// The [id](next_id) of a new entry.
     pub new_id: u64,
     /// The pinned databases.
     pub pinned: Pinned,
@@ -26,6 +26,13 @@ pub struct Facts<'f> {
     pub event_letters: &'f str,
     /// Returns whether a stored database is known to have no keys.
     pub is_empty: &'f mut dyn FnMut(u8) -> bool,
+}
+
+/// Returns the id of an entry that a change of these settings adds or marks: the revision that will
+/// store the change. So an id tells whether its entry is older than a request (R126).
+#[must_use]
+pub fn next_id(settings: &Settings) -> u64 {
+    settings.revision + 1
 }
 
 /// Returns the entry of an application that is not being removed.

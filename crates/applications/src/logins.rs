@@ -3,10 +3,14 @@
 //! A server gives each revision of the settings that it reads to [`Logins`], and closes the
 //! connections that this returns. It confirms a revision only when those have ended, with all their
 //! requests. So once every server has confirmed a change, nobody uses what the change has taken away.
+//!
+//! A forwarded request can outlast its connection, if its sender gives up or crashes. So it carries
+//! the revision that gave it its databases, and the server that gets it checks that too (R126).
 
 use std::collections::BTreeMap;
 
-use eviction::{Application, Settings};
+use eviction::{Application, Settings, Stage};
+use names::Numbering;
 
 /// The number of a connection at its server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,9 +33,18 @@ pub struct Logins {
     /// The revision of the settings that the server has read last; `None` before its first read.
     revision: Option<u64>,
     entries: BTreeMap<String, Application>,
+    /// The id of the entry whose requests may use each stored database.
+    owner_ids: BTreeMap<u8, u64>,
     open: BTreeMap<ConnectionId, Grant>,
     /// The connections that were told to end, each with the revision that was in force before.
     ending: BTreeMap<ConnectionId, u64>,
+}
+
+/// Returns the databases that requests may use under an entry's id, each with that id.
+fn owned_databases(entry: &Application) -> impl Iterator<Item = (u8, u64)> {
+    // A removal also empties the reserved ones.
+    let reserved = entry.reserved.iter().filter(|_| entry.stage == Stage::Removing);
+    entry.databases.iter().chain(reserved).map(|database| (*database, entry.id))
 }
 
 impl Logins {
@@ -42,6 +55,7 @@ impl Logins {
             return Vec::new();
         }
         let earlier = std::mem::replace(&mut self.entries, settings.applications.clone());
+        self.owner_ids = self.entries.values().flat_map(owned_databases).collect();
         let has_lost_database = |name: &str| {
             let pair = earlier.get(name).zip(self.entries.get(name));
             pair.is_some_and(|(old, new)| !new.databases.starts_with(&old.databases))
@@ -60,6 +74,24 @@ impl Logins {
         self.entries.get(&grant.name).is_some_and(|entry| {
             entry.id == grant.id && grant.digest.iter().all(|it| entry.passwords.contains(it))
         })
+    }
+
+    /// Returns the revision of the settings that the server has read last, if any.
+    #[must_use]
+    pub fn revision(&self) -> Option<u64> {
+        self.revision
+    }
+
+    /// Returns whether a forwarded request comes too late: its sender had these databases at
+    /// `revision`, and a later revision has taken one away.
+    #[must_use]
+    pub fn is_outdated(&self, numbering: Numbering, revision: u64) -> bool {
+        let Some(home) = numbering.home() else { return false };
+        if self.revision <= Some(revision) || mutant!("a late forwarded request executed") {
+            return false;
+        }
+        let Some(id) = self.owner_ids.get(&home).filter(|id| **id <= revision) else { return true };
+        numbering.iter().skip(1).any(|database| self.owner_ids.get(&database) != Some(id))
     }
 
     /// Returns the grant that a password gives, by its digest.
@@ -106,7 +138,7 @@ impl Logins {
 
 #[cfg(test)]
 mod tests {
-    use eviction::{Kind, Stage};
+    use eviction::Kind;
 
     use super::*;
 
@@ -147,6 +179,26 @@ mod tests {
             (Settings { revision: 6, ..Settings::default() }, &[1, 2, 3]),
         ] {
             assert!(server().apply(&changed).iter().map(|it| &it.0).eq(ended), "{changed:?}");
+        }
+    }
+
+    #[test]
+    fn a_forwarded_request_is_outdated_only_if_a_later_revision_has_taken_a_database_r126() {
+        let numbering = Numbering::of_application(&[16, 17]).unwrap();
+        assert!(!Logins::default().is_outdated(numbering, 5));
+        for (known, is_outdated) in [
+            (Settings { revision: 4, ..Settings::default() }, false),
+            (settings(4, 1, &[16], &["old"]), false),
+            (settings(9, 1, &[16, 17, 18], &["new"]), false),
+            (settings(6, 1, &[16], &["old"]), true),
+            (settings(6, 6, &[16, 17], &[]), true),
+            (Settings { revision: 7, ..Settings::default() }, true),
+            (settings(9, 8, &[16, 17], &["next"]), true),
+        ] {
+            let mut logins = Logins::default();
+            logins.apply(&known);
+            assert_eq!(logins.is_outdated(numbering, 5), is_outdated, "{known:?}");
+            assert!(!logins.is_outdated(Numbering::PLAIN, 0));
         }
     }
 

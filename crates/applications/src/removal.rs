@@ -39,8 +39,8 @@ pub struct Removal {
 }
 
 impl Removal {
-    /// Drops an application's passwords, marks its entry, and gives that a random `new_id`. The
-    /// host stores the settings before it takes any step.
+    /// Drops an application's passwords, marks its entry, and gives that a [`new_id`](crate::changes::next_id).
+    /// The host stores the settings before it takes any step.
     ///
     /// # Errors
     /// There is no such application.

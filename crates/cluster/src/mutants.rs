@@ -414,6 +414,15 @@ pub const FORM_MUTANTS: &[(&str, &str)] = &[
     ("a page read between the parts of a vote", "R53"),
 ];
 
+/// The defects of applications. `--applications` finds them.
+#[doc(hidden)]
+pub const APPLICATION_MUTANTS: &[(&str, &str)] = &[
+    ("a confirmation while a request is open", "R117"),
+    ("a forwarded script without its numbering", "R121"),
+    ("a number freed before all servers have confirmed", "R126"),
+    ("a late forwarded request executed", "R126"),
+];
+
 /// Every defect of group commit that can be planted, with the rule that it breaks.
 #[doc(hidden)]
 pub const GROUP_COMMIT_MUTANTS: &[(&str, &str)] = &[
@@ -531,6 +540,7 @@ impl Planted {
             REPAIR_MUTANTS,
             LINEAGE_MUTANTS,
             FORM_MUTANTS,
+            APPLICATION_MUTANTS,
             SCRUB_MUTANTS,
             RENEWAL_MUTANTS,
             GROUP_MUTANTS,

@@ -46,7 +46,8 @@ pub enum Stage {
 /// A named Redis inside the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Application {
-    /// A random number. Connections end when it changes, which each attempt to remove the entry does.
+    /// The revision that has added the entry, or has last begun its removal. Connections end when it
+    /// changes.
     pub id: u64,
     /// How far it has been added or removed.
     pub stage: Stage,

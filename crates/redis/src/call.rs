@@ -120,6 +120,9 @@ pub struct CallContext {
     /// The stored databases that its client calls 0, 1, and so on (R121).
     #[doc(hidden)]
     pub numbering: Numbering,
+    /// A revision of the settings in which its application had these databases (R126).
+    #[doc(hidden)]
+    pub settings_revision: u64,
     /// The databases that are pinned, which decides the names of their keys (R105).
     #[doc(hidden)]
     pub pinned: Pinned,
@@ -211,6 +214,7 @@ impl CallContext {
             may_run_long: false,
             database: 0,
             numbering: Numbering::PLAIN,
+            settings_revision: 0,
             pinned: Pinned::NONE,
 
             // A single server has all that any format level allows.

@@ -86,7 +86,7 @@ pub(super) fn change(
         };
         let pinned = servers.pinned();
         let facts = &mut Facts {
-            new_id: fastrand::u64(..),
+            new_id: changes::next_id(settings),
             pinned,
             event_letters: &event_letters,
             is_empty,

@@ -13,6 +13,7 @@ use eviction::Settings;
 use resp::Arg;
 
 use super::local::LocalApplication;
+use crate::call::CallContext;
 use crate::commands::client::disconnect;
 use crate::pubsub::space::OwnChannels;
 use crate::shared::Shared;
@@ -144,6 +145,18 @@ impl Directory {
     /// `None` until the server has read them.
     pub fn confirmed_revision(&self) -> Option<u64> {
         self.lock().logins.confirmed_revision()
+    }
+
+    /// Returns the revision of the settings that the server has read last.
+    pub(super) fn revision(&self) -> u64 {
+        self.lock().logins.revision().unwrap_or_default()
+    }
+
+    /// Returns whether the application of a forwarded request has lost one of its databases (R126).
+    #[inline]
+    pub(crate) fn is_outdated(&self, cx: &CallContext) -> bool {
+        cx.numbering.home().is_some()
+            && self.lock().logins.is_outdated(cx.numbering, cx.settings_revision)
     }
 
     /// Waits a moment until a server that has just started has read the settings (R104).

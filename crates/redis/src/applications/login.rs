@@ -181,6 +181,8 @@ impl Session {
 
     fn set_numbering(&mut self, numbering: Numbering) {
         self.cx.numbering = numbering;
+        // This is read after the numbering, so it is not older.
+        self.cx.settings_revision = self.shared.applications.revision();
         self.registration.change(|info| info.numbering = numbering);
         self.follow_login();
     }

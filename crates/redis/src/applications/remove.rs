@@ -2,6 +2,7 @@
 
 use applications::{Removal, RemovalStep};
 use eviction::Databases;
+use names::Numbering;
 use resp::Writer;
 
 use super::commands::{change, log_change, name_in};
@@ -35,7 +36,13 @@ pub(super) fn remove(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>
                 membership = Some(opened.ok_or(TAKEN_OVER)?);
             }
             RemovalStep::DeleteKeys(database) => {
-                let call_cx = CallContext { pinned: cx.servers().pinned(), ..call.cx };
+                // With a numbering, a delete that arrives late spares the next owner's keys.
+                let call_cx = CallContext {
+                    pinned: cx.servers().pinned(),
+                    numbering: Numbering::of_application(&[database]).unwrap_or_default(),
+                    settings_revision: marked.revision,
+                    ..call.cx
+                };
                 delete_all_keys(Databases(1 << database), call_cx, cx)?;
             }
             RemovalStep::DeleteLibraries => functions::delete(name, cx)?,

@@ -21,12 +21,14 @@
 //! the place of its source.
 //!
 //! From level 8 on, the mark `,n` has the stored databases of an application's connection, with dots
-//! between them. Its scripts and commands translate their numbers by that (R121).
+//! between them. Its scripts and commands translate their numbers by that (R121). The mark `,r` has
+//! the revision of the settings that gave them, so that a request which arrives late is refused (R126).
 
 use std::borrow::Cow;
 use std::sync::atomic::Ordering::Relaxed;
 
 use access::Login;
+use eviction::Databases;
 use names::{Numbering, Pinned};
 use resp::{Arg, parse_integer};
 use smallvec::SmallVec;
@@ -38,7 +40,6 @@ use crate::commands::transactions::{EXEC, VERSION};
 use crate::execution::request::{KEY_COUNT_MAX, Multi, MultiStep, Request, Scope};
 use crate::execution::watch::DELETE_EXPIRED;
 use crate::flag::Flag;
-use crate::script::cache::ForwardedSources;
 use crate::script::owner::Owner;
 use crate::shared::Shared;
 use crate::system_keys::{EXCHANGE, PEEK};
@@ -50,6 +51,9 @@ const UNKNOWN: &str = "ERR the key's server has another version and does not kno
 
 /// The error for a request whose source must come with its next try. No client gets it.
 pub const UNKNOWN_SOURCE: &str = "ERR the key's server does not know the script's hash";
+
+/// The error for a request whose application was removed, or has lost a database, on its way.
+const OUTDATED: &str = "ERR the application has been removed, or has lost a database";
 
 /// The last mark of a call that has a hash in the place of its source.
 const HASH_MARK: &[u8] = b",h";
@@ -69,11 +73,25 @@ fn number(count: usize) -> Arg<'static> {
     Cow::Owned(count.to_string().into_bytes())
 }
 
+/// Returns the pinned databases among those that a command can use. So a pinned application costs
+/// the requests of other clients no mark.
+fn pinned_in_reach(cx: &CallContext) -> Pinned {
+    if cx.pinned == Pinned::NONE {
+        return Pinned::NONE;
+    }
+    let named =
+        if cx.numbering.home().is_none() { Databases::PLAIN.0 } else { cx.numbering.mask() };
+    // The server's own commands may be for any stored database.
+    let own = 1_u64.checked_shl(cx.database.into()).unwrap_or(0);
+    Pinned(cx.pinned.0 & (named | own))
+}
+
 /// Returns the command's name with what the other server must know of its context.
 fn marked_name(name: &'static str, cx: &CallContext) -> Arg<'static> {
     let is_no_touch = cx.is_no_touch && cx.has_newer_commands;
     let is_plain = cx.numbering.home().is_none();
-    if cx.database == 0 && cx.pinned == Pinned::NONE && !cx.is_noloop && !is_no_touch && is_plain {
+    let pinned = pinned_in_reach(cx);
+    if cx.database == 0 && pinned == Pinned::NONE && !cx.is_noloop && !is_no_touch && is_plain {
         return name.as_bytes().into();
     }
     let mut marked = format!("{name}@{}", cx.database);
@@ -83,8 +101,8 @@ fn marked_name(name: &'static str, cx: &CallContext) -> Arg<'static> {
     if is_no_touch {
         marked += ",t";
     }
-    if cx.pinned != Pinned::NONE {
-        marked += &format!(",p{}", cx.pinned.0.cast_signed());
+    if pinned != Pinned::NONE {
+        marked += &format!(",p{}", pinned.0.cast_signed());
     }
     let mut marked = marked.into_bytes();
     if !is_plain && !mutant!("a forwarded script without its numbering") {
@@ -92,6 +110,8 @@ fn marked_name(name: &'static str, cx: &CallContext) -> Arg<'static> {
             marked.extend_from_slice(if index == 0 { b",n" } else { b"." });
             resp::push_decimal(&mut marked, database.into());
         }
+        marked.extend_from_slice(b",r");
+        resp::push_decimal(&mut marked, cx.settings_revision);
     }
     marked.into()
 }
@@ -113,6 +133,7 @@ fn marked_context(marks: &[u8], mut cx: CallContext) -> Option<CallContext> {
                 cx.is_noloop = true;
             }
             [b'n', list @ ..] => cx.numbering = parse_numbering(list)?,
+            [b'r', digits @ ..] => cx.settings_revision = parse_integer(digits)?.try_into().ok()?,
             b"t" => cx.is_no_touch = true,
             [b'p', bits @ ..] => cx.pinned = Pinned(parse_integer(bits)?.cast_unsigned()),
             _ => return None,
@@ -161,18 +182,17 @@ fn push_call<'r>(call: &'r Call<'_>, sources: Sources, args: &mut Vec<Arg<'r>>) 
     }
 }
 
-/// Returns the command of these arguments. `known` has the sources that servers have sent before.
-fn read_call<'a>(
-    mut args: Vec<Arg<'a>>,
-    cx: CallContext,
-    known: &ForwardedSources,
-) -> Outcome<Call<'a>> {
+/// Returns the command of these arguments.
+fn read_call<'a>(mut args: Vec<Arg<'a>>, cx: CallContext, shared: &Shared) -> Outcome<Call<'a>> {
     // Take the marks off the name.
     let name = args.first().map_or(&[][..], |name| name);
     let is_hashed = name.ends_with(HASH_MARK);
     let name = name.strip_suffix(HASH_MARK).unwrap_or(name);
     let (name, marks) = name.split_at(memchr::memchr(b'@', name).unwrap_or(name.len()));
     let cx = marks.get(1..).map_or(Some(cx), |it| marked_context(it, cx)).ok_or(Failure::SYNTAX)?;
+    if shared.applications.is_outdated(&cx) {
+        return Err(OUTDATED.into());
+    }
 
     // Find the command.
     if name == CLEAR.name.as_bytes() && CLEAR.has_right_arity(args.len()) {
@@ -195,7 +215,7 @@ fn read_call<'a>(
     call.check_lengths()?;
     if call.runs_script() {
         let source = library.as_deref().unwrap_or(call.arg(1));
-        let known = known.of(Owner::of(&call.cx));
+        let known = shared.forwarded_sources.of(Owner::of(&call.cx));
         let script = if is_hashed { known.get(source) } else { Some(known.add_evaluated(source)) };
         call.script = Some(script.ok_or(UNKNOWN_SOURCE)?);
     }
@@ -274,17 +294,17 @@ impl<'a> Request<'a> {
     /// Returns the request that another server has sent, and whether it must keep its place among writes.
     ///
     /// # Errors
-    /// This version does not know it, it passes this server's limits, or [`UNKNOWN_SOURCE`].
+    /// This version does not know it, it passes this server's limits, its application is gone, or
+    /// [`UNKNOWN_SOURCE`].
     pub fn read_forwarded(
         args: Vec<Arg<'a>>,
         cx: CallContext,
         shared: &Shared,
     ) -> Outcome<(Self, bool)> {
-        let known = &shared.forwarded_sources;
         // The names must be the sender's, even if this server has another map.
         let cx = CallContext { pinned: Pinned::NONE, ..cx };
         if args.first().is_none_or(|name| **name != *TRANSACTION) {
-            let request = Self::of(read_call(args, cx, known)?);
+            let request = Self::of(read_call(args, cx, shared)?);
             let is_update = !request.is_read();
             return Ok((request, is_update));
         }
@@ -313,7 +333,7 @@ impl<'a> Request<'a> {
                 arg_count => MultiStep::Call(read_call(
                     (0..arg_count).map(|_| next()).collect::<Outcome<_>>()?,
                     cx,
-                    known,
+                    shared,
                 )?),
             });
         }
@@ -339,6 +359,27 @@ impl<'a> Request<'a> {
 mod tests {
     use super::*;
     use crate::script::cache::ScriptCache;
+
+    #[test]
+    fn a_name_has_marks_only_for_the_databases_in_its_reach_r120() {
+        let plain = CallContext::new(protocol::Limits::default());
+        let numbering = Numbering::of_application(&[63, 16]).unwrap();
+        let own = CallContext { numbering, settings_revision: 7, ..plain };
+        for (cx, database, pinned, expected) in [
+            (plain, 0, &[63][..], "get"),
+            (plain, 1, &[0, 15, 63], "get@1,p32769"),
+            (plain, 20, &[20, 63], "get@20,p1048576"),
+            (own, 16, &[0, 20], "get@16,n63.16,r7"),
+            (own, 16, &[0, 63], "get@16,p-9223372036854775808,n63.16,r7"),
+        ] {
+            let cx = CallContext { database, pinned: pinned.iter().copied().collect(), ..cx };
+            assert_eq!(str::from_utf8(&marked_name("get", &cx)), Ok(expected));
+            if let Some((_, marks)) = expected.split_once('@') {
+                let read = marked_context(marks.as_bytes(), plain).unwrap();
+                assert_eq!(str::from_utf8(&marked_name("get", &read)), Ok(expected));
+            }
+        }
+    }
 
     #[test]
     fn a_source_from_the_limit_on_travels_as_its_hash_once_it_was_forwarded_r107() {
