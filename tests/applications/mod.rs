@@ -1,6 +1,7 @@
 //! One command replaces one Redis: applications (R116 to R127).
 
 mod cli;
+mod databases;
 mod limited_users;
 mod logins;
 mod moves;
