@@ -163,6 +163,8 @@ pub struct Plan {
     pub has_forms: bool,
     /// What is added to the numbers of the databases that are pinned, or change their form.
     pub database_offset: u8,
+    /// Whether applications are added and removed while they are used.
+    pub has_applications: bool,
     /// Whether connections send transactions.
     pub has_transactions: bool,
     /// Whether their values expire while others renew and read them.
@@ -209,11 +211,7 @@ impl Plan {
         let servers = [1, 2, 3, 3, 3, 4, 4, 5, 5, 6][rng.usize(0..10)];
         let standbys = rng.usize(0..=2).min(7 - servers);
         let replica_count = [3, 3, 3, 3, 3, 3, 3, 2, 2, 1][rng.usize(0..10)];
-        let policy = match rng.u8(0..10) {
-            0 => Policy::Interval,
-            1 => Policy::Never,
-            _ => Policy::Always,
-        };
+        let policy = policy(&mut rng);
         let kinds = kinds(&mut rng);
         let slots = [4, 8, 8, 16][rng.usize(0..4)];
         let kind = rng.u8(0..32);
@@ -261,6 +259,7 @@ impl Plan {
             has_clearings: false,
             has_forms: false,
             database_offset: 0,
+            has_applications: false,
             has_transactions: false,
             has_close_deadlines: false,
             has_lists: false,
@@ -427,6 +426,15 @@ impl Plan {
 fn stream(seed: u64, stream: u64) -> Rng {
     let mut rng = Rng::with_seed(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ (stream << 32));
     Rng::with_seed(rng.u64(..))
+}
+
+/// Draws when records are told durable.
+fn policy(rng: &mut Rng) -> Policy {
+    match rng.u8(0..10) {
+        0 => Policy::Interval,
+        1 => Policy::Never,
+        _ => Policy::Always,
+    }
 }
 
 /// Draws the kinds of faults, with their weights.

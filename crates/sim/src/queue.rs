@@ -80,6 +80,8 @@ pub enum What {
     Clear { slot: u16 },
     /// Somebody uses the database whose form changes.
     Visit,
+    /// A server's applications and their operator get a turn.
+    Applications { node: usize },
     /// A connection that sends pipelines is woken.
     Pipeline { index: usize },
     /// Something of transactions happens at a server.

@@ -49,6 +49,12 @@ pub struct Report {
     pub form_changes: u64,
     /// Scans of a pinned database that have ended.
     pub scans: u64,
+    /// Applications that were removed.
+    pub removals: u64,
+    /// Values that the clients beside those removals have read.
+    pub application_reads: u64,
+    /// Forwarded requests that were refused because their application was gone.
+    pub late_requests: u64,
     /// Attempts of clients that were done.
     pub ok: u64,
     /// Reads by permits, of which the machine heard nothing.
@@ -98,6 +104,9 @@ impl Report {
         self.elastic += other.elastic;
         self.form_changes += other.form_changes;
         self.scans += other.scans;
+        self.removals += other.removals;
+        self.application_reads += other.application_reads;
+        self.late_requests += other.late_requests;
         self.ok += other.ok;
         self.permitted += other.permitted;
         self.routed += other.routed;

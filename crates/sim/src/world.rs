@@ -36,6 +36,7 @@ use crate::plan::{FAULTS_FROM, Plan, Under};
 use crate::queue::{MS, Nanos, Queue, SECOND, What};
 use crate::report::{Report, Violation};
 use crate::trace::Trace;
+use crate::workloads::applications::Applications;
 use crate::workloads::clearings::Clearings;
 use crate::workloads::client::{Client, ClientAction, ClientEvent, Mix};
 use crate::workloads::pairs::Pair;
@@ -106,6 +107,8 @@ pub struct World {
     pub form_changed_at: Nanos,
     /// The scan of a pinned database that is under way.
     pub scan: Option<crate::workloads::scans::Scan>,
+    /// The applications, with their clients and operators.
+    pub applications: Applications,
     /// The connections that send transactions.
     pub transactions: Transactions,
     /// Their threads.
@@ -192,6 +195,7 @@ impl World {
             pipelines: Pipelines::new(plan.rng(21)),
             form_changed_at: 0,
             scan: None,
+            applications: Applications::new(plan),
             clearings: vec![Clearings::default(); usize::from(plan.slots)],
             threads: Threads::new(plan, &transactions),
             transactions,
@@ -242,6 +246,7 @@ impl World {
         self.begin_restarts();
         self.begin_pipelines();
         self.begin_transactions();
+        self.begin_applications();
         for node in 0..self.servers.len() {
             let at = self.net_rng.u64(0..=200 * MS);
             self.queue.push(at, What::Start { node, boot: 0 });
@@ -272,6 +277,7 @@ impl World {
             What::Tick { node, .. }
             | What::Beat { node, .. }
             | What::Terminate { node }
+            | What::Applications { node }
             | What::Stopping { node, .. }
             | What::Hear { node, .. }
             | What::Turn { node, .. }
@@ -376,6 +382,7 @@ impl World {
             What::Probe { slot } => self.probe(slot),
             What::Pipeline { index } => self.tick_pipeline(index),
             What::Clear { slot } => self.clear(slot),
+            What::Applications { node } => self.run_applications(node),
             What::Visit => self.visit_database(),
             What::Transactions(_, happening) => self.happen_to_transactions(happening),
             What::Feed(node, happening) => self.happen_to_feed(node, happening),

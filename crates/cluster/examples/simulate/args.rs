@@ -68,6 +68,10 @@ pub struct Args {
     #[arg(long = "pinned", global = true, conflicts_with_all = ["is_elastic", "has_clearings", "is_standalone"])]
     pub has_forms: bool,
 
+    /// Have applications added and removed while they are used
+    #[arg(long = "applications", global = true, conflicts_with_all = ["is_elastic", "has_clearings", "has_forms", "is_standalone"])]
+    pub has_applications: bool,
+
     /// Have transactions in every seed
     #[arg(long = "transactions", global = true)]
     pub has_transactions: bool,

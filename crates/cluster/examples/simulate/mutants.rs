@@ -6,9 +6,9 @@
 use std::time::Duration;
 
 use cluster::{
-    CACHE_MUTANTS, COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS, FORM_MUTANTS,
-    GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, LINEAGE_MUTANTS, MUTANTS, Planted, REPAIR_MUTANTS,
-    STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    APPLICATION_MUTANTS, CACHE_MUTANTS, COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS,
+    FORM_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, LINEAGE_MUTANTS, MUTANTS, Planted,
+    REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 
 use crate::args::Args;
@@ -40,6 +40,7 @@ pub fn run(args: &Args, words: &[String], seeds_max: u64) -> Outcome {
         _ if args.has_events => FEED_MUTANTS,
         _ if args.has_close_deadlines => EXPIRY_MUTANTS,
         _ if args.has_forms => FORM_MUTANTS,
+        _ if args.has_applications => APPLICATION_MUTANTS,
         _ if args.has_images => LINEAGE_MUTANTS,
         _ if args.has_rot => REPAIR_MUTANTS,
         _ if args.has_crowds => GROUP_COMMIT_MUTANTS,

@@ -5,9 +5,9 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use cluster::{
-    CACHE_MUTANTS, COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS, FORM_MUTANTS,
-    GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, LINEAGE_MUTANTS, MUTANTS, Planted, REPAIR_MUTANTS,
-    STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    APPLICATION_MUTANTS, CACHE_MUTANTS, COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS,
+    FORM_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, LINEAGE_MUTANTS, MUTANTS, Planted,
+    REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -87,6 +87,9 @@ fn plan_of_mode(seed: u64, args: &Args) -> Plan {
     if args.has_forms {
         return Plan::with_pinned(seed);
     }
+    if args.has_applications {
+        return Plan::with_applications(seed);
+    }
     if args.has_clearings {
         return Plan::with_clearings(seed);
     }
@@ -136,6 +139,7 @@ fn known_mutant(name: &str) -> Result<&'static str, String> {
         REPAIR_MUTANTS,
         LINEAGE_MUTANTS,
         FORM_MUTANTS,
+        APPLICATION_MUTANTS,
         EXPIRY_MUTANTS,
     ];
     let known = known.into_iter().flatten().map(|(known, _)| *known);
@@ -206,6 +210,7 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let pairs = if args.has_pairs { " --pairs" } else { "" };
     let clearings = if args.has_clearings { " --clearings" } else { "" };
     let pinned = if args.has_forms { " --pinned" } else { "" };
+    let applications = if args.has_applications { " --applications" } else { "" };
     let transactions = if args.has_transactions { " --transactions" } else { "" };
     let lists = if args.has_lists { " --lists" } else { "" };
     let crowds = if args.has_crowds { " --crowds" } else { "" };
@@ -219,7 +224,7 @@ fn tell(seed: u64, report: &Report, args: &Args) {
     let standalone = if args.is_standalone { " --standalone" } else { "" };
     let elastic = if args.is_elastic { " --elastic" } else { "" };
     say(&format!(
-        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{caches}{deadlines}{rot}{images}{restarts}{ecs}{elastic}{clearings}{pinned}{standalone} --trace\n"
+        "again: cargo run --release -p cluster --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{caches}{deadlines}{rot}{images}{restarts}{ecs}{elastic}{clearings}{pinned}{applications}{standalone} --trace\n"
     ));
 }
 

@@ -6,7 +6,7 @@ use crate::args::{Args, Storage};
 use crate::seeds;
 
 /// The flags of each mode, and its number of new seeds in the long test.
-const MODES: [(&str, u64); 19] = [
+const MODES: [(&str, u64); 20] = [
     ("--storage model --file ../sim/past.txt", 1000),
     ("--storage bitcask --file ../sim/past.txt", 100),
     ("--elastic", 200),
@@ -21,6 +21,7 @@ const MODES: [(&str, u64); 19] = [
     ("--restarts", 100),
     ("--clearings", 100),
     ("--pinned", 200),
+    ("--applications", 200),
     ("--transactions", 100),
     ("--lists", 100),
     ("--deadlines", 100),

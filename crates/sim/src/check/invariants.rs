@@ -25,6 +25,7 @@ use cluster::{
     Ask, Bytes, CopyState, Epoch, Lsn, Mark, Record, Reply, Role, SlotId, SlotStatus, Version,
 };
 
+use crate::hosts::asks::Owner;
 use crate::hosts::disk::{Ends, Step};
 use crate::hosts::node::{Host, State};
 use crate::plan::Policy;
@@ -345,6 +346,7 @@ impl World {
             }
         }
         self.check_form_of_commit(record);
+        self.check_owner_of_commit(record);
         if *record.key == *CLEARING {
             self.clearing_committed(slot, record);
         }
@@ -582,7 +584,10 @@ impl World {
                 !is_known(lsn)
             }
             (Reply::Deleted | Reply::Missing, Ask::Delete { .. }) => false,
-            (Reply::Deleted, Ask::Update { .. }) => !is_of_transactions(key) && **key != *CLEARING,
+            (Reply::Deleted, Ask::Update { .. }) => {
+                let is_of_applications = matches!(attempt.owner, Owner::Applications(_));
+                !is_of_transactions(key) && **key != *CLEARING && !is_of_applications
+            }
             (Reply::ConditionFailed(_), Ask::Put { condition: Some(_), .. }) => false,
             (Reply::Refused(_) | Reply::Unknown, _) => false,
             (Reply::Answered { .. }, Ask::Step(_)) => false,

@@ -35,6 +35,8 @@ pub enum Owner {
     Router { index: usize, node: usize },
     /// A router, a coordinator or a settlement of transactions, at a server.
     Transactions(usize),
+    /// A connection or an operator of applications, at a server.
+    Applications(usize),
 }
 
 /// One attempt.
@@ -163,7 +165,10 @@ impl World {
     fn client_node(&self, owner: Owner) -> usize {
         match owner {
             Owner::Client(client) => self.servers.len() + 1 + client,
-            Owner::Router { node, .. } | Owner::Transactions(node) | Owner::Expirer(node) => node,
+            Owner::Router { node, .. }
+            | Owner::Transactions(node)
+            | Owner::Expirer(node)
+            | Owner::Applications(node) => node,
             Owner::Clearer
             | Owner::Visitor
             | Owner::Probe
@@ -208,6 +213,11 @@ impl World {
         self.strike_at_step(attempt);
         if self.servers[node].machine.is_none() {
             return self.lose_attempt(attempt, 20 * MS);
+        }
+        if let Owner::Applications(sender) = owner
+            && !self.receive_for_application(sender, attempt)
+        {
+            return self.lose_attempt(attempt, MS);
         }
         let a = &mut self.attempts[attempt];
         assert!(!std::mem::replace(&mut a.is_arrived, true));
@@ -293,6 +303,7 @@ impl World {
             Owner::Router { index, .. } => self.tried(index, attempt, Some(reply)),
             Owner::Clearer => self.clearing_answered(self.attempts[attempt].slot, number, &reply),
             Owner::Transactions(node) => self.note_end(node, attempt, reply),
+            Owner::Applications(node) => self.note_application_outcome(node, attempt, reply),
             Owner::Test => self.attempts[attempt].reply = Some(reply),
             Owner::Visitor => self.check_visit(attempt, &reply),
             Owner::Expirer(_) => {}
@@ -329,6 +340,9 @@ impl World {
         }
         if let Owner::Transactions(node) = owner {
             self.note_end(node, attempt, Reply::Unknown);
+        }
+        if let Owner::Applications(node) = owner {
+            self.note_application_outcome(node, attempt, Reply::Unknown);
         }
         if let Owner::Client(client) = owner {
             tell!(self, "client {client} loses op {attempt}");

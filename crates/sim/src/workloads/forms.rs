@@ -104,7 +104,8 @@ impl Plan {
         plan.has_forms = true;
         plan.policy = Policy::Always;
         plan.database_offset = DATABASE_OFFSETS[(seed / SEEDS_PER_OFFSET % 4) as usize];
-        plan.settings.pinned = [plan.shared_database(), plan.scanned_database()].into_iter().collect();
+        plan.settings.pinned =
+            [plan.shared_database(), plan.scanned_database()].into_iter().collect();
         plan.config.lasting_request_count = 1;
         // Only the engine has parts, which may be tiny.
         if seed % 16 == 1 {
@@ -180,7 +181,9 @@ impl World {
     /// Returns the names in the database that have a committed value.
     fn committed_keys(&self) -> Vec<Bytes> {
         let names = self.truth.iter().flat_map(|truth| {
-            truth.keys().filter(|name| self.plan.form_of(name).is_some() && truth.value(name).is_some())
+            truth
+                .keys()
+                .filter(|name| self.plan.form_of(name).is_some() && truth.value(name).is_some())
         });
         names.cloned().collect()
     }

@@ -8,12 +8,15 @@
 //! | `queues/` | block, publish and scan, on a model of the store |
 //! | `pairs`, `clearings` | change two keys together; clear slots |
 //! | `forms`, `scans` | use a database while its form changes; scan a pinned one |
+//! | `applications/` | use applications while those are added and removed |
 //!
 //! **Owns** what each client has asked and was told.
 //!
 //! **May call** `hosts/` with requests, `check/` with histories, and `faults/` to strike at a
 //! chosen moment.
 
+#[cfg(feature = "simulator")]
+pub mod applications;
 #[cfg(feature = "simulator")]
 pub mod clearings;
 #[cfg(feature = "simulator")]

@@ -30,7 +30,7 @@ fn transactions_lists_crowds_caches_and_scans_are_right_in_a_pinned_database_r10
 fn databases_above_15_are_pinned_scanned_and_change_their_form_like_the_others_r120() {
     for first in [128, 256, 384] {
         let mut sum = sim::report::Report::default();
-        for seed in [1, 2, 4, 6].map(|it| first + it) {
+        for seed in [1, 2, 4, 6, 22].map(|it| first + it) {
             let plan = Plan::with_pinned(seed);
             assert!(plan.settings.pinned.iter().any(|database| database > 15));
             let report = run::run_told(&plan);

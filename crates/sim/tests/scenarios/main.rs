@@ -3,6 +3,7 @@
 
 #![cfg(test)]
 
+mod applications;
 mod caches;
 mod clearings;
 mod copies;

@@ -154,7 +154,8 @@ impl Workload {
         };
         let with_all_keys = |name: &str, end: &str| {
             let all = (0..self.keys.len()).map(|key| self.key_of(key));
-            let all = all.flat_map(|(database, key)| [database.to_string(), key]);
+            let number_of = |database| self.numbering.number_of(database).unwrap().to_string();
+            let all = all.flat_map(|(database, key)| [number_of(database), key]);
             let args = [self.keys.len().to_string()].into_iter().chain(all).chain(stored.clone());
             vec![self.script(name, [FIND_NAMED, end].concat(), first, args.collect())]
         };
@@ -189,7 +190,8 @@ impl Workload {
     }
 
     /// Returns the shipped request of a command, or of a `MULTI` of several.
-    pub fn parse<'c>(&self, commands: &'c [Command], cx: CallContext) -> redis::Request<'c> {
+    pub fn parse<'c>(&self, commands: &'c [Command], mut cx: CallContext) -> redis::Request<'c> {
+        cx.numbering = self.numbering;
         let args_of = |it: &'c Command| {
             (it.database, it.words.iter().map(|word| word.as_bytes().into()).collect())
         };

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use cluster::{Bytes, Lsn, SlotId};
 use fastrand::Rng;
-use names::Pinned;
+use names::{Numbering, Pinned};
 
 use super::caches::Evicted;
 use super::commands::Command;
@@ -116,6 +116,8 @@ pub struct Run {
 #[derive(Default)]
 pub struct Workload {
     pub keys: Vec<(SlotId, Bytes)>,
+    /// That of an application, if some keys lie in a database that no plain connection can select.
+    pub numbering: Numbering,
     pub runs: Mutex<Vec<Run>>,
     /// The numbers of the requests that make a list long.
     pub long_pushes: Vec<usize>,
@@ -170,6 +172,9 @@ impl Workload {
 
     /// Moves the keys of database 1 into a pinned database. If there are none, every second key moves.
     pub fn pin_shared_database(&mut self, database: u8, slot_count: u16) {
+        if self.numbering.number_of(database).is_none() {
+            self.numbering = Numbering::of_application(&[0, database]).unwrap();
+        }
         let is_shared = |name: &[u8]| names::key_in(name).unwrap().0 == 1;
         let has_any = self.keys.iter().any(|(_, name)| is_shared(name));
         for (index, (slot, name)) in self.keys.iter_mut().enumerate() {

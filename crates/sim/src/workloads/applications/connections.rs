@@ -1,0 +1,104 @@
+//! Clients that log in to any application, or to none, and swap and read its values.
+//!
+//! A request may wait for seconds before it is sent, as a blocked pop or a long script does. Its
+//! connection ends only after it.
+
+use applications::ConnectionId;
+use cluster::Reply;
+
+use super::KEYS;
+use super::checks::{PLAIN_OWNER, value_of};
+use super::requests::{Origin, Pending};
+use crate::queue::{Nanos, SECOND};
+use crate::world::World;
+
+/// One in so many requests waits, and for at most so long.
+const WAIT_EVERY: u8 = 12;
+const WAIT_MAX: Nanos = 3 * SECOND;
+
+/// Swaps a value in the database that its client calls `ARGV[1]`.
+const SWAP: &str =
+    "redis.call('SELECT', ARGV[1]) return redis.call('SET', KEYS[1], ARGV[2], 'GET')";
+
+/// A client's connection.
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub id: ConnectionId,
+    /// Whether the server has closed it.
+    pub must_end: bool,
+    /// The name of its application, or [`PLAIN_OWNER`].
+    owner: String,
+    origin: Origin,
+    request: Option<Request>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Request {
+    WaitsUntil(Nanos),
+    Sent(Pending),
+}
+
+impl World {
+    /// Lets a connection log in, go on with its request, or end.
+    pub(super) fn run_connection(&mut self, node: usize, index: usize) {
+        let Some(mut connection) = self.application_server(node).connections[index].take() else {
+            self.application_server(node).connections[index] = self.log_in(node);
+            return;
+        };
+        let rng = &mut self.applications.rng;
+        connection.request = match connection.request {
+            None if connection.must_end || rng.u8(..100) == 0 => {
+                return self.application_server(node).logins.close(connection.id);
+            }
+            None if rng.u8(..4) > 0 => None,
+            None if rng.u8(..WAIT_EVERY) == 0 => {
+                Some(Request::WaitsUntil(self.now + rng.u64(..WAIT_MAX)))
+            }
+            Some(Request::WaitsUntil(at)) if self.now < at => connection.request,
+            None | Some(Request::WaitsUntil(_)) => {
+                self.send_drawn(node, &connection).map(Request::Sent)
+            }
+            Some(Request::Sent(pending)) => match self.take_outcome(node, pending) {
+                None => connection.request,
+                Some(Reply::Updated { reply, .. }) => {
+                    self.check_read(&connection.owner, &reply);
+                    None
+                }
+                Some(_) => None,
+            },
+        };
+        self.application_server(node).connections[index] = Some(connection);
+    }
+
+    /// Returns a new connection. Now and then it is a plain one.
+    fn log_in(&mut self, node: usize) -> Option<Connection> {
+        let id = ConnectionId(self.applications.next_number().into());
+        let mut rng = self.applications.rng.fork();
+        let connection =
+            |owner, origin| Connection { id, must_end: false, owner, origin, request: None };
+        if rng.u8(..100) == 0 {
+            return Some(connection(PLAIN_OWNER.to_owned(), Origin::default()));
+        }
+        let server = self.application_server(node);
+        let entry = rng.choice(server.settings.applications.values())?;
+        let grant = server.logins.grant_for(entry.passwords.first()?)?;
+        let origin = Origin { numbering: entry.numbering()?, revision: server.logins.revision()? };
+        let owner = grant.name.clone();
+        server.logins.open(id, grant).then(|| connection(owner, origin))
+    }
+
+    fn send_drawn(&mut self, node: usize, connection: &Connection) -> Option<Pending> {
+        let rng = &mut self.applications.rng;
+        let [selected, other] =
+            [(); 2].map(|()| rng.u8(..connection.origin.numbering.count().min(2)));
+        let other = other.to_string();
+        let key = KEYS[rng.usize(..KEYS.len())];
+        let value = value_of(&connection.owner);
+        let words: &[&str] = match rng.u8(..3) {
+            0 => &["GET", key],
+            1 => &["SET", key, &value],
+            _ => &["EVAL", SWAP, "1", key, &other, &value],
+        };
+        self.send_command(node, connection.origin, selected, words)
+    }
+}

@@ -1,0 +1,176 @@
+//! Operators add and remove applications while their clients write and read (R121, R126).
+//!
+//! | file | what |
+//! |---|---|
+//! | `mod` | what each server keeps, and its reads of the settings |
+//! | `operators` | additions and removals, by the shipped changes and `Removal` |
+//! | `connections` | clients, which log in at the shipped `Logins` |
+//! | `requests` | the way of real commands to their primaries, in the bytes of forwarded requests |
+//! | `checks` | what must hold |
+//!
+//! The settings lie in their real key. Only three databases are free, so each soon has its next
+//! owner, and all owners use the same keys. Every request stays in one slot, and is tried once.
+//!
+//! **Owns** each server's applications, connections and operator.
+//!
+//! **May call** `hosts/` with requests.
+
+mod checks;
+mod connections;
+mod operators;
+mod requests;
+
+use std::collections::BTreeMap;
+
+use applications::Logins;
+use cluster::{Ask, Bytes, Feature, Reply};
+use eviction::Settings;
+use fastrand::Rng;
+use names::SYSTEM_DATABASE;
+
+use crate::plan::{Plan, Policy};
+use crate::queue::{MS, Nanos, SECOND, What};
+use crate::world::World;
+use connections::Connection;
+use operators::Operation;
+use requests::{InTransit, Pending};
+
+/// The databases from this one on are free. The operators take all others to have keys.
+const FIRST_FREE_DATABASE: u8 = 61;
+
+/// The keys of every database. Without a tag, a key has the same slot in all spread databases.
+const KEYS: [&str; 2] = ["app-a", "app-b"];
+
+const CONNECTION_COUNT: usize = 3;
+
+/// The longest pause between two turns of a server's connections and operator.
+const TURN_PAUSE_MAX: Nanos = 30 * MS;
+
+/// The longest pause between two reads of the settings, as in a server without a limit of data.
+const READ_PAUSE_MAX: Nanos = 500 * MS;
+
+/// The applications at all servers.
+#[derive(Debug)]
+pub struct Applications {
+    servers: Vec<Server>,
+    /// The attempts that have not arrived yet.
+    in_transit: BTreeMap<usize, InTransit>,
+    /// The last number given to an application or a connection.
+    counter: u32,
+    rng: Rng,
+}
+
+/// What one incarnation of a server keeps.
+#[derive(Debug, Default)]
+struct Server {
+    boot: u32,
+    /// The settings that it has read last, and their users.
+    settings: Settings,
+    logins: Logins,
+    shared: redis::Shared,
+    read: Option<Pending>,
+    next_read_at: Nanos,
+    /// The attempts that it waits for, with their replies once these have arrived.
+    outcomes: BTreeMap<usize, Option<Reply>>,
+    connections: [Option<Connection>; CONNECTION_COUNT],
+    operation: Option<Operation>,
+}
+
+fn settings_name() -> Bytes {
+    Bytes::from(&*names::of_key(SYSTEM_DATABASE, redis::EVICTION_KEY))
+}
+
+impl Plan {
+    /// Returns the plan of a seed with applications. Every third has a replicated ECS, and in every
+    /// second the last database is pinned. Without syncs, a committed delete could be lost.
+    pub fn with_applications(seed: u64) -> Self {
+        let mut plan =
+            if seed.is_multiple_of(3) { Self::with_group(seed) } else { Self::new(seed) };
+        plan.has_applications = true;
+        plan.policy = Policy::Always;
+        plan.clients = 1;
+        if seed.is_multiple_of(2) {
+            plan.settings.pinned = [names::STORED_DATABASE_COUNT - 1].into_iter().collect();
+        }
+        plan
+    }
+}
+
+impl Applications {
+    pub fn new(plan: &Plan) -> Self {
+        Self { servers: Vec::new(), in_transit: BTreeMap::new(), counter: 0, rng: plan.rng(102) }
+    }
+
+    fn next_number(&mut self) -> u32 {
+        self.counter += 1;
+        self.counter
+    }
+}
+
+impl World {
+    /// Plans the first turn of each server.
+    pub fn begin_applications(&mut self) {
+        if !self.plan.has_applications {
+            return;
+        }
+        redis::simulation::seed_scripts(self.plan.seed);
+        redis::simulation::skip_turns();
+        for node in 0..self.servers.len() {
+            self.applications.servers.push(Server::default());
+            self.queue.push(SECOND, What::Applications { node });
+        }
+    }
+
+    /// Gives a turn to a server's read of the settings, its connections and its operator.
+    pub fn run_applications(&mut self, node: usize) {
+        if self.healed_at > 0 {
+            return;
+        }
+        let pause = self.applications.rng.u64(1..TURN_PAUSE_MAX);
+        self.queue.push(self.now + pause, What::Applications { node });
+        let machine = self.servers[node].machine.as_ref();
+        if !machine.is_some_and(|machine| machine.map().allows(Feature::Applications)) {
+            return;
+        }
+        self.read_settings(node);
+        (0..CONNECTION_COUNT).for_each(|index| self.run_connection(node, index));
+        self.run_operator(node);
+    }
+
+    /// Returns what a server keeps, which is nothing after a restart.
+    fn application_server(&mut self, node: usize) -> &mut Server {
+        let boot = self.servers[node].boot;
+        let server = &mut self.applications.servers[node];
+        if server.boot != boot {
+            *server = Server { boot, ..Server::default() };
+        }
+        server
+    }
+
+    /// Begins the next read of the settings when that is due, or applies its outcome.
+    fn read_settings(&mut self, node: usize) {
+        let now = self.now;
+        let Some(read) = self.application_server(node).read else {
+            if now >= self.application_server(node).next_read_at {
+                self.application_server(node).read = self.send_ask(node, settings_name(), Ask::Get);
+            }
+            return;
+        };
+        let Some(reply) = self.take_outcome(node, read) else { return };
+        let pause = self.applications.rng.u64(..READ_PAUSE_MAX) >> self.applications.rng.u8(..4);
+        let server = self.application_server(node);
+        server.read = None;
+        server.next_read_at = now + pause;
+
+        let Reply::Value(stored) = reply else { return };
+        server.settings = Settings::from_stored(stored.as_ref().map(|it| &*it.0)).unwrap();
+        server.shared.apply_settings(&server.settings, redis::OwnChannels::NONE);
+        let outdated = server.logins.apply(&server.settings);
+        for connection in server.connections.iter_mut().flatten() {
+            connection.must_end |= outdated.contains(&connection.id);
+        }
+        if let Some(operation) = &mut server.operation {
+            operation.must_end |= outdated.contains(&operation.connection);
+        }
+    }
+}
