@@ -2,16 +2,9 @@
 require "openssl"
 require "sidekiq"
 
-authority = ENV["RINGCASK_TLS_CA"]
-login = authority ? { username: ENV.fetch("RINGCASK_USER"), password: ENV.fetch("RINGCASK_PASSWORD") } : {}
-sentinels = ENV.fetch("RINGCASK_SERVERS").split(",").map do |server|
-  host, port = server.split(":")
-  { host: host, port: port.to_i, **login }
-end
-options = { url: "redis://mymaster", sentinels: sentinels, role: :master, **login }
-options.update(ssl: true, ssl_params: { ca_file: authority }) if authority
 # A pop that times out loses its job, and a push that times out is sent twice.
-options[:network_timeout] = 120
+options = { url: ENV.fetch("REDIS_URL"), network_timeout: 120 }
+options[:ssl_params] = { ca_file: ENV["RINGCASK_TLS_CA"] } if ENV["RINGCASK_TLS_CA"]
 Sidekiq.configure_client { |config| config.redis = options }
 Sidekiq.configure_server { |config| config.redis = options }
 

@@ -2,7 +2,7 @@
 # redis-benchmark, one command at a time and 16 at once. Its MSET names one key ten times.
 set -euo pipefail
 for pipeline in 1 16; do
-    output=$(redis-benchmark -h "${1%:*}" -p "${1##*:}" \
+    output=$(redis-benchmark -u "redis://$1" \
         -t set,get,incr,mset,ping_inline,ping_mbulk -n 5000 -P "$pipeline" -q 2>&1 | tr '\r' '\n') || true
     for name in PING_INLINE PING_MBULK SET GET INCR 'MSET (10 keys)'; do
         grep -q "^$name: [0-9.]* requests per second" <<<"$output" || {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # redis-cli's pipe mode with 10,000 commands, its scans and statistics, and values of any bytes.
 set -euo pipefail
-cli=(redis-cli -h "${1%:*}" -p "${1##*:}")
+cli=(redis-cli --no-auth-warning -u "redis://$1")
 folder=$(mktemp -d)
 trap 'rm -r "$folder"' EXIT
 

@@ -8,7 +8,7 @@
 #
 # Prints `ok NAME` or `FAILED NAME` for each program, with its output if it failed. A program named *_cluster gets every
 # address, any other one the first. Clients are installed once, into $CLIENTS_DIR (default: target/clients).
-# A program is stopped after $CLIENTS_SECONDS (default: 20).
+# An address may begin with APPLICATION:PASSWORD@. A program is stopped after $CLIENTS_SECONDS (default: 20).
 # Exit code: 0 if all worked, 1 if one failed, 2 for wrong usage, 3 if no client can be had because a registry cannot be reached.
 set -euo pipefail
 

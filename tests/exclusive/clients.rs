@@ -4,7 +4,9 @@
 use std::process::Command;
 use std::thread;
 
+use harness::addresses::{Address, KINDS};
 use harness::resp::Resp;
+use harness::tool::kvclient_succeeds;
 use harness::{Cluster, Server, Setup, eventually, has_command, skip};
 
 use crate::redis::clients::{clients_command, install_clients};
@@ -28,34 +30,63 @@ fn succeed(mut command: Command) {
     assert!(output.status.success(), "{said}\n{}", String::from_utf8_lossy(&output.stderr));
 }
 
+/// Installs the clients. Returns the programs that need a cluster or a kill, and the others, unless
+/// the test is skipped.
+fn installed_programs() -> Option<(Vec<String>, Vec<String>)> {
+    if !["redis-cli", "python3", "npm"].into_iter().all(has_command) {
+        skip("real clients need redis-tools, python3 and npm");
+        return None;
+    }
+    let is_special = |name: &String| name.contains("cluster") || name.contains("survives");
+    install_clients().then(|| programs().into_iter().partition(is_special))
+}
+
+fn cluster_clients(programs: &[String]) -> Vec<String> {
+    programs.iter().filter(|name| name.contains("cluster")).cloned().collect()
+}
+
 #[test]
 #[ignore = "heavy: installs clients from their registries"]
 fn real_clients_and_what_people_build_on_them_work_unmodified() {
-    if !["redis-cli", "python3", "npm"].into_iter().all(has_command) {
-        return skip("real clients need redis-tools, python3 and npm");
-    }
-    if !install_clients() {
-        return;
-    }
-    let is_special = |name: &String| name.contains("cluster") || name.contains("survives");
-    let (special, plain): (Vec<_>, Vec<_>) = programs().into_iter().partition(is_special);
+    let Some((special, plain)) = installed_programs() else { return };
     let alone = Server::start(&["--redis-port", "0"]);
     succeed(run_clients(&plain, &[redis_address(&alone).to_string()]));
     drop(alone);
 
     let cluster = Setup::of(3).with_servers(&["--redis-port", "0"]).start();
     succeed(run_clients(&plain, &[redis_address(&cluster.servers[0]).to_string()]));
-    let cluster_clients: Vec<_> =
-        special.iter().filter(|name| name.contains("cluster")).cloned().collect();
-    succeed(run_clients(&cluster_clients, &cluster.addresses()));
-    outlive_a_server(cluster, &special);
+    succeed(run_clients(&cluster_clients(&special), &cluster.addresses()));
+    outlive_a_server(cluster, &special, None);
 }
 
-/// Kills a server while clients of another one write.
-fn outlive_a_server(mut cluster: Cluster, programs: &[String]) {
+#[test]
+#[ignore = "heavy: installs clients from their registries"]
+fn real_clients_find_a_fresh_redis_in_a_pinned_and_in_a_spread_application() {
+    let Some((special, plain)) = installed_programs() else { return };
+    for kind in KINDS {
+        let cluster = Setup::of(3).with_servers(&["--redis-port", "0"]).start();
+        let server = &cluster.servers[0];
+        let fresh = Address::add_fresh(server, &[kind]);
+        succeed(run_clients(&plain, &[format!("{}{}", fresh.login(), redis_address(server))]));
+
+        kvclient_succeeds(server, &["app", "set", &fresh.name, "--cluster-clients"]);
+        let all: Vec<_> = cluster.addresses().iter().map(|it| fresh.login() + it).collect();
+        succeed(run_clients(&cluster_clients(&special), &all));
+        kvclient_succeeds(server, &["app", "set", &fresh.name, "--cluster-clients=false"]);
+        outlive_a_server(cluster, &special, Some(&fresh));
+    }
+}
+
+/// Kills a server while clients of another one write, as plain clients or in an application.
+fn outlive_a_server(mut cluster: Cluster, programs: &[String], application: Option<&Address>) {
     let survivors: Vec<_> =
         programs.iter().filter(|name| name.contains("survives")).cloned().collect();
-    let address = redis_address(&cluster.servers[0]).to_string();
+    let login = application.map(Address::login).unwrap_or_default();
+    let address = format!("{login}{}", redis_address(&cluster.servers[0]));
+    let connect = |server: &Server| match application {
+        Some(application) => application.connect_at(server.address()),
+        None => Resp::connect(server.address()),
+    };
     let mut kill_count = 0;
     thread::scope(|scope| {
         let running = scope.spawn(|| succeed(run_clients(&survivors, &[address])));
@@ -63,7 +94,7 @@ fn outlive_a_server(mut cluster: Cluster, programs: &[String]) {
         while !running.is_finished() {
             // Returns when the programs have written some more, or have ended.
             let go_on = |server: &Server| {
-                let count = || Resp::connect(server.address()).number("DBSIZE").unwrap_or_default();
+                let count = || connect(server).number("DBSIZE").unwrap_or_default();
                 let before = count();
                 eventually("programs write", || running.is_finished() || count() > before + 50);
             };

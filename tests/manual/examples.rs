@@ -2,9 +2,11 @@
 
 use super::read;
 use crate::redis::clients::install_clients;
-use harness::binaries::{folder, top};
+use harness::addresses::Address;
+use harness::binaries::{binary, folder, top};
 use harness::secrets::Secrets;
 use harness::tool::Group;
+use harness::wait::DEADLINE;
 use harness::{Cluster, Setup, eventually, has_command, run, skip};
 use std::env;
 use std::fs::{self, File};
@@ -32,8 +34,9 @@ struct Deployment {
 impl Deployment {
     fn start(is_secure: bool) -> Self {
         // The permissions are those that the guide gives to a job queue.
-        let secrets = Secrets::new(&["jobs read write deny=flushall,flushdb"]);
-        let mut setup = Setup::steady(3).with_servers(&["--redis-mode", "standalone"]);
+        let secrets =
+            Secrets::new(&["alice read write admin", "jobs read write deny=flushall,flushdb"]);
+        let mut setup = Setup::steady(3);
         let mut variables = Vec::new();
         if is_secure {
             setup = setup.with_all(secrets.flags("TLS USERS SECRET"));
@@ -45,6 +48,21 @@ impl Deployment {
         let cluster = setup.start();
         variables.push(("RINGCASK_SERVERS", cluster.addresses().join(",")));
         Self { variables, _cluster: cluster, _secrets: secrets }
+    }
+
+    /// Adds an application with the guide's command, and gives the examples its address.
+    fn add_application(&mut self) {
+        let page = read("docs/guide/applications.md");
+        let line = page.lines().find(|line| line.starts_with("kvclient app add")).unwrap();
+        let mut kvclient = Command::new(binary("kvclient"));
+        kvclient.args(["--timeout", &DEADLINE.as_secs().to_string()]).args(line.split(' ').skip(1));
+        kvclient.envs(self.variables.clone());
+        if self.variables.iter().any(|(name, _)| *name == "RINGCASK_USER") {
+            kvclient.env("RINGCASK_USER", "alice").env("RINGCASK_PASSWORD", "alice-word");
+        }
+        let address = Address::printed_in(&run(&mut kvclient).succeeded().stdout);
+        self.variables.retain(|(name, _)| !["RINGCASK_USER", "RINGCASK_PASSWORD"].contains(name));
+        self.variables.push(("REDIS_URL", address.url));
     }
 
     /// Returns a command line that runs in the examples' folder, with the clients at hand.
@@ -134,9 +152,10 @@ fn the_examples_of_redis_clients_count_and_run_their_jobs() {
         return;
     }
     for is_secure in [false, true] {
-        let deployment = Deployment::start(is_secure);
+        let mut deployment = Deployment::start(is_secure);
+        deployment.add_application();
         assert_eq!(deployment.output("python counter.py"), "visit 1\n");
-        assert_eq!(deployment.output("python counter.py"), "visit 2\n");
+        assert_eq!(deployment.output("python by_sentinel.py"), "visit 2\n");
         deployment.assert_greets("tasks.py", "Hello, Celery!");
         deployment.assert_greets("jobs.rb", "Hello, Sidekiq!");
         let sidekiq7 = "../../tests/clients/sidekiq7.sh";

@@ -3,6 +3,7 @@
 //! | a line of a block | is |
 //! |---|---|
 //! | `$ COMMAND` | a command that must succeed; with ` &`, a process that must print a line |
+//! | `rca_…` in a command | the password of an application that an earlier command has printed |
 //! | `127.0.0.1:5153> TEXT` | input for that command |
 //! | `…` | any number of lines of output |
 //! | any other | a line of output, in which `…` stands for any text |
@@ -24,6 +25,9 @@ const TEST_COMMAND: &str = "scripts/test.sh";
 /// Debug builds take long to move the usual 4,096 slots.
 const SLOT_COUNT: &str = "64";
 
+/// Finds an application's password in the files with the output of the steps so far.
+const PRINTED_PASSWORD: &str = "$(grep -ho 'rca_[[:alnum:]]*' [0-9]* | tail -n 1)";
+
 /// Has `redis-cli` print what it prints on a terminal.
 const PRELUDE: &str = r#"
 set -e
@@ -41,7 +45,8 @@ struct Step<'a> {
 impl Step<'_> {
     /// Returns lines for the shell that leave the command's output in the file `path`.
     fn script(&self, path: &str) -> String {
-        let Self { command, input, .. } = self;
+        let input = &self.input;
+        let command = self.command.replace("rca_…", PRINTED_PASSWORD);
         match command.strip_suffix(" &") {
             Some(command) => format!(
                 "{command} >{path} &\nuntil [ -s {path} ]; do kill -0 $!; sleep 0.05; done\n"

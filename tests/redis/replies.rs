@@ -15,6 +15,7 @@
 //! | `blocked 2` | waits until two clients are blocked |
 //! | `sleep 30` | waits for 30 ms |
 
+use harness::addresses::{Address, KINDS};
 use harness::binaries::scratch;
 use harness::cluster::free_port;
 use harness::resp::Resp;
@@ -31,26 +32,65 @@ use std::{fs, iter, thread};
 
 const FLAGS: [&str; 4] = ["--sync", "never", "--redis-port", "0"];
 
+/// The cases that an application leaves out.
+const PLAIN_CASES: [&str; 4] = [
+    // Such a password is for the file of users, so the connection leaves its application (R119).
+    "HELLO AUTH takes the default user of a server without a password",
+    "AUTH on a server without a password",
+    // A transaction stays in one application (R121).
+    "AUTH, SELECT and CLIENT are queued like others",
+    // Only the operator changes an application's limit and policy (R122).
+    "CONFIG SET changes the limit and the policy",
+];
+
 /// A server under comparison, and the connections of the present case.
 struct Side {
     address: SocketAddr,
+    /// What each connection logs in with, if the side stands for an application.
+    password: Option<String>,
     connections: BTreeMap<char, Resp>,
 }
 
+fn log_in(connection: &mut Resp, password: Option<&str>) {
+    if let Some(password) = password {
+        assert_eq!(connection.ask(&["AUTH", password]), b"+OK\r\n");
+    }
+}
+
 impl Side {
+    fn connect(&self) -> Resp {
+        let mut connection = Resp::connect(self.address);
+        log_in(&mut connection, self.password.as_deref());
+        connection
+    }
+
+    /// Sends a request. `RESET` ends a login, so the connection then logs in again.
+    fn ask(&mut self, name: char, request: &[Vec<u8>]) -> Vec<u8> {
+        let password = self.password.clone();
+        let connection = self.connection(name);
+        let reply = connection.ask(request);
+        if reply == b"+RESET\r\n" {
+            log_in(connection, password.as_deref());
+        }
+        reply
+    }
+
     fn begin_case(&mut self) {
         self.connections.clear();
-        assert_eq!(Resp::connect(self.address).ask(&["FLUSHALL"]), b"+OK\r\n");
+        assert_eq!(self.connect().ask(&["FLUSHALL"]), b"+OK\r\n");
     }
 
     fn wait_for_blocked(&self, count: &str) {
-        let mut observer = Resp::connect(self.address);
+        let mut observer = self.connect();
         let line = format!("\nblocked_clients:{count}\r");
         eventually("clients are blocked", || observer.words("INFO clients").contains(&line));
     }
 
     fn connection(&mut self, name: char) -> &mut Resp {
-        self.connections.entry(name).or_insert_with(|| Resp::connect(self.address))
+        if !self.connections.contains_key(&name) {
+            self.connections.insert(name, self.connect());
+        }
+        self.connections.get_mut(&name).unwrap()
     }
 }
 
@@ -111,10 +151,14 @@ fn compare_pushing(sides: &mut [Side; 2], name: char, request: &[Vec<u8>]) -> Op
 /// Runs the requests of a file, and returns the differences.
 fn differences(file: &Path, mut sides: [Side; 2]) -> Vec<String> {
     let text = fs::read_to_string(file).expect("the requests can be read");
-    let mut lines = text
-        .lines()
-        .enumerate()
-        .filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'));
+    let is_application = sides[0].password.is_some();
+    let mut is_left_out = false;
+    let mut lines = text.lines().enumerate().filter(|(_, line)| {
+        if let Some(title) = line.strip_prefix("== ") {
+            is_left_out = is_application && PLAIN_CASES.contains(&title);
+        }
+        !is_left_out && !line.trim().is_empty() && !line.starts_with('#')
+    });
     let mut found = Vec::new();
     while let Some((index, line)) = lines.next() {
         if line.starts_with("== ") {
@@ -163,7 +207,7 @@ fn differences(file: &Path, mut sides: [Side; 2]) -> Vec<String> {
         }
         let [theirs, ours] = sides.each_mut().map(|side| match request {
             "read" => side.connection(name).reply(),
-            _ => side.connection(name).ask(&words(request)),
+            _ => side.ask(name, &words(request)),
         });
         let theirs = match mode {
             Mode::Ours => {
@@ -226,24 +270,41 @@ pub(crate) fn redis_address(server: &Server) -> SocketAddr {
 
 #[test]
 fn every_reply_is_that_of_redis_or_a_listed_difference() {
-    compare_all(&[], |compare| compare(&Server::start(&FLAGS)));
+    compare_all(&[], &|compare| compare(&Server::start(&FLAGS), None));
+}
+
+/// Returns the differences of a cluster. This Redis has no replicas, and each server has two.
+fn differing_waits() -> [String; 3] {
+    ["0 0", "0 100", "1 10"].map(|it| format!("WAIT {it}\n  :0\\r\\n\n  :2\\r\\n"))
 }
 
 #[test]
 fn a_cluster_gives_the_same_replies_as_a_standalone_server() {
-    // This Redis has no replicas, and each of these servers has two.
-    let waits = ["0 0", "0 100", "1 10"].map(|it| format!("WAIT {it}\n  :0\\r\\n\n  :2\\r\\n"));
-    compare_all(&waits, |compare| {
-        compare(&Setup::steady(3).with_servers(&FLAGS).start().servers[0])
+    compare_all(&differing_waits(), &|compare| {
+        compare(&Setup::steady(3).with_servers(&FLAGS).start().servers[0], None)
     });
 }
 
-/// Returns the differences between a server and Redis.
-type Compare<'a> = &'a dyn Fn(&Server) -> Vec<String>;
+#[test]
+#[ignore = "heavy: two clusters with applications for each file"]
+fn a_pinned_and_a_spread_application_give_the_replies_of_a_redis_with_a_password() {
+    for kind in KINDS {
+        eprintln!("an application with {kind}");
+        compare_all(&differing_waits(), &|compare| {
+            let cluster = Setup::steady(3).with_servers(&FLAGS).start();
+            let fresh = Address::add_fresh(&cluster.servers[0], &[kind, "--databases", "16"]);
+            compare(&cluster.servers[0], Some(fresh.password))
+        });
+    }
+}
+
+/// Returns the differences between a server and Redis. With the password of an application, Redis
+/// asks for the same one.
+type Compare<'a> = &'a dyn Fn(&Server, Option<String>) -> Vec<String>;
 
 /// Compares the replies to all files. `with_server` starts a server for each. The differences must end
 /// as `expected`.
-fn compare_all(expected: &[String], with_server: fn(Compare<'_>) -> Vec<String>) {
+fn compare_all(expected: &[String], with_server: &(dyn Fn(Compare<'_>) -> Vec<String> + Sync)) {
     if !has_command("redis-server") {
         return skip("the reference is Debian's package redis-server");
     }
@@ -259,9 +320,16 @@ fn compare_all(expected: &[String], with_server: fn(Compare<'_>) -> Vec<String>)
     let files = Mutex::new(files);
     let compare = |(file, program): (PathBuf, &Path)| {
         let (_redis, theirs, _folder) = start_program(program, "16");
-        with_server(&|server| {
-            let sides = [theirs, redis_address(server)];
-            let sides = sides.map(|address| Side { address, connections: BTreeMap::new() });
+        with_server(&|server, password| {
+            if let Some(password) = &password {
+                let request = format!("CONFIG SET requirepass {password}");
+                assert_eq!(Resp::connect(theirs).last_of(&request), "+OK");
+            }
+            let sides = [theirs, redis_address(server)].map(|address| Side {
+                address,
+                password: password.clone(),
+                connections: BTreeMap::new(),
+            });
             differences(&file, sides)
         })
     };

@@ -5,8 +5,7 @@ const readline = require('node:readline');
 const { setTimeout } = require('node:timers/promises');
 const { Queue, QueueEvents, Worker } = require('bullmq');
 
-const { hostname, port } = new URL(process.env.REDIS_URL);
-const connection = { host: hostname, port: Number(port) };
+const connection = { url: process.env.REDIS_URL };
 const log = process.env.JOB_LOG;
 
 async function perform({ name }) {

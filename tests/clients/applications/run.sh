@@ -6,7 +6,7 @@
 #   run.sh NAME send HOST:PORT              enqueues a job for each line of input, which is the job's name
 #   run.sh NAME call HOST:PORT              does the same, then waits for the results (Sidekiq has none)
 #
-# NAME is a file of this folder up to its last underscore, or sidekiq7. All queues behave alike:
+# An address may begin with APPLICATION:PASSWORD@. NAME is a file of this folder up to its last underscore, or sidekiq7. All queues behave alike:
 #
 # * For each job that is enqueued, the producer prints its name and the time before the request, in seconds since 1970.
 # * A job appends its name and the time to the file $JOB_LOG. Its result is its name in upper case, which `call` checks.

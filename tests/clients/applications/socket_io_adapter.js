@@ -67,7 +67,8 @@ async function main() {
     assert.deepEqual(sockets.map(({ id }) => id).sort(), [one.client.id, other.client.id].sort());
     other.io.on('ping', (reply) => reply('pong'));
     assert.deepEqual(await one.io.serverSideEmitWithAck('ping'), ['pong']);
-    await checkThatApplicationsDoNotMeet();
+    // A client with an application's password has its own channels already, and may not change that setting.
+    if (!new URL(process.env.REDIS_URL).password) await checkThatApplicationsDoNotMeet();
     process.exit();
 }
 

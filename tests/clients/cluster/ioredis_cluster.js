@@ -4,7 +4,8 @@ const { Cluster } = require('ioredis');
 
 async function main() {
     const addresses = process.argv.slice(2);
-    const client = new Cluster(addresses.map((address) => `redis://${address}`));
+    const urls = addresses.map((address) => `redis://${address}`);
+    const client = new Cluster(urls, { redisOptions: { password: new URL(urls[0]).password } });
     const keys = Array.from({ length: 300 }, (_, i) => `ioredis_cluster:${i}`);
 
     for (const key of keys) assert.equal(await client.set(key, `value of ${key}`), 'OK');

@@ -4,8 +4,10 @@ const { createCluster } = require('redis');
 
 async function main() {
     const addresses = process.argv.slice(2);
+    const rootNodes = addresses.map((address) => ({ url: `redis://${address}` }));
+    const defaults = { password: new URL(rootNodes[0].url).password || undefined };
     // It connects to a server only when it has something to send.
-    const client = createCluster({ rootNodes: addresses.map((address) => ({ url: `redis://${address}` })), minimizeConnections: true });
+    const client = createCluster({ rootNodes, defaults, minimizeConnections: true });
     client.on('error', (error) => console.error(error));
     await client.connect();
     const keys = Array.from({ length: 300 }, (_, i) => `node_redis_cluster:${i}`);

@@ -1,12 +1,13 @@
 # redis-py's cluster client, with the addresses of all servers.
 import sys
 from unittest import TestCase
+from urllib.parse import urlsplit
 
 from redis.cluster import ClusterNode, RedisCluster
 
 expect = TestCase()
-addresses = [address.rsplit(":", 1) for address in sys.argv[1:]]
-client = RedisCluster(startup_nodes=[ClusterNode(host, int(port)) for host, port in addresses])
+addresses = [urlsplit(f"redis://{address}") for address in sys.argv[1:]]
+client = RedisCluster(startup_nodes=[ClusterNode(it.hostname, it.port) for it in addresses], password=addresses[0].password)
 expect.assertEqual(len(client.get_primaries()), len(addresses))
 
 keys = [f"redis_py_cluster:{i}" for i in range(300)]

@@ -2,6 +2,7 @@
 //!
 //! | module | what it gives |
 //! |---|---|
+//! | [`addresses`] | applications that `kvclient` adds, and their addresses |
 //! | [`applications`] | applications, added by the command `APP` |
 //! | [`binaries`] | paths of the project's binaries, built once for each run of the tests |
 //! | [`browser`] | a Chromium that shows a page |
@@ -40,6 +41,7 @@
     reason = "it is test code, which says what it expects by failing"
 )]
 
+pub mod addresses;
 pub mod applications;
 pub mod binaries;
 pub mod browser;

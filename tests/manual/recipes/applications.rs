@@ -1,245 +1,101 @@
-//! What applications store and do while recipes run. Each panics at its first loss or error.
+//! docs/guide/several-applications.md and cache.md: the life of applications.
 
-use std::collections::BTreeSet;
-use std::ops::Range;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::collections::VecDeque;
 
-use harness::resp::Resp;
-use harness::{eventually, eventually_some};
+use harness::addresses::Address;
+use harness::eventually;
 
-use super::production::Login;
+use super::neighbours::{Busy, Cache, ColdKeys, Queue};
+use super::page::Page;
+use super::production::Home;
+use super::shell::Shell;
+use super::site::Site;
 
-/// Keys of one request.
-const BATCH_COUNT: usize = 50;
+/// The plain database that the page adopts.
+const ADOPTED: u8 = 6;
 
-/// Strings that are written once and never used, so eviction would take them first.
-#[derive(Clone, Debug)]
-pub(super) struct ColdKeys {
-    pub(super) database: u8,
-    pub(super) count: usize,
+/// Returns a page's commands. Those that ask a reader get the answer as a flag.
+fn commands_of(page: &str) -> VecDeque<String> {
+    let answered = |command: String| {
+        let asks = command.ends_with("--drop-old") || command.contains("app remove");
+        if asks { command + " --yes" } else { command }
+    };
+    Page::of_guide(page).commands().into_iter().map(answered).collect()
 }
 
-impl ColdKeys {
-    pub(super) const VALUE_LEN: usize = 1000;
+pub(super) fn add_change_adopt_and_remove(site: &mut Site) {
+    let mut shell = site.production.shell();
+    let commands = &mut commands_of("several-applications");
+    let shop = Address::printed_in(&shell.run_through(commands, "app add shop"));
+    let pages = Address::printed_in(&shell.run_through(commands, "app add pages"));
+    let connect = |address| site.production.connect_by(address).unwrap();
+    let added = ColdKeys { home: Home::Application("shop"), count: 100 };
+    added.write(&mut connect(&shop));
+    assert_eq!(connect(&pages).last_of("SET cold:0 cached,FLUSHALL,SET page 1,DBSIZE"), ":1");
 
-    fn value(number: usize) -> String {
-        format!("{number:0len$}", len = Self::VALUE_LEN)
-    }
+    let queue = Busy::start(Queue::with_backlog(connect(&shop), connect(&shop)), Queue::turn);
+    let list = shell.run_through(commands, "app list");
+    assert!(["shop", "pages", "4 GiB"].iter().all(|it| list.contains(it)), "{list}");
+    assert_eq!(connect(&shop).last_of("SELECT 1,DBSIZE"), ":0");
+    change_password(site, &mut shell, commands, &shop, queue);
+    let adopted = adopt_database(site, &mut shell, commands);
 
-    /// Stores them. Every other one has a time to live, as sessions do.
-    pub(super) fn write(&self, client: &mut Resp) {
-        let set = |number: usize| {
-            let expiry = if number.is_multiple_of(2) { " EX 86400" } else { "" };
-            format!("SET cold:{number} {}{expiry}", Self::value(number))
-        };
-        for batch in (0..self.count).map(set).collect::<Vec<_>>().chunks(BATCH_COUNT) {
-            client.send_together(batch);
-            batch.iter().for_each(|_| assert_eq!(client.gist(), "+OK"));
-        }
-    }
-
-    pub(super) fn assert_kept(&self, client: &mut Resp) {
-        let missing = missing_keys(client, "cold", 0..self.count, Self::value);
-        assert!(missing.is_empty(), "{} keys are lost or changed of {self:?}", missing.len());
-        let ttl = client.number("TTL cold:0");
-        assert!(ttl.is_some_and(|ttl| (1..=86_400).contains(&ttl)), "{ttl:?} in {self:?}");
-    }
+    shell.run_all(commands.drain(..));
+    assert!(site.production.connect_by(&pages).is_err(), "a removed application lets nobody in");
+    drop(shell);
+    site.protect(added);
+    site.protect(adopted);
 }
 
-/// Returns the numbers for which `PREFIX:NUMBER` does not have its value.
-fn missing_keys(
-    client: &mut Resp,
-    prefix: &str,
-    numbers: Range<usize>,
-    value: fn(usize) -> String,
-) -> Vec<usize> {
-    let mut missing = Vec::new();
-    for batch in numbers.collect::<Vec<_>>().chunks(BATCH_COUNT) {
-        let gets: Vec<_> = batch.iter().map(|number| format!("GET {prefix}:{number}")).collect();
-        client.send_together(&gets);
-        missing.extend(batch.iter().filter(|number| client.gist() != value(**number)));
-    }
-    missing
+/// Has a busy queue switch to a new password between the page's two commands.
+fn change_password(
+    site: &Site,
+    shell: &mut Shell<'_>,
+    commands: &mut VecDeque<String>,
+    old: &Address,
+    queue: Busy<Queue>,
+) {
+    let new = Address::printed_in(&shell.run_through(commands, "app password"));
+    queue.wait_for_progress();
+    let connect = || site.production.connect_by(&new).unwrap();
+    let queue = Busy::start(queue.stop().moved_to(connect(), connect()), Queue::turn);
+    shell.run_through(commands, "--drop-old");
+    assert!(site.production.connect_by(old).is_err(), "the old password has ended");
+    queue.wait_for_progress();
+    queue.stop().assert_kept();
 }
 
-/// An application that repeats one turn in a thread of its own.
-pub(super) struct Busy<T> {
-    thread: Option<JoinHandle<T>>,
-    turn_count: Arc<AtomicUsize>,
-    is_over: Arc<AtomicBool>,
+/// Adopts a database while its queue runs. Then the worker switches, and the producer stays.
+fn adopt_database(site: &Site, shell: &mut Shell<'_>, commands: &mut VecDeque<String>) -> ColdKeys {
+    assert_eq!(site.admin().last_of(&format!("CACHE SET {ADOPTED} 0 noeviction")), "+OK");
+    let keys = ColdKeys { home: Home::Application("billing"), count: 100 };
+    keys.write(&mut site.client(ADOPTED));
+    let queue = Queue::with_backlog(site.client(ADOPTED), site.client(ADOPTED));
+    let queue = Busy::start(queue, Queue::turn);
+    let address = Address::printed_in(&shell.run_through(commands, "--adopt"));
+    queue.wait_for_progress();
+
+    let worker = site.production.connect_by(&address).unwrap();
+    let queue = Busy::start(queue.stop().moved_to(site.client(ADOPTED), worker), Queue::turn);
+    queue.wait_for_progress();
+    queue.stop().assert_kept();
+    keys
 }
 
-impl<T: Send + 'static> Busy<T> {
-    pub(super) fn start(mut application: T, turn: fn(&mut T)) -> Self {
-        let turn_count = Arc::new(AtomicUsize::new(0));
-        let is_over = Arc::new(AtomicBool::new(false));
-        let (counted, stopped) = (Arc::clone(&turn_count), Arc::clone(&is_over));
-        let thread = thread::spawn(move || {
-            while !stopped.load(Relaxed) {
-                turn(&mut application);
-                counted.fetch_add(1, Relaxed);
-            }
-            application
-        });
-        Self { thread: Some(thread), turn_count, is_over }
-    }
+/// Runs the page about caches, and then fills that cache beyond a small limit.
+pub(super) fn add_a_cache(site: &mut Site) {
+    let mut shell = site.production.shell();
+    let commands = &mut commands_of("cache");
+    let address = Address::printed_in(&shell.run_through(commands, "app add pages"));
+    shell.run_all(commands.drain(..));
+    let page = Page::of_guide("cache");
+    shell.run(&page.inline("kvclient app set", "40GiB").replace("40GiB", "1MiB"));
 
-    /// Waits until it has had some more turns, none of which has failed.
-    pub(super) fn wait_for_progress(&self) {
-        let name = std::any::type_name::<T>();
-        let goal = self.turn_count.load(Relaxed) + 20;
-        eventually(&format!("{name} goes on"), || {
-            assert!(!self.thread.as_ref().unwrap().is_finished(), "{name} has failed");
-            self.turn_count.load(Relaxed) >= goal
-        });
-    }
-
-    pub(super) fn stop(mut self) -> T {
-        self.is_over.store(true, Relaxed);
-        self.thread.take().unwrap().join().expect("no application fails")
-    }
-}
-
-impl<T> Drop for Busy<T> {
-    fn drop(&mut self) {
-        self.is_over.store(true, Relaxed);
-    }
-}
-
-/// Paces an application, so that it leaves the recipes some of the processors.
-fn wait_out() {
-    thread::sleep(Duration::from_millis(10));
-}
-
-/// A job queue with a backlog: the list `waiting` has numbers, and each job a key `job:NUMBER`.
-pub(super) struct Queue {
-    producer: Resp,
-    worker: Resp,
-    /// The jobs that wait.
-    pub(super) waiting: Range<usize>,
-}
-
-impl Queue {
-    pub(super) const BACKLOG_COUNT: usize = 200;
-
-    pub(super) fn with_backlog(producer: Resp, worker: Resp) -> Self {
-        let mut queue = Self { producer, worker, waiting: 0..0 };
-        (0..Self::BACKLOG_COUNT).for_each(|_| queue.add_job());
-        queue
-    }
-
-    /// Returns the application after a restart with another address or database.
-    pub(super) fn moved_to(self, producer: Resp, worker: Resp) -> Self {
-        Self { producer, worker, ..self }
-    }
-
-    fn add_job(&mut self) {
-        let number = self.waiting.end;
-        let requests = format!("MULTI,SET job:{number} {number},LPUSH waiting {number},EXEC");
-        self.waiting.end += 1;
-        assert_eq!(self.producer.last_of(&requests), format!("+OK :{}", self.waiting.len()));
-    }
-
-    pub(super) fn turn(&mut self) {
-        self.add_job();
-        let number = self.waiting.next().unwrap();
-        assert_eq!(self.worker.last_of("BRPOP waiting 0"), format!("waiting {number}"));
-        assert_eq!(self.worker.last_of(&format!("GETDEL job:{number}")), number.to_string());
-        wait_out();
-    }
-
-    /// Asserts that the database has a backlog without a gap, whose jobs all have their keys.
-    /// Returns their numbers.
-    pub(super) fn backlog_in(client: &mut Resp) -> Range<usize> {
-        let listed = client.last_of("LRANGE waiting 0 -1");
-        let numbers: Vec<usize> = listed.rsplit(' ').filter_map(|it| it.parse().ok()).collect();
-        assert!(numbers.len() >= Self::BACKLOG_COUNT, "the backlog is `{listed}`");
-        let backlog = numbers[0]..numbers[0] + numbers.len();
-        assert!(backlog.clone().eq(numbers), "{listed}");
-        assert_eq!(missing_keys(client, "job", backlog.clone(), |it| it.to_string()), [0; 0]);
-        backlog
-    }
-
-    pub(super) fn assert_kept(&mut self) {
-        assert_eq!(Self::backlog_in(&mut self.worker), self.waiting);
-    }
-}
-
-/// A cache that gets new keys all the time.
-pub(super) struct Cache {
-    client: Resp,
-    key_count: usize,
-}
-
-impl Cache {
-    pub(super) const VALUE_LEN: usize = 8000;
-    /// Keys of one turn.
-    const PIPELINE_COUNT: usize = 4;
-
-    pub(super) fn new(client: Resp) -> Self {
-        Self { client, key_count: 0 }
-    }
-
-    pub(super) fn turn(&mut self) {
-        let numbers = self.key_count..self.key_count + Self::PIPELINE_COUNT;
-        self.key_count = numbers.end;
-        let value = "v".repeat(Self::VALUE_LEN);
-        let sets: Vec<_> = numbers.map(|number| format!("SET cached:{number} {value}")).collect();
-        self.client.send_together(&sets);
-        sets.iter().for_each(|_| assert_eq!(self.client.gist(), "+OK"));
-        wait_out();
-    }
-}
-
-/// Hears of each job that a [`Queue`] stores.
-pub(super) struct Subscriber {
-    client: Resp,
-    heard: BTreeSet<usize>,
-}
-
-impl Subscriber {
-    /// The events that it needs: those of strings, on the channels of keys.
-    pub(super) const LETTERS: &str = "$K";
-
-    /// Subscribes, and returns when events of all primaries arrive. Until then the server may
-    /// disconnect it, because notifications have only just been switched on.
-    pub(super) fn new(login: &Login) -> Self {
-        let probes: Vec<_> = (0..BATCH_COUNT).map(|number| format!("probe:{number}")).collect();
-        let mut writer = login.open();
-        let mut round = 0;
-        let client = eventually_some("events arrive", || {
-            round += 1;
-            let mut client = login.open();
-            let prefix = format!("__keyspace@{}__", login.database);
-            for pattern in [format!("{prefix}:job:*"), format!("{prefix}:probe:*:{round}")] {
-                client.try_ask(&["PSUBSCRIBE", &pattern]).ok()?;
-            }
-            for probe in &probes {
-                let requests = format!("SET {probe}:{round} v,DEL {probe}:{round}");
-                assert_eq!(writer.last_of(&requests), ":1");
-            }
-            probes.iter().all(|_| client.try_reply().is_ok()).then_some(client)
-        });
-        Self { client, heard: BTreeSet::new() }
-    }
-
-    pub(super) fn turn(&mut self) {
-        let message = self.client.try_reply().expect("the subscriber stays connected");
-        let message = String::from_utf8(message).unwrap();
-        if let Some(channel) = message.strip_suffix("\r\n$3\r\nset\r\n") {
-            self.heard.insert(channel.rsplit(':').next().unwrap().parse().unwrap());
-        }
-    }
-
-    /// Reads on until it has heard of all these jobs.
-    pub(super) fn hear_all(&mut self, jobs: Range<usize>) {
-        for job in jobs {
-            while !self.heard.contains(&job) {
-                self.turn();
-            }
-        }
-    }
+    let connect = || site.production.connect_by(&address).unwrap();
+    let cache = Busy::start(Cache::new(connect()), Cache::turn);
+    cache.wait_for_progress();
+    let client = &mut connect();
+    eventually("the first key is evicted", || client.number("EXISTS cached:0") == Some(0));
+    cache.stop();
+    shell.run(page.inline("kvclient app show", "pages"));
 }

@@ -1,14 +1,14 @@
 //! docs/guide/back-up.md: backups of the busy cluster come back into it, and into a new one.
 
-use super::applications::Queue;
+use super::neighbours::Queue;
 use super::page::Page;
-use super::production::Production;
+use super::production::{Home, Production};
 use super::site::{QUEUE, Site};
 
 /// Asserts that a cluster has all protected keys, and the busy queue as it was at one moment.
 fn assert_restored(site: &Site, cluster: &Production) {
     for keys in site.protected() {
-        keys.assert_kept(&mut cluster.connect(1, "jobs", keys.database));
+        keys.assert_kept(&mut cluster.connect_to(keys.home));
     }
     Queue::backlog_in(&mut cluster.connect(1, "jobs", QUEUE));
 }
@@ -23,7 +23,7 @@ pub(super) fn back_up_and_restore(site: &mut Site) {
     site.wait_for_neighbours();
 
     for keys in site.protected() {
-        assert_eq!(site.client(keys.database).number("DEL cold:0 cold:1"), Some(2));
+        assert_eq!(site.production.connect_to(keys.home).number("DEL cold:0 cold:1"), Some(2));
     }
     shell.run(restore("--keep-existing"));
 
@@ -35,6 +35,9 @@ pub(super) fn back_up_and_restore(site: &mut Site) {
 
     let admin = &mut new.connect(0, "alice", 0);
     assert_eq!(admin.last_of("FLUSHALL"), "+OK");
+    for name in ["billing", "orders", "pages", "shop"] {
+        assert_eq!(new.connect_to(Home::Application(name)).last_of("FLUSHALL"), "+OK");
+    }
     shell.run(restore("all.backup"));
     assert_restored(site, &new);
 

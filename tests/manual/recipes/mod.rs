@@ -1,16 +1,16 @@
 //! Runs the guide's recipes, taken from its pages, on a cluster as it is in production.
 //!
 //! A recipe can be right on an empty server, and lose data beside a limit or a neighbour. So the
-//! cluster has TLS, users and a memory limit, and other applications keep it busy.
+//! cluster has TLS, users and a memory limit, and other programs keep it busy.
 //!
 //! | file | what it has |
 //! |---|---|
 //! | `page` | the commands of a page |
 //! | `production` | the cluster of the guide |
 //! | `shell` | a terminal in which a reader types the commands |
-//! | `applications` | keys, a queue, a cache and a subscriber, which expect no loss and no error |
-//! | `site` | that cluster with those applications |
-//! | `moving`, `pinning`, `backups` | the recipes |
+//! | `neighbours` | keys, a queue, a cache and a subscriber, which expect no loss and no error |
+//! | `site` | that cluster with those neighbours |
+//! | `applications`, `moving`, `pinning`, `backups` | the recipes |
 //! | `monitoring`, `sizing` | recipes with tests of their own, which need no neighbours |
 //!
 //! **A new command on one of these pages runs by itself. A new page needs a function in
@@ -21,6 +21,7 @@ mod applications;
 mod backups;
 mod monitoring;
 mod moving;
+mod neighbours;
 mod page;
 mod pinning;
 mod production;
@@ -38,9 +39,12 @@ const PROGRAMS: [&str; 5] = ["age", "rclone", "redis-cli", "redis-server", "zstd
 type Recipe = fn(&mut Site);
 
 /// In their order: each finds what the earlier ones have left.
-const RECIPES: [(&str, Recipe); 4] = [
-    ("move from Redis", moving::move_from_redis),
-    ("several applications", pinning::add_and_pin_applications),
+const RECIPES: [(&str, Recipe); 7] = [
+    ("several applications", applications::add_change_adopt_and_remove),
+    ("a cache", applications::add_a_cache),
+    ("move from Redis", moving::move_into_an_application_and_back),
+    ("move into a plain database", moving::move_into_database_0),
+    ("plain databases", pinning::give_and_pin_databases),
     ("pin sessions", pinning::pin_sessions_that_fill_most_of_the_limit),
     ("back up and restore", backups::back_up_and_restore),
 ];

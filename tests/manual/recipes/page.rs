@@ -1,4 +1,4 @@
-//! The commands of a page of the guide.
+//! The commands of a page of the manual.
 //!
 //! | in the page | is |
 //! |---|---|
@@ -15,6 +15,10 @@ pub(super) struct Page(String);
 impl Page {
     pub(super) fn of_guide(name: &str) -> Self {
         Self(read(&format!("docs/guide/{name}.md")))
+    }
+
+    pub(super) fn of_reference(name: &str) -> Self {
+        Self(read(&format!("docs/reference/{name}.md")))
     }
 
     /// Returns the part from this heading to the next.

@@ -11,6 +11,7 @@
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
 
+use harness::addresses::Address;
 use harness::cluster::STEADY;
 use harness::resp::Resp;
 use harness::{Launch, Server, eventually, eventually_some, folder};
@@ -113,11 +114,39 @@ impl Production {
         self.login(index, user, database).open()
     }
 
-    /// Returns all that such a connection needs, for a client that connects again by itself.
+    /// Connects to a place of keys without the password of an application.
+    pub(super) fn connect_to(&self, home: Home) -> Resp {
+        match home {
+            Home::Database(database) => self.connect(1, "jobs", database),
+            Home::Application(name) => {
+                let mut client = self.connect(1, "alice", 0);
+                assert_eq!(client.last_of(&format!("APP USE {name}")), "+OK");
+                client
+            }
+        }
+    }
+
+    /// Connects as a program does that is given an application's address. Returns the error of a
+    /// login that fails.
+    pub(super) fn connect_by(&self, address: &Address) -> Result<Resp, String> {
+        assert!(address.has_tls, "{address:?}");
+        address.log_in(Resp::open_encrypted(address.server, &self.tls).unwrap())
+    }
+
+    /// Returns all that a user's connection needs, for a client that connects again by itself.
     pub(super) fn login(&self, index: usize, user: &str, database: u8) -> Login {
         let address = self.servers[index].address();
         Login { address, tls: self.tls.clone(), user: user.to_owned(), database }
     }
+}
+
+/// Where keys lie.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Home {
+    /// A plain database.
+    Database(u8),
+    /// Database 0 of the application with this name.
+    Application(&'static str),
 }
 
 /// Where a client connects, and as whom.

@@ -1,8 +1,8 @@
-//! A cluster in production, with the applications that no recipe may harm.
+//! A cluster in production, with the plain clients that no recipe may harm.
 //!
 //! | database | has |
 //! |---|---|
-//! | 0 to 5 | what the recipes put there |
+//! | 0 to 7, and those of applications | what the recipes put there |
 //! | [`QUEUE`] | a queue under load with `noeviction`, and a subscriber of its keyspace events |
 //! | [`CHAT`] | channels of its own |
 //! | [`CACHE`] | a full and busy cache, under the cluster's limit and its `allkeys-lru` |
@@ -10,7 +10,7 @@
 use harness::eventually;
 use harness::resp::Resp;
 
-use super::applications::{Busy, Cache, ColdKeys, Queue, Subscriber};
+use super::neighbours::{Busy, Cache, ColdKeys, Queue, Subscriber};
 use super::production::Production;
 
 pub(super) const QUEUE: u8 = 13;
@@ -55,7 +55,7 @@ impl Site {
         site
     }
 
-    /// Returns a connection of an application.
+    /// Returns a connection of a plain client.
     pub(super) fn client(&self, database: u8) -> Resp {
         self.production.connect(1, "jobs", database)
     }
@@ -74,7 +74,7 @@ impl Site {
         &self.protected
     }
 
-    /// Waits until each of the other applications has gone on without an error.
+    /// Waits until each neighbour has gone on without an error.
     pub(super) fn wait_for_neighbours(&self) {
         self.queue.wait_for_progress();
         self.cache.wait_for_progress();
@@ -101,7 +101,7 @@ impl Site {
         self.wait_for_evictions();
         self.wait_for_neighbours();
         for keys in &self.protected {
-            keys.assert_kept(&mut self.client(keys.database));
+            keys.assert_kept(&mut self.production.connect_to(keys.home));
         }
         let admin = &mut self.admin();
         let events = admin.words("CONFIG GET notify-keyspace-events");
@@ -110,7 +110,7 @@ impl Site {
         assert!(channels.split([' ', ',']).any(|it| it == CHAT.to_string()), "{channels}");
     }
 
-    /// Stops the applications, and asserts that the queue has its jobs, and the subscriber their events.
+    /// Stops the neighbours, and asserts that the queue has its jobs, and the subscriber their events.
     pub(super) fn finish(self) {
         // The subscriber's turn ends only with a message.
         let mut subscriber = self.subscriber.stop();

@@ -5,15 +5,18 @@
 //! `all`, or names with commas between them, such as `celery,rq/own`. `RINGCASK_BINARIES` names a
 //! folder with other programs than those of this build, such as optimized ones.
 
+mod culprit;
 mod pinned;
+mod together;
 
 use crate::operations::moving::Redis;
 use crate::redis::clients::install_clients;
+use harness::addresses::{Address, KINDS};
 use harness::binaries::scratch;
 use harness::cluster::free_address;
 use harness::resp::Resp;
 use harness::tool::Group;
-use harness::{Launch, Setup, has_command, skip};
+use harness::{Cluster, Launch, Setup, has_command, skip};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -56,13 +59,18 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Lines of a program's output that are shown when a test fails: its last.
 const SHOWN_COUNT: usize = 60;
 
-/// Returns those of `names` that this run tests, and prints them.
-fn draw(names: &[&'static str], count: usize) -> Vec<&'static str> {
+/// Installs the applications. Returns `false` if the test is skipped for lack of them.
+fn has_programs() -> bool {
     if !["python3", "npm", "sidekiq"].into_iter().all(has_command) {
         skip("real applications need python3, npm and ruby-sidekiq");
-        return Vec::new();
+        return false;
     }
-    if !install_clients() {
+    install_clients()
+}
+
+/// Returns those of `names` that this run tests, and prints them.
+fn draw(names: &[&'static str], count: usize) -> Vec<&'static str> {
+    if !has_programs() {
         return Vec::new();
     }
     let drawn = match env::var("RINGCASK_APPLICATIONS").as_deref() {
@@ -114,6 +122,8 @@ fn with_binaries(setup: Setup) -> Setup {
 /// An application, with a folder for what its programs write.
 struct Application {
     name: &'static str,
+    /// What stands before the host in its address. A plain client has nothing there.
+    login: String,
     home: TempDir,
 }
 
@@ -122,7 +132,14 @@ type Times = BTreeMap<String, Vec<f64>>;
 
 impl Application {
     fn new(name: &'static str) -> Self {
-        Self { name, home: TempDir::new_in(scratch()).unwrap() }
+        Self { name, login: String::new(), home: TempDir::new_in(scratch()).unwrap() }
+    }
+
+    /// Returns one whose programs log in with the name and the password of an address.
+    fn at(name: &'static str, address: &Address) -> Self {
+        let mut application = Self::new(name);
+        application.login = address.login();
+        application
     }
 
     fn start(&self, action: &str, addresses: &[SocketAddr], input: impl Into<Stdio>) -> Group {
@@ -132,7 +149,8 @@ impl Application {
         };
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/applications/run.sh");
         let mut command = Command::new(script);
-        command.args([self.name, action]).args(addresses.iter().map(SocketAddr::to_string));
+        command.args([self.name, action]);
+        command.args(addresses.iter().map(|address| format!("{}{address}", self.login)));
         command.env("JOB_LOG", self.home.path().join("runs")).current_dir(self.home.path());
         Group::spawn(command.stdin(input).stdout(file("out")).stderr(file("err")))
     }
@@ -196,17 +214,39 @@ fn check_queue(queue: &Application, [one, other]: [SocketAddr; 2]) {
     assert!(runs["delayed"][0] >= sent["delayed"][0] + 2.0, "sent: {sent:?}, run: {runs:?}");
 }
 
+/// Runs the checks of a queue or of another application, through two servers.
+fn check(application: &Application, cluster: &Cluster) {
+    let addresses = [0, 1].map(|index| cluster.servers[index].address());
+    if QUEUES.contains(&application.name) {
+        check_queue(application, addresses);
+    } else {
+        application.wait_for_success(application.start("check", &addresses, Stdio::null()));
+    }
+}
+
 #[test]
 #[ignore = "heavy: installs applications from their registries"]
 fn real_applications_work_unmodified_on_three_servers() {
     for name in draw(&[&QUEUES[..], &OTHERS].concat(), DRAWN_COUNT) {
+        check(&Application::new(name), &with_binaries(Setup::steady(3)).start());
+    }
+}
+
+#[test]
+#[ignore = "heavy: installs applications from their registries"]
+fn real_applications_find_a_fresh_redis_in_a_pinned_and_in_a_spread_application() {
+    let names = draw(&[&QUEUES[..], &OTHERS].concat(), DRAWN_COUNT);
+    if names.is_empty() {
+        return;
+    }
+    for kind in KINDS {
         let cluster = with_binaries(Setup::steady(3)).start();
-        let addresses = [0, 1].map(|index| cluster.servers[index].address());
-        let application = Application::new(name);
-        if QUEUES.contains(&name) {
-            check_queue(&application, addresses);
-        } else {
-            application.wait_for_success(application.start("check", &addresses, Stdio::null()));
+        // The cache of django-redis is in database 1.
+        let address = Address::add_fresh(&cluster.servers[0], &[kind, "--databases", "2"]);
+        for name in &names {
+            eprintln!("{name} with {kind}");
+            check(&Application::at(name, &address), &cluster);
+            assert_eq!(address.connect_at(address.server).last_of("FLUSHALL"), "+OK");
         }
     }
 }
@@ -228,10 +268,13 @@ struct Workload {
 
 impl Workload {
     fn start(name: &'static str, addresses: [SocketAddr; 2], is_supervised: bool) -> Self {
-        let queue = Application::new(name);
+        Self::of(Application::new(name), addresses, is_supervised)
+    }
+
+    fn of(queue: Application, addresses: [SocketAddr; 2], is_supervised: bool) -> Self {
         let worker = queue.start("work", &addresses[..1], Stdio::null());
         let (producer, input) = queue.start_producer("send", addresses[1]);
-        let is_slow = name == "rq" && cfg!(debug_assertions) && given_binaries().is_none();
+        let is_slow = queue.name == "rq" && cfg!(debug_assertions) && given_binaries().is_none();
         let job_count = if is_slow { SLOW_JOB_COUNT } else { JOB_COUNT };
         Self { worker, producer, input, addresses, job_count, given_count: 0, is_supervised, queue }
     }

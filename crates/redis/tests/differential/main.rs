@@ -37,6 +37,8 @@ use std::env;
 use std::ops::Range;
 
 use compare::{Side as _, compare_sequence};
+use harness::Setup;
+use harness::addresses::{Address, KINDS};
 use harness::resp::Resp;
 use local::Local;
 use remote::{Reference, SameDigits};
@@ -60,28 +62,37 @@ fn seeds(default_count: u64) -> Range<u64> {
 
 #[test]
 fn random_commands_get_the_replies_of_redis() {
-    // They take turns, because both may use the server at `DIFFERENTIAL_ADDRESS`.
-    if let Some(reference) = Reference::start_newer() {
-        compare_seeds(seeds(NEWER_SEED_COUNT), &Templates::load_newer(), reference, Replies::Newer);
-    }
-    if let Some(reference) = Reference::start_newer() {
-        compare_seeds(seeds(NEWER_SEED_COUNT), &Templates::load(), reference, Replies::Newer);
-    }
-    if let Some(reference) = Reference::start_valkey() {
-        compare_seeds(
-            seeds(NEWER_SEED_COUNT),
-            &Templates::load_valkey(),
-            reference,
-            Replies::Newer,
-        );
-    }
-    if let Some(reference) = Reference::start_redis_8() {
-        let templates = Templates::load_redis_8();
-        compare_seeds(seeds(NEWER_SEED_COUNT), &templates, reference, Replies::Newer);
-    }
+    let address = env::var("DIFFERENTIAL_ADDRESS").ok();
+    let mut remote = address.map(|it| Resp::connect(it.parse().expect("an address and a port")));
+    compare_newer_references(&mut remote);
     if let Some(reference) = Reference::start() {
-        compare_seeds(seeds(SEED_COUNT), &Templates::load(), reference, Replies::OfRedis70);
+        let templates = Templates::load();
+        compare_seeds(seeds(SEED_COUNT), &templates, reference, Replies::OfRedis70, &mut remote);
     }
+}
+
+#[test]
+#[ignore = "heavy: builds the programs, and starts two clusters"]
+fn random_commands_get_the_replies_of_redis_in_a_pinned_and_in_a_spread_application() {
+    for kind in KINDS {
+        let cluster = Setup::steady(3).with_servers(&["--sync", "never"]).start();
+        let fresh = Address::add_fresh(&cluster.servers[0], &[kind, "--databases", "16"]);
+        // Applications need a format level that no longer has the replies of Redis 7.0.
+        compare_newer_references(&mut Some(fresh.connect_at(fresh.server)));
+    }
+}
+
+/// Compares the server behind `remote`, or else this crate, with Redis 7.4 and what came later.
+fn compare_newer_references(remote: &mut Option<Resp>) {
+    let mut compare_newer = |reference: Option<Reference>, templates: Templates| {
+        if let Some(reference) = reference {
+            compare_seeds(seeds(NEWER_SEED_COUNT), &templates, reference, Replies::Newer, remote);
+        }
+    };
+    compare_newer(Reference::start_newer(), Templates::load_newer());
+    compare_newer(Reference::start_newer(), Templates::load());
+    compare_newer(Reference::start_valkey(), Templates::load_valkey());
+    compare_newer(Reference::start_redis_8(), Templates::load_redis_8());
 }
 
 fn compare_seeds(
@@ -89,6 +100,7 @@ fn compare_seeds(
     templates: &Templates,
     mut reference: Reference,
     replies: Replies,
+    remote: &mut Option<Resp>,
 ) {
     let family = env::var("DIFFERENTIAL_FAMILY").ok();
     if let Some(name) = &family
@@ -102,8 +114,6 @@ fn compare_seeds(
         ];
         return assert!(all.iter().any(|it| it.has_family(name)), "{name} is no family");
     }
-    let address = env::var("DIFFERENTIAL_ADDRESS").ok();
-    let mut remote = address.map(|it| Resp::connect(it.parse().expect("an address and a port")));
     let mut differences = Vec::new();
     for seed in seeds {
         let steps = templates.sequence(seed, family.as_deref());
@@ -114,7 +124,7 @@ fn compare_seeds(
         local.cx.chunk_len = random.choice([1, 5, local.cx.chunk_len]).unwrap();
         local.cx.plain_len_max = 4 * local.cx.chunk_len;
         local.cx.has_redis_74_replies = replies == Replies::Newer;
-        let compared = match &mut remote {
+        let compared = match remote.as_mut() {
             Some(remote) if replies == Replies::OfRedis70 => compare_sequence(
                 &steps,
                 &mut SameDigits(remote),
