@@ -586,10 +586,13 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Returns the error for a subcommand with too many arguments.
+    /// Returns the error for a subcommand with too many arguments, or with unknown options.
     pub(crate) fn wrong_subcommand(&self) -> Failure {
-        let name = self.command.name.split('|').next().unwrap_or_default().to_ascii_uppercase();
-        let sub = String::from_utf8_lossy(self.arg(0));
+        let row_name = self.command.name.to_ascii_uppercase();
+        let (name, row_sub) = row_name.split_once('|').unwrap_or((&row_name, ""));
+        // A forwarded request begins with the row's name and its marks, not with the client's word.
+        let is_forwarded = self.arg(0).contains(&b'|');
+        let sub = if is_forwarded { row_sub.into() } else { String::from_utf8_lossy(self.arg(0)) };
         format!("ERR unknown subcommand or wrong number of arguments for '{sub}'. Try {name} HELP.")
             .into()
     }

@@ -66,13 +66,6 @@ impl Call<'_> {
         let arg = self.arg(index);
         String::from_utf8_lossy(arg.get(..NAME_LEN_MAX).unwrap_or(arg)).into_owned()
     }
-
-    /// Returns the error for options that a subcommand does not have.
-    fn wrong_options(&self) -> Failure {
-        let family = self.command.name.split('|').next().unwrap_or_default().to_uppercase();
-        let text = "ERR unknown subcommand or wrong number of arguments for";
-        format!("{text} '{}'. Try {family} HELP.", self.shown(0)).into()
-    }
 }
 
 /// Returns a count for which zero means that there is no limit.

@@ -23,7 +23,7 @@ fn parse_options(call: &Call<'_>, is_creating: bool) -> Outcome<(bool, Option<u6
                 count => count.try_into().ok(),
             };
         } else {
-            return Err(call.wrong_options());
+            return Err(call.wrong_subcommand());
         }
         index += 1;
     }
@@ -48,7 +48,7 @@ pub(super) fn create(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_
     let (may_create, read_count) = parse_options(call, true)?;
     let mut stream = open(call, db, may_create)?;
     if call.args.len() > 7 {
-        return Err(call.wrong_options());
+        return Err(call.wrong_subcommand());
     }
     let last_id = if call.is(3, "$") { stream.last_id } else { Id::parse(call.arg(3))? };
     if stream.group(call.arg(2)).is_some() {
@@ -64,7 +64,7 @@ pub(super) fn set_id(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_
     let mut stream = open(call, db, false)?;
     let group = group_in(&stream, call)?;
     if call.args.len() > 6 {
-        return Err(call.wrong_options());
+        return Err(call.wrong_subcommand());
     }
     let last_id = if call.is(3, "$") { stream.last_id } else { Id::parse_bound(call.arg(3), 0)? };
     stream.put_group(&Group { last_id, read_count, ..group })?;

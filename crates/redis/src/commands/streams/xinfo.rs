@@ -92,7 +92,7 @@ pub(super) fn stream(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_
         5 if call.is(2, "full") && call.is(3, "count") => {
             Some(call.integer(4)?.try_into().map_or(LISTED_COUNT, limit))
         }
-        _ => return Err(call.wrong_options()),
+        _ => return Err(call.wrong_subcommand()),
     };
     out.map(if listed_count.is_some() { 9 } else { 10 });
     number("length", stream.len(), out);
