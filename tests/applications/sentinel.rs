@@ -111,7 +111,10 @@ fn primary_of(cluster: &Cluster, database: u8) -> usize {
         let status = cluster.status();
         let id = *status.pinned.iter().find(|it| it.database == database)?.members.first()?;
         let address = &status.servers.iter().find(|it| it.id == id)?.address;
-        cluster.servers.iter().position(|it| it.address().to_string() == *address)
+        cluster
+            .servers
+            .iter()
+            .position(|it| it.is_running() && it.address().to_string() == *address)
     })
 }
 

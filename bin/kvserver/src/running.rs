@@ -115,8 +115,7 @@ impl Running {
         let addresses = Addresses::of(args, listeners.addresses(), is_ending)?;
         let Listeners { main: listener, redis: redis_listener, sentinel } = listeners;
         let (store, recovery) = open_store(args, &sizes)?;
-        let count_max = config.connection_count_max;
-        let facts = facts(args, &addresses, count_max, &listener, redis_listener.as_ref());
+        let facts = facts(args, &addresses, &config, &listener, redis_listener.as_ref());
         // The keys that have expired before this start do not count for `INFO`.
         drop(store.all_key_counts());
         drop(store.take_expired_counts());
@@ -146,10 +145,7 @@ impl Running {
         let memory_watch =
             MemoryWatch::start(&sizes, &context.store, context.facts.listeners(), &context.memory)
                 .map_err(no_thread)?;
-        let fitting_count = context.connection_count_max();
-        if fitting_count < count_max {
-            log::info!("the memory allows {fitting_count} connections, not {count_max}");
-        }
+        log_connection_limit(&context);
         let (server, node, threads) =
             start_node(args, secret, listener, &context, &recovery, is_ending, ends)?;
         let (dir, sync) = (args.dir.display(), sync_name(args.sync));
@@ -299,7 +295,7 @@ impl Listeners {
 fn facts(
     args: &Args,
     addresses: &Addresses,
-    connection_count_max: usize,
+    config: &net::Config,
     listener: &Listener,
     redis_listener: Option<&Listener>,
 ) -> ServerFacts {
@@ -311,10 +307,19 @@ fn facts(
         dir: args.dir.clone(),
         backup_dir: args.backup_dir.clone(),
         sync: args.sync,
-        connection_count_max,
+        connection_count_max: config.connection_count_max,
         connections: listener.counters(),
         redis_connections: redis_listener.map(Listener::counters),
         machine_memory_len: *MACHINE_LEN,
+    }
+}
+
+/// Tells the operator if the memory allows fewer connections than the flag.
+fn log_connection_limit(context: &ServerContext) {
+    let fitting_count = context.connection_count_max();
+    let count_max = context.facts.connection_count_max;
+    if fitting_count < count_max {
+        log::info!("the memory allows {fitting_count} connections, not {count_max}");
     }
 }
 

@@ -247,7 +247,7 @@ impl Request<'_> {
                 self.run_simple(records, out, &mut notices)
             }
             _ if self.has_script() => {
-                script::with_time(records.stored.allowance().script_time, || {
+                script::with_time(self.owner(), records.stored.allowance().script_time, || {
                     let ran = self.run_steps(records.reborrow(), out, &mut notices);
                     records.stored.note_script_time(script::used_time());
                     ran

@@ -55,7 +55,7 @@ pub(super) fn processor_time() -> Duration {
 
 /// Returns the time since some moment. It takes half as long as `Instant::now`, and each command of
 /// a script asks several times.
-fn wall_time() -> Duration {
+pub(super) fn wall_time() -> Duration {
     read_clock(ClockId::Monotonic)
 }
 
@@ -70,11 +70,6 @@ fn read_clock(clock: ClockId) -> Duration {
 /// meanwhile.
 pub(super) fn share_time<T>(work: impl FnOnce() -> T) -> T {
     with_limit(TIME_MAX, None, work)
-}
-
-/// Does the same with another limit.
-pub(crate) fn with_time<T>(limit: Duration, work: impl FnOnce() -> T) -> T {
-    with_limit(limit, None, work)
 }
 
 /// Runs `work`, whose scripts may go on up to `limit` when this thread's present limit has passed.

@@ -14,7 +14,7 @@
 //! |---|---|
 //! | `source`, `shebang`, `run` | a script with its arguments; its flags; running it on a keyspace |
 //! | `pool`, `vm`, `prelude.lua` | the Lua states and their stacks; one state; its globals |
-//! | `owner`, `turns` | whose script it is; which scripts run at the same time |
+//! | `owner`, `turns`, `overruns` | whose script it is; which scripts run at the same time; how long they may hold others up |
 //! | `deadline`, `heap`, `limits`, `kill` | the time of scripts; their memory; how a script is held to its limits; `SCRIPT KILL` |
 //! | `arguments`, `errors`, `values`, `tables` | what passes between Lua and Rust |
 //! | `string_library`, `pattern` | Lua's own functions, in versions that can be interrupted |
@@ -39,6 +39,7 @@ mod json_settings;
 mod kill;
 mod limits;
 mod msgpack;
+mod overruns;
 pub(crate) mod owner;
 mod pattern;
 mod pool;
@@ -55,10 +56,11 @@ mod values;
 mod vm;
 
 pub use deadline::TIME_MAX as SHORT_RUN_MAX;
-pub(crate) use deadline::{passed_short_limit, used_time, with_extension, with_time};
+pub(crate) use deadline::{passed_short_limit, used_time, with_extension};
 pub(crate) use heap::note_crowded;
 pub(crate) use kill::kill_long_runs;
 pub(crate) use limits::check_time;
+pub(crate) use overruns::with_time;
 #[cfg(feature = "mutants")]
 pub use pool::skip_turns;
 pub use pool::suspend_scripts;

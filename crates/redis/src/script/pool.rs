@@ -41,7 +41,7 @@ pub fn skip_turns() {
     SKIPS_TURNS.set(true);
 }
 
-fn skips_turns() -> bool {
+pub(super) fn skips_turns() -> bool {
     cfg!(feature = "mutants") && SKIPS_TURNS.get()
 }
 

@@ -411,7 +411,7 @@ mod tests {
             &b"local text = 'x' while true do text = (text .. text):upper():sub(-9e6) end"[..],
             b"while true do pcall(function() local _ = {} end) end",
         ] {
-            deadline::with_time(std::time::Duration::from_millis(5), || {
+            deadline::with_limit(std::time::Duration::from_millis(5), None, || {
                 assert!(vm.registered(source).is_err() && deadline::is_over());
             });
             vm = vm.recovered().unwrap().tidied().unwrap();
