@@ -57,6 +57,14 @@ const SCRIPT: &[(&str, &str)] = &[
     ("cluster raise-level", "the format level rises"),
     ("cluster pin 9", "database 9 is pinned"),
     ("cluster unpin 9", "database 9 is spread"),
+    ("app add shop --queue", "rediss://shop:rca_"),
+    ("app set shop --maxmemory 2GiB", "at most 2 GiB"),
+    ("app apply shop --databases 2", "2 databases"),
+    ("app password shop", "rediss://shop:rca_"),
+    ("put --app shop a:2 own", "stored a:2"),
+    ("app list", "pinned"),
+    ("app show shop", "2 passwords"),
+    ("app remove shop --yes", "shop is removed"),
     ("cluster recover", "slot"),
     ("cluster verify", "all copies are whole and equal"),
     ("cluster discard THIRD", "nothing to discard"),
@@ -110,6 +118,7 @@ fn every_command_of_kvclient_works_with_tls_and_users() {
     let mut left: BTreeSet<String> =
         listed(&run(&mut kvclient("--help")), "").into_iter().collect();
     left.extend(listed(&run(&mut kvclient("cluster --help")), "cluster "));
+    left.extend(listed(&run(&mut kvclient("app --help")), "app "));
     // `Secrets` has run the first two, which need no server.
     left.retain(|name| !["local", "passwd", "cluster watch"].contains(&name.as_str()));
     assert!(left.len() > 20, "{left:?}");
