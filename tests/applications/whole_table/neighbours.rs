@@ -120,7 +120,7 @@ impl Neighbour {
         let listed = format!("CLIENT LIST ID {blocked_id}");
         eventually("the client waits", || client.last_of(&listed).contains("flags=b"));
         let mut watcher = connect();
-        assert_eq!(watcher.last_of("WATCH s l new"), "+OK");
+        assert_eq!(watcher.last_of("WATCH s l"), "+OK");
         let listeners = Listeners::new(connect, marker);
         let blocked_address = blocked.own_address();
         let mut neighbour = Self {
