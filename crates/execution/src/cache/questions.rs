@@ -51,6 +51,7 @@ pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) ->
         (REPORT, [_]) => match context.rounds.measured_settings() {
             Some(settings) => holdings::report(context, node, &node.map(), &settings).to_bytes(),
             None => {
+                // The other server makes rounds, so this one has missed a change of the settings.
                 context.rounds.wake();
                 Vec::new()
             }
@@ -60,9 +61,7 @@ pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) ->
             Vec::new()
         }
         (PAUSED, [_, word]) => {
-            let (time, rest) = word.split_first_chunk()?;
-            let mask = rest.first_chunk().map_or(Databases::PLAIN.0, |it| u64::from_be_bytes(*it));
-            context.rounds.pause(Databases(mask), u64::from_be_bytes(*time));
+            note_pause(context, word)?;
             Vec::new()
         }
         (CONFIRMED, [_]) => confirmation(context, node),
@@ -78,6 +77,14 @@ pub(crate) fn answer(context: &ServerContext, node: &Node, words: &[Arg<'_>]) ->
     let mut answer = Vec::new();
     Writer::new(&mut answer, Protocol::Resp2).bulk(text);
     Some(answer)
+}
+
+/// Begins the pause that another server announces, unless its word is malformed.
+fn note_pause(context: &ServerContext, word: &[u8]) -> Option<()> {
+    let (time, rest) = word.split_first_chunk()?;
+    let mask = rest.first_chunk().map_or(Databases::PLAIN.0, |it| u64::from_be_bytes(*it));
+    context.rounds.pause(Databases(mask), u64::from_be_bytes(*time));
+    Some(())
 }
 
 pub(super) fn ask_reports(node: &Arc<Node>) -> Vec<Report> {
