@@ -99,6 +99,26 @@ fn dashboard_and_alerts_use_only_metrics_that_exist() {
     assert!(unknown.is_empty(), "{unknown:?} are not in {known:?}");
 }
 
+/// Returns promtool's test of an alert. The first hour of the series is quiet, and the second is not.
+/// The quickest bucket of `slow` stays empty.
+fn alert_test(alert: &str, series: &str, values: &str, slow: &str) -> String {
+    format!(
+        "rule_files: [{}]\nevaluation_interval: 1m\ntests:\n  - interval: 1m\n    input_series:\n      - series: '{series}'\n        \
+             values: '{values}'\n      - series: '{slow},le=\"+Inf\"}}'\n        values: '0x60 0+600x60'\n      \
+             - series: 'ringcask_key_memory_max_bytes'\n        values: '100x120'\n      \
+             - series: 'ringcask_connections_max'\n        values: '100x120'\n      \
+             - series: 'ringcask_application_requests_total'\n        values: '0+600x120'\n      \
+             - series: 'ringcask_application_slow_commands_total'\n        values: '0+60x120'\n      \
+             - series: 'ringcask_application_limit_used_ratio{{policy=\"allkeys-lru\"}}'\n        values: '1x120'\n      \
+             - series: 'ringcask_cluster_ecs_voters'\n        values: '3x120'\n      \
+             - series: 'ringcask_requests_total{{instance=\"a\"}}'\n        values: '0+600x120'\n    promql_expr_test:\n      \
+             - expr: count(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\"}}) or vector(0)\n        eval_time: 59m\n        \
+             exp_samples: [{{value: 0}}]\n      - expr: count(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\"}}) or vector(0)\n        \
+             eval_time: 110m\n        exp_samples: [{{value: 1}}]\n",
+        top().join("docs/alerts.yml").display()
+    )
+}
+
 #[test]
 fn each_alert_comes_when_it_should_and_not_before() {
     if !has_promtool() {
@@ -162,22 +182,7 @@ fn each_alert_comes_when_it_should_and_not_before() {
     assert_eq!(alerts.collect::<Vec<_>>(), cases.map(|(alert, ..)| alert));
     let folder = TempDir::new_in(scratch()).unwrap();
     for (alert, series, values) in cases {
-        // The first hour is quiet, and the second is not. The quickest bucket stays empty.
-        let test = format!(
-            "rule_files: [{}]\nevaluation_interval: 1m\ntests:\n  - interval: 1m\n    input_series:\n      - series: '{series}'\n        \
-             values: '{values}'\n      - series: '{slow},le=\"+Inf\"}}'\n        values: '0x60 0+600x60'\n      \
-             - series: 'ringcask_key_memory_max_bytes'\n        values: '100x120'\n      \
-             - series: 'ringcask_connections_max'\n        values: '100x120'\n      \
-             - series: 'ringcask_application_requests_total'\n        values: '0+600x120'\n      \
-             - series: 'ringcask_application_slow_commands_total'\n        values: '0+60x120'\n      \
-             - series: 'ringcask_application_limit_used_ratio{{policy=\"allkeys-lru\"}}'\n        values: '1x120'\n      \
-             - series: 'ringcask_cluster_ecs_voters'\n        values: '3x120'\n      \
-             - series: 'ringcask_requests_total{{instance=\"a\"}}'\n        values: '0+600x120'\n    promql_expr_test:\n      \
-             - expr: count(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\"}}) or vector(0)\n        eval_time: 59m\n        \
-             exp_samples: [{{value: 0}}]\n      - expr: count(ALERTS{{alertname=\"{alert}\",alertstate=\"firing\"}}) or vector(0)\n        \
-             eval_time: 110m\n        exp_samples: [{{value: 1}}]\n",
-            top().join("docs/alerts.yml").display()
-        );
+        let test = alert_test(alert, series, values, slow);
         let path = folder.path().join(format!("{alert}.yml"));
         fs::write(&path, test).unwrap();
         promtool(&["test", "rules", path.to_str().unwrap()], "").succeeded();

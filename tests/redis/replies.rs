@@ -148,17 +148,21 @@ fn compare_pushing(sides: &mut [Side; 2], name: char, request: &[Vec<u8>]) -> Op
     (theirs != ours).then(|| format!("  {theirs:?}\n  {ours:?}"))
 }
 
-/// Runs the requests of a file, and returns the differences.
-fn differences(file: &Path, mut sides: [Side; 2]) -> Vec<String> {
-    let text = fs::read_to_string(file).expect("the requests can be read");
-    let is_application = sides[0].password.is_some();
+/// Returns a file's requests with their indexes. An application leaves some cases out.
+fn lines_to_run(text: &str, is_application: bool) -> impl Iterator<Item = (usize, &str)> {
     let mut is_left_out = false;
-    let mut lines = text.lines().enumerate().filter(|(_, line)| {
+    text.lines().enumerate().filter(move |(_, line)| {
         if let Some(title) = line.strip_prefix("== ") {
             is_left_out = is_application && PLAIN_CASES.contains(&title);
         }
         !is_left_out && !line.trim().is_empty() && !line.starts_with('#')
-    });
+    })
+}
+
+/// Runs the requests of a file, and returns the differences.
+fn differences(file: &Path, mut sides: [Side; 2]) -> Vec<String> {
+    let text = fs::read_to_string(file).expect("the requests can be read");
+    let mut lines = lines_to_run(&text, sides[0].password.is_some());
     let mut found = Vec::new();
     while let Some((index, line)) = lines.next() {
         if line.starts_with("== ") {

@@ -1,4 +1,4 @@
-//! docs/guide/several-applications.md and cache.md: the life of applications.
+//! docs/guide/several-applications.md and docs/guide/cache.md: the life of applications.
 
 use std::collections::VecDeque;
 

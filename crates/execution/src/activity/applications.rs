@@ -6,7 +6,7 @@ use node::Node;
 use redis::LocalApplication;
 
 use super::databases::database_activities;
-use super::write_line;
+use super::line::write_line;
 use crate::cache::holdings;
 use crate::context::server_context::ServerContext;
 
@@ -50,9 +50,13 @@ pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<Application
     if applications.is_empty() {
         return Vec::new();
     }
+
+    // Data and requests are counted by stored database.
     let amounts = own_amounts(context, node);
     let databases = database_activities(context);
     let server = own_address(context, node);
+
+    // An application's part is the sum of its databases, with its shares of this server.
     let part_of = |application: &LocalApplication| {
         let entry = application.entry();
         let rule = rule_of(context, application);

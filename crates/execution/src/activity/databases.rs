@@ -6,7 +6,7 @@ use cluster::coordinator::{Activity, DatabaseStatus};
 use node::Node;
 use redis::{Counted, Counts};
 
-use super::write_line;
+use super::line::write_line;
 use crate::context::server_context::ServerContext;
 
 const _: () = assert!(redis::RECENT.as_secs() == Activity::RECENT_S);

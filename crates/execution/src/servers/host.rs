@@ -70,14 +70,10 @@ impl Servers for ServerHandle {
         Ok(gathering::report(&self.context, &self.node, report))
     }
 
-    fn spread_script(&self, source: &[u8]) {
+    fn spread_script(&self, source: &[u8], application: Option<&str>) {
         let slots = self.node.live_primaries().into_values();
-        questions::ask(self, slots, &[b"script|load"[..].into(), source.into()]);
-    }
-
-    fn spread_script_of(&self, application: &str, source: &[u8]) {
-        let slots = self.node.live_primaries().into_values();
-        let words = [b"script|load", source, application.as_bytes()].map(Into::into);
+        let mut words = vec![b"script|load"[..].into(), source.into()];
+        words.extend(application.map(|name| name.as_bytes().into()));
         questions::ask(self, slots, &words);
     }
 }

@@ -47,10 +47,7 @@ fn load(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         return Err(scripts.no_space());
     };
     // Clients may use it at another server. One that lacks it asks for the source.
-    match cx.session.application() {
-        Some(application) => cx.servers().spread_script_of(&application.name, source),
-        None => cx.servers().spread_script(source),
-    }
+    cx.servers().spread_script(source, cx.session.application().map(|it| it.name.as_str()));
     out.bulk(sha);
     Ok(())
 }

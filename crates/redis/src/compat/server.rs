@@ -193,7 +193,7 @@ impl Servers for Adapter<'_> {
         self.server.borrow_mut().execute(requests)
     }
 
-    fn spread_script(&self, source: &[u8]) {
+    fn spread_script(&self, source: &[u8], _: Option<&str>) {
         self.server.borrow_mut().spread_script(source);
     }
 }

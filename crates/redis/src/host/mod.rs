@@ -141,8 +141,8 @@ pub trait Servers {
     /// reads do not wait for any connection's earlier requests.
     fn read(&self, requests: Vec<Request<'_>>) -> Vec<Vec<u8>>;
 
-    /// Gives a script to the other servers, as far as they can be reached.
-    fn spread_script(&self, source: &[u8]);
+    /// Gives an application's script, or a plain client's, to the other servers that can be reached.
+    fn spread_script(&self, source: &[u8], application: Option<&str>);
 
     /// Returns what the servers that answer in time report of applications, as JSON.
     ///
@@ -151,9 +151,6 @@ pub trait Servers {
     fn report(&self, _report: Report<'_>) -> Outcome<Vec<u8>> {
         Err("ERR this server has no reports of applications".into())
     }
-
-    /// Gives an application's script to the other servers, as far as they can be reached.
-    fn spread_script_of(&self, _application: &str, _source: &[u8]) {}
 }
 
 impl fmt::Debug for dyn Servers + Send + Sync + '_ {

@@ -235,7 +235,7 @@ impl Servers for Host<'_> {
         unreachable!("{UNUSED}")
     }
 
-    fn spread_script(&self, _: &[u8]) {
+    fn spread_script(&self, _: &[u8], _: Option<&str>) {
         unreachable!("{UNUSED}")
     }
 }
