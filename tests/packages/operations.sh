@@ -63,6 +63,11 @@ run 'kvclient backup --to all.backup'
 run 'kvclient verify all.backup' 'no damage'
 run 'kvclient restore --cluster all.backup --keep-existing' 'kept 1 existing key'
 run 'kvclient restore --cluster all.backup --replace' 'stored 1 record'
+run 'kvclient app add shop --store' 'shop is ready'
+run 'kvclient --app shop put order 1'
+run 'kvclient backup --to all.backup'
+run 'kvclient restore --cluster all.backup --app shop --as shop-monday' 'shop-monday is ready'
+run 'kvclient --app shop-monday get order' 1
 run 'kvclient local down'
 
 member='--bootstrap 10.0.0.4:5152 --stay --secret-file /etc/ringcask/secret'
