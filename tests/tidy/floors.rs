@@ -6,7 +6,7 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 31] = [
+const FLOORS: [(&str, i8); 32] = [
     ("mutant", -1),
     ("budget", 0),
     ("spare", 0),
@@ -28,6 +28,7 @@ const FLOORS: [(&str, i8); 31] = [
     ("cluster", 3),
     ("terminal", 3),
     ("consensus", 4),
+    ("history", 4),
     ("node", 4),
     ("redis", 4),
     ("execution", 5),

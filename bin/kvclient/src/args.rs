@@ -12,6 +12,7 @@ use crate::cluster::cache::CacheArgs;
 use crate::data::compare::CompareArgs;
 use crate::data::export::ExportArgs;
 use crate::data::import::ImportArgs;
+use crate::data::record::RecordArgs;
 use crate::data::selection::Selection;
 use crate::inside::entry::is_address;
 use crate::keys::parse_database;
@@ -87,6 +88,7 @@ Examples:
   kvclient export all.txt             every string as a `put` line; --format csv makes a table, jsonl has all types
   kvclient show jobs --database 1     a key of any type
   kvclient backup --to all.backup     all data at one moment, in one file
+  kvclient backup --to past --follow  a history; `restore --cluster past --at 14:02` brings a moment back
   kvclient cluster status             servers, shares, moves, and whether all copies are there
 ";
 
@@ -171,12 +173,12 @@ pub(crate) enum OneShot {
         #[arg(value_name = "COMMAND", trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<OsString>,
     },
-    /// Pull a backup of all data with --to, or make the server copy its data to a new folder on its own machine.
+    /// Pull a backup of all data with --to, keep a history with --follow, or make the server copy its data to a new folder on its own machine.
     Backup {
         /// Make every server of the cluster do so, each in a folder inside this one, and write down what is where.
         #[arg(long)]
         cluster: bool,
-        /// Pull all data, or that of --app, over the network into this file, or with - to standard output.
+        /// Pull all data, or that of --app, over the network into this file, or with - to standard output. With --follow it names a folder.
         #[arg(long, value_name = "FILE", conflicts_with = "folder")]
         to: Option<PathBuf>,
         /// Do not tell the servers that the backup is saved. Run --confirm when it is stored for good.
@@ -185,6 +187,8 @@ pub(crate) enum OneShot {
         /// Make no backup, but tell the servers that one is saved, for the time of their last backup.
         #[arg(long, conflicts_with_all = ["cluster", "to", "no_confirm", "folder"])]
         confirm: bool,
+        #[command(flatten)]
+        recording: RecordArgs,
         /// The folder to create: a full path on the server's machine.
         #[arg(required_unless_present_any = ["to", "confirm"])]
         folder: Option<String>,
@@ -193,7 +197,7 @@ pub(crate) enum OneShot {
     ///
     /// The backup is only read, so it may be on read-only media. Only --cluster needs a server.
     Restore {
-        /// Store the data of `backup --to` or `backup --cluster` in a cluster or a standalone server. Without further options it must be empty. Missing applications are added; --app restores only one.
+        /// Store the data of `backup --to` or `backup --cluster`, or a moment of a history, in a cluster or a standalone server. Without further options it must be empty. Missing applications are added; --app restores only one.
         #[arg(long, conflicts_with = "folder")]
         cluster: bool,
         /// Begin at this part, where an earlier restore of a cluster ended.
@@ -207,7 +211,7 @@ pub(crate) enum OneShot {
         #[arg(required_unless_present = "cluster")]
         folder: Option<PathBuf>,
     },
-    /// Check all checksums and collections of a server's folder, its backup, or the backup of a cluster. No server may be using it.
+    /// Check all checksums and collections of a server's folder, its backup, the backup of a cluster, or a history, whose times it lists. No server may be using it.
     Verify {
         /// The folder, the file of `backup --to`, or - for standard input.
         #[arg(value_name = "BACKUP")]
@@ -240,7 +244,7 @@ impl OneShot {
             Self::Put { .. } | Self::Get { .. } | Self::Delete { .. } | Self::Ping => true,
             Self::Show { .. } | Self::Keys { .. } | Self::Ttl { .. } => true,
             Self::Import(_) | Self::Compare(_) | Self::Export(_) => true,
-            Self::Backup { to, .. } => to.is_some(),
+            Self::Backup { to, recording, .. } => to.is_some() && !recording.follow,
             Self::Restore { cluster, .. } => *cluster,
             _ => false,
         }

@@ -54,10 +54,11 @@ use session::Session;
 /// Runs the client with the process's arguments and returns its exit code.
 #[must_use]
 pub fn main() -> ExitCode {
-    let argv: Vec<_> = std::env::args_os().collect();
+    let mut argv: Vec<_> = std::env::args_os().collect();
     if let Some(done) = process::generate(&argv, Args::command) {
         return done;
     }
+    data::restore_history::join_time(&mut argv);
     let args = match Args::try_parse_from(options::sort(argv)) {
         Ok(args) => args,
         Err(error) => {

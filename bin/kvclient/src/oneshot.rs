@@ -26,6 +26,7 @@ use crate::data::export;
 use crate::data::follow;
 use crate::data::import;
 use crate::data::pull::{self, Confirming};
+use crate::data::record;
 use crate::data::restore_cluster;
 use crate::data::verify_cluster;
 use crate::data::verify_file;
@@ -40,6 +41,7 @@ use terminal::signals::Signals;
 use transfer::connections::redis_address::Redis;
 use transfer::connections::scope::Scope;
 use transfer::connections::server_info;
+use transfer::histories::disk_folder::is_history;
 use transfer::moves::unfinished::Unfinished;
 
 /// Runs one command.
@@ -113,34 +115,8 @@ fn run_with_files(
         }
     }
     match command {
-        OneShot::Backup { confirm: true, .. } => {
-            with_client(session, |client| Ok(pull::confirm(client)))
-        }
-        OneShot::Backup { to: Some(file), no_confirm, .. } => {
-            let confirming = if no_confirm { Confirming::Later } else { Confirming::AtOnce };
-            let status =
-                with_client(session, |client| pull::run(client, &file, application, confirming))?;
-            Ok(note_moves(session, status))
-        }
-        OneShot::Backup { folder: Some(folder), .. } => {
-            Signals::take_all(interrupt)?.finish(|| {
-                let copied = session.client().and_then(|client| copy_cluster::run(client, &folder));
-                let status = write(&copied.unwrap_or_else(|answer| answer))?;
-                Ok(note_moves(session, status))
-            })
-        }
-        OneShot::Verify { folder } => verify_cluster::run(&folder, &mut io::stdout().lock()),
-        OneShot::Restore { backup, folder: Some(_), .. } if verify_file::is_file(&backup) => {
-            complain(&"a file is restored into running servers: `kvclient restore --cluster FILE`");
-            Ok(Status::Refused)
-        }
-        OneShot::Restore { backup, folder: Some(folder), .. } => {
-            offline::restore(&backup, &folder, &mut io::stdout().lock())
-        }
-        OneShot::Restore { backup, folder: None, from_part, selection, .. } => {
-            with_client(session, |client| {
-                restore_cluster::run(client, &backup, from_part, application, selection)
-            })
+        OneShot::Backup { .. } | OneShot::Verify { .. } | OneShot::Restore { .. } => {
+            run_with_backups(command, session, application, interrupt)
         }
         OneShot::Import(args) if args.dry_run => {
             let is_known =
@@ -167,6 +143,56 @@ fn run_with_files(
             };
             // A pipe may block for ever, and leaves nothing to clean up.
             if args.is_to_file() { Signals::take_all(interrupt)?.finish(work) } else { work() }
+        }
+        other => unreachable!("{other:?} is run by the caller"),
+    }
+}
+
+/// Runs a command that makes, checks or restores a backup or a history.
+fn run_with_backups(
+    command: OneShot,
+    session: &mut Session,
+    application: Option<&str>,
+    interrupt: Interrupt,
+) -> io::Result<Status> {
+    match command {
+        OneShot::Backup { confirm: true, .. } => {
+            with_client(session, |client| Ok(pull::confirm(client)))
+        }
+        OneShot::Backup { to: Some(folder), recording, .. } if recording.follow => {
+            record::run(session.servers.clone(), session.config(), &folder, &recording)
+        }
+        OneShot::Backup { to: Some(file), no_confirm, .. } => {
+            let confirming = if no_confirm { Confirming::Later } else { Confirming::AtOnce };
+            let status =
+                with_client(session, |client| pull::run(client, &file, application, confirming))?;
+            Ok(note_moves(session, status))
+        }
+        OneShot::Backup { folder: Some(folder), .. } => {
+            Signals::take_all(interrupt)?.finish(|| {
+                let copied = session.client().and_then(|client| copy_cluster::run(client, &folder));
+                let status = write(&copied.unwrap_or_else(|answer| answer))?;
+                Ok(note_moves(session, status))
+            })
+        }
+        OneShot::Verify { folder } => verify_cluster::run(&folder, &mut io::stdout().lock()),
+        OneShot::Restore { backup, folder: Some(_), .. } if verify_file::is_file(&backup) => {
+            complain(&"a file is restored into running servers: `kvclient restore --cluster FILE`");
+            Ok(Status::Refused)
+        }
+        OneShot::Restore { backup, folder: Some(_), .. } if is_history(&backup) => {
+            complain(
+                &"a history is restored into running servers: `kvclient restore --cluster FOLDER`",
+            );
+            Ok(Status::Refused)
+        }
+        OneShot::Restore { backup, folder: Some(folder), .. } => {
+            offline::restore(&backup, &folder, &mut io::stdout().lock())
+        }
+        OneShot::Restore { backup, folder: None, from_part, selection, .. } => {
+            with_client(session, |client| {
+                restore_cluster::run(client, &backup, from_part, application, selection)
+            })
         }
         other => unreachable!("{other:?} is run by the caller"),
     }

@@ -27,6 +27,8 @@ const ONLY_KEYS: &str = "an application's password allows only put, get, show, d
 #[derive(Debug)]
 pub(crate) struct Session {
     client: Client,
+    /// The servers of the command line.
+    pub(crate) servers: Vec<String>,
     /// The way into the application, if the command line means one.
     link: Option<Link>,
     /// Whether commands may connect. After `disconnect` they may not.
@@ -42,7 +44,8 @@ impl Session {
     pub(crate) fn new(servers: Vec<String>, config: Config, entry: Option<Entry>) -> Self {
         Self {
             link: entry.map(|entry| Link::new(entry, servers.clone())),
-            client: Client::new(servers, config),
+            client: Client::new(servers.clone(), config),
+            servers,
             may_connect: true,
             flags: ClientFlags::default(),
             transaction: None,

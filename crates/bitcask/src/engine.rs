@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::append::durability::Durability;
+use crate::append::kept::Keeper;
 use crate::append::log::{Log, LogContext};
 use crate::append::sync_note_writer::SyncNoteWriter;
 use crate::background::rate_limit::{LastRun, RateLimit};
@@ -59,6 +60,7 @@ pub(crate) struct Engine {
     /// When the growing file was sealed before its time.
     pub(crate) last_early_seal: LastRun,
     pub(crate) trimmer: Trimmer,
+    pub(crate) keeper: Keeper,
     pub(crate) memory_pressure: SharedPressure,
     /// The number of the manifest's version, for appends, which do not take its lock.
     pub(crate) version: AtomicU8,
@@ -145,16 +147,24 @@ impl Engine {
         entry: &Entry,
         buf: &'b mut Vec<u8>,
     ) -> Option<Result<(Head<'b>, &'b [u8])>> {
-        let offset = u64::from(entry.offset);
-        self.files.with(entry.file, |file| {
-            let (head, value) = file.read_record(offset, entry.record_len as usize, buf)?;
-            match head.kind {
-                Kind::Put | Kind::Delete => Ok((head, value)),
-                Kind::Lost => Err(file.lost(offset)),
-                Kind::Mark | Kind::Request | Kind::Remembered => {
-                    Err(file.damaged(offset, "no record of a key"))
-                }
-            }
-        })
+        self.files.with(entry.file, |file| read_in(file, entry, buf))
+    }
+}
+
+/// Reads the record of a key where `entry` says it is in `file`.
+#[inline]
+pub(crate) fn read_in<'b>(
+    file: &DataFile,
+    entry: &Entry,
+    buf: &'b mut Vec<u8>,
+) -> Result<(Head<'b>, &'b [u8])> {
+    let offset = u64::from(entry.offset);
+    let (head, value) = file.read_record(offset, entry.record_len as usize, buf)?;
+    match head.kind {
+        Kind::Put | Kind::Delete => Ok((head, value)),
+        Kind::Lost => Err(file.lost(offset)),
+        Kind::Mark | Kind::Request | Kind::Remembered => {
+            Err(file.damaged(offset, "no record of a key"))
+        }
     }
 }

@@ -44,6 +44,10 @@ impl FileTable {
         self.map.load().get(&id).map(|file| use_it(file))
     }
 
+    pub(crate) fn get(&self, id: FileId) -> Option<Arc<DataFile>> {
+        self.map.load().get(&id).cloned()
+    }
+
     pub(crate) fn all(&self) -> Vec<Arc<DataFile>> {
         self.map.load().values().cloned().collect()
     }

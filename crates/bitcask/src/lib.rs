@@ -144,9 +144,11 @@ pub use write::{Op, Request, Write};
 #[doc(hidden)]
 pub use self::{
     append::free_space::Share,
+    append::kept::KeptRange,
     damage::ledger::{DamageCounts, Finding, RecordName},
     disk::ReadOnlyDisk,
     disk::{SyncObserver, observe_syncs},
     keydir::{CACHED_LEN_MAX, HeadSummary, Sampled, ScanHash, Usage, UsageSums},
+    store::history::{Chosen, Wanted},
     store::{FileInfo, Listed, MemoryPressure, counting_uses},
 };

@@ -164,7 +164,7 @@ pub(crate) fn newest(engine: &Engine, slot: SlotId, key: &[u8]) -> Result<Option
 
 /// How long a reader pauses while it sorts a large slot. A write needs the slot's lock several times,
 /// and would wait for some parts each time if the pause were shorter.
-const ORDERING_PAUSE: Duration = Duration::from_millis(3);
+pub(crate) const ORDERING_PAUSE: Duration = Duration::from_millis(3);
 
 /// A page of a slot's records, in the order of their lsns.
 #[derive(Debug, Default)]

@@ -15,6 +15,7 @@ use crate::error::{Context, Error, Result};
 use crate::format::file_id::FileId;
 use crate::format::manifest;
 use crate::keydir::{ENTRY_LEN, INDEX_ENTRY_LEN};
+use crate::lsn::Lsn;
 use crate::recovery::passes::{KeyFilter, Loading};
 use crate::recovery::survey::Damage;
 use crate::slot_id::SlotId;
@@ -41,6 +42,12 @@ impl Snapshot {
         let folder = engine.disk.path().to_owned();
         let hold = Arc::clone(&engine.damage.snapshots);
         Self { folder, store_id: engine.id, state, files, _hold: hold }
+    }
+
+    /// Makes a slot's records above a commit point pending in every store that is opened from now
+    /// on. No merge may have run since the slot had that commit point (R128).
+    pub fn rewind(&mut self, slot: SlotId, commit: Lsn) {
+        self.state.rewind(slot, commit);
     }
 
     /// Opens a store that has only these slots, and needs memory only for their keys. Writes to it

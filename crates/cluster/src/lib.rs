@@ -27,6 +27,7 @@
 //! | `txn/` | the coordinator of a transaction, its steps and its records |
 //! | `execution/` | the three ways to execute a request, and the choice among them |
 //! | `feed/` | the events of keyspace notifications, on their way to all servers |
+//! | `history/` | moments, and the requests of a recorder |
 //! | `coordinator/` | the decisions of the ECS |
 //! | `gossip/` | hints between servers |
 //! | `map/` | the map and its changes |
@@ -43,7 +44,6 @@
 #[macro_use]
 extern crate mutant;
 
-mod backup_label;
 mod capabilities;
 mod clocks;
 mod compat;
@@ -56,6 +56,8 @@ pub mod execution;
 pub mod feed;
 pub mod gossip;
 mod heartbeats;
+#[doc(hidden)]
+pub mod history;
 pub mod leader_search;
 pub mod lines;
 mod map;
@@ -79,7 +81,6 @@ mod types;
 mod update;
 mod write;
 
-pub use backup_label::BackupLabel;
 pub use capabilities::{Capabilities, ForwardingCapabilities};
 pub use clocks::{AgreedTime, SKEW_MAX_MS};
 pub use config::{Config, ConfigError};
@@ -89,6 +90,7 @@ pub use event::{
     StopReason, WriteOutcome,
 };
 pub use heartbeats::Heartbeats;
+pub use history::backup_label::BackupLabel;
 pub use map::feature::Feature;
 pub use map::forms::{Forms, SharedForms};
 pub use map::level::{Guarded, Level};
@@ -108,8 +110,8 @@ pub use mutant::is_planted;
 pub use mutants::{
     APPLICATION_MUTANTS, CACHE_MUTANTS, COLLECTION_MUTANTS, ELASTIC_MUTANTS, EXPIRY_MUTANTS,
     FEED_MUTANTS, FORM_MUTANTS, GOSSIP_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS,
-    LINEAGE_MUTANTS, MEMORY_MUTANTS, MUTANTS, Planted, REPAIR_MUTANTS, STANDALONE_MUTANTS,
-    TRANSACTION_MUTANTS,
+    HISTORY_MUTANTS, LINEAGE_MUTANTS, MEMORY_MUTANTS, MUTANTS, Planted, REPAIR_MUTANTS,
+    STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
 pub use server::{DamageInquiry, Renewal, UnfinishedCopy};

@@ -519,6 +519,28 @@ pub const MEMORY_MUTANTS: &[(&str, &str)] = &[
     ("no filler behind the last deletes", "R79"),
 ];
 
+/// Every defect of moments and histories that can be planted, with the rule that it breaks.
+#[doc(hidden)]
+pub const HISTORY_MUTANTS: &[(&str, &str)] = &[
+    ("a release before all have answered", "R128"),
+    ("a slot that counts after its pause", "R128"),
+    ("a slot that counts without leases", "R128"),
+    ("a pause without an end", "R128"),
+    ("a committed vote left out", "R129"),
+    ("an undecided vote applied", "R129"),
+    ("a replaced entry not kept", "R130"),
+    ("a moment that survives a clearing", "R130"),
+    ("a moment that survives a full list", "R130"),
+    ("a kept entry whose file is merged away", "R130"),
+    ("an order that misses a record over a split", "R130"),
+    ("a page below the floor", "R132"),
+    ("a floor that waits for ever", "R132"),
+    ("a floor that does not wait", "R132"),
+    ("a chain that goes on after a loss", "R133"),
+    ("a chain that goes on after a forced recovery", "R133"),
+    ("a chain that goes on after a standalone server's restart", "R133"),
+];
+
 /// A defect that is active in this thread until this value is dropped.
 #[derive(Debug)]
 pub struct Planted {
@@ -553,6 +575,7 @@ impl Planted {
             CACHE_MUTANTS,
             LIMIT_MUTANTS,
             MEMORY_MUTANTS,
+            HISTORY_MUTANTS,
             STANDALONE_MUTANTS,
         ];
         Self {

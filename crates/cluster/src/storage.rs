@@ -19,6 +19,7 @@
 
 use names::FieldExpiry;
 
+use crate::history::{Kept, MomentId};
 use crate::message::{RecordName, RequestEntry};
 use crate::storage_types::{Entry, Page, PendingInfo, Position, Refused};
 use crate::types::{Bytes, Lsn, Record, Request, SlotId};
@@ -238,6 +239,22 @@ pub trait Storage {
     /// request ids. Values are left empty, so this only reads memory. Records of one lsn stay together.
     fn list(&self, _slot: SlotId, _above: Lsn, _count_max: usize) -> Vec<Record> {
         Vec::new()
+    }
+
+    /// Keeps the published records of a recorder's moment when later ones replace them, in up to
+    /// `len_max` bytes of memory (R130). This ends the moment before, and takes no slot's lock.
+    #[doc(hidden)]
+    fn begin_moment(&mut self, _id: MomentId, _slots: &[Kept], _len_max: usize) {}
+    /// Frees those records.
+    #[doc(hidden)]
+    fn end_moment(&mut self) {}
+    /// Frees the lists of changes, because the recorder is gone.
+    #[doc(hidden)]
+    fn stop_following(&mut self) {}
+    /// Returns about the bytes of memory that tombstones take.
+    #[doc(hidden)]
+    fn tombstones_len(&self) -> u64 {
+        0
     }
 
     /// Returns the last request of a client among published records, by lsn.

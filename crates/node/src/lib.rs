@@ -16,6 +16,7 @@
 //! | `peer/` | the connections with other servers |
 //! | `ecs/` | the connections to the ECS, and the ECS of a standalone server |
 //! | `storage/` | the storage engine, syncs, metadata and backups |
+//! | `history/` | takes moments, and reads records for a recorder |
 //! | `scrub/` | reads all files now and then, and logs damage |
 //! | `feed/` | keyspace notifications: their setting, their way to all servers, and expiry |
 //! | `cache/` | evicts keys, holds up writes at a limit, and finds hot keys |
@@ -33,6 +34,7 @@ mod clock;
 mod compat;
 mod ecs;
 mod feed;
+mod history;
 mod host;
 mod metrics;
 mod node;
@@ -83,7 +85,7 @@ pub use storage::sweeper::sweep_pause;
 // What only the other crates of the workspace use.
 #[doc(hidden)]
 pub use self::{
-    ecs::standalone, peer::audience, request::front_end, request::listing::Listed,
-    request::multi_key::MultiKeyJob, request::optimistic_reads, request::read_runs,
-    request::server, storage::copies,
+    ecs::standalone, history::jobs::Prepared as PreparedHistory, peer::audience,
+    request::front_end, request::listing::Listed, request::multi_key::MultiKeyJob,
+    request::optimistic_reads, request::read_runs, request::server, storage::copies,
 };

@@ -14,6 +14,7 @@
 //! | `follow/` | copies a source that stays in use, and then its changes |
 //! | `moves/` | the checkpoint of such a move |
 //! | `preflight/` | foresees what the target's policies and limits would lose |
+//! | `histories/` | records a history in a folder, and builds its moments |
 //! | `compare/` | finds the keys that differ between two stores |
 //! | `formats/` | what sources and sinks both know of files |
 //! | `connections/` | connections in Redis's protocol |
@@ -24,6 +25,7 @@ pub mod compare;
 pub mod connections;
 pub mod follow;
 pub mod formats;
+pub mod histories;
 pub mod keys;
 pub mod moves;
 pub mod preflight;

@@ -4,6 +4,7 @@
 //!   import FILE, import redis://…    a source ──▶ the writer; `audit` checks a Redis, `dry_run` stores nothing
 //!   import --follow, --finish        `follow`
 //!   export, backup --to              a cluster ──▶ a sink (`export`, `export_dump`, `pull`)
+//!   backup --follow                  `record` keeps a history; `restore_history` and `verify_history` read it
 //!   backup --cluster FOLDER          `copy_cluster` has each server copy its data to its own disk
 //!   restore --cluster                a backup ──▶ `selection` ──▶ the writer; `restore_plan` says where keys go
 //!   compare, verify                  `compare`, `verify_cluster`, `verify_file`
@@ -11,7 +12,7 @@
 //!
 //! **Owns** the flags of these commands.
 //!
-//! **May call** the crate `transfer`, and `app/` to add the applications that a restore needs.
+//! **May call** the crates `transfer` and `history`, and `app/` to add the applications that a restore needs.
 
 pub(crate) mod audit;
 pub(crate) mod compare;
@@ -23,9 +24,12 @@ mod export_dump;
 pub(crate) mod follow;
 pub(crate) mod import;
 pub(crate) mod pull;
+pub(crate) mod record;
 mod restore_applications;
 pub(crate) mod restore_cluster;
+pub(crate) mod restore_history;
 mod restore_plan;
 pub(crate) mod selection;
 pub(crate) mod verify_cluster;
 pub(crate) mod verify_file;
+mod verify_history;

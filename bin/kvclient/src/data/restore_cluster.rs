@@ -15,6 +15,7 @@ use transfer::connections::clock::Clock;
 use transfer::connections::redis_connection::{RedisConnection, unless_refused};
 use transfer::connections::scope::{self, Scope};
 use transfer::connections::server_info;
+use transfer::histories::disk_folder::is_history;
 use transfer::moves::unfinished::Unfinished;
 use transfer::preflight::forecast::Forecast;
 use transfer::sources::source::Amount;
@@ -23,6 +24,7 @@ use transfer::writer::libraries::Libraries;
 use transfer::writer::store::{Rules, store};
 
 use super::restore_applications;
+use super::restore_history;
 use super::restore_plan::{Plan, Wanted};
 use super::selection::{Selected, Selection};
 use super::verify_file;
@@ -35,7 +37,7 @@ use transfer::sources::cluster::saved_applications;
 const WITH_DATA: &str = "--keep-existing restores the keys that it lacks, and --replace also overwrites those that it has";
 
 /// An open backup, how much there is in it, and whose keys they are.
-type Opened = (Box<dyn Source>, Amount, Contents);
+pub(super) type Opened = (Box<dyn Source>, Amount, Contents);
 
 /// Checks the backup at `path` and stores its selected keys, from part `from_part` on. With an
 /// `application`, only that one is restored.
@@ -50,7 +52,16 @@ pub(crate) fn run(
         Ok(has_pieces) => has_pieces,
         Err(error) => return Ok(refuse(&answer::explain(&error))),
     };
-    let opened = if verify_file::is_file(path) {
+    let at = selection.at.as_deref();
+    let opened = if is_history(path) {
+        let interrupt = client.config().interrupt.clone().unwrap_or_default();
+        restore_history::open(path, at, from_part, application, interrupt)
+    } else if at.is_some() {
+        Err(format!(
+            "nothing was restored: --at needs the folder of `backup --follow`, and {} has no history",
+            path.display()
+        ))
+    } else if verify_file::is_file(path) {
         open_file(path).map_err(|why| format!("nothing was restored: {}: {why}", path.display()))
     } else {
         open_folder(path, from_part)

@@ -6,6 +6,7 @@
 //! | plain | to the plain database of that number |
 //! | plain, but an application of the target has adopted that number | nowhere, unless `--as` names that application |
 //!
+//! `--map-db` gives databases other numbers, among the plain ones or within an application.
 //! So each database has at most one route, and no number decides which application gets a key.
 
 use std::collections::BTreeMap;
@@ -60,12 +61,14 @@ impl Plan {
             plan.want(saved, selection.new_name.as_deref().unwrap_or(name), present)?;
             return Ok(plan);
         }
-        if let Some(database) = selection.database {
-            check_is_plain(&contents, database)?;
-        }
+        let named = selection.named_databases();
+        named.iter().try_for_each(|(database, _)| check_is_plain(&contents, *database))?;
         match (&selection.new_name, selection.database) {
             (Some(name), Some(database)) => plan.route_to_adopter(database, name, present)?,
-            (Some(_), None) => return Err("--as needs --app or --database".to_owned()),
+            (Some(_), None) if named.is_empty() => {
+                return Err("--as needs --app or --database".to_owned());
+            }
+            (Some(name), None) => plan.route_into(name, &named, present)?,
             (None, _) => plan.route_plain(&contents, selection, present),
         }
         plan.is_whole = !selection.is_partial();
@@ -73,7 +76,7 @@ impl Plan {
             for saved in &contents.applications {
                 plan.want(saved, &saved.name, present)?;
             }
-        } else if selection.database.is_none() && !contents.applications.is_empty() {
+        } else if named.is_empty() && !contents.applications.is_empty() {
             plan.notes.push(format!(
                 "note: without --app, --prefix restores no keys of these applications: {}",
                 names_in(&contents)
@@ -99,18 +102,42 @@ impl Plan {
     }
 
     fn route_plain(&mut self, contents: &Contents, selection: &Selection, present: &[Description]) {
-        let is_selected = |database: &u8| selection.database.is_none_or(|it| it == *database);
-        for database in contents.plain.iter().copied().filter(is_selected) {
+        for &source in &contents.plain {
+            let Some(database) = selection.target_of(source) else { continue };
             match present.iter().find(|application| application.databases.contains(&database)) {
-                None => self.routes.add(database, Route { scope: Scope::PLAIN, database }),
-                Some(Description { name, .. }) => {
+                None => self.routes.add(source, Route { scope: Scope::PLAIN, database }),
+                Some(Description { name, .. }) if source == database => {
                     let why = format!(
                         "of database {database}, which now belongs to the application {name}; --database {database} --as {name} restores them there"
                     );
-                    self.refusals.insert(database, why);
+                    self.refusals.insert(source, why);
+                }
+                Some(Description { name, .. }) => {
+                    let why = format!(
+                        "of database {source}, because database {database} belongs to the application {name}; choose another with --map-db"
+                    );
+                    self.refusals.insert(source, why);
                 }
             }
         }
+    }
+
+    /// Leads plain databases of the backup into those of an application of the target.
+    fn route_into(
+        &mut self,
+        name: &str,
+        pairs: &[(u8, u8)],
+        present: &[Description],
+    ) -> Result<(), String> {
+        let found = present.iter().find(|it| it.name == name && it.stage == Stage::Ready);
+        let scope = Scope::from(found.cloned().ok_or(format!("there is no application {name}"))?);
+        for &(source, database) in pairs {
+            if database >= scope.database_count() {
+                return Err(scope.lack_of(database.into()));
+            }
+            self.routes.add(source, Route { scope: scope.clone(), database });
+        }
+        Ok(())
     }
 
     /// Leads a plain database of the backup into the application that has adopted it since.
@@ -134,9 +161,7 @@ impl Plan {
     /// Leads the selected databases of an application of the backup into `scope`.
     pub(super) fn route(&mut self, saved: &SavedApplication, scope: &Scope, selection: &Selection) {
         for (database, stored) in (0..).zip(saved.databases.iter().copied()) {
-            if selection.database.is_some_and(|chosen| chosen != database) {
-                continue;
-            }
+            let Some(database) = selection.target_of(database) else { continue };
             if database < scope.database_count() {
                 self.routes.add(stored, Route { scope: scope.clone(), database });
             } else {
@@ -172,7 +197,8 @@ fn find_saved<'c>(
             "the backup has no application {name}{others}. If {name} has adopted a database since, leave out --app, and add --database NUMBER --as {name}"
         ));
     };
-    match selection.database.filter(|it| usize::from(*it) >= saved.databases.len()) {
+    let mut named = selection.named_databases().into_iter().map(|(database, _)| database);
+    match named.find(|it| usize::from(*it) >= saved.databases.len()) {
         Some(database) => Err(format!("in the backup, {name} has no database {database}")),
         None => Ok(saved),
     }

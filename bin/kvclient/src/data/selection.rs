@@ -5,7 +5,9 @@ use std::ffi::OsString;
 use std::io;
 
 use crate::keys::parse_database;
+use names::DATABASE_COUNT;
 use terminal::show;
+use transfer::connections::redis_databases::DatabaseMap;
 use transfer::connections::routes::Routes;
 use transfer::connections::scope::Scope;
 use transfer::keys::entry::{Found, Place};
@@ -20,16 +22,22 @@ pub(crate) struct Selection {
     /// Restore only this database; with --app, by the application's own number. The cluster may have data.
     #[arg(long, value_name = "NUMBER", value_parser = parse_database)]
     pub(super) database: Option<u8>,
+    /// Restore only these databases, and give them these numbers, such as 3:9. The cluster may have data.
+    #[arg(long, value_name = "FROM:TO[,FROM:TO...]", conflicts_with = "database", value_parser = parse_map)]
+    map_db: Option<DatabaseMap>,
+    /// Of a history, restore the last moment until this time: 14:02, '2027-01-04 14:02:50', 2027-01-04T14:02:50Z, or 10m for ten minutes ago [default: the newest].
+    #[arg(long, value_name = "TIME")]
+    pub(super) at: Option<String>,
     /// Restore only keys that begin with this. The cluster may have data.
     #[arg(long, value_name = "PREFIX")]
     pub(super) prefix: Option<OsString>,
-    /// Restore into a cluster that has data, and keep its keys as they are [default with --database or --prefix].
+    /// Restore into a cluster that has data, and keep its keys as they are [default with --database, --map-db or --prefix].
     #[arg(long, conflicts_with = "replace")]
     keep_existing: bool,
     /// Restore into a cluster that has data, and replace its keys by those of the backup.
     #[arg(long)]
     replace: bool,
-    /// With --app: restore it under this name; a new application gets a new password. With --database alone: restore it into this application, which has adopted it.
+    /// With --app: restore it under this name; a new application gets a new password. With --database alone: restore it into this application, which has adopted it. With --map-db alone: into this application's databases.
     #[arg(long = "as", value_name = "NAME", value_parser = parse_name)]
     pub(super) new_name: Option<String>,
 }
@@ -38,15 +46,39 @@ fn parse_name(name: &str) -> Result<String, applications::Error> {
     applications::check_name(name).map(|()| name.to_owned())
 }
 
+fn parse_map(text: &str) -> Result<DatabaseMap, &'static str> {
+    let map: DatabaseMap = text.parse()?;
+    let is_possible = map.pairs().iter().all(|(from, _)| *from < u32::from(DATABASE_COUNT));
+    if is_possible {
+        Ok(map)
+    } else {
+        Err("a backup has databases 0 to 15; --app names an application's")
+    }
+}
+
 impl Selection {
+    /// Returns each database that an option names, with the number that it gets.
+    pub(super) fn named_databases(&self) -> Vec<(u8, u8)> {
+        let mapped = self.map_db.iter().flat_map(DatabaseMap::pairs);
+        let mapped = mapped.filter_map(|(from, to)| Some((from.try_into().ok()?, to)));
+        mapped.chain(self.database.map(|database| (database, database))).collect()
+    }
+
+    /// Returns the number that a database gets, if it is selected.
+    pub(super) fn target_of(&self, database: u8) -> Option<u8> {
+        let named = self.named_databases();
+        let target = named.iter().find(|(from, _)| *from == database).map(|(_, to)| *to);
+        if named.is_empty() { Some(database) } else { target }
+    }
+
     /// Returns whether no option says what becomes of existing keys, so that there must be none.
     pub(super) fn needs_empty_cluster(&self) -> bool {
         !(self.is_partial() || self.keep_existing || self.replace)
     }
 
-    /// Returns whether only a database or a prefix is wanted, and so no library of functions.
+    /// Returns whether only some databases or a prefix are wanted, and so no library of functions.
     pub(super) fn is_partial(&self) -> bool {
-        self.database.is_some() || self.prefix.is_some()
+        self.database.is_some() || self.map_db.is_some() || self.prefix.is_some()
     }
 
     pub(super) fn existing(&self) -> Existing {

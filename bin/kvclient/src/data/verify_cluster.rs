@@ -9,16 +9,20 @@ use crate::offline;
 use terminal::exit_status::{Status, complain};
 use terminal::show::count;
 
-use super::verify_file;
+use super::{verify_file, verify_history};
 use transfer::formats::backup_manifest::{
     self, Manifest, NAME, Slots, copy_names, is_store, label_of, slot_of,
 };
+use transfer::histories::disk_folder::is_history;
 use transfer::sources::cluster::saved_applications;
 
 /// Checks a server's folder or any backup, and reports the result.
 pub(crate) fn run(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
     if verify_file::is_file(folder) {
         return verify_file::run(folder, out);
+    }
+    if is_history(folder) {
+        return verify_history::run(folder, out);
     }
     if is_of_cluster(folder) {
         return run_for_cluster(folder, out);

@@ -7,6 +7,7 @@
 //! | `free_space` | divides the reserve of a full disk |
 //! | `durability` | shares one sync among all threads that wait |
 //! | `publish` | makes records visible to readers |
+//! | `kept` | keeps replaced entries for a recorder's moment |
 //! | `commit_point_writer` | stores how far each slot is committed |
 //! | `sync_note_writer` | notes how much is durable, so that a start notices its loss |
 //!
@@ -19,6 +20,7 @@ pub(crate) mod batch;
 pub(crate) mod commit_point_writer;
 pub(crate) mod durability;
 pub(crate) mod free_space;
+pub(crate) mod kept;
 pub(crate) mod log;
 pub(crate) mod publish;
 pub(crate) mod sync_note_writer;

@@ -114,6 +114,11 @@ impl Engine {
                     }
                 }
             }
+            if self.keeper.is_keeping()
+                && let Some(old) = effect.replaced.filter(|old| !slot.table.is_cleared(old))
+            {
+                self.keep_replaced(info.generation.slot(), info.key, old, info.entry.lsn);
+            }
             if effect.is_live && info.entry.is_users() {
                 slot.table.note_write(hash, info.key, self.keydir.use_time_s());
             } else if effect.is_live

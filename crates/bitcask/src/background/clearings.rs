@@ -13,6 +13,7 @@ impl Engine {
     /// Applies a database's new clearing to its locked slot. Returns the entries that it has removed.
     #[cold]
     pub(crate) fn clear(&self, slot: &mut Slot, info: &RecordInfo<'_>, database: u8) -> Vec<Entry> {
+        self.note_clearing(info.generation.slot(), info.entry.lsn);
         slot.table.clear(database, info.entry.lsn);
         if slot.table.after(ScanHash::FIRST).is_none() {
             return slot.table.remove_cleared(ScanHash::FIRST, self.keydir.hasher());

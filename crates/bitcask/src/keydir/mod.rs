@@ -47,7 +47,7 @@ pub(crate) use prefetch::PREFETCH_COUNT;
 pub use record_cache::CACHED_LEN_MAX;
 pub(crate) use request_table::RequestTable;
 pub(crate) use slot_index::Holding;
-pub(crate) use table::{ENTRY_LEN, INDEX_ENTRY_LEN, Published, Table};
+pub(crate) use table::{Changed, ENTRY_LEN, INDEX_ENTRY_LEN, Published, Table};
 pub use table::{HeadSummary, Sampled, ScanHash, Usage};
 use totals::{KeptKeyCounts, KeptTotals};
 use usage_sums::KeptUsage;

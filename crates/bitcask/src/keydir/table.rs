@@ -5,6 +5,7 @@
 //! | [`layout`], [`part`], [`editor`] | the entries of up to 16,384 keys, and their changes |
 //! | [`parts`] | divides a larger table |
 //! | [`listing`], [`counts`], [`order`] | list and count keys, and find them by lsn |
+//! | [`changes`] | finds what has changed since a recorder's position |
 //! | [`removals`] | removes cleared entries and old tombstones |
 //! | [`ledger`], [`usage`], [`uses`] | what eviction needs |
 //!
@@ -18,6 +19,7 @@
 //! The table also has a cache of records. **Whatever changes a key's entry also overwrites or removes its record in the cache**, so the cache always agrees with
 //! the files.
 
+mod changes;
 mod counts;
 mod editor;
 mod layout;
@@ -43,6 +45,7 @@ use crate::keydir::cache_budget::CacheBudget;
 use crate::keydir::entry::Entry;
 use crate::lsn::Lsn;
 use crate::rules::{clearings, newest_wins, tombstones};
+pub(crate) use changes::Changed;
 use editor::{Editor, Sums};
 pub(crate) use layout::{ENTRY_LEN, INDEX_ENTRY_LEN};
 use layout::{OLDER_COUNT_MANY, Placed, read_entry};
@@ -465,7 +468,7 @@ impl Table {
     /// Returns the bytes of its entries, with an average share of the index for each.
     pub(crate) fn keys_len(&self) -> usize {
         let len_of = |part: &Part| {
-            part.arena.len() + part.index.len() * INDEX_ENTRY_LEN + part.databases.memory_len()
+            part.arena.len() + part.index.len() * INDEX_ENTRY_LEN + part.bookkeeping_len()
         };
         self.parts.all().iter().map(len_of).sum::<usize>() + self.bookkeeping_len()
     }

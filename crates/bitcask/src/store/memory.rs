@@ -67,6 +67,14 @@ impl Store {
         self.engine.keydir.totals().keys_len
     }
 
+    /// Returns about the bytes of that memory which tombstones take.
+    #[must_use]
+    pub fn tombstones_len(&self) -> u64 {
+        let stats = self.stats();
+        let count = (stats.key_count + self.page_count() + stats.tombstone_count).max(1);
+        self.keys_len() / count as u64 * stats.tombstone_count as u64
+    }
+
     /// Returns the bytes of memory that the cache holds.
     #[must_use]
     pub fn cache_len(&self) -> u64 {

@@ -6,6 +6,7 @@
 //! | `slots` | creating and dropping slots |
 //! | `writing`, `pending`, `slot_commit_points` | the steps of a write |
 //! | `reading`, `client_requests` | what is stored |
+//! | `history` | records as they were at a recorder's moment |
 //! | `repairs` | scrubs, and the repair of damaged records |
 //! | `upkeep` | merges, backups and room on the disk |
 //! | `memory` | what keys take, and how tight memory is |
@@ -17,6 +18,7 @@
 //! `recovery/` and `rules/`.
 
 mod client_requests;
+pub(crate) mod history;
 mod listing;
 mod memory;
 mod pending;
@@ -34,6 +36,7 @@ use std::sync::{Arc, Mutex};
 
 use crate::append::commit_point_writer;
 use crate::append::durability::Durability;
+use crate::append::kept::Keeper;
 use crate::append::log::Log;
 use crate::append::sync_note_writer::{Flush, SyncNoteWriter};
 use crate::background::rate_limit::{LastRun, RateLimit};
@@ -150,6 +153,7 @@ impl Store {
             last_sweep: LastRun::default(),
             last_early_seal,
             trimmer: Trimmer::default(),
+            keeper: Keeper::default(),
             memory_pressure: SharedPressure::default(),
             version: AtomicU8::new(manifest.state.version as u8),
             counts_are_low: AtomicBool::new(false),

@@ -116,6 +116,7 @@ impl Store {
         }
         self.note(manifest, edits)?;
         for slot in slots {
+            self.engine.keeper.give_up(*slot);
             let dropped = std::mem::take(&mut *self.engine.keydir.lock(*slot));
             self.engine.dropped_slots.lock().unwrap_or_else(PoisonError::into_inner).push(dropped);
         }

@@ -17,6 +17,7 @@ mod ledger;
 mod look;
 mod losses;
 mod memory;
+mod moments;
 mod mutants;
 mod oracle;
 mod outlines;

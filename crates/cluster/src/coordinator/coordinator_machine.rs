@@ -9,13 +9,16 @@ use super::error::Error;
 use super::event::{Action, Answer, ConnectionId, Entry, Event, Settings, Ticket};
 use super::forms::{Closing, Count, FormRefusal};
 use super::free_space::Receiver;
+use super::mark_changes;
 use super::peers::Peers;
 use super::ring_planner::RingPlanner;
 use super::slot_changes::Life;
 use super::{check, full_disks, journal};
 use crate::map::Map;
+use crate::map::feature::Feature;
 use crate::map::level::Level;
 use crate::map::listed::Slot;
+use crate::map::slot_set::SlotSet;
 use crate::message::{Change, ToEcs, WaitReport};
 use crate::types::{Epoch, Incarnation, Number, ServerId, SlotId, SlotLoad, Time, Version};
 
@@ -38,6 +41,9 @@ pub struct Coordinator {
     /// The newest version of the map whose ring was compared with the servers' zones.
     pub(super) zones_compared_at: Option<Version>,
     pub(super) recovered_at: BTreeMap<SlotId, Time>,
+    /// The slots whose next term may lack committed records: they are being recovered, or a member
+    /// has restarted while no other was seen (R133).
+    pub(super) unvouched: SlotSet,
     pub(super) push_state: PushState,
     pub(super) scaling: Scaling,
     /// Servers whose processes the host has started.
@@ -167,6 +173,7 @@ impl Coordinator {
             complete_at: None,
             zones_compared_at: None,
             recovered_at: BTreeMap::new(),
+            unvouched: SlotSet::default(),
             push_state,
             scaling: Scaling::default(),
             spawned: BTreeSet::new(),
@@ -337,7 +344,16 @@ impl Coordinator {
         entry: Option<Entry>,
         actions: &mut Vec<Action>,
     ) -> bool {
-        let Some(entry) = entry else { return false };
+        let Some(mut entry) = entry else { return false };
+        for (id, slot) in &mut entry.delta.slots {
+            let before = self.map.slot(*id);
+            if slot.term > before.term {
+                if entry.delta.level.allows(Feature::History) {
+                    mark_changes::note_loss(before, slot, self.unvouched.contains(*id));
+                }
+                self.unvouched.remove(*id);
+            }
+        }
         assert_eq!(check::broken_rule(&self.map, &entry.delta), None, "{}", entry.why);
         for (id, slot) in &entry.delta.slots {
             self.note_learner(now, *id, slot);

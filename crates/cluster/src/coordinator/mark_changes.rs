@@ -4,6 +4,7 @@
 //! | function | requested by | what happens |
 //! |---|---|---|
 //! | `follow` | every change of a slot | a removed member is marked absent, and other marks follow the members |
+//! | `note_loss` | every new term | the epoch is noted if committed records may be lost (R133) |
 //! | `forget_absent` | a serving primary, also by a change of members | a slot with all its copies no longer needs the absent ones |
 //! | `ask_for_checks` | a restarted primary | absent copies are to be checked against the end of its log (R101) |
 //! | `doubt_report` | a server, by a restart | its word that it is ahead counts only when it repeats it |
@@ -61,6 +62,19 @@ pub(super) fn follow(before: &Slot, next: &mut Slot) {
     let mark = next.marks.copies.iter_mut().find(|mark| Some(mark.server) == learner);
     if let Some(mark) = mark.filter(|mark| mark.is_whole()) {
         mark.learned_in = next.term;
+    }
+}
+
+/// Notes the epoch of a new term that may lack committed records (R133). `is_unvouched` says that
+/// no member's copy is known to be that which has served last.
+pub(super) fn note_loss(before: &Slot, next: &mut Slot, is_unvouched: bool) {
+    let has_given_way = next.marks.replaced_in > before.marks.replaced_in;
+    let is_other_side =
+        next.primary_id().filter(|id| before.primary_id() != Some(*id)).is_some_and(|id| {
+            matches!(before.marks.state_of(id), Some(CopyState::Differs | CopyState::Wrong))
+        });
+    if is_unvouched || has_given_way || is_other_side {
+        next.marks.lost_in = next.epoch;
     }
 }
 

@@ -159,6 +159,9 @@ impl Coordinator {
         let lost: String = surviving.lost.iter().map(|id| format!(" {id}")).collect();
         let entry = worked.draft.finish(&format!("operator: recover without{lost}"));
         self.recovered_at = dead.iter().map(|(slot, _)| (*slot, now)).collect();
+        if !mutant!("a chain that goes on after a forced recovery") {
+            self.recovered_at.keys().for_each(|slot| self.unvouched.insert(*slot));
+        }
         self.commit(now, entry, actions);
         Answer::Done
     }

@@ -127,11 +127,23 @@ impl Coordinator {
         self.note_contact((connection, said.server), said.version, now, actions);
         if self.map.servers().get(&said.server).is_some_and(|known| known.life != said.life) {
             self.note_new_life(now, said.server);
+            self.note_unvouched(now, said.server);
         }
         let entry = self.registered(now, said);
         self.commit(now, entry, actions);
         let (life, version) = (said.life, said.version);
         Some(PendingReply::Registered { connection, server: said.server, life, version })
+    }
+
+    /// Notes the slots of a restarted server that have no other member which could show up an old
+    /// image of its disk (R100, R133).
+    fn note_unvouched(&mut self, now: Time, server: ServerId) {
+        let is_witness = |id: ServerId| id != server && self.is_seen(now, id);
+        let held = self.map.slots().filter(|(_, slot)| slot.is_member(server));
+        let alone = held.filter(|(_, slot)| !slot.members().any(is_witness));
+        for slot in alone.map(|(id, _)| id).collect::<Vec<_>>() {
+            self.unvouched.insert(slot);
+        }
     }
 
     /// Returns the decision that follows from a registration, if any.

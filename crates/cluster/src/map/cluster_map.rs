@@ -108,7 +108,8 @@ impl Delta {
     /// Returns whether its versions are possible: everything in it was changed after `from`, and something at `to`.
     fn is_possible(&self) -> bool {
         let is_epoch = |(_, slot): &(SlotId, Slot)| {
-            slot.term.max(slot.marks.replaced_in) <= slot.epoch && slot.epoch <= EPOCH_MAX
+            slot.term.max(slot.marks.replaced_in).max(slot.marks.lost_in) <= slot.epoch
+                && slot.epoch <= EPOCH_MAX
         };
         let is_after = |changed| self.from < changed && changed <= self.to;
         self.to <= VERSION_MAX

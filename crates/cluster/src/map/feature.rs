@@ -84,6 +84,8 @@ pub enum Feature {
     WaitReports,
     /// Applications, and the databases above 15 (R116, R120).
     Applications,
+    /// Moments, and the requests of a recorder (R128 to R133).
+    History,
 }
 
 impl Feature {
@@ -142,7 +144,8 @@ impl Level {
             | Feature::Verdicts
             | Feature::WaitReports
             | Feature::WideAnnouncements
-            | Feature::Applications => Self::VERDICTS,
+            | Feature::Applications
+            | Feature::History => Self::VERDICTS,
         }
     }
 }

@@ -25,6 +25,10 @@ pub struct Marks {
     /// before it may belong to the replaced history, and is not continued.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub replaced_in: Epoch,
+    /// The last epoch at whose beginning the slot may have lost committed records, from format
+    /// level 8 on. A recorder cannot go on from an older position (R133).
+    #[serde(rename = "lost", default, skip_serializing_if = "is_zero")]
+    pub lost_in: Epoch,
 }
 
 /// What is known of one server's copy.
@@ -138,10 +142,15 @@ impl Mark {
 
 impl Marks {
     /// No marks.
-    pub const NONE: Self = Self { copies: Vec::new(), replaced_in: Epoch(0) };
+    pub const NONE: Self = Self { copies: Vec::new(), replaced_in: Epoch(0), lost_in: Epoch(0) };
 
     pub(crate) fn is_none(&self) -> bool {
         *self == Self::NONE
+    }
+
+    /// Returns whether the marks say anything about a copy.
+    pub(crate) fn concern_copies(&self) -> bool {
+        !self.copies.is_empty() || self.replaced_in > Epoch(0)
     }
 
     /// Returns a server's mark.

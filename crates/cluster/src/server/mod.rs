@@ -12,6 +12,7 @@
 //! | `liveness/` | leases, heartbeats and failure detection |
 //! | `membership/` | maps, requests to the ECS, changes of members, and the stop |
 //! | `txn/` | locks, votes and commits of transactions |
+//! | `history/` | moments, and what a recorder is owed |
 //! | `events` | the events of writes, until they are sent |
 //! | `disk` | what is durable, and whether the disk has failed |
 //! | `peer` | another server |
@@ -26,11 +27,12 @@
 //!
 //! **May call** `execution/` to run updates;
 //! `map/` and `rules/`; `txn/` for the steps and records of transactions; `feed/` for
-//! events.
+//! events; `history/` for a recorder's requests.
 
 mod compat;
 mod disk;
 mod events;
+mod history;
 mod lineage;
 mod liveness;
 mod membership;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::disk::Disk;
 use super::events::EventLog;
+use super::history::History;
 use super::lineage::Lineage;
 use super::liveness::Liveness;
 use super::membership::Membership;
@@ -102,6 +103,7 @@ pub struct Server {
     // The state of each mechanism. Only its own module sees inside.
     pub(super) disk: Disk,
     pub(super) events: EventLog,
+    pub(super) history: History,
     pub(super) lineage: Lineage,
     pub(super) liveness: Liveness,
     pub(super) membership: Membership,
@@ -143,6 +145,7 @@ impl Server {
             serials: Serials::default(),
             disk: Disk::default(),
             events: EventLog::default(),
+            history: History::default(),
             lineage: Lineage::default(),
             liveness: Liveness::default(),
             membership: Membership::default(),
@@ -312,6 +315,7 @@ impl Server {
 
     fn tick(&mut self, cx: &mut Context<'_>) {
         self.ticked_at = Some(cx.now);
+        self.tick_history(cx.now, cx.storage);
         self.liveness.note_tick(cx.now, &self.config);
         self.close_silent_ecs(cx);
         self.requests.forget_unasked_slots(cx.now);

@@ -29,9 +29,10 @@ pub(crate) const REPLY_COUNT: u64 = 128;
 /// The longest reply that is kept.
 pub(crate) const REPLY_LEN_MAX: usize = 1 << 20;
 
-/// What follows the prefix in the key of a vote, and in that of a commit.
-pub(super) const VOTE: u8 = b'v';
-pub(super) const COMMIT: u8 = b'c';
+/// What follows the prefix in the key of a vote, of a commit, and of a reply.
+pub(crate) const VOTE: u8 = b'v';
+pub(crate) const COMMIT: u8 = b'c';
+pub(crate) const REPLY: u8 = b'r';
 
 /// The key of the first place for votes.
 pub const FIRST_VOTE: [u8; PREFIX.len() + 2] = {
@@ -91,7 +92,7 @@ pub(crate) fn commit_key(place: usize) -> Bytes {
 }
 
 pub(crate) fn reply_key(request: RequestId) -> Bytes {
-    let mut key = key(b'r', request.client);
+    let mut key = key(REPLY, request.client);
     (request.number % REPLY_COUNT).put(&mut key);
     key.into()
 }

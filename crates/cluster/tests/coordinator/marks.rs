@@ -369,3 +369,28 @@ fn a_copy_that_has_reported_holes_keeps_them_when_it_is_checked_again_r101() {
         first(&play).primary_id() == Some(a)
     });
 }
+
+#[test]
+fn only_a_term_that_may_lack_committed_records_is_noted_as_a_loss_r133() {
+    let is_loss = |play: &Play| first(play).marks.lost_in == first(play).term;
+
+    let (mut play, [a, ..]) = cluster();
+    play.start(a);
+    assert_eq!(first(&play).marks.lost_in.0, 0, "its replicas vouch for a restarted primary");
+
+    let (mut play, [a, b, c]) = cluster();
+    [a, b, c].into_iter().for_each(|server| play.cut(server));
+    [b, c, a].into_iter().for_each(|server| play.start(server));
+    assert!(is_loss(&play), "all members have restarted");
+    play.start(a);
+    assert!(!is_loss(&play), "that is noted once");
+
+    let (mut play, [a, b, _]) = cluster();
+    report(&mut play, b, CopyReport::Differs);
+    play.cut(a);
+    play.wait(ms(4000));
+    let epoch = first(&play).epoch;
+    play.ask(b, vec![Change::Depose { slot: slot(0), epoch }]);
+    assert_eq!(first(&play).primary_id(), Some(b));
+    assert!(is_loss(&play), "the other side of a dispute has taken over");
+}

@@ -271,7 +271,8 @@ fn the_whole_map_of_the_largest_cluster_fits_its_limit_twice() {
         };
         6
     ];
-    let marked = Slot { marks: cluster::Marks { copies, replaced_in: epoch }, ..members };
+    let marked =
+        Slot { marks: cluster::Marks { copies, replaced_in: epoch, lost_in: epoch }, ..members };
     let slots = (0..4096).map(|index| (slot(index), marked.clone())).collect();
     let push = FromEcs::Push(Delta { slots, ..delta });
     out.clear();

@@ -7,6 +7,7 @@
 //! | `read_replies`, `scan`, `backups` | replies to reads by a permit, to `scan` and to `backup` |
 //! | `info` | the reply to `info` |
 //! | `pulls` | sends the keys of a backup that a client pulls |
+//! | `history` | answers a recorder |
 //! | `multi_key` | finds `txn` and `snapshot`, which the node executes |
 //! | `permissions` | what each request needs, and `auth` |
 //! | `unsettled_keys` | lets a connection see its own writes |
@@ -16,6 +17,7 @@
 //! **May call** `activity/` for reports, the crates `protocol` and `node`, and `context/`.
 
 mod backups;
+mod history;
 pub mod info;
 mod multi_key;
 mod permissions;

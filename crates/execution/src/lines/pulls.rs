@@ -256,7 +256,7 @@ fn decode(text: &[u8]) -> Result<Vec<u8>, &'static str> {
 
 /// Does `work` on a thread that leaves the processors to clients. A thread cannot raise its priority
 /// again, so the connection's own would keep the low one.
-fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, String> {
+pub(super) fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, String> {
     let lowered = || {
         // It is only a matter of speed.
         rustix::process::nice(NICE_INCREMENT).unwrap_or_default();

@@ -47,6 +47,9 @@ const PROMISE_REQUEST: &[u8] = b"promise ";
 /// A step of a cluster's backup.
 const CUT_REQUEST: &[u8] = b"cut ";
 
+/// Begins a request of a recorder.
+const HISTORY_REQUEST: &[u8] = cluster::history::REQUEST_PREFIX.as_bytes();
+
 /// Begins the request for a step of `kvclient cluster verify`.
 const VERIFY_REQUEST: &[u8] = b"verify ";
 
@@ -235,6 +238,7 @@ impl LineSession {
             return Next::Continue;
         }
         if line.starts_with(CUT_REQUEST)
+            || line.starts_with(HISTORY_REQUEST)
             || line.starts_with(VERIFY_REQUEST)
             || !commands.is_empty() && line.starts_with(PROMISE_REQUEST)
         {
@@ -308,12 +312,15 @@ impl LineSession {
         request.answer(&self.node, self.pipeline.get_or_insert_with(new), replies);
     }
 
-    /// Executes the request `cut <step>`, `verify <step>` or `promise <generation>`, and returns its reply.
+    /// Executes the request `cut`, `history`, `verify` or `promise`, and returns its reply.
     fn administer(&mut self, line: &[u8], replies: &mut Replies) -> Result<String, String> {
         if let Some(step) = line.strip_prefix(CUT_REQUEST) {
             self.backup.check(step, &self.login).map_err(|denial| denial.to_string())?;
             let json = self.backup.step(step, &self.login, &self.node, &self.context, replies)?;
             return Ok(format!("cut_success {json}"));
+        }
+        if line.starts_with(HISTORY_REQUEST) {
+            return super::history::answer(line, &self.login, &self.node, &self.context);
         }
         if let Some(step) = line.strip_prefix(VERIFY_REQUEST) {
             self.login.check(Need::Admin).map_err(|denial| denial.to_string())?;

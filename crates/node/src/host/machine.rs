@@ -15,6 +15,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use bitcask::SyncPolicy;
 use cluster::feed::{Collected, Setting};
+use cluster::history;
 use cluster::lines::{write_message, write_message_binary, write_message_unescaped};
 use cluster::{
     Action, Bytes, Delta, Event, Feature, Link, Map, Message, OpId, ReadTicket, Refusal, Reply,
@@ -127,6 +128,31 @@ impl Core {
         self.machine.pause_votes(until);
     }
 
+    /// Gives the state machine a request of a recorder, or of the server that takes a moment.
+    pub(crate) fn answer_history(
+        &mut self,
+        request: history::Request,
+        cluster: u128,
+    ) -> history::Answer {
+        let mut actions = Vec::new();
+        let answer = self.machine.answer_history(
+            clock::now(),
+            request,
+            cluster,
+            &mut self.storage,
+            &mut actions,
+        );
+        for action in actions {
+            self.act(action);
+        }
+        self.step_follow_ups();
+        answer
+    }
+
+    pub(crate) fn limit_history(&mut self, limits: history::Limits) {
+        self.machine.limit_history(limits);
+    }
+
     pub(crate) fn note_evictable(&mut self, can_evict: bool) {
         self.machine.note_evictable(can_evict);
     }
@@ -163,6 +189,10 @@ impl Core {
     /// Gives the state machine several events that arrived together.
     pub(crate) fn step_all(&mut self, events: impl IntoIterator<Item = Event>) {
         self.step_machine(events);
+        self.step_follow_ups();
+    }
+
+    fn step_follow_ups(&mut self) {
         while !self.follow_ups.is_empty() {
             let done = std::mem::take(&mut self.follow_ups);
             self.step_machine(done);

@@ -8,13 +8,14 @@
 //! | `gossip` | carries suspicions, loads and maps |
 //! | `forwarding` | carries clients' requests to their primaries; a front end serves its other end |
 //! | `step_link` | carries the steps of transactions |
+//! | `moment_links` | carry the pause and the release of a moment |
 //! | `broadcast`, `audience` | carry messages and hints to all servers |
 //! | `unreachable` | logs which servers cannot be reached |
 //!
 //! **Owns** these connections, what waits on them, and the state machines of heartbeats and gossip.
 //!
-//! **May call** `host/` to step the server's state machine, and `request/` to deliver outcomes and
-//! steps.
+//! **May call** `host/` to step the server's state machine, `request/` to deliver outcomes and
+//! steps, and `history/` to pause for a moment.
 
 pub(crate) mod accept;
 #[doc(hidden)]
@@ -24,6 +25,7 @@ pub(crate) mod dialer;
 pub(crate) mod forwarding;
 pub(crate) mod gossip;
 pub(crate) mod heartbeats;
+pub(crate) mod moment_links;
 mod moved;
 pub(crate) mod replication;
 pub(crate) mod step_link;

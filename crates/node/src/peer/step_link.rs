@@ -31,7 +31,10 @@ const FRAMING_LEN_MAX: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct StepTag(u64);
 
-fn frame_of(tag: StepTag, message: impl Wire) -> Vec<u8> {
+/// The tag of the requests for a [moment](super::moment_links), which no counter reaches.
+pub(super) const MOMENT_TAG: StepTag = StepTag(u64::MAX);
+
+pub(super) fn frame_of(tag: StepTag, message: impl Wire) -> Vec<u8> {
     let bytes = (tag.0, message).to_bytes();
     let mut frame = Vec::with_capacity(bytes.len() + FRAMING_LEN_MAX);
     Writer::new(&mut frame, Protocol::Resp2).bulk(bytes);
@@ -79,6 +82,19 @@ impl StepSession {
         Self { node: Arc::clone(node), sender }
     }
 
+    /// Executes a frame if it is a request for a moment. Returns whether it is.
+    fn answer_moment(&self, frame: &[u8]) -> bool {
+        let Some(mut bytes) = frame.splitn(2, |byte| *byte == b'\n').nth(1) else { return false };
+        if u64::take(&mut bytes) != Some(MOMENT_TAG.0) {
+            return false;
+        }
+        let Some(request) = Wire::take(&mut bytes) else { return false };
+        let line = self.node.answer_taker(request).to_line() + "\n";
+        self.sender.queue(|out| out.extend_from_slice(line.as_bytes()));
+        self.sender.flush();
+        true
+    }
+
     /// Leaves a request in the inbox. The thread that ends its last step sends the reply.
     fn begin(&self, tag: StepTag, steps: &Steps) {
         let batch = Outcomes::unordered(steps.len());
@@ -100,10 +116,13 @@ impl net::Session for StepSession {
         let next = loop {
             let request = match read_reply(input) {
                 Ok(None) => break Next::Continue,
-                Ok(Some((_, len))) => input.split_off(..len).and_then(read_frame::<Steps>),
+                Ok(Some((_, len))) => input.split_off(..len),
                 Err(_) => None,
             };
-            let Some((tag, steps)) = request else {
+            if request.is_some_and(|frame| self.answer_moment(frame)) {
+                continue;
+            }
+            let Some((tag, steps)) = request.and_then(read_frame::<Steps>) else {
                 log::warn!(
                     "closed a connection on which a server sent invalid steps of transactions"
                 );

@@ -29,7 +29,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bitcask::{Error, Found, MemoryPressure, Op, Prepared, Share, Store, Write};
+use bitcask::{Error, Found, KeptRange, MemoryPressure, Op, Prepared, Share, Store, Write};
+use cluster::history::{Kept, MomentId};
 use cluster::txn::Urgency;
 use cluster::{
     Bytes, Current, Entry, Extent, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused,
@@ -157,7 +158,7 @@ fn engine_floors(floors: &[(SlotId, Lsn)]) -> Vec<(bitcask::SlotId, Lsn)> {
 }
 
 /// Converts a record of the engine for the state machine.
-fn record(from: bitcask::Record) -> Record {
+pub(crate) fn record(from: bitcask::Record) -> Record {
     let bitcask::Record { key, lsn, value, expires_at_ms, request } = from;
     Record { lsn, key: key.into(), value: value.map(Into::into), expires_at_ms, request }
 }
@@ -804,6 +805,29 @@ impl Storage for NodeStorage {
     fn page(&self, slot: SlotId, above: Lsn, len_max: usize) -> Page {
         self.flush_commits_of(engine_slot(slot));
         page(&self.store, slot, above, len_max)
+    }
+
+    fn begin_moment(&mut self, id: MomentId, slots: &[Kept], len_max: usize) {
+        self.flush();
+        let range = |&Kept { slot, above, upto, has_votes }: &Kept| KeptRange {
+            slot: engine_slot(slot),
+            above,
+            upto,
+            has_votes,
+        };
+        self.store.begin_moment(id.0, &slots.iter().map(range).collect::<Vec<_>>(), len_max);
+    }
+
+    fn end_moment(&mut self) {
+        self.store.end_moment();
+    }
+
+    fn stop_following(&mut self) {
+        bitcask::SlotId::all().for_each(|slot| self.store.follow_changes(slot, None));
+    }
+
+    fn tombstones_len(&self) -> u64 {
+        self.store.tombstones_len()
     }
 
     fn damaged_slots(&self) -> Vec<SlotId> {

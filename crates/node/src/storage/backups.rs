@@ -7,6 +7,13 @@
 //! waits for    ▲ └── votes wait ──────┘ │
 //! a merge      └────── another try ─────┘
 //! ```
+//!
+//! From format level 8 on, a backup that is pulled takes a moment instead (R128):
+//!
+//! ```text
+//! pull ─▶ the client takes a moment ─▶ at ─▶ hold
+//!                      ▲─ another try ─┘
+//! ```
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -17,10 +24,12 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 
-use bitcask::BackupReport;
+use bitcask::{BackupReport, OpenBackup};
+use cluster::history::{Moment, Reply};
 use cluster::{BackupLabel, Forms, Role, SlotId, Time};
 use crossbeam_channel::{Receiver, Sender, bounded};
 
+use super::adapter::engine_slot;
 use super::held_copy::HeldCopy;
 use crate::clock;
 use crate::node::Node;
@@ -37,6 +46,9 @@ const CHECK_EVERY: Duration = Duration::from_millis(5);
 
 /// How long a backup waits for the one before it. One whose client has gone ends only after its step.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// Begins the step that names a moment.
+const AT_STEP: &[u8] = b"at ";
 
 /// The result of a step of a cut.
 #[derive(Debug)]
@@ -147,7 +159,12 @@ impl Cutter {
         let backup = node.store.begin_backup();
         // Little is left to sync in the pause.
         node.store.sync().map_err(explained)?;
-        self.next(CutProgress::Done, &["pause"])?;
+        let generations = self.generations();
+        let first_step = self.answer(CutProgress::Done);
+        if target.is_none() && first_step.starts_with(AT_STEP) {
+            return self.hold_at_moment(&backup, first_step, generations, turn);
+        }
+        expect(&first_step, &["pause"])?;
         loop {
             let pause = Pause::begin(node);
             self.next(CutProgress::Done, &["mark"])?;
@@ -168,8 +185,7 @@ impl Cutter {
                 // It is unknown which forms the sealed files have. The client tries again.
                 whole.clear();
             }
-            let all = SlotId::all().filter(|it| whole.contains(&node.slot_of(it.first_token())));
-            let slots: Vec<u16> = all.map(SlotId::index).collect();
+            let slots = self.of_whole_ring(&whole);
             if self.next(CutProgress::Whole(slots.clone()), &[last_step, "pause"])? == "pause" {
                 continue;
             }
@@ -183,12 +199,75 @@ impl Cutter {
         }
     }
 
+    /// Seals the files for each moment that the client names, and holds those of the last one.
+    /// `generations` are the slots' from before the first moment.
+    fn hold_at_moment(
+        &self,
+        backup: &OpenBackup<'_>,
+        mut step: Vec<u8>,
+        mut generations: Vec<Option<u64>>,
+        turn: Turn,
+    ) -> Answer {
+        loop {
+            let mut moment = moment_in(&step).ok_or("the next step was at <moment> or hold")?;
+            let files = self.node.store.persist_commit_points().and_then(|()| backup.seal());
+            let files = files.map_err(|error| error.to_string())?;
+
+            // A slot that was dropped or created since the moment lacks its records.
+            let earlier = std::mem::replace(&mut generations, self.generations());
+            moment.slots.retain(|point| {
+                let index = usize::from(point.slot.index());
+                let is_own = point.primary == self.node.id && point.is_exact;
+                is_own && earlier.get(index) == generations.get(index)
+            });
+            let whole = moment.slots.iter().map(|point| point.slot).collect();
+            step = self.answer(CutProgress::Whole(self.of_whole_ring(&whole)));
+            if step == b"hold" {
+                let mut snapshot = files.hold();
+                for point in &moment.slots {
+                    snapshot.rewind(engine_slot(point.slot), point.commit);
+                }
+                let mut copy = HeldCopy::new(snapshot, moment.at_ms, moment.forms, turn);
+                copy.committed = Some(moment.committed);
+                return Ok(CutProgress::Held(Box::new(copy)));
+            }
+        }
+    }
+
+    /// Returns the generations of all slots, by their numbers.
+    fn generations(&self) -> Vec<Option<u64>> {
+        bitcask::SlotId::all().map(|slot| self.node.store.generation_of(slot)).collect()
+    }
+
+    /// Returns the slots, of 4,096, that lie in these slots of the cluster's ring.
+    fn of_whole_ring(&self, slots: &BTreeSet<SlotId>) -> Vec<u16> {
+        let all = SlotId::all().filter(|it| slots.contains(&self.node.slot_of(it.first_token())));
+        all.map(SlotId::index).collect()
+    }
+
+    /// Answers a step, and waits for the next. That is empty if the client has gone.
+    fn answer(&self, done: CutProgress) -> Vec<u8> {
+        self.answers.send(Ok(done)).unwrap_or_default();
+        self.steps.recv().unwrap_or_default()
+    }
+
     /// Answers a step, and waits for the next, which must be one of `allowed`.
     fn next(&self, done: CutProgress, allowed: &[&'static str]) -> Result<&'static str, String> {
-        self.answers.send(Ok(done)).unwrap_or_default();
-        let asked = self.steps.recv().unwrap_or_default();
-        let found = allowed.iter().find(|name| name.as_bytes() == asked).copied();
-        found.ok_or_else(|| format!("the next step was {}", allowed.join(" or ")))
+        expect(&self.answer(done), allowed)
+    }
+}
+
+/// Returns a step's name, if it is one of `allowed`.
+fn expect(step: &[u8], allowed: &[&'static str]) -> Result<&'static str, String> {
+    let found = allowed.iter().find(|name| name.as_bytes() == step).copied();
+    found.ok_or_else(|| format!("the next step was {}", allowed.join(" or ")))
+}
+
+/// Returns the moment that a step names.
+fn moment_in(step: &[u8]) -> Option<Moment> {
+    match Reply::from_line(step.strip_prefix(AT_STEP)?)? {
+        Reply::Moment(moment) => Some(moment),
+        _ => None,
     }
 }
 

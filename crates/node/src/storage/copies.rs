@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use bitcask::{Config, Lsn, Op, Result, ScanHash, SlotId, Store, Write};
 use cluster::Forms;
-use cluster::txn::{Edit, committed_edits};
+use cluster::history::settled_edits;
+use cluster::txn::{Edit, Name, committed_edits};
 use names::PagedString;
 
 use super::adapter::engine_slot;
@@ -52,17 +53,33 @@ pub fn settle(store: &Store, slot: SlotId) -> Result<BTreeSet<SlotId>> {
     };
     publish_pending(store, slot);
     let Some(id) = cluster::SlotId::new(slot.index()) else { return Ok(BTreeSet::new()) };
-    let edits = committed_edits(id, read)?;
-    if !edits.is_empty() {
-        let lsn = Lsn(store.highest_lsn().0.saturating_add(1));
-        let mut writes = Vec::with_capacity(edits.len());
-        for Edit { key, value, expires_at_ms } in &edits {
-            let op = value.as_deref().map_or(Op::Delete, Op::Put);
-            writes.push(Write { slot, lsn, key, op, expires_at_ms: *expires_at_ms, request: None });
-        }
-        store.publish(store.append(&writes)?);
-    }
+    apply(store, slot, &committed_edits(id, read)?)?;
     Ok(missing.into_inner())
+}
+
+/// Applies a slot's open votes whose attempts were `committed` at a moment (R129). The store is
+/// opened at that moment's commit points, and its pending records stay so.
+pub(super) fn settle_at_moment(store: &Store, slot: SlotId, committed: &[Name]) -> Result<()> {
+    if !store.has_slot(slot) {
+        return Ok(());
+    }
+    let read = |key: &[u8]| store.record(slot, key).map(|record| record?.value);
+    apply(store, slot, &settled_edits(committed, read)?)
+}
+
+/// Writes the changes of votes behind all records of a slot.
+fn apply(store: &Store, slot: SlotId, edits: &[Edit]) -> Result<()> {
+    if edits.is_empty() {
+        return Ok(());
+    }
+    let lsn = Lsn(store.highest_lsn().0.saturating_add(1));
+    let mut writes = Vec::with_capacity(edits.len());
+    for Edit { key, value, expires_at_ms } in edits {
+        let op = value.as_deref().map_or(Op::Delete, Op::Put);
+        writes.push(Write { slot, lsn, key, op, expires_at_ms: *expires_at_ms, request: None });
+    }
+    store.publish(store.append(&writes)?);
+    Ok(())
 }
 
 /// Deletes the keys that are left over from an earlier form of their databases (R106). A server that

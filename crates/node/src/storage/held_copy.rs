@@ -10,6 +10,7 @@ use std::collections::{BTreeSet, HashSet};
 
 use bitcask::{Clock, Config, Record, Result, ScanHash, SlotId, Snapshot, Store};
 use cluster::Forms;
+use cluster::txn::Name;
 use names::{DATABASE_COUNT, PagesId};
 
 use super::backups::Turn;
@@ -27,6 +28,8 @@ const PLAIN_DATABASES: u64 = (1 << DATABASE_COUNT) - 1;
 #[derive(Debug)]
 pub struct HeldCopy {
     snapshot: Snapshot,
+    /// The committed attempts, if the snapshot opens at the commit points of a moment (R128).
+    pub(super) committed: Option<Vec<Name>>,
     /// The time of the cut. Keys that expire later are in the copy.
     pub cut_at_ms: u64,
     /// The forms of the databases at the cut.
@@ -90,6 +93,7 @@ impl HeldCopy {
     pub(super) fn new(snapshot: Snapshot, cut_at_ms: u64, forms: Forms, turn: Turn) -> Self {
         Self {
             snapshot,
+            committed: None,
             cut_at_ms,
             forms,
             databases: PLAIN_DATABASES,
@@ -124,7 +128,7 @@ impl HeldCopy {
                 None => return Ok(None),
             },
         };
-        let pass = Pass::open_selected(&self.snapshot, slots, selection, self.cut_at_ms)?;
+        let pass = self.open(slots, selection)?;
         Ok(Some(Pass { databases: self.databases, ..pass }))
     }
 
@@ -133,7 +137,12 @@ impl HeldCopy {
     /// # Errors
     /// The files are damaged or cannot be read.
     pub fn open_system_keys(&self, slots: BTreeSet<SlotId>) -> Result<Store> {
-        Ok(Pass::open_selected(&self.snapshot, slots, Selection::Internal, self.cut_at_ms)?.store)
+        Ok(self.open(slots, Selection::Internal)?.store)
+    }
+
+    fn open(&self, slots: BTreeSet<SlotId>, selection: Selection) -> Result<Pass> {
+        let committed = self.committed.as_deref();
+        Pass::open_selected(&self.snapshot, committed, slots, selection, self.cut_at_ms)
     }
 }
 
@@ -163,11 +172,12 @@ impl Pass {
     /// # Errors
     /// The files are damaged or cannot be read.
     pub fn open(snapshot: &Snapshot, slots: BTreeSet<SlotId>, now_ms: u64) -> Result<Self> {
-        Self::open_selected(snapshot, slots, Selection::All, now_ms)
+        Self::open_selected(snapshot, None, slots, Selection::All, now_ms)
     }
 
     fn open_selected(
         snapshot: &Snapshot,
+        committed: Option<&[Name]>,
         slots: BTreeSet<SlotId>,
         selection: Selection,
         now_ms: u64,
@@ -184,7 +194,10 @@ impl Pass {
             let opened_count = opened.len();
             // A standalone server's cut may have open votes, whose outcome is in another slot (R69).
             for slot in &slots {
-                opened.extend(copies::settle(&store, *slot)?);
+                match committed {
+                    Some(committed) => copies::settle_at_moment(&store, *slot, committed)?,
+                    None => opened.extend(copies::settle(&store, *slot)?),
+                }
             }
             if opened.len() == opened_count {
                 return Ok(Self {

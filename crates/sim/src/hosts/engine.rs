@@ -26,6 +26,7 @@ use bitcask::{
     Config, CrashMode, Error, Fault, FaultKind, MemoryPressure, MergeConfig, ScanHash, SimWorld,
     Store, SyncPolicy,
 };
+use cluster::history::{Kept, MomentId};
 use cluster::{
     Bytes, Current, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused, Request,
     RequestEntry, SlotId, Storage, Write,
@@ -710,6 +711,22 @@ impl Storage for EngineStorage {
 
     fn has_unnamed_damage(&self) -> bool {
         self.adapter().has_unnamed_damage()
+    }
+
+    fn begin_moment(&mut self, id: MomentId, slots: &[Kept], len_max: usize) {
+        self.adapter_mut().begin_moment(id, slots, len_max);
+    }
+
+    fn end_moment(&mut self) {
+        self.adapter_mut().end_moment();
+    }
+
+    fn stop_following(&mut self) {
+        self.adapter_mut().stop_following();
+    }
+
+    fn tombstones_len(&self) -> u64 {
+        self.adapter().tombstones_len()
     }
 
     fn note_compared(&mut self) {

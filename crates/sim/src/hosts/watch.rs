@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use cluster::history::{Kept, MomentId};
 use cluster::{
     Entry, Lsn, Page, PendingInfo, Permits, Position, Record, RecordName, Refused, RequestEntry,
     Role, Server, SlotId, Storage, Time, Write,
@@ -263,6 +264,22 @@ impl Storage for Watch<'_> {
 
     fn has_unnamed_damage(&self) -> bool {
         self.disk.has_unnamed_damage()
+    }
+
+    fn begin_moment(&mut self, id: MomentId, slots: &[Kept], len_max: usize) {
+        self.disk.begin_moment(id, slots, len_max);
+    }
+
+    fn end_moment(&mut self) {
+        self.disk.end_moment();
+    }
+
+    fn stop_following(&mut self) {
+        self.disk.stop_following();
+    }
+
+    fn tombstones_len(&self) -> u64 {
+        self.disk.tombstones_len()
     }
 
     fn note_compared(&mut self) {

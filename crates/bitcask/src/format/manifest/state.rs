@@ -148,6 +148,13 @@ impl State {
         }
     }
 
+    /// Sets a slot's commit point, also to a lower one. This is only for a copy in memory.
+    pub(crate) fn rewind(&mut self, slot: SlotId, commit: Lsn) {
+        if let Some(state) = self.slots.get(&slot) {
+            self.put(SlotState { commit_point: Some(commit), ..*state });
+        }
+    }
+
     fn put(&mut self, slot: SlotState) {
         let old = self.slots.insert(slot.generation.slot(), slot);
         self.progress.exchange(old.map(|old| old.progress()).unwrap_or_default(), slot.progress());

@@ -88,6 +88,7 @@ impl Editor<'_> {
     pub(super) fn note_record(&mut self, at: usize, lsn: Lsn) {
         self.part.highest = self.part.highest.max(lsn);
         self.part.orders.note(lsn, to_u32(at));
+        self.part.note_change(lsn, to_u32(at));
     }
 
     /// Writes an expiry time, if there is one, at this offset of the arena.

@@ -13,6 +13,7 @@ use std::hash::BuildHasher as _;
 use foldhash::fast::SeedableRandomState;
 use hashbrown::HashTable;
 
+use super::changes::Changes;
 use super::counts::DatabaseCounts;
 use super::layout::{Placed, key_at, read_entry};
 use super::order::Orders;
@@ -35,6 +36,8 @@ pub(super) struct Part {
     pub(super) highest: Lsn,
     pub(super) databases: DatabaseCounts,
     pub(super) orders: Orders,
+    /// The newest records, while a recorder follows the table.
+    pub(super) changes: Option<Box<Changes>>,
     pub(super) cache: RecordCache,
     pub(super) progress: Progress,
 }
@@ -186,11 +189,17 @@ impl Part {
         self.arena.shrink_to_fit();
         self.vacant_len = 0;
         self.orders = Orders::default();
+        self.changes = None;
         true
     }
 
     /// Returns the bytes of memory that the entries hold.
     pub(super) fn memory_len(&self) -> usize {
-        self.arena.capacity() + self.index.allocation_size() + self.databases.memory_len()
+        self.arena.capacity() + self.index.allocation_size() + self.bookkeeping_len()
+    }
+
+    /// Returns the bytes of its counts, and of its list of changes.
+    pub(super) fn bookkeeping_len(&self) -> usize {
+        self.databases.memory_len() + self.changes.as_deref().map_or(0, Changes::memory_len)
     }
 }

@@ -36,6 +36,7 @@ impl ScanHash {
 
 /// The parts of a table. Most tables have one, and never compute a scan hash.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a box would cost each look-up a cache miss")]
 pub(super) enum Parts {
     Whole(Part),
     Split {
@@ -132,7 +133,8 @@ impl Parts {
 
         let old = std::mem::take(self.at_mut(hash));
         let [mut low, mut high] = std::array::from_fn(|_| {
-            let mut half = Part { progress: old.progress, ..Part::default() };
+            let changes = old.changes.as_ref().and_then(|changes| changes.after_split());
+            let mut half = Part { progress: old.progress, changes, ..Part::default() };
             half.reserve(old.index.len() / 2, (old.arena.len() - old.vacant_len) / 2, hasher);
             half
         });

@@ -104,7 +104,7 @@ impl Server {
 
     /// Returns whether a copy that is no member's must stay as it is, until the files are set aside.
     pub(crate) fn awaits_folder_aside(&mut self, slot: SlotId, cx: &Context<'_>) -> bool {
-        if self.map.slot(slot).marks.is_none()
+        if !self.map.slot(slot).marks.concern_copies()
             || self.verdict_of_copy(slot, cx) != Verdict::SetAside
         {
             return false;

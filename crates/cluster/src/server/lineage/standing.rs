@@ -210,7 +210,7 @@ impl Server {
     pub(crate) fn note_lineage(&mut self, slot: SlotId, now: Time) {
         let me = self.me();
         let listed = self.map.slot(slot);
-        if !listed.marks.is_none() {
+        if listed.marks.concern_copies() {
             self.lineage.due.insert(slot);
         }
         let is_member = listed.is_member(me);

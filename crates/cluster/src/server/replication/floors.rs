@@ -19,6 +19,8 @@
 //! the same reason the tombstone floor does not rise while a copy of the slot is missing, for
 //! [`WAITS_MAX`] ages at most.
 //!
+//! Nor does it rise past a recorder's position, within limits (R132).
+//!
 //! A full server can free the memory of a deleted key only below the floor. So ages are shorter
 //! while one is known, and a *filler* record follows the slot's last write (R79).
 //!
@@ -79,6 +81,7 @@ impl Server {
         let has_copy_marks = self.has_copy_marks();
         let mut risen = Vec::new();
         let mut written = Vec::new();
+        let floor_limit = self.history.floor_limits(cx.now, is_urgent, cx.storage);
         for replica in &mut self.replicas {
             let slot = replica.slot;
             let commit = replica.commit;
@@ -104,13 +107,15 @@ impl Server {
             // stored nothing more. Otherwise it would have to start a new copy when its connection
             // breaks, although it may be a member by then. So the tombstones of a slot's last
             // write can remain.
-            let floor = std::mem::replace(&mut primary.next_floor, next_floor);
+            let floor =
+                std::mem::replace(&mut primary.next_floor, next_floor).min(floor_limit(slot));
             if floor > cx.storage.tombstone_floor(slot) {
                 risen.push((slot, floor));
                 primary.resend_commit_points();
                 self.replication.unsent_commits.insert(slot);
             }
         }
+        drop(floor_limit);
         if !risen.is_empty() {
             cx.storage.raise_tombstone_floors(&risen);
         }

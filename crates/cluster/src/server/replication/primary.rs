@@ -119,6 +119,10 @@ impl Server {
 
     /// Commits the records that are durable at every member, and sends the replies (R10).
     pub(crate) fn commit(&mut self, slot: SlotId, cx: &mut Context<'_>) {
+        // A moment needs the commit points of one instant (R128).
+        if self.history.is_paused() {
+            return self.history.defer_commit(slot);
+        }
         let durable = self.disk.durable();
         let Some(replica) = self.replica_mut(slot) else { return };
         let Some(upto) = replica.committable(durable) else { return };

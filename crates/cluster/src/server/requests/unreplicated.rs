@@ -130,6 +130,7 @@ impl Server {
         storage: &dyn Storage,
     ) -> Option<&mut Replica> {
         let is_usual = self.config.is_durable_when_written
+            && !self.history.is_paused()
             && !self.disk.has_failed()
             && !self.has_stopped()
             && !self.membership.has_resignations()

@@ -187,6 +187,17 @@ impl Server {
         Done::Told(Answer::No)
     }
 
+    /// Returns the attempts whose commit records are committed, and not forgotten (R129).
+    pub(crate) fn committed_attempts(&self) -> Vec<Name> {
+        let mut names = Vec::new();
+        for (slot, table) in self.transactions.tables.iter() {
+            let Some(replica) = self.replica(slot) else { continue };
+            let commits = table.commits.iter().filter(|it| it.lsn <= replica.commit_point());
+            names.extend(commits.map(|commit| commit.name));
+        }
+        names
+    }
+
     /// Frees the place of a commit that all other slots have recorded (R43).
     pub(super) fn forget_commit(&mut self, slot: SlotId, name: Name) {
         let Some(table) = self.transactions.tables.get_mut(&slot) else { return };

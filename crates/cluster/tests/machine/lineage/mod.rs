@@ -84,7 +84,7 @@ fn a_marked_copy_stays_although_the_ring_does_not_ask_for_it_r101() {
 /// Returns whether `B` must begin anew as a learner, after a history was replaced in epoch 3.
 fn begins_anew(copies: Vec<Mark>, state: State) -> bool {
     let (mut host, _) = replica(held(1, B, &[ME], None));
-    let marks = Marks { copies, replaced_in: Epoch(3) };
+    let marks = Marks { copies, replaced_in: Epoch(3), ..Marks::NONE };
     let listed = Slot { term: Epoch(3), marks, ..held(4, ME, &[], Some(B)) };
     host.change(vec![], vec![(slot(0), listed)]);
     host.wait(Duration::from_millis(50));

@@ -96,7 +96,7 @@ fn is_in(slots: &Slots, key: &[u8]) -> bool {
 }
 
 /// Reads the settings, and then the libraries of the applications that are wanted.
-fn read(
+pub(crate) fn read(
     only: Option<&str>,
     mut values_of: impl FnMut(&[Vec<u8>]) -> Result<Values, String>,
 ) -> Result<Contents, String> {

@@ -1,4 +1,6 @@
-//! How backups learn what is committed.
+//! How backups learn what is committed, and how commits pause for a moment.
+
+mod moments;
 
 use std::time::Duration;
 

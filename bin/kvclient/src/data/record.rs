@@ -1,0 +1,177 @@
+//! `backup --to FOLDER --follow`: keeps a history, and writes what happens to standard error.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use client::Config;
+use history::{Notice, Trouble};
+use indicatif::{HumanBytes, HumanDuration};
+
+use terminal::exit_status::{Status, complain};
+use terminal::show;
+use terminal::signals::Signals;
+use transfer::histories::disk_folder::DiskFolder;
+use transfer::histories::recording::{Caches, Recording};
+use transfer::histories::times::Now;
+
+/// The range of `--every`. Beyond it, servers could not keep a moment's records (R130) or its
+/// age would raise the alert.
+const EVERY_MIN: Duration = Duration::from_secs(1);
+const EVERY_MAX: Duration = Duration::from_secs(10);
+
+const KEEP_USUAL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+
+/// How often a trouble that lasts is repeated in the log.
+const REPEAT_EVERY: Duration = Duration::from_secs(60);
+
+/// How often the log sums up the increments.
+const SUMMARY_EVERY: Duration = Duration::from_secs(60 * 60);
+
+/// The options of a recorder.
+#[derive(Clone, Debug, Default, clap::Args)]
+#[group(multiple = true, conflicts_with_all = ["cluster", "no_confirm", "confirm", "folder"])]
+pub(crate) struct RecordArgs {
+    /// Keep a history in the folder of --to, from which any of its moments can be restored. Runs until it is stopped.
+    #[arg(long, requires = "to")]
+    pub(crate) follow: bool,
+    /// With --follow: the time between two moments, from 1s to 10s [default: 10s].
+    #[arg(long, value_name = "TIME", requires = "follow", value_parser = parse_every)]
+    every: Option<Duration>,
+    /// With --follow: for how long moments are kept, such as 12h or 30d [default: 7d].
+    #[arg(long, value_name = "TIME", requires = "follow", value_parser = parse_keep)]
+    keep: Option<Duration>,
+    /// With --follow: also record the keys of applications that are caches.
+    #[arg(long, requires = "follow")]
+    with_caches: bool,
+}
+
+fn parse_every(text: &str) -> Result<Duration, &'static str> {
+    let every = terminal::ttl::parse(text).ok();
+    every.filter(|it| (EVERY_MIN..=EVERY_MAX).contains(it)).ok_or("expected a time from 1s to 10s")
+}
+
+/// A number without a unit is refused, because `7` would delete a week after seven seconds.
+fn parse_keep(text: &str) -> Result<Duration, &'static str> {
+    let keep = terminal::ttl::parse(text).ok().filter(|_| text.ends_with(char::is_alphabetic));
+    keep.filter(|keep| *keep >= EVERY_MIN)
+        .ok_or("expected a time with its unit, such as 30m, 12h or 7d; at least 1s")
+}
+
+/// Keeps a history in `path` until a signal comes.
+pub(crate) fn run(
+    servers: Vec<String>,
+    config: &Config,
+    path: &Path,
+    args: &RecordArgs,
+) -> io::Result<Status> {
+    if path == Path::new("-") {
+        complain(&"a history needs a folder; `backup --to -` without --follow writes one backup");
+        return Ok(Status::Usage);
+    }
+    let every = args.every.unwrap_or(EVERY_MAX);
+    let keep = args.keep.unwrap_or(KEEP_USUAL);
+    let caches = if args.with_caches { Caches::Recorded } else { Caches::LeftOut };
+    let settings = history::Config::new(servers, every, keep);
+    Signals::take_for_good(config.interrupt.clone().unwrap_or_default())?;
+    let mut log = Log::new();
+    let opened = DiskFolder::lock(path)
+        .and_then(|folder| Recording::open(folder, settings, config.clone(), caches));
+    let outcome = opened.map_err(|error| error.to_string()).and_then(|recording| {
+        log.write(&format!(
+            "recording into {}: a moment every {}, kept for {}",
+            path.display(),
+            HumanDuration(every),
+            HumanDuration(keep)
+        ));
+        recording.run(|notice| log.tell(notice))
+    });
+    if let Err(why) = outcome {
+        complain(&format!("cannot keep a history in {}: {why}", path.display()));
+        return Ok(Status::Refused);
+    }
+    let newest = log.newest_ms.map(|it| format!("; the newest moment is {}", log.zone.show(it)));
+    log.write(&format!("stopped{}", newest.unwrap_or_default()));
+    Ok(Status::Done)
+}
+
+/// Turns notices into lines. While all is well, it writes one an hour.
+struct Log {
+    zone: Now,
+    /// The newest moment of this run, and whether a trouble has been written since.
+    newest_ms: Option<u64>,
+    has_trouble: bool,
+    /// When each recent trouble was written.
+    troubles: BTreeMap<String, Instant>,
+    /// The increments since the last summary, their bytes, and its time.
+    increment_count: u64,
+    increments_len: u64,
+    summed_at: Instant,
+}
+
+impl Log {
+    fn new() -> Self {
+        Self {
+            zone: Now::local(),
+            newest_ms: None,
+            has_trouble: false,
+            troubles: BTreeMap::new(),
+            increment_count: 0,
+            increments_len: 0,
+            summed_at: Instant::now(),
+        }
+    }
+
+    /// A log that cannot be written must not end the history.
+    fn write(&self, line: &str) {
+        drop(writeln!(io::stderr(), "{} {line}", self.zone.show(Now::local().ms())));
+    }
+
+    fn tell(&mut self, notice: Notice) {
+        match notice {
+            Notice::Written(name, len) if name.is_base() => {
+                self.write(&format!("the base {name} is complete: {}", HumanBytes(len)));
+            }
+            Notice::Written(name, len) => {
+                if name.number == 0 {
+                    self.write(&format!("the chain {:013} begins", name.chain));
+                }
+                self.increment_count += 1;
+                self.increments_len += len;
+            }
+            Notice::Restorable(time_ms) => self.tell_moment(time_ms),
+            Notice::BaseBegun => self.write("reading a base: all records, beside the increments"),
+            Notice::Deleted(count) => {
+                self.write(&format!(
+                    "deleted {} that --keep no longer needs",
+                    show::count(count, "file")
+                ));
+            }
+            Notice::Trouble(trouble) => self.tell_trouble(&trouble),
+        }
+    }
+
+    fn tell_moment(&mut self, time_ms: u64) {
+        let time = self.zone.show(time_ms);
+        if self.newest_ms.replace(time_ms).is_none() || self.has_trouble {
+            self.has_trouble = false;
+            self.write(&format!("the moment {time} can be restored"));
+        } else if self.summed_at.elapsed() >= SUMMARY_EVERY {
+            let count = show::count(std::mem::take(&mut self.increment_count), "increment");
+            let len = HumanBytes(std::mem::take(&mut self.increments_len));
+            self.summed_at = Instant::now();
+            self.write(&format!("{count} in the last hour, {len}; the newest moment is {time}"));
+        }
+    }
+
+    fn tell_trouble(&mut self, trouble: &Trouble) {
+        let text = trouble.to_string();
+        self.troubles.retain(|_, written_at| written_at.elapsed() < REPEAT_EVERY);
+        if !self.troubles.contains_key(&text) {
+            self.write(&format!("warning: {text}"));
+            self.troubles.insert(text, Instant::now());
+            self.has_trouble = true;
+        }
+    }
+}

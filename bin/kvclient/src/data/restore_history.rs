@@ -1,0 +1,177 @@
+//! `restore --cluster HISTORY`: finds the moment of `--at`, and opens it as a backup (R136).
+
+use std::ffi::OsString;
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::time::Duration;
+
+use client::Interrupt;
+use history::{Audit, Catalog, Fault, Plan, Search, Span};
+use indicatif::HumanDuration;
+use names::DATABASE_COUNT;
+
+use terminal::exit_status::complain;
+use terminal::{progress, show};
+use transfer::formats::backup_contents::Contents;
+use transfer::histories::disk_folder::DiskFolder;
+use transfer::histories::moment_source::{MomentSource, time_of_part};
+use transfer::histories::moment_store::Survey;
+use transfer::histories::times::Now;
+use transfer::sources::source::Amount;
+
+use super::restore_cluster::Opened;
+
+/// The most spans of time in the message of a restore. `verify` lists all.
+const SHOWN_SPAN_COUNT_MAX: usize = 10;
+
+/// Joins the day and the time of day after `--at`, which people type without quotes.
+pub(crate) fn join_time(words: &mut Vec<OsString>) {
+    let is_split = |words: &[OsString]| {
+        let [option, day, clock] = words else { return false };
+        let (Some(day), Some(clock)) = (day.to_str(), clock.to_str()) else { return false };
+        let hour = clock.split_once(':').map(|(hour, _)| hour.parse::<u8>());
+        option == "--at" && !day.contains(':') && matches!(hour, Some(Ok(_)))
+    };
+    let is_restore =
+        words.iter().any(|word| word == "restore") && words.iter().any(|it| it == "--cluster");
+    if let Some(index) = words.windows(3).position(is_split).filter(|_| is_restore) {
+        let clock = words.remove(index + 2);
+        words
+            .get_mut(index + 1)
+            .into_iter()
+            .for_each(|day| day.extend([" ".into(), clock.clone()]));
+    }
+}
+
+/// Checks the files of the last moment until `at`, and says which moment that is. A restore that
+/// goes on at `from_part` has the moment of that part.
+pub(super) fn open(
+    path: &Path,
+    at: Option<&str>,
+    from_part: u64,
+    application: Option<&str>,
+    interrupt: Interrupt,
+) -> Result<Opened, String> {
+    let folder = DiskFolder::at(path);
+    let now = Now::local();
+    let sign = progress::bar(progress::WAIT, "checking the history", None);
+    sign.enable_steady_tick(Duration::from_millis(100));
+    let found = find(&folder, &now, at, from_part).and_then(|(plan, notes)| {
+        let survey = Survey::of(&folder, &plan).map_err(|error| error.to_string())?;
+        Ok((plan, survey, notes))
+    });
+    sign.finish_and_clear();
+    let (plan, survey, notes) =
+        found.map_err(|why| format!("nothing was restored from {}: {why}", path.display()))?;
+    let time_ms = plan.moment.time_ms();
+    let age = HumanDuration(Duration::from_millis(now.ms().saturating_sub(time_ms)));
+    drop(writeln!(io::stderr(), "restoring the moment {} ({age} ago)", now.show(time_ms)));
+    let contents = survey.contents.clone();
+    for note in notes.iter().chain(&left_out(&contents, plan.left_out, application)) {
+        complain(&format!("note: {note}"));
+    }
+    let amount = Amount::Keys(survey.key_count_max);
+    let source = MomentSource::new(folder, plan, survey, from_part, interrupt);
+    Ok((Box::new(source), amount, contents))
+}
+
+/// Returns the moment, and notes on the bad files that it does not need.
+fn find(
+    folder: &DiskFolder,
+    now: &Now,
+    at: Option<&str>,
+    from_part: u64,
+) -> Result<(Plan, Vec<String>), String> {
+    let mut audit = Audit::begin(folder).map_err(|error| error.to_string())?;
+    let mut time_ms = at
+        .map(|text| now.parse(text))
+        .transpose()
+        .map_err(|why| format!("{why}\n{}", nearest_times(&audit.catalog, now, now.ms())))?;
+    if from_part > 1 {
+        time_ms = Some(time_of_part(from_part));
+    }
+    match audit.search(time_ms) {
+        Search::Found(plan) if from_part <= 1 || Some(plan.moment.time_ms()) == time_ms => {
+            let faults =
+                audit.faults().into_iter().map(|it| format!("{it}. This moment does not need it"));
+            Ok((plan, faults.chain(foreign_files(&audit.catalog)).collect()))
+        }
+        Search::Lost { faults, last_ms } => {
+            let mut lines: Vec<String> = faults.iter().map(Fault::to_string).collect();
+            lines.push(match last_ms.map(|it| now.show(it)) {
+                Some(last) => {
+                    format!("the last moment before it that can be restored is {last}: --at {last}")
+                }
+                None => "no moment before it can be restored".to_owned(),
+            });
+            lines.push(nearest_times(&audit.catalog, now, time_ms.unwrap_or(u64::MAX)));
+            Err(lines.join("\n"))
+        }
+        _ if from_part > 1 => Err(format!(
+            "no moment of this history has the part {from_part}; begin again without --from-part"
+        )),
+        _ => {
+            let times = nearest_times(&audit.catalog, now, time_ms.unwrap_or(u64::MAX));
+            let outside =
+                time_ms.map(|it| format!("{} is outside the history, or in a gap\n", now.show(it)));
+            Err(outside.unwrap_or_default() + &times)
+        }
+    }
+}
+
+/// Returns a line for each file that is none of the history.
+pub(super) fn foreign_files(catalog: &Catalog) -> impl Iterator<Item = String> {
+    let line = |name: &String| {
+        format!("{} is foreign: it is no file of this history", name.escape_debug())
+    };
+    catalog.foreign.iter().map(line)
+}
+
+/// Returns the line for a span of moments.
+pub(super) fn shown_span(span: &Span, now: &Now) -> String {
+    let count = show::number(span.count);
+    format!("moments from {} to {}: {count}", now.show(span.first_ms), now.show(span.last_ms))
+}
+
+/// Returns the times that can be restored, as lines. Of many it has those nearest to `time_ms`.
+fn nearest_times(catalog: &Catalog, now: &Now, time_ms: u64) -> String {
+    let spans = catalog.spans();
+    if spans.is_empty() {
+        return "the history has no moment; its first one follows when a base is complete"
+            .to_owned();
+    }
+    let next = spans.partition_point(|span| span.last_ms < time_ms);
+    let first_max = spans.len().saturating_sub(SHOWN_SPAN_COUNT_MAX);
+    let first = next.saturating_sub(SHOWN_SPAN_COUNT_MAX / 2).min(first_max);
+    let mut lines = vec!["the history has these times:".to_owned()];
+    let shown = spans.iter().skip(first).take(SHOWN_SPAN_COUNT_MAX);
+    lines.extend(shown.map(|span| format!("  {}", shown_span(span, now))));
+    if first_max > 0 {
+        lines.push("  and others, which `kvclient verify` lists".to_owned());
+    }
+    lines.join("\n")
+}
+
+/// Returns a line for each application and plain database whose keys a moment lacks. With
+/// `only`, it is about that application alone.
+pub(super) fn left_out(contents: &Contents, mask: u64, only: Option<&str>) -> Vec<String> {
+    const UNTIL_BASE: &str = "a cache had its database before, and the next base was not complete";
+    let is_left_out =
+        |database: &u8| mask.checked_shr((*database).into()).is_some_and(|it| it & 1 == 1);
+    let applications =
+        contents.applications.iter().filter(|it| only.is_none_or(|name| name == it.name));
+    let applications = applications.filter(|it| it.databases.iter().any(is_left_out)).map(|it| {
+        let name = &it.name;
+        match it.kind {
+            applications::Kind::Cache => format!(
+                "this moment has the settings of the cache {name}, but not its keys; a recorder with --with-caches keeps those"
+            ),
+            _ => format!("this moment lacks keys of the application {name}: {UNTIL_BASE}"),
+        }
+    });
+    let plain = (0..DATABASE_COUNT).filter(|it| only.is_none() && contents.plain.contains(it));
+    let plain = plain
+        .filter(is_left_out)
+        .map(|it| format!("this moment lacks the keys of database {it}: {UNTIL_BASE}"));
+    applications.chain(plain).collect()
+}

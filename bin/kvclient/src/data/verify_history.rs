@@ -1,0 +1,167 @@
+//! `verify HISTORY`: checks all files, builds moments, and lists the times (R135).
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use client::Interrupt;
+use history::{Audit, Catalog, FileName, Moment};
+use indicatif::HumanBytes;
+
+use terminal::exit_status::{Status, complain};
+use terminal::signals::Signals;
+use terminal::{progress, show};
+use transfer::histories::disk_folder::DiskFolder;
+use transfer::histories::moment_store::Survey;
+use transfer::histories::proof;
+use transfer::histories::times::Now;
+
+use super::restore_history::{foreign_files, left_out, shown_span};
+use super::verify_file::shown_application;
+
+/// How often a check begins, if the recorder deletes old files under it.
+const TRY_COUNT: usize = 3;
+
+/// Checks a history, and reports the result.
+pub(super) fn run(path: &Path, out: &mut impl Write) -> io::Result<Status> {
+    let folder = DiskFolder::at(path);
+    let interrupt = Interrupt::default();
+    Signals::take_all(interrupt.clone())?.finish(|| {
+        let oldest = || Catalog::read(&folder).ok()?.files.into_keys().next();
+        let mut try_count = 0;
+        let (lines, problems) = loop {
+            let oldest_before = oldest();
+            let (lines, problems) = check(&folder, &interrupt)
+                .unwrap_or_else(|error| (Vec::new(), vec![error.to_string()]));
+            try_count += 1;
+            if problems.is_empty() || oldest() == oldest_before || try_count == TRY_COUNT {
+                break (lines, problems);
+            }
+        };
+        lines.iter().try_for_each(|line| writeln!(out, "{line}"))?;
+        problems.iter().for_each(|problem| complain(&format!("{}: {problem}", path.display())));
+        Ok(if problems.is_empty() { Status::Done } else { Status::Refused })
+    })
+}
+
+/// Returns the lines of the report, and the problems.
+fn check(folder: &DiskFolder, interrupt: &Interrupt) -> io::Result<(Vec<String>, Vec<String>)> {
+    let audit = Audit::begin(folder)?;
+    let now = Now::local();
+    Check { folder, audit, now, interrupt, lines: Vec::new(), problems: Vec::new() }.run()
+}
+
+/// A check that is under way.
+struct Check<'f> {
+    folder: &'f DiskFolder,
+    audit: Audit<'f>,
+    now: Now,
+    interrupt: &'f Interrupt,
+    lines: Vec<String>,
+    problems: Vec<String>,
+}
+
+impl Check<'_> {
+    fn run(mut self) -> io::Result<(Vec<String>, Vec<String>)> {
+        let files = self.audit.catalog.files.clone();
+        let len = files.values().sum();
+        let progress = progress::bar(progress::BYTES, "checking", Some(len));
+        for (name, len) in &files {
+            if self.interrupt.is_raised() {
+                return Err(io::Error::other("interrupted"));
+            }
+            self.audit.check(*name);
+            progress.inc(*len);
+        }
+        progress.finish_and_clear();
+        self.report_files();
+        let moments = self.audit.catalog.moments();
+        let newest = moments.last().copied();
+        if let Some(moment) = newest {
+            self.examine(moment)?;
+        }
+        let is_pair =
+            |pair: &&[Moment]| matches!(pair, [old, new] if old.increment == new.increment);
+        if let Some(&[old, new]) = moments.windows(2).rfind(is_pair) {
+            self.compare([old, new])?;
+        }
+        let spans = self.audit.catalog.spans();
+        self.lines.extend(spans.iter().map(|span| shown_span(span, &self.now)));
+        let verdict = match self.problems.len() {
+            0 => "no damage".to_owned(),
+            count => show::count(count, "problem"),
+        };
+        let file_count = show::count(files.len(), "file");
+        self.lines
+            .push(format!("checked the history, {file_count}, {}: {verdict}", HumanBytes(len)));
+        match newest.map(|moment| self.now.show(moment.time_ms())) {
+            None => self.problems.push(
+                "no moment can be restored; the first one follows when a base is complete"
+                    .to_owned(),
+            ),
+            Some(last)
+                if !self.audit.faults().is_empty() || !self.audit.catalog.foreign.is_empty() =>
+            {
+                self.problems.push(format!("the last moment that can be restored is {last}"));
+            }
+            Some(_) => {}
+        }
+        Ok((self.lines, self.problems))
+    }
+
+    /// Names the bad files, and the chains that have no moment.
+    fn report_files(&mut self) {
+        self.problems.extend(self.audit.faults().iter().map(ToString::to_string));
+        let catalog = &self.audit.catalog;
+        self.problems.extend(foreign_files(catalog));
+        let moments = catalog.newest_moments();
+        let names: Vec<FileName> = catalog.files.keys().copied().collect();
+        for chain in names.chunk_by(|one, next| one.chain == next.chain) {
+            let Some(first) = chain.first() else { continue };
+            if moments.iter().all(|moment| moment.base.chain != first.chain) {
+                self.lines.push(format!("the chain that begins with {first} has no moment"));
+            }
+        }
+    }
+
+    /// Builds a moment, and says what it has.
+    fn examine(&mut self, moment: Moment) -> io::Result<()> {
+        let Some(plan) = self.audit.plan(moment) else { return Ok(()) };
+        let survey = Survey::of(self.folder, &plan)?;
+        let examined = proof::examine(self.folder, &plan, &survey, self.interrupt)?;
+        let key_count =
+            |database: &u8| examined.key_counts.get(usize::from(*database)).map_or(0, |it| *it);
+        for database in survey.contents.plain.iter().filter(|database| key_count(database) > 0) {
+            self.lines
+                .push(format!("database {database}: {}", show::count(key_count(database), "key")));
+        }
+        for application in &survey.contents.applications {
+            let keys = show::count(application.databases.iter().map(key_count).sum::<u64>(), "key");
+            self.lines.push(format!("{}, {keys}", shown_application(application)));
+        }
+        self.lines.extend(left_out(&survey.contents, plan.left_out, None));
+        let time = self.now.show(moment.time_ms());
+        self.lines.push(format!("built the newest moment, {time}, and read its collections"));
+        self.problems.extend(examined.broken.iter().map(|why| format!("at {time}, {why}")));
+        Ok(())
+    }
+
+    /// Builds one moment from two bases, and says whether they agree.
+    fn compare(&mut self, moments: [Moment; 2]) -> io::Result<()> {
+        let [Some(old), Some(new)] = moments.map(|moment| self.audit.plan(moment)) else {
+            return Ok(());
+        };
+        let time = self.now.show(new.moment.time_ms());
+        let bases = format!("{} and from {}", old.moment.base, new.moment.base);
+        let differences = proof::compare(self.folder, [old, new], self.interrupt)?;
+        if differences.count == 0 {
+            self.lines.push(format!("the moment {time} is the same from {bases}"));
+        } else {
+            self.problems.push(format!(
+                "the moment {time} differs from {bases} in {}, such as {}. The moments before the second base may be wrong",
+                show::count(differences.count, "record"),
+                differences.named.join(", ")
+            ));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,44 @@
+//! What a recorder and the servers say to each other, and how one server takes a *moment*: the
+//! commit points of all slots at one instant (R128 to R133).
+//!
+//! ```text
+//! recorder ──Take──▶ one server ──Pause──▶ all primaries     they stop committing
+//!          ◀─Moment─            ─Release─▶                   when all have answered
+//!          ──Read, Settle──▶ each slot's primary of that moment
+//!          ──Stored──▶ all servers                           when the increment is on disk
+//! ```
+//!
+//! | file | what it has |
+//! |---|---|
+//! | `moment` | moments, positions, and what ends a chain |
+//! | `messages` | the requests and replies |
+//! | `lines` | their bytes |
+//! | `jobs` | what a server's state machine leaves to its host, and the rules of that work |
+//! | `backup_label` | the label of a backup in a folder |
+//! | `taker` | the state machine of the server that is asked for a moment |
+//!
+//! `server/history/` has each server's own part.
+//!
+//! **Owns** nothing that outlasts a request.
+//!
+//! **May call** `map/`; `txn/` for the names and changes of transactions, and for their codec.
+
+pub(crate) mod backup_label;
+mod jobs;
+mod lines;
+mod messages;
+pub(crate) mod moment;
+mod taker;
+
+pub use jobs::{Answer, Job, Kept, Limits, Status, is_below_floor, is_recorded, settled_edits};
+pub use lines::{REPLY_PREFIX, REQUEST_PREFIX};
+pub use messages::{Page, Range, Read, Refusal, Reply, Request, Settle, SlotPage, Stored, Take};
+pub use moment::{
+    ChainEnd, Moment, MomentId, PAUSE_MAX, PAUSE_USUAL, Position, RecorderId, Report, SlotPoint,
+    SourceId,
+};
+
+pub use taker::{Taker, TakerAction, TakerEvent};
+
+pub use crate::txn::codec::Wire;
+pub use crate::txn::steps::{Edit, Name};

@@ -1,0 +1,161 @@
+//! Moments, a recorder's positions, and the causes that end a chain of increments.
+
+use std::fmt;
+use std::time::Duration;
+
+use super::messages::Range;
+use crate::map::forms::Forms;
+use crate::map::level::Level;
+use crate::txn::steps::Name;
+use crate::types::{Epoch, Lsn, ServerId, SlotId, Version};
+
+/// The longest pause of commits for a recorder's moment, and for a backup's first try.
+pub const PAUSE_USUAL: Duration = Duration::from_millis(50);
+
+/// The longest pause of commits for a backup. Clients' requests wait several times as long.
+pub const PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// A random number that names one history. A recorder keeps it over its restarts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecorderId(pub u64);
+
+/// A random number that names one moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MomentId(pub u64);
+
+/// Names the store whose lsns a chain counts. A chain ends when that changes (R133).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SourceId {
+    /// The cluster's id, or zero for a standalone server.
+    pub cluster: u128,
+    /// The random number of a standalone server's process, or zero for a cluster.
+    pub life: u64,
+}
+
+/// How far a recorder has a slot's records.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Position {
+    /// The slot's epoch at the moment that gave `lsn`.
+    pub epoch: Epoch,
+    /// The recorder has all records up to this lsn.
+    pub lsn: Lsn,
+}
+
+/// A slot at a moment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SlotPoint {
+    /// The slot.
+    pub slot: SlotId,
+    /// Its primary, which keeps its records as they were.
+    pub primary: ServerId,
+    /// Its epoch.
+    pub epoch: Epoch,
+    /// Its commit point.
+    pub commit: Lsn,
+    /// The last epoch at whose beginning it may have lost committed records (R133).
+    pub lost_in: Epoch,
+    /// Whether it had an open vote, which may need to be settled (R129).
+    pub has_votes: bool,
+    /// Whether `commit` is that of the moment's instant. Otherwise it is only some commit point.
+    pub is_exact: bool,
+}
+
+impl SlotPoint {
+    /// Returns the position of a recorder that has read the slot up to this point.
+    #[must_use]
+    pub fn position(&self) -> Position {
+        Position { epoch: self.epoch, lsn: self.commit }
+    }
+
+    /// Returns the records that a recorder at `position` lacks, if it lacks any.
+    ///
+    /// # Errors
+    /// The slot may have lost records that the recorder has.
+    pub fn range_above(&self, position: Position) -> Result<Option<Range>, ChainEnd> {
+        if is_lost(position.epoch, self.lost_in) {
+            return Err(ChainEnd::LostRecords(self.slot));
+        }
+        let Self { slot, commit: upto, .. } = *self;
+        let Position { epoch, lsn: above } = position;
+        Ok((upto > above).then_some(Range { slot, epoch, above, upto }))
+    }
+}
+
+/// Returns whether a slot may have lost records that it had committed in `epoch` (R133).
+pub(crate) fn is_lost(epoch: Epoch, lost_in: Epoch) -> bool {
+    epoch < lost_in && !mutant!("a chain that goes on after a loss")
+}
+
+/// The commit points of all slots at one instant (R128).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Moment {
+    /// Its name.
+    pub id: MomentId,
+    /// The cluster or standalone server.
+    pub source: SourceId,
+    /// The format level.
+    pub level: Level,
+    /// The instant by the asked server's clock, in milliseconds since 1970-01-01 UTC.
+    pub at_ms: u64,
+    /// The microseconds from the first request to pause until the last answer to a release.
+    pub pause_us: u64,
+    /// The forms of the databases.
+    pub forms: Forms,
+    /// How many slots the map has.
+    pub slot_count: u16,
+    /// The slots in their order. Those whose primaries have not answered are missing.
+    pub slots: Vec<SlotPoint>,
+    /// The committed attempts that may have open votes, sorted (R129).
+    pub committed: Vec<Name>,
+    /// All servers that may hold slots, with their addresses.
+    pub servers: Vec<(ServerId, String)>,
+}
+
+impl Moment {
+    /// Returns whether all slots have their commit points of one instant. Otherwise the moment is
+    /// *void*.
+    #[must_use]
+    pub fn is_exact(&self) -> bool {
+        self.slots.len() == usize::from(self.slot_count) && self.slots.iter().all(|it| it.is_exact)
+    }
+}
+
+/// One server's part of a moment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    /// The version of its map.
+    pub version: Version,
+    /// The forms in that map.
+    pub forms: Forms,
+    /// The slots that it has led.
+    pub slots: Vec<SlotPoint>,
+    /// The committed attempts that these slots remember.
+    pub committed: Vec<Name>,
+}
+
+/// Why no increment can follow the last one. The recorder needs a new base.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChainEnd {
+    /// The slot may have forgotten deletes that the recorder lacks (R132).
+    BelowFloor(SlotId),
+    /// The slot may have lost records that the recorder has (R133).
+    LostRecords(SlotId),
+    /// The source is another cluster, or a standalone server that has restarted (R133).
+    OtherSource,
+}
+
+impl fmt::Display for ChainEnd {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::BelowFloor(slot) => {
+                write!(f, "slot {} has forgotten deletes that the history lacks", slot.index())
+            }
+            Self::LostRecords(slot) => {
+                write!(f, "slot {} may have lost writes that the history has", slot.index())
+            }
+            Self::OtherSource => {
+                f.write_str("this is another cluster, or a standalone server that has restarted")
+            }
+        }
+    }
+}

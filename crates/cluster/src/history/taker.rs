@@ -1,0 +1,197 @@
+//! The state machine of the server that is asked for a moment (R128).
+//!
+//! ```text
+//! pausing ──all have answered, or the pause is over──▶ releasing ──all have answered──▶ finished
+//! ```
+//!
+//! The moment's instant lies between the two rounds. A primary's slots count only if its answer to
+//! the pause came before that, and it reports afterwards that they have stood still.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::messages::{Refusal, Reply, Request, Take};
+use super::moment::{Moment, PAUSE_MAX, Report, SlotPoint, SourceId};
+use crate::map::Map;
+use crate::types::{ServerId, SlotId, Time, Version};
+
+/// How long the answers to the releases may take. Nobody else waits meanwhile.
+const RELEASE_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// What happens to a [`Taker`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TakerEvent {
+    /// A server has answered.
+    Answered(ServerId, Reply),
+    /// The connection to a server has failed, and no more answers will come from it.
+    Failed(ServerId),
+    /// Time has passed. The host sends this at the [deadline](Taker::deadline).
+    Tick,
+}
+
+/// An action for the host of a [`Taker`] to execute.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TakerAction {
+    /// Sends a request to a server, which may be this one. Requests to one server keep their order.
+    Send(ServerId, Request),
+    /// Answers the request for the moment. This is the last action.
+    Finish(Reply),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Pausing,
+    Releasing,
+    Finished,
+}
+
+/// Takes one moment.
+#[derive(Debug)]
+pub struct Taker {
+    phase: Phase,
+    began_at: Time,
+    deadline: Time,
+    /// The primaries whose connections work.
+    asked: BTreeSet<ServerId>,
+    /// Those whose answer to the present round is missing.
+    awaited: BTreeSet<ServerId>,
+    /// Those that were known to pause at the moment's instant.
+    paused: BTreeSet<ServerId>,
+    has_other_recorder: bool,
+    points: BTreeMap<SlotId, SlotPoint>,
+    /// The version of the map that the moment's forms are from.
+    forms_version: Option<Version>,
+    moment: Moment,
+}
+
+impl Taker {
+    /// Returns the servers that a moment must ask.
+    #[must_use]
+    pub fn primaries(map: &Map) -> BTreeSet<ServerId> {
+        map.slots().filter_map(|(_, slot)| slot.primary_id()).collect()
+    }
+
+    /// Begins a moment, and asks all primaries to pause.
+    pub fn new(
+        now: Time,
+        take: Take,
+        source: SourceId,
+        map: &Map,
+        actions: &mut Vec<TakerAction>,
+    ) -> Self {
+        let asked = Self::primaries(map);
+        actions.extend(asked.iter().map(|id| TakerAction::Send(*id, Request::Pause(take))));
+        let servers = map.servers().iter().map(|(id, server)| (*id, server.address.clone()));
+        Self {
+            phase: Phase::Pausing,
+            began_at: now,
+            deadline: now + Duration::from_millis(take.pause_max_ms).min(PAUSE_MAX),
+            awaited: asked.clone(),
+            asked,
+            paused: BTreeSet::new(),
+            has_other_recorder: false,
+            points: BTreeMap::new(),
+            forms_version: None,
+            moment: Moment {
+                id: take.id,
+                source,
+                level: map.level(),
+                at_ms: 0,
+                pause_us: 0,
+                forms: map.forms(),
+                slot_count: map.slot_count(),
+                slots: Vec::new(),
+                committed: Vec::new(),
+                servers: servers.collect(),
+            },
+        }
+    }
+
+    /// Returns when the present round ends without the missing answers.
+    #[must_use]
+    pub fn deadline(&self) -> Time {
+        self.deadline
+    }
+
+    /// Handles one event. `now_ms` is the time of day, in milliseconds since 1970-01-01 UTC.
+    pub fn step(
+        &mut self,
+        now: Time,
+        now_ms: u64,
+        event: TakerEvent,
+        actions: &mut Vec<TakerAction>,
+    ) {
+        match event {
+            TakerEvent::Answered(server, reply) => self.take_answer(server, reply),
+            TakerEvent::Failed(server) => {
+                self.asked.remove(&server);
+                self.awaited.remove(&server);
+            }
+            TakerEvent::Tick => {}
+        }
+        if self.phase == Phase::Pausing && (self.awaited.is_empty() || now >= self.deadline) {
+            self.phase = Phase::Releasing;
+            self.deadline = now + RELEASE_WAIT_MAX;
+            self.moment.at_ms = now_ms;
+            self.awaited = self.asked.clone();
+            let release = |id: &ServerId| TakerAction::Send(*id, Request::Release(self.moment.id));
+            actions.extend(self.asked.iter().map(release));
+        }
+        if self.phase == Phase::Releasing && (self.awaited.is_empty() || now >= self.deadline) {
+            self.phase = Phase::Finished;
+            actions.push(TakerAction::Finish(self.finish(now)));
+        }
+    }
+
+    fn take_answer(&mut self, server: ServerId, reply: Reply) {
+        match (self.phase, reply) {
+            (Phase::Pausing, Reply::Done) => {
+                self.paused.insert(server);
+                self.awaited.remove(&server);
+                if mutant!("a release before all have answered") {
+                    self.paused = self.asked.clone();
+                    self.awaited.clear();
+                }
+            }
+            // A late answer to the pause.
+            (_, Reply::Done) => {}
+            (_, Reply::Released(report)) => {
+                self.awaited.remove(&server);
+                self.take_report(server, report);
+            }
+            (_, reply) => {
+                self.has_other_recorder |= reply == Reply::Refused(Refusal::OtherRecorder);
+                self.asked.remove(&server);
+                self.awaited.remove(&server);
+            }
+        }
+    }
+
+    fn take_report(&mut self, server: ServerId, report: Report) {
+        if Some(report.version) > self.forms_version {
+            self.forms_version = Some(report.version);
+            self.moment.forms = report.forms;
+        }
+        self.moment.committed.extend(report.committed);
+        for mut point in report.slots {
+            point.is_exact &= self.paused.contains(&server);
+            // A replaced primary may not know that yet.
+            let known = self.points.entry(point.slot).or_insert(point);
+            if point.epoch > known.epoch {
+                *known = point;
+            }
+        }
+    }
+
+    fn finish(&mut self, now: Time) -> Reply {
+        if self.has_other_recorder {
+            return Reply::Refused(Refusal::OtherRecorder);
+        }
+        let mut moment = self.moment.clone();
+        moment.pause_us = now.since(self.began_at).as_micros().try_into().unwrap_or(u64::MAX);
+        moment.slots = self.points.values().copied().collect();
+        moment.committed.sort_unstable();
+        moment.committed.dedup();
+        Reply::Moment(moment)
+    }
+}

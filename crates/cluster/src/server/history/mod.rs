@@ -1,0 +1,132 @@
+//! What a server does for a recorder, and for a backup of one moment. [`crate::history`] has the
+//! requests.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | this one | tells the requests apart, and admits reads |
+//! | `pauses` | stops commits for a moment, and reports the slots that have stood still |
+//! | `recorder` | remembers the recorder's positions, and holds the tombstone floors there |
+//!
+//! **Owns** `History`, which is only in memory.
+//!
+//! **May call** `replication/` for commit points, `requests/` for leases, and `txn/` for the
+//! committed attempts.
+
+mod pauses;
+mod recorder;
+
+use pauses::Pause;
+use recorder::Recorder;
+
+use super::server_machine::Server;
+use crate::event::Action;
+use crate::history::moment::is_lost;
+use crate::history::{
+    Answer, ChainEnd, Job, Limits, Range, Read, Refusal, Reply, Request, SourceId, Status,
+};
+use crate::map::feature::Feature;
+use crate::map::slot_set::SlotSet;
+use crate::storage::Storage;
+use crate::types::Time;
+
+/// The state that a server keeps for moments and for a recorder.
+#[derive(Debug, Default)]
+pub(crate) struct History {
+    limits: Limits,
+    /// The moments that wait for their release.
+    pauses: Vec<Pause>,
+    /// Whether one of them stops commits.
+    is_paused: bool,
+    /// The slots that may have something to commit when the pause ends.
+    waiting: SlotSet,
+    /// Since when the storage keeps the records of a moment.
+    kept_since: Option<Time>,
+    recorder: Option<Recorder>,
+    status: Status,
+}
+
+#[doc(hidden)]
+impl Server {
+    /// Sets the most that this server does for a recorder.
+    pub fn limit_history(&mut self, limits: Limits) {
+        self.history.limits = limits;
+    }
+
+    /// Returns what a recorder has last told this server.
+    #[must_use]
+    pub fn history_status(&self) -> Status {
+        self.history.status
+    }
+
+    /// Returns the name of this server's store, if it can take a moment or take part in one.
+    /// `cluster` is the cluster's id.
+    ///
+    /// # Errors
+    /// The format level is too low, or the server is starting or has stopped.
+    pub fn history_source(&self, cluster: u128) -> Result<SourceId, Refusal> {
+        if self.has_stopped() || !self.membership.is_registered() {
+            Err(Refusal::Unavailable)
+        } else if self.config.is_standalone {
+            let is_forgotten = mutant!("a chain that goes on after a standalone server's restart");
+            Ok(SourceId { cluster: 0, life: if is_forgotten { 0 } else { self.identity.life } })
+        } else if self.map.allows(Feature::History) {
+            Ok(SourceId { cluster, life: 0 })
+        } else {
+            Err(Refusal::LowLevel)
+        }
+    }
+
+    /// Executes a request, and appends the actions that follow from it. `Take` is refused here,
+    /// because the host gives it to a [`Taker`](crate::history::Taker).
+    pub fn answer_history(
+        &mut self,
+        now: Time,
+        request: Request,
+        cluster: u128,
+        storage: &mut dyn Storage,
+        actions: &mut Vec<Action>,
+    ) -> Answer {
+        let answer = self.history_source(cluster).and_then(|source| match request {
+            Request::Take(_) => Err(Refusal::Unavailable),
+            Request::Pause(take) => {
+                self.pause(now, take, storage).map(|()| Answer::Now(Reply::Done))
+            }
+            Request::Release(id) => {
+                let report = self.release(now, id).ok_or(Refusal::Void)?;
+                self.step_all(now, [], storage, actions);
+                Ok(Answer::Now(Reply::Released(report)))
+            }
+            Request::Read(read) => self.admit_read(now, source, read).map(Answer::Later),
+            Request::Settle(settle) => Ok(Answer::Later(Job::Settle(settle))),
+            Request::Stored(stored) => self.note_stored(now, &stored, storage).map(Answer::Later),
+        });
+        answer.unwrap_or_else(|refusal| Answer::Now(Reply::Refused(refusal)))
+    }
+}
+
+impl Server {
+    /// Ends the pauses and frees the records whose time is over.
+    pub(super) fn tick_history(&mut self, now: Time, storage: &mut dyn Storage) {
+        self.end_overdue_pauses(now);
+        self.forget_silent_recorder(now, storage);
+    }
+
+    /// Checks that a reader's chain goes on (R133), and finds the ranges that this server lacks.
+    fn admit_read(&self, now: Time, source: SourceId, read: Read) -> Result<Job, Refusal> {
+        if read.source != source {
+            return Err(Refusal::ChainEnded(ChainEnd::OtherSource));
+        }
+        let mut unreadable = Box::<SlotSet>::default();
+        for &Range { slot, epoch, upto, .. } in &read.ranges {
+            if is_lost(epoch, self.map.slot(slot).marks.lost_in) {
+                return Err(Refusal::ChainEnded(ChainEnd::LostRecords(slot)));
+            }
+            // A former primary still has its moment. Only a member vouches for all older records.
+            let has_range = self.replica(slot).is_some_and(|it| it.commit_point() >= upto);
+            if !has_range || read.moment.is_none() && self.may_read(slot, now).is_err() {
+                unreadable.insert(slot);
+            }
+        }
+        Ok(Job::Read { read, unreadable, base_rate: self.config.move_rate })
+    }
+}

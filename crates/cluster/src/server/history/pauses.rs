@@ -1,0 +1,139 @@
+//! A primary's part of a moment: it notes its commit points, and stops committing until the release
+//! (R128). Appends, replication and syncs go on.
+//!
+//! The pause only gives progress. What makes a slot count is the check at the release: its epoch and
+//! commit point are still the same, and its leases hold.
+
+use std::time::Duration;
+
+use super::History;
+use crate::history::{Kept, MomentId, PAUSE_MAX, Refusal, Report, SlotPoint, Take};
+use crate::server::replication::{Phase, Replica};
+use crate::server::server_machine::Server;
+use crate::storage::Storage;
+use crate::types::{SlotId, Time};
+
+/// The interval of ticks. A pause ends at the last tick before its limit.
+const TICK: Duration = Duration::from_millis(10);
+
+/// How long a moment waits for its release after the pause. Its taker waits no longer.
+const RELEASE_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// The most moments that wait for their release. A further one pushes out the oldest.
+const PAUSE_COUNT_MAX: usize = 4;
+
+/// A moment that waits for its release.
+#[derive(Debug)]
+pub(super) struct Pause {
+    id: MomentId,
+    /// When commits go on by themselves.
+    until: Time,
+    report: Report,
+}
+
+impl History {
+    /// Returns whether primaries commit nothing now.
+    #[inline]
+    pub(crate) fn is_paused(&self) -> bool {
+        self.is_paused
+    }
+
+    /// Notes that a slot's commit waits for the end of the pause.
+    pub(crate) fn defer_commit(&mut self, slot: SlotId) {
+        self.waiting.insert(slot);
+    }
+}
+
+impl Server {
+    /// Notes the commit points of the slots that this server leads, and stops committing.
+    pub(super) fn pause(
+        &mut self,
+        now: Time,
+        take: Take,
+        storage: &mut dyn Storage,
+    ) -> Result<(), Refusal> {
+        if self.history.pauses.iter().any(|pause| pause.id == take.id) {
+            return Ok(());
+        }
+        if let Some(recorder) = take.recorder {
+            self.history.admit_recorder(now, recorder)?;
+        }
+        let slots: Vec<SlotPoint> =
+            self.replicas.iter().filter_map(|it| self.point_of(it)).collect();
+        if let Some(recorder) = take.recorder {
+            let kept = slots.iter().map(|point| Kept {
+                slot: point.slot,
+                above: self.history.position(recorder, point.slot),
+                upto: point.commit,
+                has_votes: point.has_votes,
+            });
+            let kept: Vec<Kept> = kept.filter(|it| it.above < it.upto || it.has_votes).collect();
+            storage.begin_moment(take.id, &kept, self.history.limits.kept_len_max);
+            self.history.kept_since = Some(now);
+        }
+
+        // The commits are noted now. At the release, one may be forgotten because of a resolution
+        // that follows the moment (R129).
+        let committed = self.committed_attempts();
+        let report = Report { version: self.version(), forms: self.map.forms(), slots, committed };
+
+        // A standalone server has all commit points in this one step.
+        let pause_max = Duration::from_millis(take.pause_max_ms).min(PAUSE_MAX);
+        let until = if self.config.is_standalone { now } else { now + pause_max };
+        if self.history.pauses.len() == PAUSE_COUNT_MAX {
+            self.history.pauses.remove(0);
+        }
+        self.history.pauses.push(Pause { id: take.id, until, report });
+        self.history.is_paused |= until > now;
+        Ok(())
+    }
+
+    /// Returns a slot's point, if this server is its primary and has reconciled it.
+    fn point_of(&self, replica: &Replica) -> Option<SlotPoint> {
+        replica.primary().filter(|primary| primary.phase() != Phase::Reconciling)?;
+        Some(SlotPoint {
+            slot: replica.slot(),
+            primary: self.me(),
+            epoch: replica.epoch(),
+            commit: replica.commit_point(),
+            lost_in: self.map.slot(replica.slot()).marks.lost_in,
+            has_votes: replica.has_votes(),
+            is_exact: true,
+        })
+    }
+
+    /// Ends a moment's pause, and returns this server's part of it.
+    pub(super) fn release(&mut self, now: Time, id: MomentId) -> Option<Report> {
+        let index = self.history.pauses.iter().position(|pause| pause.id == id)?;
+        let mut report = self.history.pauses.remove(index).report;
+        if !self.config.is_standalone {
+            for point in &mut report.slots {
+                point.is_exact = self.has_stood_still(point, now);
+            }
+        }
+        self.end_overdue_pauses(now);
+        Some(report)
+    }
+
+    /// Returns whether nobody has committed in a slot since its point was noted. Leases in the same
+    /// epoch prove that no other server has become its primary (R13).
+    fn has_stood_still(&self, point: &SlotPoint, now: Time) -> bool {
+        let Some(replica) = self.replica(point.slot) else { return false };
+        replica.epoch() == point.epoch
+            && (replica.commit_point() == point.commit
+                || mutant!("a slot that counts after its pause"))
+            && (self.may_read(point.slot, now).is_ok()
+                || mutant!("a slot that counts without leases"))
+    }
+
+    /// Lets commits go on if no pause lasts until the next tick.
+    pub(super) fn end_overdue_pauses(&mut self, now: Time) {
+        let history = &mut self.history;
+        history.pauses.retain(|pause| now < pause.until + RELEASE_WAIT_MAX);
+        let lasts = |pause: &Pause| now + TICK <= pause.until || mutant!("a pause without an end");
+        if history.is_paused && !history.pauses.iter().any(lasts) {
+            history.is_paused = false;
+            self.touched.add_all(&std::mem::take(&mut history.waiting));
+        }
+    }
+}

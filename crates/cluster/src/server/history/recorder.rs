@@ -1,0 +1,120 @@
+//! What a server knows of the recorder: who it is, and how far it has each slot on its disk.
+//!
+//! A primary keeps the tombstones above that position, within limits (R132). Replicas hear of the
+//! positions too, so a failover changes nothing.
+
+use super::History;
+use crate::history::{Job, RecorderId, Refusal, Status, Stored};
+use crate::server::server_machine::Server;
+use crate::storage::Storage;
+use crate::types::{Lsn, SlotId, Time};
+
+#[derive(Debug)]
+pub(super) struct Recorder {
+    id: RecorderId,
+    /// When it has last told its positions.
+    heard_at: Time,
+    /// Whether the storage lists changes for it.
+    is_followed: bool,
+    /// By the slots' numbers.
+    holds: Vec<Hold>,
+}
+
+/// The recorder's position in a slot.
+#[derive(Clone, Copy, Debug)]
+struct Hold {
+    position: Lsn,
+    /// When the position has last advanced, or was at the commit point.
+    advanced_at: Time,
+}
+
+impl History {
+    /// Refuses a recorder while another one is at work.
+    pub(super) fn admit_recorder(&self, now: Time, id: RecorderId) -> Result<(), Refusal> {
+        match &self.recorder {
+            Some(it) if it.id != id && now.since(it.heard_at) < self.limits.silence_max => {
+                Err(Refusal::OtherRecorder)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn hold(&self, slot: SlotId) -> Option<Hold> {
+        self.recorder.as_ref()?.holds.get(usize::from(slot.index())).copied()
+    }
+
+    /// Returns a recorder's position in a slot, or zero if it has told none.
+    pub(super) fn position(&self, id: RecorderId, slot: SlotId) -> Lsn {
+        let is_known = self.recorder.as_ref().is_some_and(|recorder| recorder.id == id);
+        self.hold(slot).filter(|_| is_known).map_or(Lsn(0), |hold| hold.position)
+    }
+
+    /// Returns how far the recorder lets each slot's tombstone floor rise now. `is_full` says that
+    /// a server lacks space.
+    pub(crate) fn floor_limits(
+        &self,
+        now: Time,
+        is_full: bool,
+        storage: &dyn Storage,
+    ) -> impl Fn(SlotId) -> Lsn + use<'_> {
+        let limits = self.limits;
+        let hold_max = if is_full { limits.full_hold_max } else { limits.hold_max };
+        let has_memory =
+            self.recorder.is_some() && storage.tombstones_len() <= limits.tombstones_len_max;
+        move |slot| {
+            let is_held = |hold: &Hold| {
+                has_memory && now.since(hold.advanced_at) < hold_max
+                    || mutant!("a floor that waits for ever")
+            };
+            match self.hold(slot).filter(is_held) {
+                Some(hold) if !mutant!("a floor that does not wait") => {
+                    Lsn(hold.position.0.saturating_add(1))
+                }
+                _ => Lsn(u64::MAX),
+            }
+        }
+    }
+}
+
+impl Server {
+    /// Takes a recorder's positions, and ends its moment.
+    pub(super) fn note_stored(
+        &mut self,
+        now: Time,
+        stored: &Stored,
+        storage: &mut dyn Storage,
+    ) -> Result<Job, Refusal> {
+        self.history.admit_recorder(now, stored.recorder)?;
+        let holds = self.replicas.iter().zip(&stored.positions).map(|(replica, position)| {
+            let is_behind = position.lsn < replica.commit_point();
+            let is_stuck = |old: &Hold| is_behind && old.position == position.lsn;
+            let new = Hold { position: position.lsn, advanced_at: now };
+            self.history.hold(replica.slot()).filter(is_stuck).unwrap_or(new)
+        });
+        let holds: Vec<Hold> = holds.collect();
+        let positions = holds.iter().map(|hold| hold.position).collect();
+        let Stored { recorder: id, restorable_at_ms, chain_ended_at_ms, .. } = *stored;
+        self.history.recorder = Some(Recorder { id, heard_at: now, is_followed: true, holds });
+        self.history.status = Status { restorable_at_ms, chain_ended_at_ms };
+        self.history.kept_since = None;
+        storage.end_moment();
+        Ok(Job::Follow(positions))
+    }
+
+    /// Frees the kept records of a slow recorder, and the lists of changes of an absent one.
+    pub(super) fn forget_silent_recorder(&mut self, now: Time, storage: &mut dyn Storage) {
+        let history = &mut self.history;
+        let silence_max = history.limits.silence_max;
+        let is_over = |since: Time| now.since(since) >= silence_max;
+        let is_moment_over = history.kept_since.take_if(|since| is_over(*since)).is_some();
+        if is_moment_over {
+            storage.end_moment();
+        }
+        let silent = history.recorder.as_mut().filter(|it| is_over(it.heard_at));
+        let was_followed = silent.is_some_and(|it| std::mem::take(&mut it.is_followed));
+        // The reads of an increment begin lists too, also if no position was told.
+        if is_moment_over || was_followed {
+            storage.stop_following();
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! Moments, and what a primary does for a recorder (R128, R132, R133).
+
+use std::time::Duration;
+
+use cluster::history::{
+    Answer, ChainEnd, Job, Limits, MomentId, Position, Range, Read, RecorderId, Refusal, Reply,
+    Report, Request, SlotPoint, SourceId, Stored, Take, Taker, TakerAction, TakerEvent,
+};
+use cluster::{Config, Epoch, Lsn, Marks, ServerId, Slot, Standing, Storage as _, Time};
+
+use crate::host::{B, Host, ME, held, put, slot};
+
+const CLUSTER: u128 = 5;
+const TAKE: Take = Take { id: MomentId(1), recorder: Some(RecorderId(1)), pause_max_ms: 50 };
+
+fn ms(count: u64) -> Duration {
+    Duration::from_millis(count)
+}
+
+/// Returns the only member of slot 0.
+fn alone(config: Config) -> Host {
+    let slots = vec![(slot(0), held(1, ME, &[], None))];
+    let mut host = Host::with_replicas(1, config, Standing::Serving, slots);
+    host.raise_level();
+    host.wait(ms(10));
+    host
+}
+
+fn ask(host: &mut Host, request: Request) -> Reply {
+    let request = Request::from_line(request.to_line().as_bytes()).unwrap();
+    let Host { machine, storage, actions, now, .. } = host;
+    match machine.answer_history(*now, request, CLUSTER, storage, actions) {
+        Answer::Now(reply) => Reply::from_line(reply.to_line().as_bytes()).unwrap(),
+        Answer::Later(Job::Follow(_) | Job::Read { .. } | Job::Settle(_)) => Reply::Done,
+    }
+}
+
+fn release(host: &mut Host) -> SlotPoint {
+    let Reply::Released(report) = ask(host, Request::Release(TAKE.id)) else { panic!() };
+    report.slots[0]
+}
+
+fn stored(recorder: u64, lsn: Lsn) -> Request {
+    let positions = vec![Position { epoch: Epoch(1), lsn }];
+    let recorder = RecorderId(recorder);
+    Request::Stored(Stored { recorder, positions, restorable_at_ms: None, chain_ended_at_ms: None })
+}
+
+#[test]
+fn a_write_waits_for_the_release_and_is_not_in_the_moment_r128() {
+    for is_durable_when_written in [false, true] {
+        let mut host = alone(Config { is_durable_when_written, ..Config::default() });
+        assert!(host.ask("before", put(b"v")).is_some());
+        assert_eq!(ask(&mut host, Request::Pause(TAKE)), Reply::Done);
+        assert_eq!(host.ask("after", put(b"v")), None);
+        host.wait(ms(40));
+        assert_eq!(host.last_reply(), None);
+        let point = release(&mut host);
+        assert_eq!((point.commit, point.is_exact), (Epoch(1).lsn(1), true));
+        assert!(host.last_reply().is_some());
+    }
+}
+
+#[test]
+fn a_primary_goes_on_by_itself_and_a_slot_that_then_commits_does_not_count_r128() {
+    for is_written in [false, true] {
+        let mut host = alone(Config::default());
+        ask(&mut host, Request::Pause(TAKE));
+        if is_written {
+            host.ask("k", put(b"v"));
+        }
+        host.wait(ms(50));
+        assert_eq!(host.last_reply().is_some(), is_written);
+        assert_eq!(release(&mut host).is_exact, !is_written);
+    }
+}
+
+#[test]
+fn a_low_level_and_a_second_recorder_are_refused_r132() {
+    let mut old = Host::new(vec![(slot(0), held(1, ME, &[], None))]);
+    assert_eq!(ask(&mut old, Request::Pause(TAKE)), Reply::Refused(Refusal::LowLevel));
+
+    let mut host = alone(Config::default());
+    host.machine.limit_history(Limits { silence_max: ms(100), ..Limits::default() });
+    assert_eq!(ask(&mut host, stored(2, Lsn(0))), Reply::Done);
+    host.wait(ms(90));
+    for request in [Request::Pause(TAKE), stored(1, Lsn(0))] {
+        assert_eq!(ask(&mut host, request), Reply::Refused(Refusal::OtherRecorder));
+    }
+    let backup = Take { id: MomentId(2), recorder: None, ..TAKE };
+    assert_eq!(ask(&mut host, Request::Pause(backup)), Reply::Done);
+    host.wait(ms(10));
+    assert_eq!(ask(&mut host, Request::Pause(TAKE)), Reply::Done);
+}
+
+#[test]
+fn the_floor_waits_for_a_position_that_does_not_advance_only_for_a_time_r132() {
+    let mut host = alone(Config { tombstone_age: ms(100), ..Config::default() });
+    host.machine.limit_history(Limits { hold_max: ms(1000), ..Limits::default() });
+    for _ in 0..5 {
+        host.ask("k", put(b"v"));
+    }
+    for _ in 0..3 {
+        ask(&mut host, stored(1, Epoch(1).lsn(2)));
+        host.wait(ms(300));
+        assert_eq!(host.storage.tombstone_floor(slot(0)), Epoch(1).lsn(3));
+    }
+    ask(&mut host, stored(1, Epoch(1).lsn(2)));
+    host.wait(ms(300));
+    assert_eq!(host.storage.tombstone_floor(slot(0)), Epoch(1).lsn(5));
+}
+
+#[test]
+fn a_position_from_before_a_loss_or_of_another_cluster_is_refused_r133() {
+    let mut host = alone(Config::default());
+    let marks = Marks { lost_in: Epoch(2), ..Marks::NONE };
+    host.change(vec![], vec![(slot(0), Slot { marks, ..held(2, ME, &[], None) })]);
+    let ended = |end| Reply::Refused(Refusal::ChainEnded(end));
+    for (cluster, epoch, expected) in [
+        (CLUSTER, 2, Reply::Done),
+        (CLUSTER, 1, ended(ChainEnd::LostRecords(slot(0)))),
+        (CLUSTER + 1, 2, ended(ChainEnd::OtherSource)),
+    ] {
+        let range = Range { slot: slot(0), epoch: Epoch(epoch), above: Lsn(0), upto: Lsn(1) };
+        let source = SourceId { cluster, life: 0 };
+        let read = Read { source, moment: None, left_out: 0, len_max: 1, ranges: vec![range] };
+        assert_eq!(ask(&mut host, Request::Read(read)), expected);
+    }
+}
+
+#[test]
+fn nobody_is_released_before_all_have_paused_and_a_late_primary_does_not_count_r128() {
+    let slots = vec![(slot(0), held(1, ME, &[], None)), (slot(1), held(1, B, &[], None))];
+    let host = Host::new(slots);
+    let map = host.machine.map();
+    let released = |index: u16, primary: ServerId| {
+        let (epoch, commit, lost_in) = (Epoch(1), Lsn(9), Epoch(0));
+        let slot = slot(index);
+        let point =
+            SlotPoint { slot, primary, epoch, commit, lost_in, has_votes: false, is_exact: true };
+        let (version, forms) = (map.version(), map.forms());
+        let report = Report { version, forms, slots: vec![point], committed: Vec::new() };
+        TakerEvent::Answered(primary, Reply::Released(report))
+    };
+    let to_both = |request: Request| [ME, B].map(|id| TakerAction::Send(id, request.clone()));
+    for is_late in [false, true] {
+        let mut actions = Vec::new();
+        let mut taker = Taker::new(Time(0), TAKE, SourceId::default(), map, &mut actions);
+        assert_eq!(std::mem::take(&mut actions), to_both(Request::Pause(TAKE)));
+        let mut step = |after_ms, event| {
+            taker.step(Time(0) + ms(after_ms), after_ms, event, &mut actions);
+            std::mem::take(&mut actions)
+        };
+        assert_eq!(step(1, TakerEvent::Answered(ME, Reply::Done)), []);
+        assert_eq!(step(49, TakerEvent::Tick), []);
+        let paused = TakerEvent::Answered(B, Reply::Done);
+        if is_late {
+            assert_eq!(step(50, TakerEvent::Tick), to_both(Request::Release(TAKE.id)));
+            assert_eq!(step(51, paused), []);
+        } else {
+            assert_eq!(step(50, paused), to_both(Request::Release(TAKE.id)));
+        }
+        assert_eq!(step(52, released(0, ME)), []);
+        let [TakerAction::Finish(Reply::Moment(moment))] = &step(53, released(1, B))[..] else {
+            panic!()
+        };
+        let exact: Vec<bool> = moment.slots.iter().map(|point| point.is_exact).collect();
+        assert_eq!((moment.at_ms, exact), (50, vec![true, !is_late]));
+        assert!(!moment.is_exact(), "two slots have no primary");
+    }
+}

@@ -1,0 +1,225 @@
+//! Checks the files of a history, and finds the moment for a time.
+//!
+//! A file with a flaw leaves the catalog, which then has only the moments that do not need it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io;
+
+use super::catalog::{Catalog, GAP_MS, Moment};
+use super::replay::Plan;
+use crate::files::{FileName, FileReader, Flaw, Folder, Head, Kind, Link};
+
+/// A file that is damaged, missing or foreign.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fault {
+    /// The file.
+    pub file: FileName,
+    /// What is wrong with it.
+    pub flaw: Flaw,
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.file, self.flaw)
+    }
+}
+
+impl std::error::Error for Fault {}
+
+/// What the search for a time has found.
+#[derive(Debug)]
+pub enum Search {
+    /// The last moment until then. Its files are checked.
+    Found(Plan),
+    /// The time is before the first moment, well after the last, or in a gap.
+    Outside,
+    /// The moment of that time is lost.
+    Lost {
+        /// The files that it needs.
+        faults: Vec<Fault>,
+        /// The time of the last moment before it whose files are whole.
+        last_ms: Option<u64>,
+    },
+}
+
+/// The files of a folder, as far as they have been checked.
+pub struct Audit<'f> {
+    folder: &'f dyn Folder,
+    /// All files.
+    listed: Catalog,
+    /// The files in which no flaw has been found.
+    pub catalog: Catalog,
+    /// The flaws that have been found.
+    faults: BTreeMap<FileName, Flaw>,
+    /// The files that were read to their ends, with their checksums.
+    checked: BTreeMap<FileName, (Head, u32)>,
+}
+
+impl<'f> Audit<'f> {
+    /// Lists a folder, and finds out which files are missing.
+    ///
+    /// # Errors
+    /// The folder cannot be listed.
+    pub fn begin(folder: &'f dyn Folder) -> io::Result<Self> {
+        let catalog = Catalog::read(folder)?;
+        let names: Vec<FileName> = catalog.files.keys().copied().collect();
+        let mut audit = Self {
+            folder,
+            listed: catalog.clone(),
+            catalog,
+            faults: BTreeMap::new(),
+            checked: BTreeMap::new(),
+        };
+        // The files at both ends of an unbroken row name what it lacks.
+        for row in names.chunk_by(|one, next| next.follows(*one)) {
+            for &name in row.first().into_iter().chain(row.last()) {
+                match FileReader::open(folder, name) {
+                    Ok(reader) => audit.look_for_missing(name, &reader.head),
+                    Err(flaw) => audit.reject(name, flaw),
+                }
+            }
+        }
+        Ok(audit)
+    }
+
+    /// Returns the faults that have been found, in the order of their files.
+    #[must_use]
+    pub fn faults(&self) -> Vec<Fault> {
+        self.faults.iter().map(|(file, flaw)| Fault { file: *file, flaw: flaw.clone() }).collect()
+    }
+
+    fn reject(&mut self, name: FileName, flaw: Flaw) {
+        self.catalog.files.remove(&name);
+        self.faults.entry(name).or_insert(flaw);
+    }
+
+    /// Returns the listed files of a chain, from its start up to `last`.
+    fn chain_until(&self, last: FileName) -> impl DoubleEndedIterator<Item = FileName> {
+        let start = FileName { chain: last.chain, number: 0, kind: Kind::Base { first: 0 } };
+        self.listed.files.range(start..=last).map(|(name, _)| *name)
+    }
+
+    /// Notes the files that a head names, and that the folder lacks.
+    fn look_for_missing(&mut self, needed_by: FileName, head: &Head) {
+        // The recorder deletes all that lies before a base.
+        let kept_from = self.chain_until(needed_by).next().filter(|first| first.is_base());
+        for name in head.previous.map(|link| link.name).into_iter().chain(head.base) {
+            if self.listed.files.contains_key(&name) || Some(name) < kept_from {
+                continue;
+            }
+            let before = self.chain_until(name).rfind(|it| !it.is_base());
+            let earlier_count = match before {
+                Some(before) if !name.is_base() => name.number.saturating_sub(before.number + 1),
+                _ => 0,
+            };
+            self.reject(name, Flaw::Missing { needed_by, earlier_count });
+        }
+    }
+
+    /// Reads a file to its end, unless that has been done. Returns whether it is whole, and
+    /// continues the checked files before it.
+    pub fn check(&mut self, name: FileName) -> bool {
+        if self.checked.contains_key(&name) || self.faults.contains_key(&name) {
+            return !self.faults.contains_key(&name);
+        }
+        match FileReader::open(self.folder, name).and_then(FileReader::check) {
+            Ok((head, end)) if self.continues(name, head.previous) => {
+                self.look_for_missing(name, &head);
+                self.checked.insert(name, (head, end.link.checksum));
+                return true;
+            }
+            Ok(_) => self.reject(name, Flaw::Foreign),
+            Err(flaw) => self.reject(name, flaw),
+        }
+        false
+    }
+
+    /// Returns whether a file's link agrees with the checked file before it. That is an increment,
+    /// or a base with the same link.
+    fn continues(&self, name: FileName, previous: Option<Link>) -> bool {
+        let before = self.checked.range(..name).next_back().filter(|it| it.0.chain == name.chain);
+        match before {
+            Some((base, (head, _))) if base.is_base() && base.number == name.number => {
+                head.previous == previous
+            }
+            Some((before, (_, checksum)))
+                if !before.is_base() && before.number + 1 == name.number =>
+            {
+                previous == Some(Link { name: *before, checksum: *checksum })
+            }
+            _ => true,
+        }
+    }
+
+    /// Checks the files of a moment, and returns how to read it if they are whole.
+    pub fn plan(&mut self, moment: Moment) -> Option<Plan> {
+        let files = self.catalog.files_of(moment);
+        if !files.iter().all(|name| self.check(*name)) {
+            return None;
+        }
+        let mut heads = files.iter().filter_map(|name| Some(&self.checked.get(name)?.0));
+        Some(Plan {
+            moment,
+            left_out: heads.clone().fold(0, |mask, head| mask | head.left_out),
+            forms: heads.next_back()?.forms,
+            len: files.iter().filter_map(|name| self.catalog.files.get(name)).sum(),
+            files,
+        })
+    }
+
+    /// Finds the last moment until `time_ms`, or else the newest. If its base has a flaw, an older
+    /// base is tried. It never takes an earlier moment in place of one that is lost.
+    pub fn search(&mut self, time_ms: Option<u64>) -> Search {
+        let until_ms = time_ms.unwrap_or(u64::MAX);
+        let plan = loop {
+            let moments = self.catalog.newest_moments();
+            let Some(&moment) = moments.iter().rfind(|it| it.time_ms() <= until_ms) else {
+                break None;
+            };
+            if let Some(plan) = self.plan(moment) {
+                break Some(plan);
+            }
+        };
+        let found = plan.as_ref().map(|plan| plan.moment.increment);
+        let faults = self.faults_between(found, until_ms);
+        match plan {
+            _ if !faults.is_empty() => {
+                Search::Lost { faults, last_ms: found.map(FileName::time_ms) }
+            }
+            Some(plan) if time_ms.is_none_or(|it| self.stands_for(plan.moment, it)) => {
+                Search::Found(plan)
+            }
+            _ => Search::Outside,
+        }
+    }
+
+    /// Returns the faults that may hide a moment after `found` and until `until_ms`.
+    fn faults_between(&self, found: Option<FileName>, until_ms: u64) -> Vec<Fault> {
+        let is_wanted =
+            |name: &&FileName| matches!(name.kind, Kind::Moment { time_ms } if time_ms <= until_ms);
+        let wanted = self.listed.files.keys().rfind(is_wanted).copied();
+        let mut faults = self.faults();
+        faults.retain(|Fault { file, flaw }| match flaw {
+            _ if file.is_base() => {
+                wanted > found && wanted.is_some_and(|it| it.chain == file.chain)
+            }
+            _ if Some(*file) < found => false,
+            // Only the last of the missing increments has a known time.
+            Flaw::Missing { earlier_count: 1.., .. } => self
+                .chain_until(*file)
+                .rfind(|it| !it.is_base())
+                .is_none_or(|it| it.time_ms() < until_ms),
+            _ => file.time_ms() <= until_ms,
+        });
+        faults
+    }
+
+    /// Returns whether a moment is near enough to a later time, and no chain begins after it.
+    fn stands_for(&self, moment: Moment, time_ms: u64) -> bool {
+        let next = self.catalog.newest_moments().into_iter().find(|it| it.time_ms() > time_ms);
+        let is_chain_end = next.is_some_and(|next| next.increment.chain != moment.increment.chain);
+        let age_ms = time_ms.saturating_sub(moment.time_ms());
+        age_ms == 0 || (age_ms <= GAP_MS && !is_chain_end)
+    }
+}

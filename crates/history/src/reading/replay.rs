@@ -1,0 +1,133 @@
+//! Reads the records of a moment (R131).
+//!
+//! A base and its increments may have several records of one name. As in a store, the one with the
+//! highest lsn counts, and a clearing ends the older keys of its database in its slot.
+
+use std::collections::BTreeMap;
+
+use bitcask::reserved::{clearing_over, is_clearing};
+use cluster::{Bytes, Forms, Lsn, Record, SlotId};
+
+use super::audit::Fault;
+use super::catalog::Moment;
+use crate::files::{Body, FileName, FileReader, Flaw, Folder};
+
+/// The lsn of a settled change. It follows all records of its slot.
+const SETTLED_LSN: Lsn = Lsn(u64::MAX);
+
+/// How to read a moment whose files are checked.
+#[derive(Clone, Debug)]
+pub struct Plan {
+    /// The moment and its base.
+    pub moment: Moment,
+    /// The base and the increments.
+    pub files: Vec<FileName>,
+    /// The bytes of these files.
+    pub len: u64,
+    /// A bit for each database that one of these files leaves out. None of its keys is read.
+    pub left_out: u64,
+    /// The forms of the databases at the moment. Keys of another form are not read (R106).
+    pub forms: Forms,
+}
+
+/// The records of a moment, in the order of their files. Each item has some of one slot.
+pub struct Replay<'a> {
+    folder: &'a dyn Folder,
+    plan: &'a Plan,
+    is_wanted: &'a dyn Fn(SlotId) -> bool,
+    /// The file that is being read, and those after it.
+    files: &'a [FileName],
+    reader: Option<FileReader<'a>>,
+}
+
+impl Plan {
+    /// Returns the records of the slots that are wanted.
+    #[must_use]
+    pub fn replay<'a>(
+        &'a self,
+        folder: &'a dyn Folder,
+        is_wanted: &'a dyn Fn(SlotId) -> bool,
+    ) -> Replay<'a> {
+        Replay { folder, plan: self, is_wanted, files: &self.files, reader: None }
+    }
+
+    /// Returns whether the moment has the records of this name.
+    #[must_use]
+    pub fn has(&self, name: &[u8]) -> bool {
+        let bit = |(database, _): (u8, _)| 1_u64.checked_shl(database.into());
+        let is_left_out =
+            names::key_in(name).and_then(bit).is_some_and(|it| self.left_out & it != 0);
+        !is_left_out && !self.forms.is_left_over(name)
+    }
+}
+
+impl Replay<'_> {
+    /// Returns the next records of the file, or `None` at its end.
+    fn read(&mut self, file: FileName) -> Result<Option<(SlotId, Vec<Record>)>, Flaw> {
+        let reader = match &mut self.reader {
+            Some(reader) => reader,
+            none => none.insert(FileReader::open(self.folder, file)?),
+        };
+        loop {
+            match reader.next(self.is_wanted)? {
+                Body::Records(slot, records) => return Ok(Some((slot, records))),
+                Body::Settled(slot, mut records) if file == self.plan.moment.increment => {
+                    records.iter_mut().for_each(|record| record.lsn = SETTLED_LSN);
+                    return Ok(Some((slot, records)));
+                }
+                // A later increment has the vote's resolution, or settles it again.
+                Body::Settled(..) => {}
+                Body::End(_) => return Ok(None),
+            }
+        }
+    }
+}
+
+impl Iterator for Replay<'_> {
+    type Item = Result<(SlotId, Vec<Record>), Fault>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            let (&file, later) = self.files.split_first()?;
+            match self.read(file) {
+                Ok(Some((slot, mut records))) => {
+                    records.retain(|record| self.plan.has(&record.key));
+                    return Some(Ok((slot, records)));
+                }
+                Ok(None) => (self.files, self.reader) = (later, None),
+                Err(flaw) => {
+                    self.files = &[];
+                    return Some(Err(Fault { file, flaw }));
+                }
+            }
+        }
+    }
+}
+
+/// Builds a moment in memory: the records that have a value, expired ones too. It is for the small
+/// histories of tests. A restore lets a temporary store do the same.
+///
+/// # Errors
+/// A file has changed since it was checked.
+pub fn live_records(
+    folder: &dyn Folder,
+    plan: &Plan,
+) -> Result<BTreeMap<(SlotId, Bytes), Record>, Fault> {
+    let mut newest: BTreeMap<(SlotId, Bytes), Record> = BTreeMap::new();
+    for item in plan.replay(folder, &|_| true) {
+        let (slot, records) = item?;
+        for record in records {
+            let place = (slot, record.key.clone());
+            if newest.get(&place).is_none_or(|old| old.lsn <= record.lsn) {
+                newest.insert(place, record);
+            }
+        }
+    }
+    let clearings = newest.iter().filter(|((_, name), _)| is_clearing(name));
+    let clearings: BTreeMap<_, _> = clearings.map(|(place, it)| (place.clone(), it.lsn)).collect();
+    newest.retain(|(slot, name), record| {
+        let cleared_at = clearing_over(name).and_then(|it| clearings.get(&(*slot, it.into())));
+        record.value.is_some() && cleared_at.is_none_or(|lsn| record.lsn >= *lsn)
+    });
+    Ok(newest)
+}

@@ -1,0 +1,76 @@
+//! The end of the chain that a recorder extends.
+
+use std::time::Duration;
+
+use cluster::history::{Position, SourceId};
+
+use super::interface::Config;
+use crate::files::{FileName, FileReader, Folder, Head, Kind, Link};
+use crate::reading::{Catalog, Fault};
+
+/// What the last increment says.
+#[derive(Debug)]
+pub(super) struct Chain {
+    pub(super) last: Link,
+    /// Its head. `incomplete` is that of the newest base, also if that is newer.
+    pub(super) head: Head,
+    pub(super) positions: Vec<Position>,
+}
+
+/// Returns a source's id as a head has it.
+pub(super) fn source_name(source: SourceId) -> String {
+    format!("{:032x}-{:016x}", source.cluster, source.life)
+}
+
+pub(super) fn millis(duration: Duration) -> u64 {
+    duration.as_millis().try_into().unwrap_or(u64::MAX)
+}
+
+impl Chain {
+    /// Reads the last increment of a folder. There is no chain to go on with if the folder has
+    /// none, or if a base needs a later one.
+    pub(super) fn resume(folder: &dyn Folder, catalog: &Catalog) -> Result<Option<Self>, Fault> {
+        let Some(&file) = catalog.files.keys().rfind(|name| !name.is_base()) else {
+            return Ok(None);
+        };
+        if catalog.files.range(file..).skip(1).any(|(base, _)| !base.follows(file)) {
+            return Ok(None);
+        }
+        let checked = FileReader::open(folder, file).and_then(FileReader::check);
+        let (head, end) = checked.map_err(|flaw| Fault { file, flaw })?;
+        Ok(Some(Self { last: end.link, head, positions: end.positions }))
+    }
+
+    /// Returns the recorder's id in the newest file that has a whole head.
+    pub(super) fn recorder_in(folder: &dyn Folder, catalog: &Catalog) -> Option<u64> {
+        let mut names = catalog.files.keys().rev();
+        names.find_map(|name| Some(FileReader::open(folder, *name).ok()?.head.recorder))
+    }
+
+    /// Returns the number of the next increment.
+    pub(super) fn next_number(&self) -> u64 {
+        self.last.name.number + 1
+    }
+
+    /// Returns whether the newest base has still to get its first moment.
+    pub(super) fn is_awaited_by(&self, base: FileName) -> bool {
+        base.kind >= Kind::Base { first: self.next_number() }
+    }
+
+    /// Returns whether a new base is to begin (R134). `left_out` are the databases that it would lack.
+    pub(super) fn needs_base(&self, catalog: &Catalog, left_out: u64, config: &Config) -> bool {
+        let base = catalog.newest_base().filter(|base| base.chain == self.last.name.chain);
+        let Some(base) = base else { return true };
+        if self.is_awaited_by(base) {
+            return false;
+        }
+        let mut files = catalog.files.range(base..);
+        let base_len = files.next().map_or(0, |(_, len)| *len);
+        let begun_at_ms = files.clone().next().map_or(u64::MAX, |(name, _)| name.time_ms());
+        let age_ms = self.last.name.time_ms().saturating_sub(begun_at_ms);
+        let is_outweighed = files.map(|(_, len)| len).sum::<u64>() > base_len;
+        self.head.incomplete & !left_out != 0
+            || age_ms >= millis(config.base_every_max)
+            || (age_ms >= millis(config.base_every_min) && is_outweighed)
+    }
+}

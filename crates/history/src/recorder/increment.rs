@@ -1,0 +1,134 @@
+//! Reads one increment: each slot's records from its position to a moment, from all primaries at once.
+//!
+//! A slot that cannot be read keeps the position that it has reached, and makes the moment void (R130).
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+
+use cluster::history::{ChainEnd, Edit, Moment, Page, Position, Range, Read, Request, Settle};
+use cluster::{Lsn, Record, ServerId, SlotId};
+
+use super::requests::{Purpose, RANGE_COUNT_MAX, Requests};
+use crate::files::FileWriter;
+
+/// What a moment has that the chain lacks.
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    /// The ranges that each primary has still to send.
+    ranges: BTreeMap<ServerId, VecDeque<Range>>,
+    /// The slots with open votes at each primary, if any vote may be committed.
+    votes: BTreeMap<ServerId, Vec<SlotId>>,
+}
+
+impl Changes {
+    /// Compares a moment with the chain's positions, and raises their epochs to the moment's.
+    pub(super) fn find(moment: &Moment, positions: &mut [Position]) -> Result<Self, ChainEnd> {
+        let mut changes = Self::default();
+        for point in &moment.slots {
+            let position = positions.get_mut(usize::from(point.slot.index()));
+            let position = position.ok_or(ChainEnd::OtherSource)?;
+            let range = point.range_above(*position)?;
+            position.epoch = position.epoch.max(point.epoch);
+            if let Some(range) = range {
+                changes.ranges.entry(point.primary).or_default().push_back(range);
+            }
+            if point.has_votes && moment.is_exact() && !moment.committed.is_empty() {
+                changes.votes.entry(point.primary).or_default().push(point.slot);
+            }
+        }
+        Ok(changes)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.ranges.is_empty() && self.votes.is_empty()
+    }
+}
+
+/// An increment that is being read.
+#[derive(Debug)]
+pub(super) struct Increment {
+    pub(super) writer: FileWriter,
+    /// How far the file has each slot.
+    pub(super) positions: Vec<Position>,
+    /// Whether all records so far are those of the moment.
+    pub(super) is_exact: bool,
+    /// A request for a page, without its ranges.
+    read: Read,
+    changes: Changes,
+}
+
+impl Increment {
+    pub(super) fn new(
+        writer: FileWriter,
+        positions: Vec<Position>,
+        changes: Changes,
+        read: Read,
+    ) -> Self {
+        Self { writer, positions, is_exact: true, read, changes }
+    }
+
+    /// Sends the first requests.
+    pub(super) fn begin(&mut self, moment: &Moment, requests: &mut Requests) {
+        self.is_exact = moment.is_exact();
+        for (server, slots) in std::mem::take(&mut self.changes.votes) {
+            let committed = moment.committed.clone();
+            let settle =
+                Settle { moment: moment.id, left_out: self.read.left_out, slots, committed };
+            requests.ask(server, Purpose::Settle, Request::Settle(settle));
+        }
+        for &server in self.changes.ranges.keys() {
+            self.ask_for_page(server, requests);
+        }
+    }
+
+    fn ask_for_page(&self, server: ServerId, requests: &mut Requests) {
+        let ranges = self.changes.ranges.get(&server).into_iter().flatten();
+        let ranges: Vec<Range> = ranges.take(RANGE_COUNT_MAX).copied().collect();
+        if !ranges.is_empty() {
+            let read = Read { ranges, ..self.read.clone() };
+            requests.ask(server, Purpose::Increment(server), Request::Read(read));
+        }
+    }
+
+    /// Adds a server's page, and asks for its next one.
+    pub(super) fn take_page(
+        &mut self,
+        server: ServerId,
+        page: Page,
+        requests: &mut Requests,
+    ) -> io::Result<()> {
+        let ranges = self.changes.ranges.entry(server).or_default();
+        let mut has_advanced = false;
+        for part in page.slots {
+            let Some(range) = ranges.front_mut().filter(|it| it.slot == part.slot) else { break };
+            let upto = part.upto.clamp(range.above, range.upto);
+            has_advanced |= upto > range.above || !part.is_readable;
+            self.is_exact &= part.is_readable && part.is_exact;
+            if part.is_readable {
+                self.writer.add_records(part.slot, &part.records)?;
+                range.above = upto;
+                if let Some(position) = self.positions.get_mut(usize::from(part.slot.index())) {
+                    position.lsn = upto;
+                }
+            }
+            if !part.is_readable || range.above == range.upto {
+                ranges.pop_front();
+            }
+        }
+        if has_advanced {
+            self.ask_for_page(server, requests);
+        } else {
+            self.is_exact = false;
+        }
+        Ok(())
+    }
+
+    /// Adds the changes of committed votes (R129).
+    pub(super) fn take_settled(&mut self, edits: Vec<(SlotId, Edit)>) -> io::Result<()> {
+        for (slot, Edit { key, value, expires_at_ms }) in edits {
+            let record = Record { lsn: Lsn::default(), key, value, expires_at_ms, request: None };
+            self.writer.add_settled(slot, &[record])?;
+        }
+        Ok(())
+    }
+}

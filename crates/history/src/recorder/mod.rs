@@ -1,0 +1,491 @@
+//! The recorder: a state machine that keeps a history in a folder.
+//!
+//! ```text
+//!   a round:  wait ──▶ take a moment ──▶ read its increment ──▶ name the file ──▶ tell all servers
+//!                                                                     ├──▶ begin a base, if one is due
+//!                                                                     └──▶ delete what is obsolete
+//! ```
+//!
+//! A chain begins with an empty increment, which only has positions. All that the recorder must
+//! remember is in its files, so after a crash it goes on from the last increment. A file that cannot
+//! be written is dropped, and its records are read again in a later round.
+//!
+//! **Owns** the folder's drafts, and the open requests.
+//!
+//! **May call** `files/` and `reading/`.
+
+mod base;
+mod chain;
+mod increment;
+mod interface;
+mod requests;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Duration;
+
+use cluster::history::{
+    ChainEnd, Moment, MomentId, PAUSE_USUAL, Read, RecorderId, Refusal, Reply, Request, SourceId,
+    Stored, Take,
+};
+use cluster::{ServerId, SlotId, Time};
+
+use crate::files::{Draft, FileName, FileWriter, Flaw, Folder, Head, Kind};
+use crate::reading::{Catalog, Fault};
+use base::Base;
+use chain::{Chain, millis, source_name};
+use increment::{Changes, Increment};
+pub use interface::{Action, Config, Event, Notice, Ticket, Trouble};
+use requests::{Open, Purpose, Requests};
+
+/// A moment that seems so much older than the last one shows that a clock was wrong, and keeps its
+/// time. Below that, times are made to rise.
+const CLOCK_STEP_MS: u64 = 60_000;
+
+/// Keeps a history.
+#[derive(Debug)]
+pub struct Recorder {
+    config: Config,
+    id: RecorderId,
+    last_moment_id: u64,
+    requests: Requests,
+    /// The server that is asked for moments.
+    taker: String,
+    /// The folder's files, and when it is listed again.
+    catalog: Catalog,
+    list_at: Time,
+    /// `None` until a chain has begun.
+    chain: Option<Chain>,
+    /// The increment that is being read, with its head.
+    increment: Option<(Increment, Head)>,
+    base: Option<Base>,
+    /// No base begins before this time, because the last one could not be written.
+    base_at: Time,
+    /// When the next round begins, and how long the pause after a failed one is.
+    round_at: Time,
+    retry_after: Duration,
+    /// The source, the time and the primaries of the newest moment.
+    source: SourceId,
+    time_ms: u64,
+    primaries: BTreeMap<SlotId, ServerId>,
+    /// A bit for each database whose keys are not wanted.
+    left_out: u64,
+    restorable_at_ms: Option<u64>,
+}
+
+impl Recorder {
+    /// Returns a recorder that goes on with the history in `folder`, or begins one. It needs
+    /// another `random` number at each start.
+    ///
+    /// # Errors
+    /// The folder cannot be listed.
+    pub fn open(config: Config, random: u64, folder: &mut dyn Folder) -> io::Result<Self> {
+        folder.discard(Draft::Increment);
+        folder.discard(Draft::Base);
+        let catalog = Catalog::read(folder)?;
+        let mut requests = Requests::new(config.timeout);
+        let chain = Chain::resume(folder, &catalog).unwrap_or_else(|fault| {
+            requests.complain(Trouble::BadFile(fault));
+            None
+        });
+        let id = Chain::recorder_in(folder, &catalog).unwrap_or(random);
+        Ok(Self {
+            id: RecorderId(id),
+            last_moment_id: random,
+            requests,
+            taker: config.servers.first().cloned().unwrap_or_default(),
+            list_at: Time::default(),
+            increment: None,
+            base: None,
+            base_at: Time::default(),
+            round_at: Time::default(),
+            retry_after: config.retry_after,
+            source: SourceId::default(),
+            time_ms: catalog.files.keys().rfind(|it| !it.is_base()).map_or(0, |it| it.time_ms()),
+            primaries: BTreeMap::new(),
+            left_out: chain.as_ref().map_or(0, |chain| chain.head.left_out),
+            restorable_at_ms: catalog.newest_moments().last().map(|moment| moment.time_ms()),
+            chain,
+            catalog,
+            config,
+        })
+    }
+
+    /// Returns when the recorder needs a tick.
+    #[must_use]
+    pub fn deadline(&self) -> Time {
+        let round_at = Some(self.round_at).filter(|_| !self.is_in_round());
+        let rest_end = self.base.as_ref().and_then(Base::deadline);
+        let deadlines = [round_at, rest_end, self.requests.deadline()];
+        deadlines.into_iter().flatten().min().unwrap_or(self.round_at)
+    }
+
+    /// Handles an event, and appends to `actions` what the host has to do.
+    pub fn step(
+        &mut self,
+        now: Time,
+        event: Event,
+        folder: &mut dyn Folder,
+        actions: &mut Vec<Action>,
+    ) {
+        self.requests.now = now;
+        match event {
+            // Answers may be queued behind a slow disk, so only a tick ends requests.
+            Event::Tick => {
+                while let Some(open) = self.requests.close_late() {
+                    self.take_answer(open, Err("the time is over".to_owned()), folder);
+                }
+            }
+            Event::Answer(ticket, answer) => {
+                if let Some(open) = self.requests.close(ticket) {
+                    self.take_answer(open, answer, folder);
+                }
+            }
+            Event::LeaveOut(databases) => self.left_out = databases,
+        }
+        if !self.requests.has(Purpose::is_of_increment) {
+            self.finish_increment(folder);
+        }
+        self.continue_base(folder);
+        if now >= self.round_at && !self.is_in_round() {
+            self.begin_round();
+        }
+        actions.append(&mut self.requests.actions);
+    }
+
+    /// A late `Stored` would end the next moment at its server, so the round lasts until it is answered.
+    fn is_in_round(&self) -> bool {
+        self.requests.has(|purpose| !purpose.is_of_base())
+    }
+
+    fn begin_round(&mut self) {
+        self.round_at = self.requests.now + self.config.every;
+        self.last_moment_id = self.last_moment_id.wrapping_add(1);
+        let id = MomentId(self.last_moment_id);
+        let take = Take { id, recorder: Some(self.id), pause_max_ms: millis(PAUSE_USUAL) };
+        let taker = self.taker.clone();
+        self.requests.ask_at(taker, Purpose::Take, Request::Take(take), self.config.timeout);
+    }
+
+    /// Lets the next round begin early, because this one gave no moment to restore.
+    fn retry_soon(&mut self) {
+        self.round_at = self.round_at.min(self.requests.now + self.retry_after);
+        self.retry_after = (self.retry_after * 2).min(self.config.every);
+    }
+
+    /// Asks the next of all known servers from now on.
+    fn change_taker(&mut self) {
+        let known = self.config.servers.iter().chain(self.requests.addresses.values());
+        let next = known.clone().filter(|server| **server > self.taker).min();
+        self.taker = next.or(known.min()).cloned().unwrap_or_default();
+    }
+
+    fn take_answer(&mut self, open: Open, answer: Result<Reply, String>, folder: &mut dyn Folder) {
+        let Open { purpose, server, .. } = open;
+        let increment = self.increment.as_mut().map(|(increment, _)| increment);
+        let written = match (purpose, answer, increment, &mut self.base) {
+            (Purpose::Stored, ..) => Ok(()),
+            (_, Ok(Reply::Refused(Refusal::ChainEnded(end))), ..) => {
+                return self.end_chain(Trouble::ChainEnded(end), folder);
+            }
+            (Purpose::Take, Ok(Reply::Moment(moment)), ..) => self.take_moment(&moment, folder),
+            (Purpose::Increment(id), Ok(Reply::Page(page)), Some(increment), _) => increment
+                .take_page(id, page, &mut self.requests)
+                .and_then(|()| increment.writer.write(folder)),
+            (Purpose::Settle, Ok(Reply::Settled(edits)), Some(increment), _) => {
+                increment.take_settled(edits)
+            }
+            (Purpose::Base(id), Ok(Reply::Page(page)), _, Some(base)) => {
+                let rest = Duration::from_millis(page.rest_ms).min(self.config.idle_every);
+                base.take_page(id, page, &mut self.requests).and_then(|has_advanced| {
+                    let rest = if has_advanced { rest } else { rest.max(self.config.retry_after) };
+                    base.rest(id, self.requests.now + rest);
+                    base.writer.write(folder)
+                })
+            }
+            (_, answer, ..) => return self.take_failure(purpose, server, answer),
+        };
+        match written {
+            Ok(()) => {}
+            Err(error) if purpose.is_of_base() => self.drop_base(&error, folder),
+            Err(error) => self.drop_increment(&error, folder),
+        }
+    }
+
+    fn take_failure(&mut self, purpose: Purpose, server: String, answer: Result<Reply, String>) {
+        self.requests.complain(match answer {
+            Ok(Reply::Refused(refusal)) => Trouble::Refused(server, refusal),
+            Ok(_) => Trouble::NoAnswer(server, "its reply does not fit the request".to_owned()),
+            Err(why) => Trouble::NoAnswer(server, why),
+        });
+        match (purpose, &mut self.increment, &mut self.base) {
+            (Purpose::Take, ..) => {
+                self.change_taker();
+                self.retry_soon();
+            }
+            (Purpose::Base(id), _, Some(base)) => {
+                base.rest(id, self.requests.now + self.config.retry_after);
+            }
+            (_, Some((increment, _)), _) => increment.is_exact = false,
+            _ => {}
+        }
+    }
+
+    /// Begins to read a moment's increment, unless it needs no file.
+    fn take_moment(&mut self, moment: &Moment, folder: &mut dyn Folder) -> io::Result<()> {
+        self.note_moment(moment);
+        self.list_if_due(folder)?;
+        let source = source_name(moment.source);
+        let mut positions = self.chain.as_ref().map(|it| it.positions.clone()).unwrap_or_default();
+        let changes = match &self.chain {
+            Some(chain) if chain.head.source != source => Err(ChainEnd::OtherSource),
+            Some(_) => Changes::find(moment, &mut positions),
+            None => Ok(Changes::default()),
+        };
+        let changes = changes.unwrap_or_else(|end| {
+            self.end_chain(Trouble::ChainEnded(end), folder);
+            Changes::default()
+        });
+        if changes.is_empty() && !self.needs_file(moment) {
+            self.end_round(moment.is_exact(), folder);
+            return Ok(());
+        }
+        if self.chain.is_none() {
+            positions = moment.slots.iter().map(|point| point.position()).collect();
+        }
+        let head = Head { level: moment.level, forms: moment.forms, ..self.next_head() };
+        let writer = FileWriter::new(Draft::Increment, &head)?;
+        let mut increment = Increment::new(writer, positions, changes, self.read(Some(moment.id)));
+        increment.begin(moment, &mut self.requests);
+        self.increment = Some((increment, head));
+        Ok(())
+    }
+
+    fn note_moment(&mut self, moment: &Moment) {
+        self.requests.learn_servers(moment, &self.taker);
+        self.primaries.extend(moment.slots.iter().map(|point| (point.slot, point.primary)));
+        self.source = moment.source;
+        self.time_ms = match self.time_ms.checked_sub(moment.at_ms) {
+            Some(..CLOCK_STEP_MS) => self.time_ms + 1,
+            _ => moment.at_ms,
+        };
+        // Perhaps the server that was asked is the one that is cut off.
+        if moment.slots.len() < usize::from(moment.slot_count) {
+            self.change_taker();
+        }
+    }
+
+    /// Returns whether a moment without changes gets a file.
+    fn needs_file(&self, moment: &Moment) -> bool {
+        let Some(chain) = &self.chain else {
+            return moment.slots.len() == usize::from(moment.slot_count);
+        };
+        let Some(base) = self.catalog.newest_base().filter(|_| moment.is_exact()) else {
+            return false;
+        };
+        let is_recent = matches!(chain.last.name.kind, Kind::Moment { time_ms }
+            if self.time_ms.abs_diff(time_ms) < millis(self.config.idle_every));
+        let is_same = (chain.head.forms, chain.head.left_out) == (moment.forms, self.left_out);
+        !is_recent || !is_same || chain.is_awaited_by(base)
+    }
+
+    /// Returns the head of the next file, with the level and the forms of the last.
+    fn next_head(&self) -> Head {
+        match &self.chain {
+            Some(chain) => Head {
+                number: chain.next_number(),
+                previous: Some(chain.last),
+                base: self.catalog.newest_base(),
+                left_out: self.left_out,
+                incomplete: chain.head.incomplete | self.left_out,
+                ..chain.head.clone()
+            },
+            None => Head {
+                source: source_name(self.source),
+                recorder: self.id.0,
+                chain: self
+                    .time_ms
+                    .max(self.catalog.files.keys().last().map_or(0, |it| it.chain + 1)),
+                left_out: self.left_out,
+                ..Head::default()
+            },
+        }
+    }
+
+    /// Returns a request for a page, without its ranges.
+    fn read(&self, moment: Option<MomentId>) -> Read {
+        let len_max = self.config.page_len_max;
+        Read { source: self.source, moment, left_out: self.left_out, len_max, ranges: Vec::new() }
+    }
+
+    /// Names the increment that has been read, if there is one.
+    fn finish_increment(&mut self, folder: &mut dyn Folder) {
+        let Some((mut increment, mut head)) = self.increment.take() else { return };
+        let Head { chain, number, .. } = head;
+        let time_ms = self.time_ms;
+        let mut name = FileName { chain, number, kind: Kind::Moment { time_ms } };
+        if !(increment.is_exact && self.catalog.would_restore(name)) {
+            name.kind = Kind::Void { time_ms };
+        }
+        let last = match increment.writer.finish(name, &increment.positions, folder) {
+            Ok(link) => link,
+            Err(error) => return self.drop_increment(&error, folder),
+        };
+        self.catalog.files.insert(name, increment.writer.len);
+        self.requests.tell(Notice::Written(name, increment.writer.len));
+        // A base may have been finished while this increment was read.
+        if let Some(chain) = &self.chain {
+            head.incomplete = chain.head.incomplete | head.left_out;
+        }
+        if let Some(base) = &mut self.base {
+            base.incomplete |= head.left_out;
+        }
+        self.chain = Some(Chain { last, head, positions: increment.positions });
+        self.end_round(increment.is_exact, folder);
+    }
+
+    /// Gives up an increment that cannot be written. The positions stay as they were.
+    fn drop_increment(&mut self, error: &io::Error, folder: &mut dyn Folder) {
+        self.increment = None;
+        self.requests.cancel(Purpose::is_of_increment);
+        folder.discard(Draft::Increment);
+        // Its space may be enough for many increments.
+        self.drop_base(error, folder);
+        self.tell_servers();
+        self.delete_obsolete(folder);
+    }
+
+    /// Ends a round whose moment is in the last file, unless it was void.
+    fn end_round(&mut self, is_exact: bool, folder: &mut dyn Folder) {
+        let last = self.chain.as_ref().map(|chain| chain.last.name);
+        let base = self.catalog.newest_base();
+        if !is_exact {
+            self.requests.complain(Trouble::Void);
+            self.retry_soon();
+        } else if base.is_some() && matches!(last, Some(FileName { kind: Kind::Moment { .. }, .. }))
+        {
+            self.retry_after = self.config.retry_after;
+            self.restorable_at_ms = Some(self.time_ms);
+            self.requests.tell(Notice::Restorable(self.time_ms));
+        }
+        self.tell_servers();
+        self.delete_obsolete(folder);
+        if let Err(error) = self.begin_base() {
+            self.drop_base(&error, folder);
+        }
+    }
+
+    /// Tells all servers how far the files have each slot.
+    fn tell_servers(&mut self) {
+        let Some(chain) = &self.chain else { return };
+        let began_at_ms = chain.last.name.chain;
+        let is_successor =
+            self.catalog.files.keys().next().is_some_and(|it| it.chain < began_at_ms);
+        let stored = Stored {
+            recorder: self.id,
+            positions: chain.positions.clone(),
+            restorable_at_ms: self.restorable_at_ms,
+            chain_ended_at_ms: is_successor.then_some(began_at_ms),
+        };
+        // A server that is down must not hold up the next round for long.
+        let timeout = self.config.timeout.min(self.config.retry_after * 4);
+        for server in self.requests.addresses.values().cloned().collect::<Vec<_>>() {
+            self.requests.ask_at(server, Purpose::Stored, Request::Stored(stored.clone()), timeout);
+        }
+    }
+
+    fn end_chain(&mut self, cause: Trouble, folder: &mut dyn Folder) {
+        self.requests.complain(cause);
+        self.requests.cancel(|purpose| purpose.is_of_base() || purpose.is_of_increment());
+        folder.discard(Draft::Increment);
+        folder.discard(Draft::Base);
+        (self.chain, self.increment, self.base) = (None, None, None);
+        self.retry_soon();
+    }
+
+    fn begin_base(&mut self) -> io::Result<()> {
+        let is_possible = self.base.is_none() && self.requests.now >= self.base_at;
+        let Some(chain) = self.chain.as_ref().filter(|_| is_possible) else { return Ok(()) };
+        if chain.needs_base(&self.catalog, self.left_out, &self.config) {
+            let head = Head { base: None, ..self.next_head() };
+            let writer = FileWriter::new(Draft::Base, &head)?;
+            self.base = Some(Base::new(writer, head.number, &chain.positions, self.read(None)));
+            self.requests.tell(Notice::BaseBegun);
+        }
+        Ok(())
+    }
+
+    /// Asks for the base's next pages, or names it if it has all.
+    fn continue_base(&mut self, folder: &mut dyn Folder) {
+        let (Some(base), Some(chain)) = (&mut self.base, &mut self.chain) else { return };
+        if !base.is_read() {
+            return base.ask(&self.primaries, &mut self.requests);
+        }
+        // A moment that has been asked for may be older than the last page (R134).
+        let is_taken = self.increment.is_some() || self.requests.has(|it| it == Purpose::Take);
+        let mut first = chain.next_number() + u64::from(is_taken);
+        if mutant!("a base that counts one moment early") {
+            first = base.number.max(first - 1);
+        }
+        let name = FileName { number: base.number, kind: Kind::Base { first }, ..chain.last.name };
+        if let Err(error) = base.writer.finish(name, &[], folder) {
+            return self.drop_base(&error, folder);
+        }
+        chain.head.incomplete = base.incomplete;
+        self.catalog.files.insert(name, base.writer.len);
+        self.requests.tell(Notice::Written(name, base.writer.len));
+        self.base = None;
+        self.round_at = self.requests.now;
+    }
+
+    /// Reports a failure of the disk, and gives up the base if one is being read.
+    fn drop_base(&mut self, error: &io::Error, folder: &mut dyn Folder) {
+        self.requests.complain(Trouble::Disk(error.to_string()));
+        self.requests.cancel(Purpose::is_of_base);
+        folder.discard(Draft::Base);
+        if self.base.take().is_some() {
+            // Each try reads much, and takes the increments' space. So it waits if they are of use.
+            let pause = match self.catalog.newest_base() {
+                Some(_) => self.config.base_every_min,
+                None => self.config.idle_every.min(self.config.base_every_min),
+            };
+            self.base_at = self.requests.now + pause;
+        }
+    }
+
+    /// Lists the folder from time to time, so that the loss of a file leads to a new base or chain.
+    fn list_if_due(&mut self, folder: &mut dyn Folder) -> io::Result<()> {
+        if self.requests.now >= self.list_at {
+            self.catalog = Catalog::read(folder)?;
+            self.list_at = self.requests.now + self.config.idle_every;
+        }
+        let last = self.chain.as_ref().map(|chain| chain.last.name);
+        if let Some(file) = last.filter(|last| !self.catalog.files.contains_key(last)) {
+            let flaw = Flaw::Unreadable("it is gone".to_owned());
+            self.end_chain(Trouble::BadFile(Fault { file, flaw }), folder);
+        }
+        Ok(())
+    }
+
+    /// Deletes the files that no moment within `keep` needs.
+    fn delete_obsolete(&mut self, folder: &mut dyn Folder) {
+        let since_ms = self.time_ms.saturating_sub(millis(self.config.keep));
+        if self.catalog.obsolete(since_ms).is_empty() {
+            return;
+        }
+        // The files that take their place must really be there.
+        let deleted = Catalog::read(folder).and_then(|catalog| {
+            self.catalog = catalog;
+            let obsolete = self.catalog.obsolete(since_ms);
+            for name in &obsolete {
+                folder.delete(*name)?;
+                self.catalog.files.remove(name);
+            }
+            Ok(obsolete.len())
+        });
+        match deleted {
+            Ok(count) => self.requests.tell(Notice::Deleted(count)),
+            Err(error) => self.requests.complain(Trouble::Disk(error.to_string())),
+        }
+    }
+}

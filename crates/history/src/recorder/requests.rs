@@ -1,0 +1,136 @@
+//! The recorder's open requests, and the servers that it knows.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cluster::history::{Moment, Request};
+use cluster::{ServerId, Time};
+
+use super::interface::{Action, Notice, Ticket, Trouble};
+
+/// The most ranges of one request. Those that a page does not reach are sent again.
+pub(super) const RANGE_COUNT_MAX: usize = 512;
+
+/// What a request is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Take,
+    Increment(ServerId),
+    Settle,
+    Base(ServerId),
+    Stored,
+}
+
+/// A request without an answer.
+#[derive(Debug)]
+pub(super) struct Open {
+    pub(super) purpose: Purpose,
+    pub(super) server: String,
+    deadline: Time,
+}
+
+#[derive(Debug)]
+pub(super) struct Requests {
+    /// The time of the current step.
+    pub(super) now: Time,
+    /// The actions of the current step.
+    pub(super) actions: Vec<Action>,
+    timeout: Duration,
+    open: BTreeMap<Ticket, Open>,
+    ticket_count: u64,
+    /// The servers of the newest moment.
+    pub(super) addresses: BTreeMap<ServerId, String>,
+}
+
+impl Requests {
+    pub(super) fn new(timeout: Duration) -> Self {
+        Self {
+            now: Time::default(),
+            actions: Vec::new(),
+            timeout,
+            open: BTreeMap::new(),
+            ticket_count: 0,
+            addresses: BTreeMap::new(),
+        }
+    }
+
+    /// Notes the servers of a moment that `asked` has taken.
+    pub(super) fn learn_servers(&mut self, moment: &Moment, asked: &str) {
+        self.addresses = moment.servers.iter().cloned().collect();
+        // A standalone server does not know the address under which others reach it.
+        if moment.source.cluster == 0 {
+            self.addresses.values_mut().for_each(|address| asked.clone_into(address));
+        }
+    }
+
+    /// Sends a request to a server of the newest moment. One to another server fails at once.
+    pub(super) fn ask(&mut self, server: ServerId, purpose: Purpose, request: Request) {
+        match self.addresses.get(&server) {
+            Some(address) => self.ask_at(address.clone(), purpose, request, self.timeout),
+            None => {
+                self.add(server.to_string(), purpose, Duration::ZERO);
+            }
+        }
+    }
+
+    pub(super) fn ask_at(
+        &mut self,
+        server: String,
+        purpose: Purpose,
+        request: Request,
+        timeout: Duration,
+    ) {
+        let ticket = self.add(server.clone(), purpose, timeout);
+        self.actions.push(Action::Ask { ticket, server, request });
+    }
+
+    fn add(&mut self, server: String, purpose: Purpose, timeout: Duration) -> Ticket {
+        self.ticket_count += 1;
+        let ticket = Ticket(self.ticket_count);
+        self.open.insert(ticket, Open { purpose, server, deadline: self.now + timeout });
+        ticket
+    }
+
+    pub(super) fn tell(&mut self, notice: Notice) {
+        self.actions.push(Action::Tell(notice));
+    }
+
+    pub(super) fn complain(&mut self, trouble: Trouble) {
+        self.tell(Notice::Trouble(trouble));
+    }
+
+    /// Closes a request, and returns it if it was open.
+    pub(super) fn close(&mut self, ticket: Ticket) -> Option<Open> {
+        self.open.remove(&ticket)
+    }
+
+    /// Closes and returns a request whose time is over.
+    pub(super) fn close_late(&mut self) -> Option<Open> {
+        let (&ticket, _) = self.open.iter().find(|(_, open)| open.deadline <= self.now)?;
+        self.close(ticket)
+    }
+
+    /// Forgets requests, so that their answers are ignored.
+    pub(super) fn cancel(&mut self, is_cancelled: impl Fn(Purpose) -> bool) {
+        self.open.retain(|_, open| !is_cancelled(open.purpose));
+    }
+
+    pub(super) fn has(&self, is_meant: impl Fn(Purpose) -> bool) -> bool {
+        self.open.values().any(|open| is_meant(open.purpose))
+    }
+
+    pub(super) fn deadline(&self) -> Option<Time> {
+        self.open.values().map(|open| open.deadline).min()
+    }
+}
+
+impl Purpose {
+    /// Returns whether the request reads for an increment.
+    pub(super) fn is_of_increment(self) -> bool {
+        matches!(self, Self::Increment(_) | Self::Settle)
+    }
+
+    pub(super) fn is_of_base(self) -> bool {
+        matches!(self, Self::Base(_))
+    }
+}

@@ -1,0 +1,443 @@
+//! Runs a recorder against a model of one server with two slots.
+
+#![cfg(test)]
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use bitcask::reserved::CLEARING;
+use cluster::history::{
+    ChainEnd, Edit, Moment, MomentId, Name, Page, Read, RecorderId, Refusal, Reply, Request,
+    SlotPage, SlotPoint, SourceId,
+};
+use cluster::{Bytes, Epoch, Forms, Level, Lsn, Record, ServerId, SlotId, Time};
+use history::{
+    Action, Audit, Config, Event, FileName, Folder as _, MemoryFolder, Notice, Recorder, Search,
+    Ticket, Trouble, live_records,
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The wall clock's time at the start.
+const START_MS: u64 = 1_000_000;
+
+type Table = BTreeMap<(SlotId, Bytes), Record>;
+
+/// A server, a recorder and its folder.
+struct World {
+    now: Time,
+    table: Table,
+    lsn: Lsn,
+    life: u64,
+    /// Whether moments count, and whether the server answers at all.
+    is_exact: bool,
+    is_up: bool,
+    /// The change of an open vote that is committed.
+    vote: Option<Edit>,
+    /// The table at the newest moment, and the live records at each.
+    kept: Table,
+    truth: BTreeMap<u64, BTreeMap<Bytes, Bytes>>,
+    recorder: Recorder,
+    folder: MemoryFolder,
+    asked: VecDeque<(Ticket, Request)>,
+    notices: Vec<Notice>,
+}
+
+fn config() -> Config {
+    Config { idle_every: 5 * SECOND, ..Config::new(vec!["a".to_owned()], SECOND, 20 * SECOND) }
+}
+
+fn slots() -> impl Iterator<Item = SlotId> {
+    SlotId::all().take(2)
+}
+
+impl World {
+    fn new() -> Self {
+        let mut folder = MemoryFolder::default();
+        Self {
+            now: Time::default(),
+            table: Table::new(),
+            lsn: Lsn::new(1, 0),
+            life: 1,
+            is_exact: true,
+            is_up: true,
+            vote: None,
+            kept: Table::new(),
+            truth: BTreeMap::new(),
+            recorder: Recorder::open(config(), 1, &mut folder).unwrap(),
+            folder,
+            asked: VecDeque::new(),
+            notices: Vec::new(),
+        }
+    }
+
+    fn write(&mut self, key: &[u8], value: Option<&str>) {
+        self.lsn.0 += 1;
+        let slot = slots().nth(usize::from(key[key.len() - 1] % 2)).unwrap();
+        let value = value.map(|value| value.as_bytes().into());
+        let record = Record { value, ..Record::tombstone(self.lsn, key.into()) };
+        self.table.retain(|(other, _), _| key != CLEARING || *other != slot);
+        self.table.insert((slot, key.into()), record);
+    }
+
+    fn restart(&mut self) {
+        self.asked.clear();
+        self.recorder = Recorder::open(config(), self.now.0, &mut self.folder).unwrap();
+    }
+
+    fn step(&mut self, event: Event) {
+        let mut actions = Vec::new();
+        self.recorder.step(self.now, event, &mut self.folder, &mut actions);
+        for action in actions {
+            match action {
+                Action::Ask { ticket, request, .. } => self.asked.push_back((ticket, request)),
+                Action::Tell(notice) => self.notices.push(notice),
+            }
+        }
+    }
+
+    /// Lets time pass. Every 50 ms the workload runs, and one request is answered.
+    fn run(&mut self, seconds: u64, mut workload: impl FnMut(&mut Self)) {
+        for _ in 0..seconds * 20 {
+            self.now = self.now + SECOND / 20;
+            let answer = self.asked.pop_front().filter(|_| self.is_up);
+            let answer = answer.map(|(ticket, request)| (ticket, self.answer(request)));
+            workload(self);
+            if let Some((ticket, reply)) = answer {
+                self.step(Event::Answer(ticket, Ok(reply)));
+            }
+            if self.now >= self.recorder.deadline() {
+                self.step(Event::Tick);
+            }
+        }
+    }
+
+    fn time_ms(&self) -> u64 {
+        START_MS + self.now.0 / 1_000_000
+    }
+
+    fn answer(&mut self, request: Request) -> Reply {
+        match request {
+            Request::Take(take) => {
+                assert_eq!(take.recorder, Some(RecorderId(1)));
+                Reply::Moment(self.take(take.id))
+            }
+            Request::Read(read) if read.source.life != self.life => {
+                Reply::Refused(Refusal::ChainEnded(ChainEnd::OtherSource))
+            }
+            Request::Read(read) => Reply::Page(self.page(&read)),
+            Request::Settle(_) => {
+                Reply::Settled(self.vote.iter().map(|it| (SlotId::FIRST, it.clone())).collect())
+            }
+            _ => Reply::Done,
+        }
+    }
+
+    fn take(&mut self, id: MomentId) -> Moment {
+        self.kept = self.table.clone();
+        let votes = self.vote.iter().filter_map(|it| Some((it.key.clone(), it.value.clone()?)));
+        let live = self.table.values().filter_map(|it| Some((it.key.clone(), it.value.clone()?)));
+        self.truth.insert(self.time_ms(), live.chain(votes).collect());
+        let point = |slot| SlotPoint {
+            slot,
+            primary: ServerId(1),
+            epoch: Epoch(1),
+            commit: self.lsn,
+            lost_in: Epoch(0),
+            has_votes: self.vote.is_some(),
+            is_exact: self.is_exact,
+        };
+        Moment {
+            id,
+            source: SourceId { cluster: 0, life: self.life },
+            level: Level::OWN,
+            at_ms: self.time_ms(),
+            pause_us: 0,
+            forms: Forms::default(),
+            slot_count: 2,
+            slots: slots().map(point).collect(),
+            committed: vec![Name { number: 1, run: 1 }],
+            servers: vec![(ServerId(1), "a".to_owned())],
+        }
+    }
+
+    /// Returns the first range's records: three for a base, and all for an increment.
+    fn page(&self, read: &Read) -> Page {
+        let range = read.ranges[0];
+        let is_kept = read.moment.is_some() && self.is_exact;
+        let table = if is_kept { &self.kept } else { &self.table };
+        let of_slot = table.iter().filter(|((slot, _), _)| *slot == range.slot).map(|(_, it)| it);
+        let mut records: Vec<Record> =
+            of_slot.filter(|it| range.above < it.lsn && it.lsn <= range.upto).cloned().collect();
+        records.sort_by_key(|record| record.lsn);
+        let mut upto = range.upto;
+        if read.moment.is_none() && records.len() > 3 {
+            records.truncate(3);
+            upto = records[2].lsn;
+        }
+        let part =
+            SlotPage { slot: range.slot, records, upto, is_readable: true, is_exact: is_kept };
+        Page { slots: vec![part], rest_ms: 100 }
+    }
+
+    /// Checks each moment from each base, and returns their times.
+    fn check(&self) -> Vec<u64> {
+        let mut audit = Audit::begin(&self.folder).unwrap();
+        for moment in audit.catalog.moments() {
+            let records = live_records(&self.folder, &audit.plan(moment).unwrap()).unwrap();
+            let live: BTreeMap<_, _> =
+                records.into_values().map(|it| (it.key, it.value.unwrap())).collect();
+            assert_eq!(self.truth[&moment.time_ms()], live, "{moment:?}");
+        }
+        assert_eq!(audit.faults(), []);
+        audit.catalog.newest_moments().iter().map(|moment| moment.time_ms()).collect()
+    }
+
+    /// Checks all moments, and that the newest is recent.
+    fn check_recent(&self) {
+        assert!(self.check().last().unwrap() + 2_000 >= self.time_ms(), "{:?}", self.notices);
+    }
+
+    fn names(&self) -> Vec<FileName> {
+        self.folder.files.keys().filter_map(|name| FileName::parse(name)).collect()
+    }
+
+    fn base_count(&self) -> usize {
+        self.notices
+            .iter()
+            .filter(|it| matches!(it, Notice::Written(name, _) if name.is_base()))
+            .count()
+    }
+
+    fn chain_count(&self) -> usize {
+        self.names().chunk_by(|one, next| one.chain == next.chain).count()
+    }
+}
+
+/// Overwrites, deletes and clears 40 keys in a scattered order.
+fn busy(world: &mut World) {
+    let turn = world.lsn.counter();
+    let key = format!("key {}", turn * turn / 3 % 40);
+    match turn % 211 {
+        210 => world.write(CLEARING, None),
+        rest => {
+            world.write(key.as_bytes(), Some(turn.to_string()).filter(|_| rest % 7 > 0).as_deref())
+        }
+    }
+}
+
+fn idle(_: &mut World) {}
+
+#[test]
+fn each_moment_is_right_from_each_base_and_only_what_keep_needs_stays_r134() {
+    let mut world = World::new();
+    (0..100).for_each(|_| busy(&mut world));
+    for _ in 0..15 {
+        world.run(7, busy);
+        world.check_recent();
+    }
+    assert!(world.base_count() >= 4 && world.names()[0].is_base());
+    let age_ms = world.time_ms() - world.check()[0];
+    assert!((20_000..45_000).contains(&age_ms), "{age_ms}");
+}
+
+#[test]
+fn a_key_that_is_overwritten_before_the_base_reads_it_is_in_each_moment_r134() {
+    let mut world = World::new();
+    for _ in 0..12 {
+        world.run(15, |world| {
+            let turn = world.lsn.counter();
+            let key = format!("key {}", turn.pow(3) % 9_973 % 100);
+            world.write(key.as_bytes(), Some(&turn.to_string()));
+        });
+        world.check_recent();
+    }
+    assert!(world.base_count() >= 6);
+}
+
+#[test]
+fn a_recorder_that_crashes_at_any_step_goes_on_with_its_chain_and_its_id_r135() {
+    let mut world = World::new();
+    world.run(1, busy);
+    for period in (3..120).step_by(7) {
+        let mut turn = 0;
+        world.run(6, |world| {
+            busy(world);
+            turn += 1;
+            if turn % period == 0 {
+                world.restart();
+            }
+        });
+        world.check();
+    }
+    world.run(5, busy);
+    world.check_recent();
+    assert_eq!(world.chain_count(), 1);
+}
+
+#[test]
+fn void_moments_and_a_silent_server_cost_no_chain_and_no_older_moment_r134() {
+    let mut world = World::new();
+    world.run(5, busy);
+    world.is_exact = false;
+    world.run(1, busy);
+    let before = world.check();
+    world.run(60, busy);
+    world.is_up = false;
+    world.run(30, busy);
+    assert_eq!(world.check(), before);
+    (world.is_exact, world.is_up) = (true, true);
+    world.run(15, busy);
+    world.check_recent();
+    assert_eq!(world.chain_count(), 1);
+}
+
+#[test]
+fn an_idle_source_gets_few_files_and_its_moments_are_still_reported_r135() {
+    let mut world = World::new();
+    world.write(b"k", Some("v"));
+    world.run(18, idle);
+    assert_eq!(world.check().len(), 4);
+    let is_recent =
+        |it: &Notice| matches!(it, Notice::Restorable(ms) if ms + 1_200 > world.time_ms());
+    assert!(world.notices.iter().any(is_recent));
+}
+
+#[test]
+fn the_changes_of_a_committed_vote_are_in_its_moment_r129() {
+    let mut world = World::new();
+    world.write(b"0", Some("old"));
+    let value = Some(b"new"[..].into());
+    world.vote = Some(Edit { key: b"0"[..].into(), value, expires_at_ms: None });
+    world.run(4, idle);
+    world.vote = None;
+    world.write(b"0", Some("newer"));
+    world.run(2, idle);
+    assert!(world.check().len() >= 3);
+}
+
+#[test]
+fn a_full_disk_costs_no_older_moment_and_the_chain_goes_on_after_it_r134() {
+    for free_len in [0, 150, 400, 3_000] {
+        let mut world = World::new();
+        world.run(5, busy);
+        let before = world.check();
+        world.folder.len_max = Some(world.folder.used_len() + free_len);
+        world.run(60, busy);
+        assert!(world.check().starts_with(&before));
+        assert!(world.notices.iter().any(|it| matches!(it, Notice::Trouble(Trouble::Disk(_)))));
+        world.folder.len_max = None;
+        world.run(3, busy);
+        world.check_recent();
+        assert_eq!(world.chain_count(), 1);
+    }
+}
+
+#[test]
+fn another_source_ends_the_chain_and_the_time_between_the_chains_is_a_gap_r133() {
+    let mut world = World::new();
+    world.run(5, busy);
+    let last_ms = *world.check().last().unwrap();
+    world.life = 2;
+    world.table.clear();
+    world.run(5, busy);
+    world.check_recent();
+    let mut audit = Audit::begin(&world.folder).unwrap();
+    let [old, new] = audit.catalog.spans()[..] else { panic!() };
+    assert!(old.last_ms >= last_ms);
+    for (time_ms, found_ms) in [
+        (old.first_ms - 1, None),
+        (old.first_ms + 1, Some(old.first_ms)),
+        (old.last_ms, Some(old.last_ms)),
+        (old.last_ms + 1, None),
+        (new.last_ms + 90_000, Some(new.last_ms)),
+        (new.last_ms + 90_001, None),
+    ] {
+        match audit.search(Some(time_ms)) {
+            Search::Found(plan) => assert_eq!(Some(plan.moment.time_ms()), found_ms),
+            other => assert!(matches!(other, Search::Outside) && found_ms.is_none(), "{other:?}"),
+        }
+    }
+}
+
+#[test]
+fn a_bad_file_is_named_with_the_last_moment_before_it_r135() {
+    let mut world = World::new();
+    world.run(10, busy);
+    let names = world.names();
+    let base = *names.iter().find(|name| name.is_base()).unwrap();
+    let [.., before, middle, _, _] = names[..] else { panic!() };
+    for (bad, last) in [(middle, Some(before.time_ms())), (base, None)] {
+        let whole = world.folder.files[&bad.to_string()].clone();
+        let other = world.folder.files[&before.to_string()].clone();
+        for bytes in [None, Some(whole[..whole.len() - 1].to_vec()), Some(other)] {
+            let mut folder = world.folder.clone();
+            folder.files.remove(&bad.to_string());
+            folder.files.extend(bytes.map(|bytes| (bad.to_string(), bytes)));
+            for time_ms in [None, Some(middle.time_ms())] {
+                let found = Audit::begin(&folder).unwrap().search(time_ms);
+                let Search::Lost { faults, last_ms } = found else { panic!("{found:?}") };
+                assert_eq!((faults[0].file, faults.len(), last_ms), (bad, 1, last));
+            }
+            let earlier = Audit::begin(&folder).unwrap().search(Some(before.time_ms()));
+            assert_eq!(matches!(earlier, Search::Found(_)), bad != base);
+        }
+    }
+}
+
+#[test]
+fn an_older_base_stands_in_for_a_damaged_one_r135() {
+    let mut world = World::new();
+    world.run(30, busy);
+    let newest = world.names().into_iter().rfind(|name| name.is_base()).unwrap();
+    world.folder.files.get_mut(&newest.to_string()).unwrap().pop();
+    let mut audit = Audit::begin(&world.folder).unwrap();
+    assert!(matches!(audit.search(None), Search::Found(plan) if plan.moment.base < newest));
+    assert_eq!(audit.faults()[0].file, newest);
+}
+
+#[test]
+fn a_lost_file_leads_to_a_new_base_and_a_damaged_last_one_to_a_new_chain_r135() {
+    let mut world = World::new();
+    world.run(6, busy);
+    let [.., lost, _, _] = world.names()[..] else { panic!() };
+    world.folder.delete(lost).unwrap();
+    world.run(10, busy);
+    let found = Audit::begin(&world.folder).unwrap().search(None);
+    assert!(matches!(found, Search::Found(plan) if plan.moment.base > lost));
+    assert_eq!(world.chain_count(), 1);
+
+    world.folder.files.last_entry().unwrap().get_mut().pop();
+    world.restart();
+    world.run(5, busy);
+    assert!(matches!(Audit::begin(&world.folder).unwrap().search(None), Search::Found(_)));
+    assert_eq!(world.chain_count(), 2);
+}
+
+#[test]
+fn a_database_that_is_no_longer_left_out_is_lacking_until_a_new_base_has_it_r131() {
+    let mut world = World::new();
+    world.step(Event::LeaveOut(0b110));
+    world.run(4, busy);
+    world.restart();
+    world.step(Event::LeaveOut(0b100));
+    world.run(10, busy);
+    let mut audit = Audit::begin(&world.folder).unwrap();
+    let moments = audit.catalog.newest_moments().into_iter();
+    let mut masks: Vec<u64> = moments.map(|it| audit.plan(it).unwrap().left_out).collect();
+    masks.dedup();
+    assert_eq!((masks, world.base_count()), (vec![0b110, 0b100], 2));
+}
+
+#[test]
+fn each_planted_defect_fails_one_of_these_tests() {
+    let tests: [fn(); 3] = [
+        a_key_that_is_overwritten_before_the_base_reads_it_is_in_each_moment_r134,
+        void_moments_and_a_silent_server_cost_no_chain_and_no_older_moment_r134,
+        a_bad_file_is_named_with_the_last_moment_before_it_r135,
+    ];
+    for &(name, _) in history::MUTANTS {
+        let _planted = mutant::Planted::new(name, [name]);
+        assert!(tests.iter().any(|test| std::panic::catch_unwind(test).is_err()), "{name}");
+    }
+}

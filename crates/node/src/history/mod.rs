@@ -1,0 +1,67 @@
+//! Serves a recorder, and takes moments for it and for backups (R128 to R133). The state machines of
+//! `cluster` decide.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | this one | gives each request to its state machine |
+//! | `jobs` | reads pages and votes from the storage engine |
+//! | `moments` | runs the state machine that takes a moment |
+//!
+//! **Owns** nothing that outlasts a request.
+//!
+//! **May call** `host/` to step the state machine, `peer/` for the links to the primaries, and
+//! `storage/` for its conversions.
+
+pub(crate) mod jobs;
+mod moments;
+
+use std::sync::Arc;
+
+use cluster::history::{Answer, Limits, Refusal, Reply, Request, Status};
+
+use crate::node::Node;
+use jobs::Prepared;
+
+#[doc(hidden)]
+impl Node {
+    /// Executes the part of a request that takes locks. The result reads the records.
+    pub fn prepare_history(self: &Arc<Self>, request: Request) -> Prepared {
+        if let Request::Take(take) = request {
+            return self.take_moment(take).into();
+        }
+        match self.answer_history(request) {
+            Answer::Now(reply) => reply.into(),
+            Answer::Later(job) => Prepared::new(&self.store, job),
+        }
+    }
+
+    /// Reads the records of a prepared request, and returns its reply.
+    pub fn finish_history(&self, prepared: Prepared) -> Reply {
+        prepared.finish(&self.store)
+    }
+
+    /// Sets the most that this server does for a recorder.
+    pub fn limit_history(&self, limits: Limits) {
+        self.with_core(|core| core.limit_history(limits));
+    }
+
+    /// Returns what a recorder has last told this server.
+    pub fn history_status(&self) -> Status {
+        self.inspect(|core| core.machine().history_status())
+    }
+
+    /// Executes a request of the server that takes a moment.
+    pub(crate) fn answer_taker(self: &Arc<Self>, request: Request) -> Reply {
+        match self.answer_history(request) {
+            Answer::Now(reply) => reply,
+            Answer::Later(_) => Reply::Refused(Refusal::Unavailable),
+        }
+    }
+
+    fn answer_history(self: &Arc<Self>, request: Request) -> Answer {
+        let mut answer = Answer::Now(Reply::Done);
+        // A sync on this thread would hold up the release.
+        self.run_without_sync(|core| answer = core.answer_history(request, self.welcome.cluster));
+        answer
+    }
+}

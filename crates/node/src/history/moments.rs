@@ -1,0 +1,52 @@
+//! Runs a [`Taker`] on the thread of the connection that has asked for a moment (R128).
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use cluster::history::{Reply, Take, Taker, TakerAction, TakerEvent};
+
+use crate::node::Node;
+use crate::peer::moment_links::MomentLinks;
+use crate::{clock, wall_clock};
+
+impl Node {
+    /// Has all primaries pause and note their commit points.
+    pub(super) fn take_moment(self: &Arc<Self>, take: Take) -> Reply {
+        let source = match self.inspect(|core| core.machine().history_source(self.welcome.cluster))
+        {
+            Ok(source) => source,
+            Err(refusal) => return Reply::Refused(refusal),
+        };
+        // The links are open before the first server pauses.
+        let map = self.map();
+        let mut peers = Taker::primaries(&map);
+        peers.remove(&self.id);
+        let links = MomentLinks::open(self, &map, &peers);
+
+        let mut actions = Vec::new();
+        let mut events = VecDeque::new();
+        let mut taker = Taker::new(clock::now(), take, source, &map, &mut actions);
+        if actions.is_empty() {
+            events.push_back(TakerEvent::Tick);
+        }
+        loop {
+            // This server's own part comes last, so that the others work meanwhile.
+            let mut own = None;
+            for action in actions.drain(..) {
+                match action {
+                    TakerAction::Send(to, request) if to == self.id => own = Some(request),
+                    TakerAction::Send(to, request) => {
+                        if !links.send(to, request) {
+                            events.push_back(TakerEvent::Failed(to));
+                        }
+                    }
+                    TakerAction::Finish(reply) => return reply,
+                }
+            }
+            events.extend(own.map(|it| TakerEvent::Answered(self.id, self.answer_taker(it))));
+            let wait = taker.deadline().since(clock::now());
+            let event = events.pop_front().unwrap_or_else(|| links.next_event(wait));
+            taker.step(clock::now(), wall_clock::now_ms(), event, &mut actions);
+        }
+    }
+}

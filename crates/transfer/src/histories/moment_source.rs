@@ -1,0 +1,110 @@
+//! The keys of a history's moment, for a restore (R136).
+
+use std::collections::VecDeque;
+use std::io;
+
+use client::Interrupt;
+use cluster::SlotId;
+use history::Plan;
+use tempfile::TempDir;
+
+use super::disk_folder::DiskFolder;
+use super::moment_store::{Survey, build};
+use crate::formats::backup_manifest::all_slots;
+use crate::keys::entry::{Found, Place};
+use crate::sources::cluster::backup_source::{BackupSource, Chosen};
+use crate::sources::source::Source;
+
+/// A part's number is its moment's time, followed by four digits for its slot. So a restore that
+/// is continued finds the same moment again, also if it was chosen as `10m`.
+const PARTS_OF_MOMENT: u64 = 10_000;
+
+/// Returns the time of the moment that has this part.
+pub fn time_of_part(part: u64) -> u64 {
+    part / PARTS_OF_MOMENT
+}
+
+/// Reads one temporary store after the other.
+pub struct MomentSource {
+    folder: DiskFolder,
+    plan: Plan,
+    interrupt: Interrupt,
+    /// The passes that have not begun.
+    passes: VecDeque<Vec<SlotId>>,
+    /// The pass that is being read, and its store.
+    current: Option<(BackupSource, TempDir)>,
+    libraries: Vec<Vec<u8>>,
+    first_part: u64,
+    part: u64,
+    /// The keys of the earlier passes, and what could not be read in them.
+    position: u64,
+    left_out: Vec<String>,
+}
+
+impl MomentSource {
+    /// Returns a source that begins with part `from_part`.
+    pub fn new(
+        folder: DiskFolder,
+        plan: Plan,
+        survey: Survey,
+        from_part: u64,
+        interrupt: Interrupt,
+    ) -> Self {
+        let first_part = plan.moment.time_ms() * PARTS_OF_MOMENT;
+        let mut passes = VecDeque::from(survey.passes);
+        for pass in &mut passes {
+            pass.retain(|slot| first_part + u64::from(slot.index()) + 1 >= from_part);
+        }
+        passes.retain(|pass| !pass.is_empty());
+        Self {
+            folder,
+            plan,
+            interrupt,
+            passes,
+            current: None,
+            libraries: survey.libraries,
+            first_part,
+            part: from_part.max(first_part + 1),
+            position: 0,
+            left_out: Vec::new(),
+        }
+    }
+}
+
+impl Source for MomentSource {
+    fn next(&mut self) -> io::Result<Found> {
+        loop {
+            if let Some((source, _)) = &mut self.current {
+                let found = source.next()?;
+                self.part = source.place().number().map_or(self.part, |(part, _)| part);
+                if found != Found::End {
+                    return Ok(found);
+                }
+                self.position += source.position();
+                self.left_out.extend(source.left_out());
+                self.current = None;
+            }
+            let Some(slots) = self.passes.pop_front() else { return Ok(Found::End) };
+            let built = build(&self.folder, &self.plan, &slots, &self.interrupt)?;
+            let copy = Chosen { index: 0, folder: built.path().to_owned(), slots: all_slots() };
+            self.current = Some((BackupSource::new(vec![copy], self.first_part, self.part), built));
+        }
+    }
+
+    fn place(&self) -> Place {
+        Place::Part(self.part)
+    }
+
+    fn libraries(&self) -> Vec<Vec<u8>> {
+        self.libraries.clone()
+    }
+
+    fn position(&self) -> u64 {
+        self.position + self.current.as_ref().map_or(0, |(source, _)| source.position())
+    }
+
+    fn left_out(&self) -> Vec<String> {
+        let current = self.current.iter().flat_map(|(source, _)| source.left_out());
+        self.left_out.iter().cloned().chain(current).collect()
+    }
+}

@@ -1,0 +1,147 @@
+//! Builds a moment in temporary stores, some slots at a time (R136).
+//!
+//! A store keeps the newest record of each name and executes clearings, as a server's does. Each
+//! *pass* reads all files of the moment, and takes the records of its own slots.
+
+use std::collections::BTreeMap;
+use std::fs::Permissions;
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+
+use bitcask::{Config, Op, Store, SyncPolicy, Write};
+use client::Interrupt;
+use cluster::{Bytes, Record, SlotId};
+use history::{Folder, Plan};
+use names::SYSTEM_DATABASE;
+use node::copies;
+use tempfile::TempDir;
+
+use crate::formats::backup_contents::Contents;
+use crate::sources::cluster::saved_applications;
+
+/// A pass gets no further slot when it has about so many bytes. That is its space on the disk, and
+/// limits the memory for its keys.
+const PASS_LEN: u64 = 1 << 30;
+
+/// What one reading of a moment's files finds.
+pub struct Survey {
+    /// The slots of each pass, in order.
+    pub(super) passes: Vec<Vec<SlotId>>,
+    /// How often a user's key gets a value in these files. The moment has no more keys.
+    pub key_count_max: u64,
+    /// The applications at the moment.
+    pub contents: Contents,
+    /// The sources of the plain clients' libraries of functions.
+    pub(super) libraries: Vec<Vec<u8>>,
+}
+
+impl Survey {
+    /// Reads the files of a moment.
+    pub fn of(folder: &dyn Folder, plan: &Plan) -> io::Result<Self> {
+        let mut lens: BTreeMap<SlotId, u64> = BTreeMap::new();
+        let mut system: BTreeMap<Bytes, Record> = BTreeMap::new();
+        let mut key_count_max = 0;
+        for item in plan.replay(folder, &|_| true) {
+            let (slot, records) = item.map_err(io::Error::other)?;
+            for record in records {
+                let value_len = record.value.as_ref().map_or(0, |value| value.len());
+                *lens.entry(slot).or_default() +=
+                    (Record::HEAD_LEN + record.key.len() + value_len) as u64;
+                let is_users = names::users_key_in(&record.key).is_some();
+                key_count_max += u64::from(is_users && record.value.is_some());
+                if matches!(names::key_in(&record.key), Some((SYSTEM_DATABASE, _)))
+                    && system.get(&record.key).is_none_or(|old| old.lsn <= record.lsn)
+                {
+                    system.insert(record.key.clone(), record);
+                }
+            }
+        }
+        let value_of = |key: &Vec<u8>| {
+            let value = system.get(&*names::of_key(SYSTEM_DATABASE, key))?.value.as_deref()?;
+            Some((key.clone(), value.to_vec()))
+        };
+        let contents =
+            saved_applications::read(None, |keys| Ok(keys.iter().filter_map(value_of).collect()));
+        let sources = |it: &Record| redis::functions::sources_in(&it.key, it.value.as_deref()?);
+        Ok(Self {
+            passes: passes(lens, PASS_LEN),
+            key_count_max,
+            contents: contents.map_err(io::Error::other)?,
+            libraries: system.values().find_map(sources).unwrap_or_default(),
+        })
+    }
+}
+
+/// Divides slots with these bytes into passes.
+fn passes(lens: BTreeMap<SlotId, u64>, pass_len: u64) -> Vec<Vec<SlotId>> {
+    let mut passes: Vec<Vec<SlotId>> = Vec::new();
+    let mut len = 0;
+    for (slot, slot_len) in lens {
+        match passes.last_mut().filter(|_| len < pass_len) {
+            Some(pass) => pass.push(slot),
+            None => {
+                passes.push(vec![slot]);
+                len = 0;
+            }
+        }
+        len += slot_len;
+    }
+    passes
+}
+
+/// Builds these slots of a moment, which are sorted, in a new folder below `TMPDIR`.
+pub(super) fn build(
+    folder: &dyn Folder,
+    plan: &Plan,
+    slots: &[SlotId],
+    interrupt: &Interrupt,
+) -> io::Result<TempDir> {
+    let failed = |error: &dyn std::fmt::Display| {
+        let place = std::env::temp_dir();
+        let place = place.display();
+        io::Error::other(format!(
+            "cannot build the moment in {place}: {error}; TMPDIR names another place"
+        ))
+    };
+    let mut builder = tempfile::Builder::new();
+    builder.prefix("ringcask-moment-").permissions(Permissions::from_mode(0o700));
+    let built = builder.tempdir().map_err(|error| failed(&error))?;
+    let config = Config { sync: SyncPolicy::Never, ..copies::config() };
+    let (store, _) = Store::open(built.path(), config).map_err(|error| failed(&error))?;
+    let created: Vec<_> =
+        slots.iter().filter_map(|slot| bitcask::SlotId::new(slot.index())).collect();
+    store.create_slots(&created).map_err(|error| failed(&error))?;
+    for item in plan.replay(folder, &|slot| slots.binary_search(&slot).is_ok()) {
+        let (slot, records) = item.map_err(io::Error::other)?;
+        if interrupt.is_raised() {
+            return Err(io::Error::other("interrupted"));
+        }
+        apply(&store, slot, &records).map_err(|error| failed(&error))?;
+    }
+    store.close().map_err(|error| failed(&error))?;
+    Ok(built)
+}
+
+fn apply(store: &Store, slot: SlotId, records: &[Record]) -> bitcask::Result<()> {
+    let Some(slot) = bitcask::SlotId::new(slot.index()).filter(|_| !records.is_empty()) else {
+        return Ok(());
+    };
+    let writes = records.iter().map(|Record { lsn, key, value, expires_at_ms, .. }| {
+        let op = value.as_deref().map_or(Op::Delete, Op::Put);
+        Write { slot, lsn: *lsn, key, op, expires_at_ms: *expires_at_ms, request: None }
+    });
+    store.publish(store.append(&writes.collect::<Vec<_>>())?);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pass_ends_with_the_slot_that_fills_it_r136() {
+        let lens = SlotId::all().zip([9, 1, 30, 4, 5]).collect();
+        let counts: Vec<_> = passes(lens, 10).iter().map(Vec::len).collect();
+        assert_eq!(counts, [2, 1, 2]);
+    }
+}

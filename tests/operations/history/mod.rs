@@ -1,0 +1,4 @@
+//! Histories: moments, the recorder, and restores to a time.
+
+mod recorder;
+mod source;

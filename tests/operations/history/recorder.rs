@@ -1,0 +1,499 @@
+//! `backup --follow`, and what `restore --at` and `verify` make of its folder.
+
+use std::fs::{self, File};
+use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use harness::binaries::binary;
+use harness::cluster::free_address;
+use harness::resp::Resp;
+use harness::secrets::Secrets;
+use harness::tool::Group;
+use harness::wait::{DEADLINE, eventually_some};
+use harness::{Ended, Launch, Server, Setup, eventually, folder, run};
+use rustix::process::Signal;
+use tempfile::TempDir;
+
+const FLAGS: [&str; 2] = ["--sync", "never"];
+
+const FOLLOW: &str = "backup --to past --follow --every 1s";
+
+const ACCOUNT_COUNT: usize = 30;
+
+const LIBRARY: &str = "#!lua name=lib\nredis.register_function('seven', function() return 7 end)";
+
+/// A machine on which `kvclient` runs, two hours east of UTC. Its history is the folder `past`.
+struct Site(TempDir);
+
+impl Site {
+    fn new() -> Self {
+        Self(folder())
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn command(&self, server: &Server, words: &str) -> Command {
+        let mut command = Command::new(binary("kvclient"));
+        command.args(["-s", &server.address().to_string()]);
+        command.args(["--timeout", &DEADLINE.as_secs().to_string()]);
+        command.args(words.split(' ')).current_dir(&self.0).env("TZ", "EET-2");
+        command
+    }
+
+    fn run(&self, server: &Server, words: &str) -> Ended {
+        run(&mut self.command(server, words)).succeeded()
+    }
+
+    /// Runs a `kvclient` that must end with `code`, and say all `texts`.
+    fn fails(&self, server: &Server, words: &str, code: i32, texts: &[&str]) {
+        let ended = run(&mut self.command(server, words));
+        let says_all = texts.iter().all(|text| ended.stderr.contains(text));
+        assert!(ended.code() == code && says_all, "{words}: {texts:?}: {ended:?}");
+    }
+
+    fn record(&self, server: &Server, words: &str) -> Group {
+        let log = File::options().create(true).append(true).open(self.path("log")).unwrap();
+        Group::spawn(self.command(server, words).stderr(log))
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(self.path("log")).unwrap()
+    }
+
+    /// Returns the names of the history's files that end so, in order.
+    fn files(&self, ending: &str) -> Vec<String> {
+        let entries = fs::read_dir(self.path("past")).into_iter().flatten();
+        let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        let mut names: Vec<_> = names.filter(|name| name.ends_with(ending)).collect();
+        names.sort();
+        names
+    }
+
+    /// Waits for a moment that has all writes so far, and returns its time in UTC.
+    fn moment(&self, server: &Server) -> String {
+        let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
+        let mut own = Resp::connect(server.address());
+        eventually_some("a new moment is recorded", || {
+            // An idle source would get its next file in a minute.
+            own.last_of("SELECT 15,SET tick 1");
+            let newest = self.files(".moment").pop()?;
+            (u128::from(time_ms_of(&newest)) > now_ms + 100).then(|| time_of(&newest))
+        })
+    }
+
+    /// Adds an application, and returns its password.
+    fn add(&self, server: &Server, words: &str) -> String {
+        password_in(&self.run(server, &format!("app add {words}")).stdout)
+    }
+}
+
+fn time_ms_of(file: &str) -> u64 {
+    file[28..41].parse().unwrap()
+}
+
+/// Returns the time of an increment as `date` writes it in a zone.
+fn time_in(zone: &str, form: &str, file: &str) -> String {
+    let time = format!("--date=@{}.{}", &file[28..38], &file[38..41]);
+    run(Command::new("date").args([&time, form]).env("TZ", zone)).succeeded().stdout.trim().into()
+}
+
+fn time_of(file: &str) -> String {
+    time_in("UTC", "+%FT%T.%3NZ", file)
+}
+
+fn shown_time_of(file: &str) -> String {
+    time_in("EET-2", "+%FT%T.%3N%:z", file)
+}
+
+fn password_in(text: &str) -> String {
+    let rest = &text[text.find("rca_").unwrap_or_else(|| panic!("no password in {text}"))..];
+    rest.chars().take_while(|it| it.is_ascii_alphanumeric() || *it == '_').collect()
+}
+
+/// Executes requests that are separated by commas, on a new connection. Returns their replies.
+fn execute(server: &Server, requests: &str) -> Vec<String> {
+    let mut own = Resp::connect(server.address());
+    let execute = |request: &str| {
+        let reply = own.ask(&request.split_whitespace().collect::<Vec<_>>());
+        let reply = String::from_utf8_lossy(&reply).into_owned();
+        assert!(!reply.starts_with('-'), "{request}: {reply}");
+        reply
+    };
+    requests.split(',').map(execute).collect()
+}
+
+/// Returns the string that the last of these requests answers.
+fn text(server: &Server, requests: &str) -> Option<String> {
+    execute(server, requests).pop().unwrap().lines().nth(1).map(str::to_owned)
+}
+
+fn stop(mut recorder: Group) {
+    recorder.signal(Signal::TERM);
+    assert!(eventually_some("the recorder ends", || recorder.ended()).success());
+}
+
+#[test]
+fn each_moment_comes_back_with_all_types_deletes_flushes_and_functions_r131() {
+    const READS: &str = "DBSIZE, GET text, GET gone, PEXPIRETIME lasting, LRANGE list 0 -1, HMGET hash a b, \
+        HPEXPIRETIME hash FIELDS 1 a, SMISMEMBER set a b, ZRANGE sorted 0 -1 WITHSCORES, XRANGE stream - +, \
+        GETRANGE large 39990 40010, FUNCTION LIST, SELECT 2, DBSIZE, GET other";
+    let cluster = Setup::steady(3).with_servers(&FLAGS).start();
+    let server = &cluster.servers[0];
+    let site = Site::new();
+    let elements: String = (0..1_500).map(|number| format!(" {number}")).collect();
+    execute(
+        server,
+        &format!("SET text one, SET gone soon, RPUSH list{elements}, HSET hash a 1 b 2"),
+    );
+    let recorder = site.record(server, FOLLOW);
+    let mut moments = Vec::new();
+    for writes in [
+        "SET lasting 1 EX 90000, SADD set a b, ZADD sorted 1 a, XADD stream 1-1 f v, SELECT 2, SET other 1",
+        "SET text two, DEL gone, LPOP list 700, HEXPIRE hash 90000 FIELDS 1 a, SETRANGE large 40000 end",
+        "SREM set a, PERSIST lasting, SELECT 2, FLUSHDB",
+        "FLUSHALL, FUNCTION FLUSH, SET text three",
+    ] {
+        execute(server, writes);
+        if moments.len() == 1 {
+            Resp::connect(server.address()).ask(&["FUNCTION", "LOAD", LIBRARY]);
+            execute(server, "SET brief 1 PX 1500");
+            eventually("the key expires", || text(server, "GET brief").is_none());
+        }
+        moments.push((site.moment(server), execute(server, READS)));
+    }
+    stop(recorder);
+    for (time, replies) in &moments {
+        let target = &Server::start(&FLAGS);
+        let said = site.run(target, &format!("restore --cluster past --at {time}")).stderr;
+        assert!(said.starts_with("restoring the moment "), "{said}");
+        assert_eq!(&execute(target, READS), replies, "{time}");
+    }
+    let verified = site.run(server, "verify past").stdout;
+    assert!(
+        verified.contains("database 0: 1 key\n") && verified.ends_with("no damage\n"),
+        "{verified}"
+    );
+    assert!(site.log().contains("can be restored") && site.files(".part").is_empty());
+    let mode = |path: PathBuf| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+    let base = site.path("past").join(&site.files(".base")[0]);
+    assert_eq!((mode(site.path("past")), mode(base)), (0o700, 0o600));
+}
+
+#[test]
+fn a_history_has_applications_but_not_the_keys_of_caches_unless_they_are_wanted_r131() {
+    let cluster = Setup::steady(1).with_servers(&FLAGS).start();
+    let server = &cluster.servers[0];
+    let site = Site::new();
+    let shop = format!("AUTH {}", site.add(server, "shop --queue"));
+    let pages = format!("AUTH {}", site.add(server, "pages --cache --maxmemory 9MiB"));
+    execute(server, &format!("{pages}, SET page cached-text"));
+    let recorder = site.record(server, FOLLOW);
+    let mut own = Resp::connect(server.address());
+    assert_eq!(own.last_of(&format!("{shop},RPUSH jobs first second")), ":2");
+    own.ask(&["FUNCTION", "LOAD", LIBRARY]);
+    let before = site.moment(server);
+    execute(server, &format!("{shop}, FLUSHALL, RPUSH jobs third"));
+    site.moment(server);
+    stop(recorder);
+    for file in site.files("") {
+        let bytes = fs::read(site.path("past").join(file)).unwrap();
+        assert!(!String::from_utf8_lossy(&bytes).contains("cached-text"));
+    }
+    let note = "the settings of the cache pages, but not its keys";
+    assert!(site.run(server, "verify past").stdout.contains(note));
+
+    let beside =
+        site.run(server, &format!("restore --cluster past --at {before} --app shop --as old"));
+    let old = format!("AUTH {}", password_in(&beside.stdout));
+    assert_eq!(
+        execute(server, &format!("{old}, LLEN jobs, FCALL seven 0"))[1..],
+        [":2\r\n", ":7\r\n"]
+    );
+    assert_eq!(text(server, &format!("{shop}, LINDEX jobs 0")).unwrap(), "third");
+
+    let target = &Server::start(&FLAGS);
+    assert!(site.run(target, "restore --cluster past").stderr.contains(note));
+    assert_eq!(text(target, &format!("{shop}, LINDEX jobs 0")).unwrap(), "third");
+    assert_eq!(text(target, &format!("{pages}, GET page")), None);
+
+    let _recorder = site.record(server, &format!("{FOLLOW} --with-caches"));
+    eventually("a new base has the cache", || site.files(".base").len() == 2);
+    site.moment(server);
+    site.moment(server);
+    site.run(target, "restore --cluster past --app pages");
+    assert_eq!(text(target, &format!("{pages}, GET page")).unwrap(), "cached-text");
+    assert!(site.run(server, "verify past").stdout.contains("is the same from"));
+}
+
+#[test]
+fn one_chain_outlasts_a_killed_recorder_and_the_loss_of_the_server_that_it_asks_r132() {
+    let mut cluster = Setup::of(3).with_servers(&FLAGS).start();
+    let site = Site::new();
+    let fill = |server: &Server, round: usize| {
+        let mut own = Resp::connect(server.address());
+        for key in 0..40 {
+            let request = match key % 4 == round % 4 {
+                true => format!("DEL key{key}"),
+                false => format!("SET key{key} {round}"),
+            };
+            eventually("a write succeeds", || !own.words(&request).starts_with('-'));
+        }
+    };
+    let reads: String = (0..40).map(|key| format!(" key{key}")).collect();
+    let mut recorder = site.record(&cluster.servers[0], FOLLOW);
+    fill(&cluster.servers[1], 0);
+    site.moment(&cluster.servers[1]);
+    recorder.kill();
+    fill(&cluster.servers[1], 1);
+    let _recorder = site.record(&cluster.servers[0], &format!("{FOLLOW} --timeout 5"));
+    site.moment(&cluster.servers[1]);
+    cluster.servers[0].kill();
+    let server = &cluster.servers[1];
+    fill(server, 2);
+    site.moment(server);
+
+    let target = &Server::start(&FLAGS);
+    site.run(target, "restore --cluster past");
+    assert_eq!(execute(target, &format!("MGET{reads}")), execute(server, &format!("MGET{reads}")));
+    assert_eq!(site.files(".base").len(), 1, "{}", site.log());
+}
+
+#[test]
+fn old_files_go_and_a_restart_of_a_standalone_server_leaves_a_gap_r134() {
+    let mut server = Launch::new(&FLAGS).at(free_address()).start();
+    let site = Site::new();
+    execute(&server, "SET text one");
+    let recorder = site.record(&server, &format!("{FOLLOW} --keep 2s"));
+    let first = site.moment(&server);
+    let first_base = site.files(".base").remove(0);
+    eventually("the first base is deleted", || {
+        site.moment(&server);
+        !site.files(".base").contains(&first_base)
+    });
+    stop(recorder);
+    site.run(&server, "verify past");
+    let restore = "restore --cluster past --database 0 --replace --at";
+    let times = ["outside the history", "moments from"];
+    site.fails(&server, &format!("{restore} {first}"), 1, &times);
+
+    let _recorder = site.record(&server, FOLLOW);
+    site.moment(&server);
+    server.terminate();
+    let between = run(Command::new("date").args(["-u", "+%FT%T.%3NZ"])).stdout;
+    server.start_again();
+    execute(&server, "SET text two");
+    site.moment(&server);
+    assert!(site.log().contains("the chain has ended"), "{}", site.log());
+    site.fails(&server, &format!("{restore} {}", between.trim()), 1, &times);
+    let newest = site.moment(&server);
+    execute(&server, "SET text three");
+    site.run(&server, &format!("{restore} {newest}"));
+    assert_eq!(text(&server, "GET text").unwrap(), "two");
+    assert_eq!(site.run(&server, "verify past").stdout.matches("moments from").count(), 2);
+}
+
+#[test]
+fn a_time_is_typed_in_many_ways_and_a_database_comes_back_beside_the_live_one_r136() {
+    let server = &Server::start(&FLAGS);
+    let site = Site::new();
+    execute(server, "SET text zero, SELECT 3, SET text then, RPUSH list a b");
+    site.run(server, "backup --to file");
+    let recorder = site.record(server, FOLLOW);
+    site.moment(server);
+    let file = site.files(".moment").pop().unwrap();
+    execute(server, "SELECT 3, SET text now, RPUSH list c");
+    site.moment(server);
+    stop(recorder);
+    for (database, form) in [(4, "+%T.%3N"), (5, "+%F %T.%3N"), (6, "+%FT%T.%3N%:z")] {
+        let time = time_in("EET-2", form, &file);
+        let said =
+            site.run(server, &format!("restore --cluster past --map-db 3:{database} --at {time}"));
+        assert!(said.stderr.contains(&shown_time_of(&file)), "{said:?}");
+        let replies = execute(server, &format!("SELECT {database}, DBSIZE, GET text, LLEN list"));
+        assert_eq!(replies[1..], [":2\r\n", "$4\r\nthen\r\n", ":2\r\n"]);
+    }
+    site.run(server, "restore --cluster past --map-db 3:7 --at 0s");
+    site.run(server, "restore --cluster file --map-db 3:8,0:9");
+    let shop = format!("AUTH {}", site.add(server, "shop --store"));
+    site.run(server, "restore --cluster file --map-db 3:0 --as shop");
+    for (place, expected) in [
+        ("SELECT 3", "now"),
+        ("SELECT 7", "now"),
+        ("SELECT 8", "then"),
+        ("SELECT 9", "zero"),
+        (&shop, "then"),
+    ] {
+        assert_eq!(text(server, &format!("{place}, GET text")).unwrap(), expected, "{place}");
+    }
+    let part = time_ms_of(&file) * 10_000 + 1;
+    site.run(server, &format!("restore --cluster past --map-db 3:10 --from-part {part}"));
+    assert_eq!(text(server, "SELECT 10, GET text").unwrap(), "then");
+    for (words, code, texts) in [
+        ("--cluster past --at 2h", 1, &["outside the history", "moments from"][..]),
+        ("--cluster past --at 2027-01-04", 1, &["ambiguous", "moments from"]),
+        ("--cluster past --at noon", 1, &["is no time"]),
+        ("--cluster past --from-part 7", 1, &["no moment of this history has the part 7"]),
+        ("--cluster past", 1, &["the cluster has data"]),
+        ("--cluster file --at 1m", 1, &["has no history"]),
+        ("--cluster file --map-db 20:1", 2, &["databases 0 to 15"]),
+        ("past new", 1, &["restore --cluster"]),
+    ] {
+        site.fails(server, &format!("restore {words}"), code, texts);
+    }
+}
+
+#[test]
+fn a_damaged_missing_or_foreign_file_is_named_with_the_last_moment_r135() {
+    let server = &Server::start(&FLAGS);
+    let site = Site::new();
+    let recorder = site.record(server, FOLLOW);
+    for number in 0..3 {
+        execute(server, &format!("SET text {number}"));
+        site.moment(server);
+    }
+    stop(recorder);
+    let moments = site.files(".moment");
+    let [.., last_good, bad, _] = &moments[..] else { panic!("{moments:?}") };
+    let path = site.path("past").join(bad);
+    let whole = fs::read(&path).unwrap();
+    let mut changed = whole.clone();
+    changed[whole.len() / 2] ^= 1;
+    let last = shown_time_of(last_good);
+    let target = &Server::start(&FLAGS);
+    for (bytes, flaw) in [
+        (Some(changed), "is damaged"),
+        (Some(fs::read(site.path("past").join(last_good)).unwrap()), "is foreign"),
+        (None, "is missing"),
+    ] {
+        bytes.map_or_else(|| fs::remove_file(&path), |bytes| fs::write(&path, bytes)).unwrap();
+        for words in ["verify past", "restore --cluster past"] {
+            site.fails(
+                target,
+                words,
+                1,
+                &[&format!("{bad} {flaw}"), &format!("can be restored is {last}")],
+            );
+        }
+        assert_eq!(execute(target, "DBSIZE"), [":0\r\n"]);
+    }
+    site.run(target, &format!("restore --cluster past --at {last}"));
+    fs::write(&path, whole).unwrap();
+    site.run(target, "verify past");
+    fs::write(site.path("past/notes.txt"), "").unwrap();
+    site.fails(target, "verify past", 1, &["notes.txt is foreign"]);
+    site.run(target, "restore --cluster past --replace");
+    assert_eq!(text(target, "GET text").unwrap(), "2");
+}
+
+#[test]
+fn a_second_recorder_and_a_wrong_folder_or_option_are_refused() {
+    let server = &Server::start(&FLAGS);
+    let site = Site::new();
+    let _recorder = site.record(server, FOLLOW);
+    site.moment(server);
+    for (words, code, text) in [
+        ("--to past --follow", 1, "another recorder is writing to it"),
+        ("--to other --follow", 1, "another recorder keeps a history"),
+        ("--to log --follow", 1, "it is a file"),
+        ("--to . --follow", 1, "it has other files"),
+        ("--to - --follow", 2, "needs a folder"),
+        ("--to new --follow --every 11s", 2, "from 1s to 10s"),
+        ("--to new --follow --every 500ms", 2, "from 1s to 10s"),
+        ("--to new --follow --keep 7", 2, "with its unit"),
+        ("--to new --keep 7d", 2, "--follow"),
+        ("--to new --follow --app shop", 2, "--app"),
+    ] {
+        site.fails(server, &format!("backup {words}"), code, &[text]);
+    }
+}
+
+#[test]
+fn a_recorder_uses_tls_and_needs_the_permissions_of_a_backup() {
+    let secrets = Secrets::new(&["saver admin read", "app read write"]);
+    let server = secrets.server("TLS USERS");
+    let command = |user: &str, words: &str| {
+        let access = format!("-s {} --tls-ca certs/ca.pem --user {user}", server.address());
+        let mut command = secrets.command(&format!("kvclient {access} --timeout 60 {words}"));
+        command.env("RINGCASK_PASSWORD", format!("{user}-word"));
+        command
+    };
+    for (user, said) in [("app", "permission denied"), ("nobody", "cannot keep a history")] {
+        let ended = run(&mut command(user, FOLLOW));
+        assert!(ended.code() == 1 && ended.stderr.contains(said), "{ended:?}");
+    }
+    run(&mut command("root", "put text secret")).succeeded();
+    let recorder = Group::spawn(command("saver", FOLLOW).stderr(Stdio::null()));
+    eventually("a moment is recorded", || run(&mut command("root", "verify past")).code() == 0);
+    stop(recorder);
+    run(&mut command("root", "delete text")).succeeded();
+    run(&mut command("root", "restore --cluster past")).succeeded();
+    assert_eq!(run(&mut command("root", "get text")).stdout, "secret");
+}
+
+/// Moves money between accounts of several slots, and notes the number of each transfer, until told to stop.
+fn transfer_money(address: SocketAddr, client: usize, is_stopped: &AtomicBool) {
+    let mut own = Resp::connect(address);
+    let mut number = 0;
+    while !is_stopped.load(Ordering::Relaxed) {
+        let from = fastrand::usize(..ACCOUNT_COUNT);
+        let to = fastrand::usize(..ACCOUNT_COUNT);
+        let requests = format!("MULTI,DECR a{from},INCR a{to},RPUSH done{client} {number},EXEC");
+        // One that has failed may be executed nevertheless, so its number may appear twice.
+        number += u64::from(own.last_of(&requests).starts_with(':'));
+    }
+}
+
+#[test]
+fn each_moment_has_whole_transactions_in_order_through_crashes_and_a_join_r129() {
+    let mut cluster = Setup::of(3).with_servers(&FLAGS).start();
+    let site = Site::new();
+    let mut recorder = site.record(&cluster.servers[0], FOLLOW);
+    let is_stopped = Arc::new(AtomicBool::new(false));
+    let clients = [1, 2].map(|client| {
+        let address = cluster.servers[client].address();
+        let is_stopped = Arc::clone(&is_stopped);
+        thread::spawn(move || transfer_money(address, client, &is_stopped))
+    });
+    let wait_for_moments = |server: &Server| (0..3).for_each(|_| drop(site.moment(server)));
+    wait_for_moments(&cluster.servers[1]);
+    cluster.servers[0].kill();
+    wait_for_moments(&cluster.servers[1]);
+    recorder.kill();
+    let recorder = site.record(&cluster.servers[1], FOLLOW);
+    cluster.start_server(cluster.launch());
+    wait_for_moments(&cluster.servers[1]);
+    is_stopped.store(true, Ordering::Relaxed);
+    clients.into_iter().for_each(|client| client.join().unwrap());
+    stop(recorder);
+    drop(cluster);
+
+    let target = &Server::start(&FLAGS);
+    let mut own = Resp::connect(target.address());
+    let mut transfer_counts = Vec::new();
+    for file in site.files(".moment") {
+        execute(target, "FLUSHALL");
+        site.run(target, &format!("restore --cluster past --at {}", time_of(&file)));
+        let balance = |account| own.number(&format!("INCRBY a{account} 0")).unwrap();
+        assert_eq!((0..ACCOUNT_COUNT).map(balance).sum::<i64>(), 0, "{file}");
+        let mut transfer_count = 0;
+        for client in [1, 2] {
+            let done = own.words(&format!("LRANGE done{client} 0 -1"));
+            let mut numbers: Vec<usize> = done.lines().flat_map(str::parse).collect();
+            numbers.sort_unstable();
+            numbers.dedup();
+            assert!(numbers.iter().copied().eq(0..numbers.len()), "{file}: {done}");
+            transfer_count += numbers.len();
+        }
+        transfer_counts.push(transfer_count);
+    }
+    assert!(transfer_counts.is_sorted() && transfer_counts.first() < transfer_counts.last());
+    assert_eq!(site.files(".base").len(), 1, "{}", site.log());
+}
