@@ -92,8 +92,11 @@ fn a_commit_is_refused_if_a_value_that_was_read_has_changed_and_a_restart_costs_
         answers.next().unwrap().unwrap()
     };
     assert_eq!(ask("put a 1"), "stored a");
+    // A connection is checked once it has been idle for 100 ms, and a restart can be quicker.
+    let idle_at = std::time::Instant::now() + std::time::Duration::from_millis(150);
     server.kill();
     server.start_again();
+    harness::eventually("the connection is idle", || std::time::Instant::now() >= idle_at);
     assert_eq!(ask("put a 2"), "replaced a");
     assert_eq!(["begin", "get a", "put a 3"].map(&mut ask), ["transaction begun", "2", "queued a"]);
     assert_eq!(log_in(server.address(), &password).last_of("SET a 9"), "+OK");
