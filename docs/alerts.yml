@@ -272,6 +272,31 @@ groups:
           description: >-
             Look at the output of the job that makes the backups, and run it again.
 
+      # In a cluster the server with the newest moment counts. Each standalone server has its own history.
+      - alert: RingcaskHistoryOld
+        expr: >-
+          min without (instance) (ringcask_history_age_seconds unless ringcask_standalone == 1) > 300
+          or (ringcask_history_age_seconds > 300 and ringcask_standalone == 1)
+        labels:
+          severity: warning
+        annotations:
+          summary: "the history has had no new moment for {{ $value | humanizeDuration }}"
+          description: >-
+            Start the recorder, `kvclient backup --follow`, or read its log: it may lack space, or be
+            reading a base. If you have stopped it for good, run `kvclient backup --end-history`.
+
+      - alert: RingcaskHistoryChainEnded
+        expr: >-
+          min without (instance) (ringcask_history_chain_end_age_seconds unless ringcask_standalone == 1) < 3600
+          or (ringcask_history_chain_end_age_seconds < 3600 and ringcask_standalone == 1)
+        labels:
+          severity: warning
+        annotations:
+          summary: "a chain of the history ended {{ $value | humanizeDuration }} ago"
+          description: >-
+            The recorder has begun another, and its log says why. Older moments stay, but there is a gap
+            until the new base is complete. `kvclient verify` lists the times. This alert ends after an hour.
+
       - alert: RingcaskDiskSlow
         expr: ringcask_disk_slow == 1
         for: 5m

@@ -47,7 +47,7 @@ show_progress() {
 # Builds the programs that `up` starts (ecs, kvserver) or suggests (kvclient, kvbench), and prints their folder.
 build() {
     command -v cargo >/dev/null || fail "cargo is not installed; see https://rustup.rs"
-    echo "building (release; the first time takes about ten minutes on two cores) ..." >&2
+    echo "building (release; the first time takes 5 to 10 minutes on two cores) ..." >&2
     local command=(cargo build --release --bin={ecs,kvserver,kvclient,kvbench} --manifest-path "$top/Cargo.toml")
     if [ -t 2 ]; then
         # On a terminal cargo draws a bar.

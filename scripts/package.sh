@@ -129,7 +129,7 @@ make_deb() {
     install -Dm644 "$sources/common.conf" "$root/usr/lib/systemd/system/ringcask-.service.d/common.conf"
     install -m644 "$sources"/*.service "$root/usr/lib/systemd/system"
     install -Dm644 "$sources/server.conf" "$root/etc/ringcask/server-main.conf"
-    install -m644 "$sources/ecs.conf" "$root/etc/ringcask/ecs.conf"
+    install -m644 "$sources"/{ecs,recorder}.conf "$root/etc/ringcask"
     write_licences "$root/usr/share/doc/ringcask/copyright"
 
     install -d "$root/var/lib/ringcask" "$root/DEBIAN"

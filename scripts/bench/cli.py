@@ -32,7 +32,7 @@ from runner import Runner
 from settings import TOP, BenchError, Settings
 
 DEFAULTS = Settings()
-QUICK = Settings(rounds=1, seconds=0.1, divisor=50, data_keys=20_000)
+QUICK = Settings(rounds=1, seconds=0.1, divisor=50, data_keys=20_000, history_keys=5000)
 RESULTS = TOP / "target/bench/results.json"
 
 DESCRIPTION = """\
@@ -87,6 +87,7 @@ def parser() -> argparse.ArgumentParser:
     add("--seconds", type=duration, metavar="S", help=f"length of a side's turn [default: {DEFAULTS.seconds}]")
     add("--divisor", type=count, metavar="N", help="divide the numbers of keys, elements and operations by N")
     add("--data-keys", type=count, metavar="N", help=f"values of 1,000 bytes in the rows data-* [default: {DEFAULTS.data_keys:,}]")
+    add("--history-keys", type=count, metavar="N", help=f"values of 100 bytes in the rows history-* [default: {DEFAULTS.history_keys:,}]")
     add("--sync-delay-ms", type=duration, metavar="MS", help="add this to every sync in the rows of rates [default: what the row says]")
     add("--quick", action="store_true", help="tiny settings, to see that the rows work")
     add("--profiles", type=Path, metavar="FOLDER", help="keep the files of callgrind here, for callgrind_annotate")

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Self
 
-from resp import REPLY_SECONDS_MAX, WAIT_FOR_DISKS, WAIT_FOR_DISKS_REPLY, Client, connect, encode
+from resp import REPLY_SECONDS_MAX, WAIT_FOR_DISKS, WAIT_FOR_DISKS_REPLY, WAIT_FOR_REPLICAS, WAIT_FOR_REPLICAS_REPLY, Client, connect, encode
 from settings import BenchError
 from stores import Store
 from workloads import NEXT, PREFIX, RANDOM, SAME, Step, Workload
@@ -32,10 +32,11 @@ class Exchange:
         request = encode(step.commands).replace(PREFIX.encode(), prefix.encode()) * depth
         replies = f"(?:{step.replies}){{{depth}}}".encode()
         self.line_count = step.replies.count(r"\r\n") * depth
-        if step.is_write and store.waits_for_disks:
-            request += encode(WAIT_FOR_DISKS)
-            replies += re.escape(WAIT_FOR_DISKS_REPLY)
-            self.line_count += WAIT_FOR_DISKS_REPLY.count(b"\n")
+        if step.is_write and store.waits_for_replicas:
+            wait, reply = (WAIT_FOR_DISKS, WAIT_FOR_DISKS_REPLY) if store.waits_for_disks else (WAIT_FOR_REPLICAS, WAIT_FOR_REPLICAS_REPLY)
+            request += encode(wait)
+            replies += re.escape(reply)
+            self.line_count += reply.count(b"\n")
         self.marks = [mark.decode() for mark in MARKS.findall(request)]
         self.template = MARKS.sub(b"%08d", request.replace(b"%", b"%%"))
         self.replies = re.compile(replies)
@@ -93,13 +94,22 @@ class Load:
     """Connections that are spread over `ports`. They are open, and the workload's keys are filled."""
 
     def __init__(
-        self, store: Store, workload: Workload, *, ports: list[int] | None = None, connection_count: int = 1, depth: int = 1, prefix: str = ""
+        self,
+        store: Store,
+        workload: Workload,
+        *,
+        ports: list[int] | None = None,
+        connection_count: int = 1,
+        depth: int = 1,
+        prefix: str = "",
+        database: int = 0,
     ) -> None:
         ports = ports or store.ports[:1]
         prefix = prefix or new_prefix()
         assert len(prefix) == len(PREFIX)
         # Only databases above 0 place keys by their tags.
-        database = 1 if "{" in prefix else 0
+        if "{" in prefix:
+            database = max(database, 1)
         for port in ports:
             with Client(port) as client:
                 for script in workload.scripts:

@@ -8,7 +8,7 @@ import re
 from pathlib import Path
 
 from charts import Chart
-from report import number, ratio
+from report import number
 from results import DEVIATION_MAX, OURS, Results
 from settings import TOP, BenchError, Settings
 from tables import TABLES
@@ -16,6 +16,7 @@ from tables import TABLES
 RESULTS = TOP / "docs/reference/performance.json"
 PAGES = (TOP / "docs/reference/performance.md", TOP / "README.md")
 PICTURES = TOP / "docs/pictures"
+NOT_MEASURED = "The run of this page did not have these rows."
 BLOCK = re.compile(r"(<!-- bench: (\w+) -->\n).*?(<!-- /bench -->)", re.DOTALL)
 
 
@@ -55,21 +56,21 @@ def origin(results: Results) -> str:
 
 
 def headlines(results: Results) -> str:
-    def times(name: str, side: str) -> str:
-        return ratio(results.rows[name].ratio(side))
+    """Returns the README's figures, each with that of its peer. The worst row of the queues stays among them."""
 
-    rows = results.rows
-    memory = rows["data-memory"]
+    def pair(name: str, peer: str, unit: str) -> str:
+        row = results.rows[name]
+        return f"{number(row.median())} {unit} ({peer.capitalize()}: {number(row.median(peer))})"
+
     return (
-        f"* **One server** that syncs every write executes {times('resp-sync-1', 'redis')} times the `SET`s of a Redis that does,"
-        f" and {times('w1-job', 'redis')} times the jobs of a scripted queue.\n"
-        f"* **Three servers** execute {times('resp3-set-1', 'valkey')} times the `SET`s of a Valkey that also waits for three disks,"
-        f" and {times('resp3-job', 'valkey')} times the jobs.\n"
+        f"* **Failover:** after `kill -9` of a server, writes wait {pair('failover-kill', 'valkey', 'ms')}.\n"
+        f"* **Memory:** without the page cache, {results.settings.data_keys:,} values of 1 KB take {pair('data-memory', 'redis', 'MB')}.\n"
+        f"* **One server** executes {pair('resp-sync-1', 'redis', '`SET`s a second')}, or {pair('w1-job', 'redis', 'jobs of a scripted queue')}.\n"
+        f"* **Three servers** execute {pair('resp3-set-1', 'valkey', '`SET`s a second')}, or {pair('pin3-job', 'valkey', 'jobs of a pinned queue')}.\n"
         f"* **One queue does not scale:** with its workers spread over six servers and slow disks,"
-        f" it runs {times('w6-job-2ms', 'valkey')} times the jobs of that Valkey, and {times('pin6-job-2ms', 'valkey')} times in a pinned database.\n"
-        f"* **Failover:** writes wait {rows['failover-kill'].median() / 1000:.1f} s after `kill -9` of a server.\n"
-        f"* **Memory:** {results.settings.data_keys:,} values of 1 KB take {number(memory.median())} MB, not counting the page cache."
-        f" Redis needs {number(memory.median('redis'))} MB.{warning(results)}"
+        f" it runs {pair('w6-job-2ms', 'valkey', 'jobs a second')}."
+        f" [Pinned](docs/guide/concepts.md#spread-and-pinned-databases), as by `app add --queue`,"
+        f" it runs {pair('pin6-job-2ms', 'valkey', 'jobs')}.{warning(results)}"
     )
 
 
@@ -89,12 +90,17 @@ def charts(results: Results) -> dict[str, Chart]:
     }
 
 
-def generate(results: Results) -> dict[Path, str]:
-    """Returns what each file must contain."""
-    lacking = [name for name in row_names() if name not in results.rows or results.rows[name].errors]
+def check_rows(results: Results, names: list[str]) -> None:
+    lacking = [name for name in names if name not in results.rows or results.rows[name].errors]
     if lacking:
         raise BenchError(f"the page needs these rows, which are missing or have failed: {' '.join(lacking)}")
-    blocks = {name: table.markdown(results) for name, table in TABLES.items()}
+
+
+def generate(results: Results) -> dict[Path, str]:
+    """Returns what each file must contain. A table that is newer than the results says so."""
+    measured = {name: table for name, table in TABLES.items() if any(row in results.rows for row in table.row_names())}
+    check_rows(results, [name for table in measured.values() for name in table.row_names()])
+    blocks = dict.fromkeys(TABLES, NOT_MEASURED) | {name: table.markdown(results) for name, table in measured.items()}
     blocks |= {"origin": origin(results), "headlines": headlines(results)}
     blocks["keys"] = f"A standalone server has {results.settings.data_keys:,} values of 1,000 bytes."
     files = {path: BLOCK.sub(lambda found: f"{found[1]}\n{blocks[found[2]]}\n\n{found[3]}", path.read_text()) for path in PAGES}
@@ -104,6 +110,7 @@ def generate(results: Results) -> dict[Path, str]:
 def publish(results: Results) -> None:
     if results.commit == "unknown":
         raise BenchError("the page names the commit that was measured, so results of --binaries need --commit")
+    check_rows(results, row_names())
     for path, content in generate(results).items():
         path.write_text(content)
     results.save(RESULTS)

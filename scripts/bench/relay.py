@@ -4,6 +4,7 @@ It adds WAITAOF and a marker to the requests that it forwards, and holds their r
 the marker returns. Other stores get the same relay without the additions, so all pay for the hop.
 """
 
+import select
 import socket
 import threading
 from collections.abc import Iterator
@@ -16,6 +17,9 @@ READ_LEN = 1 << 16
 MARKER = "end-of-replies"
 ADDED = encode([*WAIT_FOR_DISKS, ("ECHO", MARKER)])
 ADDED_REPLY = WAIT_FOR_DISKS_REPLY + f"${len(MARKER)}\r\n{MARKER}\r\n".encode()
+# Replies that stop for so long may be stuck. See `receive_replies`.
+STALL_MS = 20
+EMPTY_LINE = b"\r\n"
 
 
 def first_request(data: bytes, start: int) -> tuple[bytes, int] | None:
@@ -50,6 +54,22 @@ def receive(connection: socket.socket) -> bytes:
     raise ConnectionError("closed")
 
 
+def receive_replies(server: socket.socket) -> bytes:
+    """Returns the replies before those of the additions.
+
+    If Valkey 9.1.0 has read a request in two pieces behind one that blocks, it executes that request
+    only when more bytes arrive. So when its replies stop, it gets an empty line, which has no reply.
+    """
+    readable = select.poll()
+    readable.register(server, select.POLLIN)
+    replies = receive(server)
+    while not replies.endswith(ADDED_REPLY):
+        if not readable.poll(STALL_MS):
+            server.sendall(EMPTY_LINE)
+        replies += receive(server)
+    return replies.removesuffix(ADDED_REPLY)
+
+
 def forward_and_wait(client: socket.socket, server: socket.socket) -> None:
     """Requests that arrive during one wait share the next, as they would in a good client."""
     requests = b""
@@ -59,10 +79,7 @@ def forward_and_wait(client: socket.socket, server: socket.socket) -> None:
             if end := complete_len(requests):
                 server.sendall(requests[:end] + ADDED)
                 requests = requests[end:]
-                replies = b""
-                while not replies.endswith(ADDED_REPLY):
-                    replies += receive(server)
-                client.sendall(replies.removesuffix(ADDED_REPLY))
+                client.sendall(receive_replies(server))
 
 
 def forward(source: socket.socket, target: socket.socket) -> None:

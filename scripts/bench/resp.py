@@ -16,6 +16,9 @@ Command = tuple[object, ...]
 # WAITAOF alone often waits a second, and after WAIT it asks at the right time.
 WAIT_FOR_DISKS: tuple[Command, ...] = (("WAIT", 2, 0), ("WAITAOF", 1, 2, 0))
 WAIT_FOR_DISKS_REPLY = b":2\r\n*2\r\n:1\r\n:2\r\n"
+# With this one, the replicas have a write in their memory.
+WAIT_FOR_REPLICAS: tuple[Command, ...] = (("WAIT", 2, 0),)
+WAIT_FOR_REPLICAS_REPLY = b":2\r\n"
 
 
 def encode(commands: Iterable[Command]) -> bytes:

@@ -21,6 +21,8 @@ class Settings:
     divisor: int = 1
     # Values of 1,000 bytes in the rows `data-*`.
     data_keys: int = 1_000_000
+    # Values of 100 bytes in the rows `history-*`.
+    history_keys: int = 1_000_000
     # Replaces the delay of syncs in the rows of rates.
     sync_delay_ms: float | None = None
 

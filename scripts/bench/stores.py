@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Literal, TypeVar, cast
 
 from processes import Arguments, Server, free_port, output_of
-from resp import Client, try_call
+from resp import Client, expect, try_call
 from settings import TOP
 
 T = TypeVar("T")
@@ -37,6 +37,8 @@ class Spec:
     sync: Literal["always", "interval=1000", "never"] = "always"
     flags: tuple[str, ...] = ()
     ecs_flags: tuple[str, ...] = ()
+    # The value of `CONFIG SET relaxed-databases`.
+    relaxed_databases: str = ""
     has_tls: bool = False
     under_callgrind: bool = False
     # Rows that must not share a store with others give it a name.
@@ -81,7 +83,9 @@ class Store:
         self.programs = spec.programs or programs
         self.scratch = scratch
         self.folder = Path(tempfile.mkdtemp(prefix=spec.kind, dir=scratch))
-        self.waits_for_disks = spec.kind == "valkey"
+        # What Valkey's clients must ask for after each write.
+        self.waits_for_replicas = spec.kind == "valkey" and spec.server_count > 1
+        self.waits_for_disks = self.waits_for_replicas and spec.sync == "always"
         self.servers: list[Server] = []
         self.ports: list[int] = []
         self.ecs: Server | None = None
@@ -121,6 +125,9 @@ class Store:
         if ecs := self.ecs:
             ecs.wait_until(lambda: ecs.output().count(" registered") >= self.spec.server_count)
             self.wait_until_settled()
+        if self.spec.relaxed_databases:
+            with self.client() as client:
+                expect(client.call("CONFIG", "SET", "relaxed-databases", self.spec.relaxed_databases), "OK")
 
     def wait_until_settled(self) -> None:
         output_of(self.programs / "kvclient", "cluster", "--ecs", self.ecs_address, "health", "--settled", "--wait", 120)
@@ -137,7 +144,7 @@ class Store:
             if index == 0:
                 self.ports.append(port)
                 flags += ["--replicaof", "127.0.0.1", port]
-        if self.waits_for_disks:
+        if self.waits_for_replicas:
             with self.client() as client:
                 self.servers[0].wait_until(lambda: str(client.call("INFO", "replication")).count("state=online") == 2)
                 client.write("SET", "probe", 1)

@@ -100,6 +100,22 @@ TABLES = {
         names("count-cpu-", "mset50 del1000"),
         (median_of("pinned", suffix="-pinned"), ratio_to("÷ Redis", "redis", "-pinned")),
     ),
+    "relaxed_latency": Table(
+        "one client's median `SET`, ms",
+        names("relaxed-", "set set-busy"),
+        (median_of("relaxed"), median_of("synced", "synced"), ratio_to("relaxed ÷ synced", "synced")),
+    ),
+    "relaxed_rate": Table(
+        "requests a second",
+        names("relaxed-mixed-", "spread pinned"),
+        (
+            median_of("relaxed"),
+            spread(),
+            ratio_to("÷ `--sync interval`", "interval"),
+            ratio_to("÷ Valkey with `WAIT 2`", "valkey-wait"),
+            ratio_to("÷ Valkey without replicas", "valkey-standalone"),
+        ),
+    ),
     "failover": Table(
         "outage, ms",
         names("failover-", "term kill stop"),
@@ -137,6 +153,12 @@ TABLES = {
         (median_of("100,000 keys"), ratio_to("÷ Valkey", "valkey"), median_of("1,000,000 keys", suffix="-1m"), ratio_to("÷ Valkey", "valkey", "-1m")),
     ),
     "beside": Table("", ("move-beside-1m",), (median_of("÷ its rate alone"), median_of("the backup's keys a second", figure="backup_keys"))),
+    "history_clients": Table("", names("history-", "rate wait"), (median_of("beside the recorder"), median_of("without one", "without"), ratio_to("with ÷ without", "without"))),
+    "history": Table(
+        "",
+        names("history-", "increment age age-rebalance restore"),
+        (Column("Ringcask", lambda row: f"{number(row.median())} {row.unit}"),),
+    ),
     "instructions": Table("instructions", names("count-instr-", "get set hget hset lpush zadd script enqueue job idle"), BESIDE_REDIS),
     "syncs": Table(
         "latency ÷ that of a `SET`",

@@ -1,6 +1,8 @@
 """Tests of the benchmark that need no servers: python3 -B -m unittest discover -s scripts/bench"""
 
+import socket
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import patch
@@ -23,6 +25,20 @@ class PageTest(unittest.TestCase):
         for path, content in page.generate(Results.load(page.RESULTS)).items():
             self.assertEqual(path.read_text(), content, f"{path} is stale: run scripts/bench/run page --results {page.RESULTS}")
 
+    def test_each_headline_has_the_figure_of_its_peer(self) -> None:
+        results = replace(Results.load(page.RESULTS), settings=Settings(), other_load=0)
+        results.rows["failover-kill"].sides = {OURS: [{"value": 400}], "valkey": [{"value": 2500}]}
+        lines = page.headlines(results).splitlines()
+        self.assertIn("400 ms (Valkey: 2,500)", lines[0])
+        for line in lines:
+            self.assertRegex(line, r"\((Redis|Valkey): [\d,.]+\)\.$")
+
+    def test_the_headlines_have_the_worst_row_of_the_queues(self) -> None:
+        results = Results.load(page.RESULTS)
+        worst = min((results.rows[name] for name in TABLES["queues"].row_names()), key=lambda row: row.ratio("valkey"))
+        worst.sides[OURS] = [{"value": 12.3}]
+        self.assertIn(" 12.3 jobs a second", page.headlines(results))
+
     def test_each_table_stands_on_the_page_once(self) -> None:
         blocks = [found[2] for found in page.BLOCK.finditer(page.PAGES[0].read_text())]
         self.assertCountEqual(blocks, [*TABLES, "origin", "keys"])
@@ -37,6 +53,13 @@ class PageTest(unittest.TestCase):
         results.rows["w1-job"].errors["redis"] = "wrong reply"
         with self.assertRaisesRegex(BenchError, "w1-job"):
             page.generate(results)
+
+    def test_a_table_without_results_says_so_and_such_results_are_not_published(self) -> None:
+        results = Results.load(page.RESULTS)
+        del results.rows["cache-hits"]
+        self.assertIn(f"<!-- bench: cache -->\n\n{page.NOT_MEASURED}\n", page.generate(results)[page.PAGES[0]])
+        with patch.object(Path, "write_text"), self.assertRaisesRegex(BenchError, "cache-hits"):
+            page.publish(results)
 
     def test_a_trial_or_a_busy_machine_is_pointed_out(self) -> None:
         sound = replace(Results.load(page.RESULTS), settings=Settings(), other_load=0)
@@ -87,6 +110,17 @@ class MeasuringTest(unittest.TestCase):
         self.assertEqual(relay.first_request(request + b"*1", 0), (b"EXEC", len(request)))
         for length in range(len(request)):
             self.assertIsNone(relay.first_request(request[:length], 0))
+
+    def test_the_relay_wakes_a_server_whose_replies_have_stopped(self) -> None:
+        ours, server = socket.socketpair()
+        with ours, server, ThreadPoolExecutor() as threads:
+            ours.settimeout(60)
+            server.settimeout(60)
+            server.sendall(b"+OK\r\n" + relay.ADDED_REPLY[:4])
+            replies = threads.submit(relay.receive_replies, ours)
+            self.assertEqual(server.recv(100), relay.EMPTY_LINE)
+            server.sendall(relay.ADDED_REPLY[4:])
+            self.assertEqual(replies.result(), b"+OK\r\n")
 
     def test_the_relay_holds_an_open_transaction_back(self) -> None:
         before = encode([("PING",)])

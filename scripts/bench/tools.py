@@ -2,7 +2,7 @@
 
 import json
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 
@@ -43,11 +43,12 @@ def metered(store: Store) -> Iterator[Usage]:
     usage.bytes = max(new[1] - old[1] for old, new in pairs)
 
 
-def stepwise(store: Store, command: Arguments, variables: Mapping[str, str] | None = None) -> Figures:
+def stepwise(store: Store, command: Arguments, variables: Mapping[str, str] | None = None, meanwhile: Callable[[], None] | None = None) -> Figures:
     """Runs `kvbench queues --stepwise`, or a program that behaves alike, and returns its rate.
 
     The program prints `ready`, waits for a line, works, prints a JSON object, and waits again. The
-    servers' counters are read in the two waits, so connecting is not counted.
+    servers' counters are read in the two waits, so connecting is not counted. `meanwhile` runs while
+    the program works.
     """
     with client(command, variables) as program:
         assert program.stdin and program.stdout
@@ -55,6 +56,8 @@ def stepwise(store: Store, command: Arguments, variables: Mapping[str, str] | No
             raise BenchError(f"{command[0]} did not start")
         with metered(store) as usage:
             print(file=program.stdin, flush=True)
+            if meanwhile:
+                meanwhile()
             report = json.loads(program.stdout.readline() or "{}")
     if not report.get("operations") or any(report.get(kind) for kind in ERRORS):
         raise BenchError(f"{command[0]} reported {report}")

@@ -27,6 +27,7 @@ fn an_administrator_of_one_database_cannot_make_another_evictable_or_see_its_cli
     for request in [
         "CACHE SET 1 1kb allkeys-lru",
         "CACHE RESET 1",
+        "CACHE DURABILITY 1 relaxed",
         "CONFIG SET maxmemory-policy allkeys-lru",
         "CONFIG SET maxmemory 1kb",
         "CONFIG SET own-channels-databases 1",

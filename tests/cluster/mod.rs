@@ -21,6 +21,7 @@ mod names;
 mod old_images;
 mod pinning;
 mod plain_readers;
+mod relaxed;
 mod replication;
 pub(crate) mod restarts;
 mod small_disks;

@@ -16,7 +16,7 @@ MEMBERS = ["StatefulSet/r-ringcask-server", "StatefulSet/r-ringcask-ecs"]
 BACKUP = {"enabled": True, "existingClaim": "backups"}
 
 # All values that the chart of 0.1.13 lacked.
-NEW_VALUES = ["skipChecks", "platformChoosesUser", "podSecurityContext", "securityContext", "priorityClassName", "service", "networkPolicy", "jobs", "spreadOverZones", "listenAddress", "apps"]
+NEW_VALUES = ["skipChecks", "platformChoosesUser", "podSecurityContext", "securityContext", "priorityClassName", "service", "networkPolicy", "jobs", "spreadOverZones", "listenAddress", "apps", "history"]
 NEW_MEMBER_VALUES = ["podLabels", "podAnnotations", "extraEnv", "extraVolumes", "extraVolumeMounts"]
 
 
@@ -328,6 +328,42 @@ class Backups(unittest.TestCase):
         for containers in [self.containers({"keepCount": 2}), self.containers({"remote": "s3:bucket"}, "0.1.14")]:
             self.assertEqual(list(containers), ["backup", "rclone"])
             self.assertNotIn("--no-confirm", containers["backup"]["command"])
+
+
+class History(unittest.TestCase):
+    NAME = "StatefulSet/r-ringcask-history"
+
+    def test_the_recorder_has_a_volume_and_the_login_and_only_the_network_policy_selects_it(self):
+        self.assertNotIn(self.NAME, render({}))
+        history = {"enabled": True, "keep": "30d", "withCaches": True, "storage": {"size": "1Ti", "className": "far"}}
+        things = render({"history": history, "tls": {"enabled": True}, "networkPolicy": {"enabled": True}})
+        pod = pod_of(things[self.NAME])
+        (container,) = pod["spec"]["containers"]
+        self.assertEqual(container["args"], ["--keep=30d", "--every=10s", "--with-caches"])
+        self.assertLessEqual({"RINGCASK_SERVERS", "RINGCASK_PASSWORD", "RINGCASK_TLS_CA"}, set(variables_of(container)))
+        self.assertEqual({it["name"] for it in container["volumeMounts"]}, {"data", *(it["name"] for it in pod["spec"]["volumes"])})
+        (claim,) = things[self.NAME]["spec"]["volumeClaimTemplates"]
+        self.assertEqual((claim["spec"]["resources"]["requests"]["storage"], claim["spec"]["storageClassName"]), ("1Ti", "far"))
+        labels = pod["metadata"]["labels"].items()
+        own = things["NetworkPolicy/r-ringcask"]["spec"]["ingress"][0]["from"]
+        self.assertTrue(any(it["podSelector"]["matchLabels"].items() <= labels for it in own))
+        self.assertFalse(any(it["spec"]["selector"].items() <= labels for it in things.values() if it["kind"] == "Service"))
+
+    def test_an_upgrade_that_reuses_older_values_gets_the_defaults(self):
+        lacking = dict.fromkeys(["keep", "every", "withCaches", "storage"])
+        older, usual = (render({"history": {"enabled": True, **values}})[self.NAME] for values in [lacking, {}])
+        self.assertEqual(older, usual)
+
+    def test_values_that_cannot_work_are_refused_with_their_reason(self):
+        for history, others, reason in [
+            ({}, {"image": {"tag": "0.1.14"}}, "0.1.15 or later"),
+            ({}, {"ecs": {"maxFormatLevel": 7}}, "format level 8"),
+            ({"keep": "7"}, {}, "keep"),
+            ({"every": "11s"}, {}, "every"),
+        ]:
+            refusal = helm({"history": {"enabled": True, **history}, **others})
+            self.assertNotEqual(refusal.returncode, 0, reason)
+            self.assertIn(reason, refusal.stderr)
 
 
 class Image(unittest.TestCase):

@@ -165,7 +165,7 @@ fn metric_table(processes: &[&Server]) -> String {
 
 #[test]
 fn the_pages_of_metrics_are_current() {
-    // Two metrics exist only with a certificate, and after a backup.
+    // Some metrics exist only with a certificate, after a backup, or with a history.
     let secrets = Secrets::new(&[]);
     let flags = secrets.flags("TLS SECRET --tls-mode allow --metrics-port 0");
     let cluster = Setup::steady(1).with_all(flags).start();
@@ -173,6 +173,7 @@ fn the_pages_of_metrics_are_current() {
     let backups = folder();
     let backup = backups.path().join("backup").display().to_string();
     kvclient(&standalone, &["backup", "--to", &backup]).succeeded();
+    crate::operations::history::watching::report_history(&standalone, 1, Some(1));
     // Only a sample shows a metric's labels.
     crate::operations::monitoring::add_application(&cluster.servers[0]);
     harness::eventually("the ECS knows it", || !cluster.status().applications.is_empty());

@@ -2,7 +2,8 @@
 //!
 //! | a line of a block | is |
 //! |---|---|
-//! | `$ COMMAND` | a command that must succeed; with ` &`, a process that must print a line |
+//! | `$ COMMAND` | a command that must succeed |
+//! | `$ COMMAND &` | a process. The next command waits until it has printed the last line shown |
 //! | `rca_…` in a command | the password of an application that an earlier command has printed |
 //! | `127.0.0.1:5153> TEXT` | input for that command |
 //! | `…` | any number of lines of output |
@@ -43,13 +44,24 @@ struct Step<'a> {
 }
 
 impl Step<'_> {
+    /// Returns a quoted pattern for `grep` and `sed` that finds the last line of the output.
+    fn last_line_pattern(&self) -> String {
+        let line = self.output.last().expect("a process prints a line");
+        format!("'^{}$'", line.replace('…', ".*"))
+    }
+
     /// Returns lines for the shell that leave the command's output in the file `path`.
     fn script(&self, path: &str) -> String {
         let input = &self.input;
         let command = self.command.replace("rca_…", PRINTED_PASSWORD);
         match command.strip_suffix(" &") {
+            // Of a process without output, the log is compared, up to the last line shown.
             Some(command) => format!(
-                "{command} >{path} &\nuntil [ -s {path} ]; do kill -0 $!; sleep 0.05; done\n"
+                "{command} >{path} 2>{path}.log &\n\
+                 until grep -sq {last} {path} {path}.log; do\n\
+                 kill -0 $! || {{ cat {path}.log; exit 1; }}; sleep 0.05; done\n\
+                 [ -s {path} ] || sed /{last}/q {path}.log >{path}\n",
+                last = self.last_line_pattern(),
             ),
             None => format!(
                 "{{ {command}\n}} >{path} 2>&1 <<'END' || {{ cat {path}; exit 1; }}\n{input}END\n"

@@ -8,6 +8,7 @@ use harness::shim::Shim;
 use harness::{Cluster, Launch, Server, Setup, eventually, figure};
 use std::fs;
 
+use super::history::watching::{now_ms, report_history};
 use crate::cluster::differing_copies::{SCRUBS, lose_key};
 
 const METRICS: [&str; 2] = ["--metrics-port", "0"];
@@ -130,6 +131,18 @@ fn a_backup_that_is_two_days_old_is_a_warning_until_the_next_one() {
     fs::write(server.dir().join("LAST_BACKUP"), "1700000000\n").unwrap();
     prometheus.expect(&["BackupOld"]);
     harness::tool::kvclient_succeeds(&server, &["backup", "--to", "/dev/null"]);
+    prometheus.expect(&[]);
+}
+
+#[test]
+fn an_old_history_and_an_ended_chain_are_warnings_until_the_history_is_ended() {
+    let server = Server::start(&METRICS);
+    let Some(prometheus) = Prometheus::watch([&server], None) else { return };
+    report_history(&server, now_ms(), Some(now_ms()));
+    prometheus.expect(&["HistoryChainEnded"]);
+    report_history(&server, now_ms() - 301_000, Some(now_ms() - 3_600_000));
+    prometheus.expect(&["HistoryOld"]);
+    harness::tool::kvclient_succeeds(&server, &["backup", "--end-history"]);
     prometheus.expect(&[]);
 }
 

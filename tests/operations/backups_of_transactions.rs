@@ -86,13 +86,9 @@ fn a_backup_pulled_from_a_busy_bank_has_the_same_total_after_all_folders_are_del
     Bank::serve_while(&addresses(&cluster), |bank| {
         for backup in &backups {
             bank.wait_for_transfers();
-            // On a slow machine the pause of votes may end before the cut is made.
-            eventually("a backup is pulled", || {
-                let ended =
-                    kvclient(&cluster.servers[0], &["backup", "--to", backup.to_str().unwrap()]);
-                assert!(ended.code() == 0 || ended.stderr.contains("3 tries"), "{ended:?}");
-                ended.code() == 0
-            });
+            let words = ["backup", "--to", backup.to_str().unwrap()];
+            let said = kvclient(&cluster.servers[0], &words).succeeded().stderr;
+            assert!(said.starts_with("saved "), "{said}");
         }
     });
     for server in &mut cluster.servers {

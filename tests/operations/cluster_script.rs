@@ -513,7 +513,7 @@ fn a_build_names_its_programs_and_its_time_and_shows_progress_without_a_terminal
         let ended = run(script.arg("build").env("PATH", &path).current_dir(&home));
         assert_eq!(ended.code(), code, "{ended:?}");
         for said in [
-            "about ten minutes on two cores",
+            "5 to 10 minutes on two cores",
             "Compiling with --release --bin=ecs --bin=kvserver --bin=kvclient --bin=kvbench --manifest",
         ] {
             assert!(ended.stderr.contains(said), "{ended:?}");

@@ -50,7 +50,8 @@ const SCRIPT: &[(&str, &str)] = &[
     ("cluster members", "alive"),
     ("cluster nodes", "leads 1 voter"),
     ("cluster ring", "127.0.0.1"),
-    ("cluster plan rebalance", "copied"),
+    // The servers' random ids decide whether anything would move.
+    ("cluster plan rebalance", "share now"),
     ("cluster rebalance", "levelled"),
     ("cluster spread", "placed by zones"),
     ("cluster shrink server- 3", "no server is surplus"),

@@ -10,7 +10,7 @@ mod collections_in_and_out;
 mod data_in_and_out;
 mod encryption;
 mod every_command;
-mod history;
+pub(crate) mod history;
 mod json_collections;
 pub(crate) mod monitoring;
 pub(crate) mod moving;

@@ -13,6 +13,8 @@ use std::fs;
 use std::process::Command;
 use tempfile::TempDir;
 
+use super::history::watching::report_history;
+
 const METRICS: [&str; 2] = ["--metrics-port", "0"];
 
 fn cluster(setup: Setup) -> Cluster {
@@ -71,6 +73,7 @@ fn metrics_keep_to_the_conventions_of_prometheus() {
     let alone = Server::start(&METRICS);
     add_application(&cluster.servers[0]);
     add_application(&alone);
+    report_history(&alone, 1, Some(1));
     for server in [&cluster.ecs, &cluster.servers[0], &alone] {
         let checked = promtool(&["check", "metrics"], &metrics(server)).succeeded();
         assert_eq!(checked.stdout + &checked.stderr, "");
@@ -82,6 +85,7 @@ fn dashboard_and_alerts_use_only_metrics_that_exist() {
     let cluster = cluster(Setup::steady(3));
     harness::kvclient(&cluster.servers[0], &["backup", "--to", "/dev/null"]).succeeded();
     add_application(&cluster.servers[0]);
+    report_history(&cluster.servers[0], 1, Some(1));
     let mut known: BTreeSet<_> =
         names(&metrics(&cluster.ecs)).chain(names(&metrics(&cluster.servers[0]))).collect();
     // Only a process with TLS has it; `alerts.rs` sees its alert.
@@ -164,6 +168,8 @@ fn each_alert_comes_when_it_should_and_not_before() {
         ),
         // Two days before the end of the first hour.
         ("RingcaskBackupOld", "ringcask_last_backup_timestamp_seconds", "-169200x120"),
+        ("RingcaskHistoryOld", "ringcask_history_age_seconds", "300x60 301x60"),
+        ("RingcaskHistoryChainEnded", "ringcask_history_chain_end_age_seconds", "3600x60 0+60x60"),
         ("RingcaskDiskSlow", "ringcask_disk_slow", "0x60 1x60"),
         ("RingcaskClockWrong", "ringcask_clock_skew_seconds", "0.9x60 -7200x60"),
         ("RingcaskVotesStuck", "ringcask_votes_stuck", "0x60 1x60"),
@@ -207,6 +213,32 @@ fn an_alert_about_the_cluster_outlasts_a_change_of_leader() {
             "promql_expr_test": [{ "expr": firing, "eval_time": "16m", "exp_samples": [{ "value": 1 }] }],
         }],
     });
+    let folder = TempDir::new_in(scratch()).unwrap();
+    let path = folder.path().join("test.yml");
+    fs::write(&path, test.to_string()).unwrap();
+    promtool(&["test", "rules", path.to_str().unwrap()], "").succeeded();
+}
+
+#[test]
+fn a_history_is_old_if_all_servers_of_a_cluster_say_so_or_a_standalone_one_does() {
+    if !has_promtool() {
+        return;
+    }
+    let firing = "count(ALERTS{alertname='RingcaskHistoryOld',alertstate='firing'}) or vector(0)";
+    let case = |(standalone, ages, count): (u8, [u32; 2], u8)| {
+        let series = |name: &str, instance: usize, value: u32| json!({ "series": format!("{name}{{instance='{instance}'}}"), "values": format!("{value}x5") });
+        let of_server = |(instance, age)| {
+            let kind = series("ringcask_standalone", instance, standalone.into());
+            [kind, series("ringcask_history_age_seconds", instance, age)]
+        };
+        json!({
+            "interval": "1m",
+            "input_series": ages.into_iter().enumerate().flat_map(of_server).collect::<Vec<_>>(),
+            "promql_expr_test": [{ "expr": firing, "eval_time": "3m", "exp_samples": [{ "value": count }] }],
+        })
+    };
+    let cases = [(0, [9, 900], 0), (0, [400, 900], 1), (1, [9, 900], 1), (1, [400, 900], 2)];
+    let test = json!({ "rule_files": [top().join("docs/alerts.yml")], "tests": cases.map(case) });
     let folder = TempDir::new_in(scratch()).unwrap();
     let path = folder.path().join("test.yml");
     fs::write(&path, test.to_string()).unwrap();

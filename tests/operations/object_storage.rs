@@ -1,4 +1,4 @@
-//! The guide's recipe for backups to object storage, with a local folder as rclone's remote.
+//! The guide's recipes for backups and histories in object storage, with a local folder as rclone's remote.
 
 use harness::binaries::{binary, top};
 use harness::resp::Resp;
@@ -18,6 +18,7 @@ fn from_guide(start: &str) -> String {
     let line =
         guide.lines().filter_map(|it| it.strip_prefix("$ ")).find(|it| it.starts_with(start));
     let line = line.unwrap().replace("s3:bucket/ringcask", "remote").replace(" 14", " 2");
+    let line = line.replace("s3:bucket/history", "remote");
     line.replace("scripts/", &format!("{}/scripts/", top().display()))
 }
 
@@ -165,4 +166,116 @@ fn a_backup_comes_back_and_one_that_fails_half_way_replaces_and_deletes_nothing(
     let client = &mut Resp::connect(empty.address());
     assert_eq!(client.last_of("GET secret"), "plain-word");
     assert_eq!(client.last_of("SELECT 3,LRANGE jobs 0 -1"), "a b");
+}
+
+/// The time of a moment that is years old, and of one that is still to come.
+const LONG_AGO_MS: u64 = 1_000_000_000_000;
+const RECENT_MS: u64 = 9_000_000_000_000;
+
+/// Returns the names of a history's files. In `1-4-b5`, `1-4-m`, `1-4-r` and `1-4-v`, file 4 of chain 1
+/// is a base that counts from 5, an old moment, a recent one, or void.
+fn history_names(files: &str) -> Vec<String> {
+    let name_of = |file: &str| {
+        let [chain, number, kind] = file.split('-').collect::<Vec<_>>()[..] else {
+            panic!("{file}")
+        };
+        let (last, ending) = match kind.split_at(1) {
+            ("b", first) => (first.parse().unwrap(), "base"),
+            ("m", _) => (LONG_AGO_MS, "moment"),
+            ("r", _) => (RECENT_MS, "moment"),
+            _ => (LONG_AGO_MS, "void"),
+        };
+        format!("{chain:0>13}-{number:0>13}-{last:013}.{ending}")
+    };
+    files.split_whitespace().map(name_of).collect()
+}
+
+fn encrypted_names(files: &str) -> Vec<String> {
+    history_names(files).into_iter().map(|name| name + ".zst.age").collect()
+}
+
+impl Site {
+    /// Makes these files the only ones in the recorder's folder.
+    fn record(&self, files: &str) {
+        let past = self.home.path().join("past");
+        drop(fs::remove_dir_all(&past));
+        fs::create_dir(&past).unwrap();
+        for name in history_names(files).into_iter().chain([".base.part".to_owned()]) {
+            fs::write(past.join(&name), format!("plain-word {name}")).unwrap();
+        }
+    }
+
+    fn send_history(&self) -> Ended {
+        let start = "scripts/back-up.sh --history";
+        let line = from_guide(start).replace("--history", "--history --once");
+        run(&mut shell(self.home.path(), &self.server, &line))
+    }
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn a_remote_history_loses_files_only_before_a_base_with_an_old_moment_r134() {
+    const OLD: &str = "1-1-b1 1-1-m";
+    for (local, is_old_deleted) in [
+        ("", false),
+        ("1-2-b3 1-2-m", false),
+        ("1-2-b3 1-2-m 1-3-v", false),
+        ("1-2-b3 1-3-m", false),
+        ("1-2-b2 2-2-m", false),
+        ("2-1-b1 2-1-r", false),
+        ("1-1-b1 1-1-m 1-2-b2 1-2-m", false),
+        ("1-2-b3 1-2-m 1-3-v 1-4-m", true),
+        ("2-1-b1 2-1-m", true),
+    ] {
+        let Some(site) = Site::with_backups(&[(2001, 1)]) else { return };
+        for name in encrypted_names(OLD) {
+            fs::write(site.remote().join(name), "old").unwrap();
+        }
+        site.record(local);
+        site.send_history().succeeded();
+        let kept = if is_old_deleted { "" } else { OLD };
+        let mut expected = encrypted_names(&format!("{kept} {local}"));
+        expected.sort();
+        expected.dedup();
+        expected.push(name_of(2001));
+        assert_eq!(names_in(&site.remote()), expected, "{local}");
+    }
+}
+
+#[test]
+#[ignore = "heavy: needs rclone, age and zstd"]
+fn a_history_is_sent_encrypted_and_without_a_gap_and_a_damaged_file_is_named() {
+    const FILES: &str = "1-1-b1 1-1-r 1-2-v 1-3-r";
+    let Some(site) = Site::with_backups(&[]) else { return };
+    assert!(site.run("scripts/back-up.sh --fetch").stderr.contains("found no history"));
+    site.record(FILES);
+    site.wrap_rclone("case $1$2 in rcat*.void.*.part) echo half >$2; exit 1; esac");
+    let failed = site.send_history();
+    assert!(failed.code() == 1 && failed.stderr.contains(".void is not stored"), "{failed:?}");
+    assert_eq!(names_in(&site.remote()), encrypted_names("1-1-b1 1-1-r"));
+
+    site.wrap_rclone("");
+    let leftover = format!("{}.4711.part", history_names(FILES)[2]);
+    fs::write(site.remote().join(leftover), "of a run that was killed").unwrap();
+    site.send_history().succeeded();
+    assert_eq!(names_in(&site.remote()), encrypted_names(FILES));
+    let last = site.remote().join(&encrypted_names(FILES)[3]);
+    let whole = fs::read(&last).unwrap();
+    assert!(!whole.escape_ascii().to_string().contains("plain-word"));
+    fs::write(&last, &whole[..whole.len() - 1]).unwrap();
+    let past = site.home.path().join("past");
+    fs::remove_dir_all(&past).unwrap();
+    let failed = site.run("scripts/back-up.sh --fetch");
+    assert!(
+        failed.code() == 1 && failed.stderr.contains(".moment.zst.age is damaged"),
+        "{failed:?}"
+    );
+    assert_eq!(names_in(&past), history_names("1-1-b1 1-1-r 1-2-v"));
+
+    fs::write(&last, whole).unwrap();
+    site.run("scripts/back-up.sh --fetch").succeeded();
+    for name in history_names(FILES) {
+        assert_eq!(fs::read_to_string(past.join(&name)).unwrap(), format!("plain-word {name}"));
+    }
+    assert_eq!(fs::metadata(past).unwrap().permissions().mode() & 0o777, 0o700);
 }

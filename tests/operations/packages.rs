@@ -85,6 +85,13 @@ run 'bash -n /usr/share/bash-completion/completions/kvclient'
 run 'dpkg --verify ringcask'
 "#;
 
+/// The recorder's service keeps a history that only its owner reads.
+const RECORDED: &str = r#"
+run 'until kvclient cluster status | grep "newest moment is"; do sleep 0.2; done'
+run 'sudo kvclient verify /var/lib/ringcask-history' 'no damage'
+same 'owner and mode of a base' "$(stat -c '%U %a' /var/lib/ringcask-history/*.base | sort -u)" 'ringcask 600'
+"#;
+
 /// A backup by hard links, an upgrade that restarts nothing and keeps the settings, and a restart.
 const UPGRADED: &str = r#"
 run 'kvclient cluster health --wait 50' 'all 64 slots have their 3 copies'
@@ -101,7 +108,7 @@ run 'sudo apt remove ringcask'
 
 /// Removal and purge keep the data, and a new installation finds it.
 const REMOVED: &str = r#"
-same 'what still runs' "$(pgrep -c 'kvserver|ecs' || true)" 0
+same 'what still runs' "$(pgrep -c 'kvserver|kvclient|ecs' || true)" 0
 [ -e /etc/ringcask/server-main.conf ] || fail 'the settings are gone'
 run 'sudo apt install ./ringcask_VERSION-2_amd64.deb'
 run 'sudo systemctl start ringcask-ecs ringcask-server@main ringcask-server@b ringcask-server@c'
@@ -112,6 +119,7 @@ same 'the services after that' "$(pgrep -cx kvserver)" 3
 run 'sudo apt purge ringcask' 'The data in /var/lib/ringcask is kept.'
 [ ! -e /etc/ringcask/ecs.conf ] || fail 'the settings are still there'
 run 'ls /var/lib/ringcask/main/data /var/lib/ringcask-ecs' log
+run 'ls /var/lib/ringcask-history' .base
 "#;
 
 /// Returns whether this machine can do it, and says so if not.
@@ -215,6 +223,8 @@ fn the_debian_package_serves_alone_and_in_a_cluster_and_keeps_data_when_it_is_up
         &documented("A cluster"),
         "run 'sudo systemctl start ringcask-server@b ringcask-server@c'\n",
         NODES,
+        &documented("A recorder"),
+        RECORDED,
         UPGRADED,
         REMOVED,
     ];
@@ -350,7 +360,8 @@ fn the_commands_of_the_containers_make_a_cluster_of_the_files_that_the_image_has
     let exec = run_as_user.replace("env -i", "env -i RINGCASK_SERVERS=server1:5153");
     script += "mount --bind /run/server1 /image/data\n";
     for asked in documented("Containers").lines().filter(|line| line.contains("compose exec")) {
-        script += &(asked.replace("docker compose exec server1", &exec) + "\n");
+        script +=
+            &(asked.replace(" -T ", " ").replace("docker compose exec server1", &exec) + "\n");
     }
     assert!(
         compose.contains(r#"test: ["CMD", "kvclient", "ping"]"#)

@@ -7,6 +7,7 @@ use harness::wait::DEADLINE;
 use harness::{Cluster, Launch, Setup, eventually, kvclient};
 use serde_json::json;
 
+use super::history::watching::{now_ms, report_history};
 use crate::cluster::differing_copies::{SCRUBS, lose_key};
 
 const PAGE: [&str; 2] = ["--page-port", "0"];
@@ -177,7 +178,7 @@ fn the_page_and_the_metrics_show_the_form_and_the_policy_of_each_database() {
 }
 
 #[test]
-fn the_page_shows_the_keys_of_each_database_and_the_last_backup() {
+fn the_page_shows_the_keys_of_each_database_the_last_backup_and_the_history() {
     let cluster = Setup::steady(2).with_ecs(&[&PAGE[..], &["--replicas", "2"]].concat()).start();
     let mut redis = Resp::connect(cluster.servers[0].address());
     for request in ["MSET a 1 b 2 c 3", "SELECT 15", "RPUSH jobs a b"] {
@@ -189,6 +190,10 @@ fn the_page_shows_the_keys_of_each_database_and_the_last_backup() {
         .wait_until(&format!("{data} === 'Database 0: 3 keysDatabase 15: 1 keyLast backup: none'"));
     kvclient(&cluster.servers[0], &["backup", "--to", "/dev/null"]).succeeded();
     browser.wait_until(&format!(r"/Last backup: \w+ \d+, \d+(?!.*without)/.test({data})"));
+
+    report_history(&cluster.servers[0], now_ms() - 3 * 3_600_000, None);
+    browser.wait_until(&format!("{data}.endsWith('History: the newest moment is 3 hours old')"));
+    browser.wait_until("document.querySelector('#warnings').textContent.includes('--end-history')");
 }
 
 #[test]

@@ -9,12 +9,9 @@ use harness::{
     Cluster, Ended, Launch, Server, Setup, eventually, figure, folder, kvclient, run, run_fed,
 };
 use std::fs;
-use std::io::{Read as _, Write as _};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::ops::Range;
+use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Barrier, Mutex, OnceLock};
 use std::thread;
 
 const FLAGS: [&str; 2] = ["--sync", "never"];
@@ -166,7 +163,6 @@ fn a_pull_into_a_file_begins_again_when_its_server_dies() {
 #[ignore = "heavy: waits for the pause before a retry"]
 fn a_pull_from_a_cluster_begins_again_without_the_server_that_has_died() {
     let slow = Throttle::new(500_000);
-    // With three copies, one server would be read alone.
     let mut cluster = Setup::of(0).with_ecs(&["--replicas", "2"]).start_only();
     for _ in 0..2 {
         cluster.start_server(Launch::new(&FLAGS));
@@ -177,73 +173,6 @@ fn a_pull_from_a_cluster_begins_again_without_the_server_that_has_died() {
     let first = cluster.servers[0].address();
     fill(&mut Resp::connect(first), "older");
     pull_through_failure(&first.to_string(), || cluster.servers[2].kill());
-}
-
-/// Starts a relay to `target`. When `cut seal` comes, it waits twice at `gate` before it passes that on.
-fn start_seal_relay(target: Arc<OnceLock<SocketAddr>>, gate: Arc<Barrier>) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    let gate = Arc::new(Mutex::new(Some(gate)));
-    let pass = move |mut from: TcpStream, mut to: TcpStream| {
-        let gate = Arc::clone(&gate);
-        to.set_nodelay(true).unwrap_or_default();
-        thread::spawn(move || {
-            let mut bytes = vec![0; 64 << 10];
-            while let Ok(len @ 1..) = from.read(&mut bytes) {
-                if bytes[..len].starts_with(b"cut seal")
-                    && let Some(gate) = gate.lock().unwrap().take()
-                {
-                    gate.wait();
-                    gate.wait();
-                }
-                if to.write_all(&bytes[..len]).is_err() {
-                    break;
-                }
-            }
-            to.shutdown(Shutdown::Both).unwrap_or_default();
-        });
-    };
-    thread::spawn(move || {
-        for near in listener.incoming().flatten() {
-            let Ok(far) = TcpStream::connect(target.wait()) else { continue };
-            pass(near.try_clone().unwrap(), far.try_clone().unwrap());
-            pass(far, near);
-        }
-    });
-    address
-}
-
-#[test]
-fn a_pull_with_a_write_has_all_earlier_ones_although_one_server_seals_late_r49() {
-    let (target, gate) = (Arc::new(OnceLock::new()), Arc::new(Barrier::new(2)));
-    let relay = start_seal_relay(Arc::clone(&target), Arc::clone(&gate));
-    let mut cluster = Setup::steady(0).with_servers(&FLAGS).start_only();
-    for flags in [&[][..], &[], &["--advertise", &relay.to_string()]] {
-        cluster.start_server(Launch::new(flags));
-    }
-    target.set(cluster.servers[2].address()).unwrap();
-    await_three_servers(&cluster);
-    let server = &cluster.servers[0];
-    let mut redis = Resp::connect(server.address());
-    let mut write = |numbers: Range<usize>| {
-        numbers.for_each(|number| assert_eq!(redis.last_of(&format!("SET k{number} v")), "+OK"));
-    };
-    write(0..10);
-    let file = thread::scope(|scope| {
-        let pull = scope.spawn(|| command(server, "backup --to -").output().unwrap().stdout);
-        gate.wait();
-        write(10..200);
-        gate.wait();
-        pull.join().unwrap()
-    });
-
-    let restored = Server::start(&FLAGS);
-    run_fed(&mut command(&restored, "restore --cluster -"), &file).succeeded();
-    let redis = &mut Resp::connect(restored.address());
-    let count = redis.number("DBSIZE").unwrap();
-    let first_keys: String = (0..count).map(|number| format!(" k{number}")).collect();
-    assert!(count >= 10);
-    assert_eq!(redis.number(&format!("EXISTS{first_keys}")), Some(count));
 }
 
 #[test]

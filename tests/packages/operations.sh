@@ -69,6 +69,8 @@ run 'kvclient backup --to all.backup'
 run 'kvclient restore --cluster all.backup --app shop --as shop-monday' 'shop-monday is ready'
 run 'kvclient --app shop-monday get order' 1
 run 'kvclient app password shop' 'rca_'
+run 'kvclient app add mail --queue'
+run 'kvclient --app mail put job 1'
 kvclient backup --to past --follow 2>>/var/log/ringcask-all.log &
 recorder=$!
 until kvclient verify past >/dev/null 2>&1; do
@@ -78,10 +80,14 @@ done
 sleep 2
 kill $recorder && wait $recorder
 run 'kvclient verify past'
-# In this zone it is 14:02 now.
-zone=$(date -u -d "@$(($(date +%s) - 14 * 3600 - 2 * 60))" +LOCAL+%T)
-TZ=$zone run 'kvclient restore --cluster past --at 14:02 --app shop --as shop-old' 'shop-old is ready'
-run 'kvclient --app shop-old get order' 1
+run 'kvclient cluster status' "the history's newest moment is"
+run 'kvclient backup --end-history' 'no longer watch'
+# In this zone it is 14:03 now.
+zone=$(date -u -d "@$(($(date +%s) - 14 * 3600 - 3 * 60))" +LOCAL+%T)
+TZ=$zone run 'kvclient restore --cluster past --at 14:03 --app mail --as mail-old' 'mail-old is ready'
+run 'kvclient --app mail-old keys' job
+run 'kvclient app remove mail-old --yes'
+run 'kvclient restore --cluster past --keep-existing' 'restoring the moment'
 run 'kvclient local down'
 
 member='--bootstrap 10.0.0.4:5152 --stay --secret-file /etc/ringcask/secret'

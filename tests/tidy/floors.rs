@@ -6,7 +6,7 @@
 //! `=` or `.`; the workspace writes its manifests no other way.
 
 /// The floor of each package.
-const FLOORS: [(&str, i8); 32] = [
+const FLOORS: [(&str, i8); 33] = [
     ("mutant", -1),
     ("budget", 0),
     ("spare", 0),
@@ -24,6 +24,7 @@ const FLOORS: [(&str, i8); 32] = [
     ("client", 2),
     ("eviction", 2),
     ("records", 2),
+    ("collections", 2),
     ("applications", 3),
     ("cluster", 3),
     ("terminal", 3),

@@ -6,7 +6,9 @@
 //! | leftovers, banners and switched-off code in comments; rules that they cite | `remarks.rs` |
 //! | names, ports and sleeps in tests | `habits.rs` |
 //! | which package may use which | `floors.rs` |
+//! | which folders of `redis` import each other | `circles.rs` |
 //! | traits, names, words and imports on the path of a request | `request_path.rs` |
+//! | words of replication | `replication_words.rs` |
 //! | what folders own and may call, and their length | `folders.rs` |
 //! | names of planted defects; builds that have them | `mutants.rs` |
 //! | links and paths in documents | `links.rs` |
@@ -20,6 +22,7 @@
 #![cfg(test)]
 
 mod checks;
+mod circles;
 mod floors;
 mod folders;
 mod habits;
@@ -27,6 +30,7 @@ mod links;
 mod logs;
 mod mutants;
 mod remarks;
+mod replication_words;
 mod request_path;
 mod shape;
 mod source;
@@ -93,14 +97,9 @@ fn each_rule_of_the_design_is_named_by_a_test() {
 
 #[test]
 fn each_planted_defect_is_listed_once() {
-    let lists = [
-        "crates/bitcask/src",
-        "crates/cluster/src",
-        "crates/history/src",
-        "tests/operations/moving",
-    ]
-    .map(|folder| read(&format!("{folder}/mutants.rs")))
-    .concat();
+    let lists = ["crates/bitcask/src", "crates/cluster/src", "tests/operations/moving"]
+        .map(|folder| read(&format!("{folder}/mutants.rs")))
+        .concat();
     assert_none(SOURCES.iter().flat_map(|source| mutants::unlisted(source, &lists)));
 }
 
@@ -141,9 +140,33 @@ fn the_path_of_a_request_has_small_traits_distinct_names_and_plain_words() {
 }
 
 #[test]
+fn replication_and_its_host_use_the_words_of_the_manual() {
+    let checked: Vec<_> = SOURCES.iter().filter(|it| replication_words::is_checked(it)).collect();
+    assert!(checked.len() > 100, "only {} files are checked", checked.len());
+    assert_none(checked.into_iter().flat_map(replication_words::replaced_words));
+}
+
+#[test]
+fn long_functions_of_a_servers_state_machine_comment_their_steps() {
+    let files = SOURCES.iter().filter(|it| it.path.starts_with("crates/cluster/src/server/"));
+    assert_none(files.flat_map(request_path::uncommented_functions));
+}
+
+#[test]
 fn no_files_of_a_servers_front_ends_import_each_other_in_a_circle() {
     let folders = ["crates/execution/src/", "bin/kvserver/src/"];
     assert_none(folders.iter().flat_map(|folder| request_path::circles(folder, &SOURCES)));
+}
+
+#[test]
+fn no_circle_of_folders_has_over_a_third_of_the_code_of_redis() {
+    assert_none(circles::Folders::of("crates/redis/src/", &SOURCES).large_circles());
+}
+
+#[test]
+fn the_commands_on_keys_import_no_connection() {
+    let folders = circles::Folders::of("crates/redis/src/", &SOURCES);
+    assert_none(folders.forbidden("commands", &["connection", "shared", "server_commands"]));
 }
 
 #[test]

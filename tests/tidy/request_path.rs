@@ -7,7 +7,7 @@ use crate::shape::functions;
 use crate::source::{Source, Token, comes, past_matching};
 
 /// The files that a request passes, by the beginnings of their paths.
-const PATH: [&str; 17] = [
+const PATH: [&str; 24] = [
     "crates/budget/src/",
     "crates/records/src/",
     "crates/execution/src/",
@@ -25,6 +25,13 @@ const PATH: [&str; 17] = [
     "crates/redis/src/host/",
     "crates/redis/src/queries/",
     "crates/redis/src/blocking/",
+    "crates/redis/src/waiters/",
+    "crates/redis/src/requests/",
+    "crates/redis/src/entry/receive.rs",
+    "crates/redis/src/base/change.rs",
+    "crates/redis/src/base/failure.rs",
+    "crates/redis/src/base/refusals.rs",
+    "crates/redis/src/base/run_time.rs",
 ];
 
 /// Most methods of a trait. Only the one trait for records has more.
@@ -111,7 +118,8 @@ pub(crate) fn strange_words(source: &Source) -> Vec<String> {
     complaints
 }
 
-fn split_before_capital(letter: char) -> impl Iterator<Item = char> {
+/// Returns a letter in lower case, with a space before it if it was a capital.
+pub(crate) fn split_before_capital(letter: char) -> impl Iterator<Item = char> {
     letter.is_uppercase().then_some(' ').into_iter().chain(letter.to_lowercase())
 }
 
@@ -131,7 +139,7 @@ pub(crate) fn uncommented_functions(source: &Source) -> Vec<String> {
 }
 
 /// Returns the modules on the way from a crate's `src` to a file.
-fn module_of(path: &str) -> Vec<&str> {
+pub(crate) fn module_of(path: &str) -> Vec<&str> {
     let (_, inner) = path.split_once("/src/").unwrap();
     let parts = inner.trim_end_matches(".rs").split('/');
     parts.filter(|part| !["mod", "lib", "main"].contains(part)).collect()
@@ -139,7 +147,7 @@ fn module_of(path: &str) -> Vec<&str> {
 
 /// Appends the paths that begin at `at` behind `prefix`, with all branches of their braces. Returns
 /// where they end.
-fn read_paths<'t>(
+pub(crate) fn read_paths<'t>(
     code: &[&'t Token],
     mut at: usize,
     mut prefix: Vec<&'t str>,

@@ -49,6 +49,7 @@ impl Source {
     pub(crate) fn new(path: &str, text: &str) -> Self {
         let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
         let is_test = folder.split('/').any(|part| TEST_FOLDERS.contains(&part))
+            && !folder.ends_with("src/peers")
             || TEST_FILES.iter().any(|end| name.ends_with(end));
         let mut tokens = lex(text);
         for item in test_items(&tokens.iter().collect::<Vec<_>>()) {

@@ -29,6 +29,10 @@ pub(crate) fn status(host: &Host, wait_max: Duration) -> Result<Status, Unanswer
         server.usage = facts.connections.usage();
         status.hints.extend(server.usage.and_then(|usage| usage.warning(&server.address)));
     }
+    let seen = status.servers.iter().filter(|it| it.is_seen).filter_map(|it| facts.get(&it.id));
+    let histories: Vec<_> =
+        seen.filter_map(|it| Some(it.history?.after(it.answered_at.elapsed().as_secs()))).collect();
+    status.add_history(histories);
     status.add_applications(facts.values().flat_map(|it| &it.applications));
     let has_reported = |server: &ServerStatus| {
         server.primary == 0 || facts.get(&server.id).is_some_and(|it| it.databases.is_some())

@@ -187,10 +187,13 @@ pub(crate) enum OneShot {
         /// Make no backup, but tell the servers that one is saved, for the time of their last backup.
         #[arg(long, conflicts_with_all = ["cluster", "to", "no_confirm", "folder"])]
         confirm: bool,
+        /// Make no backup, but tell the servers that the recorder was stopped for good. That ends the alert for its history, and deletes no file.
+        #[arg(long, conflicts_with_all = ["cluster", "to", "no_confirm", "confirm", "folder"])]
+        end_history: bool,
         #[command(flatten)]
         recording: RecordArgs,
         /// The folder to create: a full path on the server's machine.
-        #[arg(required_unless_present_any = ["to", "confirm"])]
+        #[arg(required_unless_present_any = ["to", "confirm", "end_history"])]
         folder: Option<String>,
     },
     /// Check a backup, and create a server's folder from it; with --cluster, store its data in a running cluster.

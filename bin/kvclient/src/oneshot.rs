@@ -159,6 +159,9 @@ fn run_with_backups(
         OneShot::Backup { confirm: true, .. } => {
             with_client(session, |client| Ok(pull::confirm(client)))
         }
+        OneShot::Backup { end_history: true, .. } => {
+            with_client(session, |client| Ok(record::end(client)))
+        }
         OneShot::Backup { to: Some(folder), recording, .. } if recording.follow => {
             record::run(session.servers.clone(), session.config(), &folder, &recording)
         }

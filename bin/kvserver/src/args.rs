@@ -127,7 +127,7 @@ pub struct Args {
     #[arg(long, requires = "bootstrap")]
     pub insecure: bool,
 
-    /// Time between two heartbeats to each other server, in milliseconds
+    /// Time between two heartbeats or lease renewals to each other server, in milliseconds
     #[arg(long, value_name = "MS", default_value = "100", value_parser = parse_millis)]
     pub beacon_ms: Duration,
 

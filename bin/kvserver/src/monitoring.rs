@@ -110,6 +110,16 @@ const METRICS: &[Metric] = &[
         "When the last backup of this server was made.",
     ),
     plain(
+        "history_age_s",
+        "ringcask_history_age_seconds",
+        "Age of the history's newest moment that can be restored; before the first, of the history.",
+    ),
+    plain(
+        "history_chain_ended_ago_s",
+        "ringcask_history_chain_end_age_seconds",
+        "Time since a chain of the history ended last.",
+    ),
+    plain(
         "operations_waiting",
         "ringcask_operations_waiting",
         "Reads and writes that wait for other servers or for the disk.",

@@ -102,11 +102,7 @@ impl Running {
         let limits = args.limits();
         let sizes = Sizes::of(args);
         let config = net_config(args, &limits, &sizes);
-        let secret =
-            args.secret_file.as_deref().map(|path| read_secret(path, Secret::new)).transpose()?;
-        let password = secret.as_ref().map(Secret::as_bytes);
-        let security = Security::start(&args.access, args.bootstrap.is_some(), password);
-        let security = security.map_err(Error::Access)?;
+        let (secret, security) = start_security(args)?;
         security.share_connections(config.connection_count_max);
         let listeners = Listeners::bind(args, config, &security)?;
         // Opening a large store takes minutes, in which monitors must see that the process runs.
@@ -137,6 +133,7 @@ impl Running {
             memory,
             counts: Counts::default(),
             latencies: Latencies::default(),
+            history: execution::HistoryWatch::open(&facts.dir),
             facts,
         });
         let no_thread = |cause| Error::System { what: "start a thread", cause };
@@ -327,6 +324,15 @@ fn warn_of_closed(count: usize, limit: Duration) {
     if count > 0 {
         log::warn!("closed {count} connections that did not end within {} s", limit.as_secs());
     }
+}
+
+/// Reads the cluster's secret, and the files of users and of TLS.
+fn start_security(args: &Args) -> Result<(Option<Secret>, Arc<Security>), Error> {
+    let secret =
+        args.secret_file.as_deref().map(|path| read_secret(path, Secret::new)).transpose()?;
+    let password = secret.as_ref().map(Secret::as_bytes);
+    let security = Security::start(&args.access, args.bootstrap.is_some(), password);
+    Ok((secret, security.map_err(Error::Access)?))
 }
 
 /// Opens the port for monitors, if there is to be one.

@@ -4,7 +4,7 @@
 //! sets their form, and [`set_passwords`] lets clients in. After an error the settings may be half
 //! changed, so the caller must not store them.
 
-use eviction::{Application, Kind, Rule, Settings, Stage};
+use eviction::{Application, Durability, Kind, Rule, Settings, Stage};
 use names::{DATABASE_COUNT, Pinned, STORED_DATABASE_COUNT};
 
 use crate::error::Error;
@@ -66,6 +66,8 @@ pub fn reserve(
             Some(adopted) => adopting_entry(settings, adopted, options, facts)?,
             None => fresh_entry(settings, count.unwrap_or(1), options, facts)?,
         };
+        // From now on the entry decides, so the setting ends with the application (R137).
+        settings.relaxed.retain(|database| !entry.databases.contains(database));
         settings.applications.insert(name.to_owned(), entry);
     }
 
@@ -104,6 +106,7 @@ fn new_entry(id: u64, kind: Kind, databases: Vec<u8>) -> Application {
         passwords: Vec::new(),
         event_letters: String::new(),
         has_cluster_clients: false,
+        durability: kind.durability(),
     }
 }
 
@@ -148,7 +151,10 @@ fn adopting_entry(
     };
     let kind = options.kind.unwrap_or(present_kind);
     let event_letters = facts.event_letters.to_owned();
-    Ok(Application { event_letters, ..new_entry(facts.new_id, kind, adopted.to_vec()) })
+    let are_relaxed = adopted.iter().all(|database| settings.relaxed.contains(database));
+    let present_durability = if are_relaxed { Durability::Relaxed } else { Durability::Synced };
+    let durability = options.kind.map_or(present_durability, Kind::durability);
+    Ok(Application { event_letters, durability, ..new_entry(facts.new_id, kind, adopted.to_vec()) })
 }
 
 /// Returns the application that has or reserves a database.
@@ -203,6 +209,8 @@ pub fn set(
         });
     }
     entry.kind = new_kind.unwrap_or(entry.kind);
+    let durability = options.durability.or(new_kind.map(Kind::durability));
+    entry.durability = durability.unwrap_or(entry.durability);
     entry.has_cluster_clients = options.has_cluster_clients.unwrap_or(entry.has_cluster_clients);
     if let Some(letters) = &options.event_letters {
         entry.event_letters.clone_from(letters);

@@ -1,6 +1,6 @@
 //! What an operator is told of an application. It has no digests of passwords.
 
-use eviction::{Application, Kind, Rule, Settings, Stage};
+use eviction::{Application, Durability, Kind, Rule, Settings, Stage};
 use serde::{Deserialize, Serialize};
 
 /// An entry as `APP LIST` shows it.
@@ -26,6 +26,8 @@ pub struct Description {
     pub event_letters: String,
     /// Whether its clients are told that they talk to a Redis Cluster.
     pub has_cluster_clients: bool,
+    /// When its writes are answered.
+    pub durability: Durability,
 }
 
 impl Description {
@@ -43,6 +45,7 @@ impl Description {
             password_count: entry.passwords.len(),
             event_letters: entry.event_letters.clone(),
             has_cluster_clients: entry.has_cluster_clients,
+            durability: entry.durability,
         }
     }
 

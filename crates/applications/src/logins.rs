@@ -153,6 +153,7 @@ mod tests {
             passwords: passwords.iter().map(|it| (*it).to_owned()).collect(),
             event_letters: String::new(),
             has_cluster_clients: false,
+            durability: eviction::Durability::Synced,
         };
         Settings { revision, applications: [("shop".into(), entry)].into(), ..Settings::default() }
     }

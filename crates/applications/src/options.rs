@@ -1,6 +1,6 @@
 //! What an operator asks of an application. `APP RESERVE` and `APP SET` take it as JSON.
 
-use eviction::{Kind, Policy};
+use eviction::{Durability, Kind, Policy};
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
@@ -30,6 +30,9 @@ pub struct Options {
     /// What happens at that limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub policy: Option<Policy>,
+    /// When its writes are answered. A new kind brings its own, unless one is given.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub durability: Option<Durability>,
     /// Whether its clients are told that they talk to a Redis Cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub has_cluster_clients: Option<bool>,

@@ -222,6 +222,7 @@ mod tests {
                 passwords: Vec::new(),
                 event_letters: String::new(),
                 has_cluster_clients: false,
+                durability: eviction::Durability::Synced,
             };
             (format!("app{database}"), entry)
         };

@@ -22,6 +22,7 @@ use crate::txn::settlement::Settlement;
 use crate::txn::steps::{Answer, Step};
 use crate::types::{Bytes, Lsn, Request, ServerId, Session, SlotId, Time, Version};
 use crate::update::Update;
+use crate::write::Durability;
 
 /// A client's operation. The host gives it a number, which is unique until the operation is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -317,6 +318,9 @@ pub enum Event {
     MapPersisted(Version),
     /// Everything appended before this position is durable under the sync policy.
     Durable(Position),
+    /// The kernel has everything that was appended before this position, so the end of the process
+    /// does not lose it. The host sends this when the server [awaits](crate::Server::awaits_write) it.
+    Written(Position),
     /// A write or sync failed. The storage accepts no more writes (R3).
     StorageFailed,
     /// Whether the host accepts connections (R16). It does at the start.
@@ -331,6 +335,19 @@ pub enum Event {
         key: Bytes,
         /// The operation.
         ask: Ask,
+    },
+    /// A client's operation in a relaxed database (R137).
+    RelaxedClient {
+        /// The operation.
+        op: OpId,
+        /// The key's slot.
+        slot: SlotId,
+        /// The key.
+        key: Bytes,
+        /// The operation.
+        ask: Ask,
+        /// The stored database.
+        database: u8,
     },
     /// A waiting script may run now: the answer to [`Action::WantTurn`].
     Turn,
@@ -372,6 +389,18 @@ pub enum Event {
     Stop,
     /// The host has answered and disconnected its clients, after [`Action::Stop`].
     Drained,
+}
+
+impl Event {
+    /// Returns the event for a client's operation with this durability.
+    #[must_use]
+    #[inline]
+    pub fn of_client(op: OpId, slot: SlotId, key: Bytes, ask: Ask, durability: Durability) -> Self {
+        match durability {
+            Durability::Synced => Self::Client { op, slot, key, ask },
+            Durability::Relaxed(database) => Self::RelaxedClient { op, slot, key, ask, database },
+        }
+    }
 }
 
 /// An action for the host to carry out.

@@ -110,8 +110,8 @@ pub use mutant::is_planted;
 pub use mutants::{
     APPLICATION_MUTANTS, CACHE_MUTANTS, COLLECTION_MUTANTS, ELASTIC_MUTANTS, EXPIRY_MUTANTS,
     FEED_MUTANTS, FORM_MUTANTS, GOSSIP_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS,
-    HISTORY_MUTANTS, LINEAGE_MUTANTS, MEMORY_MUTANTS, MUTANTS, Planted, REPAIR_MUTANTS,
-    STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+    HISTORY_MUTANTS, LINEAGE_MUTANTS, MEMORY_MUTANTS, MUTANTS, Planted, RELAXED_MUTANTS,
+    REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
 pub use server::{DamageInquiry, Renewal, UnfinishedCopy};
@@ -128,7 +128,7 @@ pub use types::{
     Time, Version,
 };
 pub use update::{Compute, Current, NewState, Purpose, Records, Update, Updated};
-pub use write::Write;
+pub use write::{Durability, Write};
 
 // What only the other crates of the workspace use.
 #[doc(hidden)]

@@ -11,6 +11,8 @@
 //!                               ◀─────────────────────────  Slot(State): a part; if not `is_last`, Open asks for the next
 //!   Slot(Prepare …), Slot(Group …), Slot(Chunk …), Slot(Commit) ▶
 //!                              ◀─────────────────────────  Ack: everything before this position is durable
+//!   AskWritten ──────────────────────────────────────────▶
+//!                              ◀─────────────────────────  Written: the kernel has everything before this position
 //!  Commits: for many slots, a few bytes each ───────────▶
 //! ```
 //!
@@ -83,6 +85,15 @@ pub enum Message {
         /// The position.
         upto: u64,
     },
+    /// From the primary, after relaxed records: answer with [`Written`](Self::Written). It needs
+    /// format level 8.
+    AskWritten,
+    /// From the acceptor: its kernel has everything up to this position of the opener's messages,
+    /// except what was refused (R139).
+    Written {
+        /// The position of an [`AskWritten`](Self::AskWritten).
+        upto: u64,
+    },
 }
 
 /// How far a slot is committed.
@@ -128,7 +139,9 @@ impl Message {
             | Self::Heartbeat(_)
             | Self::Pull { .. }
             | Self::Push(_)
-            | Self::Ack { .. } => false,
+            | Self::Ack { .. }
+            | Self::AskWritten
+            | Self::Written { .. } => false,
         }
     }
 }

@@ -526,6 +526,7 @@ pub const HISTORY_MUTANTS: &[(&str, &str)] = &[
     ("a slot that counts after its pause", "R128"),
     ("a slot that counts without leases", "R128"),
     ("a pause without an end", "R128"),
+    ("moves that go on between the tries of a moment", "R128"),
     ("a committed vote left out", "R129"),
     ("an undecided vote applied", "R129"),
     ("a replaced entry not kept", "R130"),
@@ -533,12 +534,36 @@ pub const HISTORY_MUTANTS: &[(&str, &str)] = &[
     ("a moment that survives a full list", "R130"),
     ("a kept entry whose file is merged away", "R130"),
     ("an order that misses a record over a split", "R130"),
+    ("an increment read from an unverified copy", "R130"),
     ("a page below the floor", "R132"),
     ("a floor that waits for ever", "R132"),
     ("a floor that does not wait", "R132"),
     ("a chain that goes on after a loss", "R133"),
     ("a chain that goes on after a forced recovery", "R133"),
     ("a chain that goes on after a standalone server's restart", "R133"),
+    ("a chain that goes on with an unconfirmed only member", "R133"),
+    ("a base that counts one moment early", "R134"),
+    ("the only base deleted", "R134"),
+    ("a reader that skips a gap", "R135"),
+];
+
+/// Every defect of relaxed databases that can be planted, with the rule that it breaks.
+#[doc(hidden)]
+pub const RELAXED_MUTANTS: &[(&str, &str)] = &[
+    ("a relaxed change of another database", "R138"),
+    ("a staged record reported as written", "R139"),
+    ("a write reported on an earlier connection", "R139"),
+    ("an early reply before the primary's own write", "R139"),
+    ("an early reply without a joiner", "R140"),
+    ("a reply point that passes a synced record", "R140"),
+    ("a sweep answered early", "R140"),
+    ("a permit kept over an early reply", "R141"),
+    ("a permit given over an early reply", "R141"),
+    ("a get that ignores the reply point", "R141"),
+    ("a count that ignores the reply point", "R141"),
+    ("a learner promoted by the commit point", "R142"),
+    ("early replies on a hanging disk", "R143"),
+    ("a moment before the reply points", "R146"),
 ];
 
 /// A defect that is active in this thread until this value is dropped.
@@ -576,6 +601,7 @@ impl Planted {
             LIMIT_MUTANTS,
             MEMORY_MUTANTS,
             HISTORY_MUTANTS,
+            RELAXED_MUTANTS,
             STANDALONE_MUTANTS,
         ];
         Self {

@@ -43,6 +43,8 @@ struct Permit {
     /// When the permit ends, in nanoseconds of the machine's clock; zero if there is none.
     until: AtomicU64,
     withdrawn_count: AtomicU64,
+    /// Whether asking for a permit is in vain for now. This is only a hint.
+    is_withheld: AtomicBool,
     /// Reads with this permit. The machine does not see them in any other way.
     read_count: AtomicU64,
 }
@@ -125,6 +127,20 @@ impl Permits {
             permit.withdrawn_count.fetch_add(1, Ordering::Release);
             // A thread that sees any later change also sees the withdrawal.
             fence(Ordering::Release);
+        }
+    }
+
+    /// Returns whether the slot's primary has answered writes that it has not published, and so gives
+    /// no permit (R141). A read then runs as an update at once.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_withheld(&self, slot: SlotId) -> bool {
+        self.slot(slot).is_some_and(|permit| permit.is_withheld.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn note_withheld(&self, slot: SlotId, is_withheld: bool) {
+        if let Some(permit) = self.slot(slot) {
+            permit.is_withheld.store(is_withheld, Ordering::Relaxed);
         }
     }
 

@@ -20,6 +20,24 @@ pub struct Write<'a> {
     pub request: Option<(u64, u64)>,
 }
 
+/// When a write may be answered. The client's server decides that (R137).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Durability {
+    /// When all members have synced it.
+    #[default]
+    Synced,
+    /// When all members have given it to their kernels, if it changes only this stored database.
+    Relaxed(u8),
+}
+
+impl Durability {
+    /// Returns the durability of a commit that contains the writes of both.
+    #[must_use]
+    pub fn shared_with(self, other: Self) -> Self {
+        if self == other { self } else { Self::Synced }
+    }
+}
+
 /// What a write does.
 pub(crate) enum Effect {
     /// It needs a record.

@@ -5,10 +5,11 @@
 use names::Numbering;
 use serde::{Deserialize, Serialize};
 
+use crate::durability::Durability;
 use crate::policy::Policy;
 use crate::settings::{Databases, Rule};
 
-/// What an application uses its Redis for. That gives its form and its first policy.
+/// What an application uses its Redis for. That gives its form, and its first policy and durability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
@@ -16,7 +17,7 @@ pub enum Kind {
     Queue,
     /// Spread, and nothing is evicted.
     Store,
-    /// Spread, and the least recently used keys are evicted.
+    /// Spread and relaxed, and the least recently used keys are evicted.
     Cache,
 }
 
@@ -27,6 +28,15 @@ impl Kind {
         match self {
             Self::Queue | Self::Store => Policy::Noeviction,
             Self::Cache => Policy::AllkeysLru,
+        }
+    }
+
+    /// Returns its durability, likewise.
+    #[must_use]
+    pub fn durability(self) -> Durability {
+        match self {
+            Self::Queue | Self::Store => Durability::Synced,
+            Self::Cache => Durability::Relaxed,
         }
     }
 }
@@ -70,6 +80,9 @@ pub struct Application {
     /// Whether its clients are told that they talk to a Redis Cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_cluster_clients: bool,
+    /// When the writes to its databases are answered.
+    #[serde(default)]
+    pub durability: Durability,
 }
 
 impl Application {

@@ -21,6 +21,7 @@ extern crate mutant;
 
 mod application;
 mod coldest;
+mod durability;
 mod planner;
 mod policy;
 mod report;
@@ -29,6 +30,7 @@ mod victims;
 
 pub use application::{Application, Kind, Stage};
 pub use coldest::ColdKeys;
+pub use durability::Durability;
 pub use planner::{Admissions, Plan, Planner, Task};
 pub use policy::Policy;
 pub use report::{

@@ -8,6 +8,7 @@ use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 use serde::{Deserialize, Serialize};
 
 use crate::application::Application;
+use crate::durability::Durability;
 use crate::policy::Policy;
 
 /// How long a server may evict by the settings that it has read, from before that read. A change
@@ -92,6 +93,10 @@ pub struct Settings {
     /// The databases whose clients' messages reach only each other (R104).
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub own_channels: BTreeSet<u8>,
+    /// The databases of no application whose writes are answered before their syncs (R137). They
+    /// need format level 8.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub relaxed: BTreeSet<u8>,
     /// The applications by their names (R116). They need format level 8.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub applications: BTreeMap<String, Application>,
@@ -249,6 +254,15 @@ impl Settings {
     #[must_use]
     pub fn with_own_channels(&self) -> Databases {
         Databases::of(|database| self.own_channels.contains(&database))
+    }
+
+    /// Returns the relaxed databases, those of applications included.
+    #[must_use]
+    pub fn relaxed_databases(&self) -> Databases {
+        let plain = Databases::of(|database| self.relaxed.contains(&database));
+        let entries = self.applications.values();
+        let relaxed = entries.filter(|entry| entry.durability == Durability::Relaxed);
+        Databases(relaxed.fold(plain.0, |bits, entry| bits | entry.mask().0))
     }
 
     /// Returns whether these settings keep any key that `earlier` ones may evict at `now_ms`.

@@ -43,6 +43,7 @@ pub use clients::session::{Port, RespSession};
 pub use context::connection_limit::ConnectionLimit;
 pub use context::database_use::DatabaseUse;
 pub use context::facts::ServerFacts;
+pub use context::history_watch::HistoryWatch;
 pub use context::idle_timeouts::IdleTimeouts;
 pub use context::key_count_cache::KeyCountCache;
 pub use context::memory::{MemoryFigures, MemoryGauge};

@@ -22,13 +22,9 @@
 extern crate mutant;
 
 mod files;
-#[cfg(feature = "mutants")]
-mod mutants;
 mod reading;
 mod recorder;
 
 pub use files::{Draft, End, FileName, Flaw, Folder, Head, Kind, Link, MemoryFolder};
-#[cfg(feature = "mutants")]
-pub use mutants::MUTANTS;
 pub use reading::{Audit, Catalog, Fault, Moment, Plan, Replay, Search, Span, live_records};
 pub use recorder::{Action, Config, Event, Notice, Recorder, Ticket, Trouble};

@@ -436,7 +436,8 @@ fn each_planted_defect_fails_one_of_these_tests() {
         void_moments_and_a_silent_server_cost_no_chain_and_no_older_moment_r134,
         a_bad_file_is_named_with_the_last_moment_before_it_r135,
     ];
-    for &(name, _) in history::MUTANTS {
+    let is_of_recorder = |(_, rule): &&(&str, &str)| ["R134", "R135"].contains(rule);
+    for &(name, _) in cluster::HISTORY_MUTANTS.iter().filter(is_of_recorder) {
         let _planted = mutant::Planted::new(name, [name]);
         assert!(tests.iter().any(|test| std::panic::catch_unwind(test).is_err()), "{name}");
     }

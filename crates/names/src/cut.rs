@@ -54,7 +54,7 @@ impl Cut {
 }
 
 impl Subtree {
-    /// Returns its children, if `page` is an inner page of its level. `redis/types/tree/node.rs`
+    /// Returns its children, if `page` is an inner page of its level. `collections/tree/node.rs`
     /// describes the bytes.
     #[must_use]
     pub fn children(self, page: &[u8]) -> Option<Vec<Self>> {

@@ -1,5 +1,5 @@
 //! The end of the head of a hash that has expiring fields (R73). Other heads end with their roots.
-//! `redis/types/tree/head.rs` describes the bytes before it.
+//! `collections/tree/head.rs` describes the bytes before it.
 //!
 //! ```text
 //! earliest deadline 8 | latest deadline, if all fields have one 8 | the key's own deadline 8

@@ -1,4 +1,4 @@
-//! What eviction must know of the head of a collection (R93). `redis/types/tree/head.rs` describes
+//! What eviction must know of the head of a collection (R93). `collections/tree/head.rs` describes
 //! its bytes.
 
 use bitcask::HeadSummary;

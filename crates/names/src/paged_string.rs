@@ -6,8 +6,8 @@
 //! entry  | key: the chunk's number 4, big-endian | value: its bytes, without zeros at the end |
 //! ```
 //!
-//! A chunk of zeros has no entry. `redis/types/tree/` describes heads and pages, and
-//! `redis/types/string.rs` writes them.
+//! A chunk of zeros has no entry. `collections/tree/` describes heads and pages, and
+//! `collections/string.rs` writes them.
 
 use bitcask::Config;
 use bitcask::reserved::{PAGED_STRING, PREFIX};

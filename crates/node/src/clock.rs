@@ -1,7 +1,7 @@
-//! The clock for leases. It never goes back, and continues while the state machine is suspended.
+//! The clock for leases. It never goes back, and keeps running while the computer is suspended.
 //!
-//! If it stopped during a suspension, a lease that ended long ago would seem valid. On Linux this clock is
-//! `CLOCK_BOOTTIME`. Only differences between its times have a meaning.
+//! A clock that stopped during a suspension would make a lease seem valid long after its end. On
+//! Linux this clock is `CLOCK_BOOTTIME`. Only differences between its times have a meaning.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::simulation;
 
-/// Returns the present moment.
+/// Returns the current time.
 pub(crate) fn now() -> Time {
     if let Some(now) = simulation::with(|it| it.now()) {
         return now;
@@ -21,12 +21,12 @@ pub(crate) fn now() -> Time {
     Time(seconds.saturating_mul(1_000_000_000).saturating_add(nanos))
 }
 
-/// Returns the time that has passed since a moment.
+/// Returns the time that has passed since `moment`.
 pub(crate) fn since(moment: Time) -> Duration {
     now().since(moment)
 }
 
-/// Pauses this thread.
+/// Puts this thread to sleep. A simulated thread sleeps in virtual time.
 pub(crate) fn sleep(time: Duration) {
     if simulation::with(|it| it.wait(None, time)).is_none() {
         std::thread::sleep(time);

@@ -1,5 +1,5 @@
-//! A running server without a client protocol. It runs the state machines of [`cluster`], which make
-//! all decisions. A standalone server is a cluster of one.
+//! A running server without a client protocol. It runs the state machines of [`cluster`], which
+//! make all decisions. A standalone server is a cluster of one.
 //!
 //! ```text
 //!  a front end ─▶ request/ ─▶ peer/: forwarded to another server
@@ -23,8 +23,8 @@
 //! | `metrics/` | counts and times, and what operators can ask |
 //! | `compat/` | released functions that the servers no longer call |
 //!
-//! A [`Node`] holds them together. `clock` is the clock of leases, and [`wall_clock`] the time of day.
-//! `simulation` lets the simulator replace both, and decide which thread runs.
+//! A [`Node`] holds them together. `clock` is the clock of leases, and [`wall_clock`] the time of
+//! day. `simulation` lets the simulator replace both, and decide which thread runs.
 
 #[macro_use]
 extern crate mutant;
@@ -71,8 +71,9 @@ pub use request::pipeline::Pipeline;
 pub use request::pool::Pool;
 pub use scrub::ScrubSettings;
 pub use scrub::report::VerifyReport;
-pub use storage::adapter::{NodeStorage, engine_slot};
+pub use storage::adapter::NodeStorage;
 pub use storage::backups::{Cut, CutProgress};
+pub use storage::conversions::engine_slot;
 pub use storage::descriptors;
 pub use storage::disk_watch::DiskWatch;
 pub use storage::expiring_fields::RemoveFields;

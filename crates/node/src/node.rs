@@ -1,4 +1,5 @@
-//! A [`Node`]: what all mechanisms of a server share, and the state of each.
+//! The [`Node`], which every thread of a server shares. It holds the server's identity, its store,
+//! and the state of each mechanism.
 //!
 //! The fields of a mechanism's state are private to its folder. That folder also has the methods of
 //! `Node` that use them.
@@ -24,9 +25,9 @@ use crate::storage::Disk;
 #[derive(Debug)]
 pub struct Node {
     pub(crate) id: ServerId,
-    /// A random number for this run of the server.
+    /// A random number that tells this process from earlier ones of the same server.
     pub(crate) run_id: u64,
-    /// The cluster's number and shape.
+    /// The cluster's number, and its numbers of slots and of copies.
     pub(crate) welcome: Welcome,
     /// An empty ring with the cluster's number of slots. It maps keys to slots.
     pub(crate) shape: Ring,
@@ -56,7 +57,8 @@ impl Node {
         self.shape.slot_of(token)
     }
 
-    /// Returns whether this server runs without an ECS process: a standalone server is its own cluster.
+    /// Returns whether this server runs without an ECS process: a standalone server is its own
+    /// cluster.
     pub fn is_standalone(&self) -> bool {
         self.ecs.is_none()
     }

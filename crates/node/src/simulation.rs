@@ -21,19 +21,19 @@ thread_local! {
     static ENVIRONMENT: RefCell<Option<Rc<dyn Environment>>> = const { RefCell::new(None) };
 }
 
-/// Runs a request on records, and returns its reply.
+/// A function that runs a request on the given records, and returns its reply.
 pub type RunOn<'r> = &'r dyn Fn(&mut dyn Records) -> Vec<u8>;
 
-/// The request of a run.
+/// Tells the simulator which request a run belongs to.
 #[derive(Clone, Copy, Debug)]
 pub struct RunOf {
-    /// The number that the simulator has given it.
+    /// The number that the simulator gave the request.
     pub number: u64,
-    /// Whether a batch runs it.
+    /// Whether the request runs in a batch.
     pub is_in_batch: bool,
 }
 
-/// What threads wait for.
+/// An event that simulated threads can wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signal {
     /// A parked thread has all its outcomes, its turn to lead a group, or its group's replies.
@@ -46,14 +46,14 @@ pub enum Signal {
     SyncEnded,
 }
 
-/// A place where a real thread may lose time.
+/// A point at which a real thread may be delayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delay {
-    /// Other threads may come between.
+    /// The scheduler may run other threads here.
     Preemption,
-    /// A sync is on its way to the disk.
+    /// A sync has been called, and has not reached the disk yet.
     BeforeSync,
-    /// It is on its way back, and does not cover what is written now.
+    /// The disk has synced, and the call has not returned yet. Records written now are not covered.
     AfterSync,
     /// A request runs under the state machine's lock.
     RunUnderLock,
@@ -64,13 +64,13 @@ pub enum Delay {
 /// How a group has ended.
 #[derive(Debug)]
 pub struct GroupEnd {
-    /// When its leader began.
+    /// When the group's leader began.
     pub begun_at: Time,
-    /// Whether it went on without some members, after a refusal.
+    /// Whether the group continued without some of its requests after a refusal.
     pub was_refused_before: bool,
-    /// The slots to blame, if it was refused.
+    /// The slots that caused the refusal, if the group was refused.
     pub failed_slots: Vec<SlotId>,
-    /// The number of each connection, and what becomes of its members that were not executed.
+    /// Each connection's number, and what happens to its requests that were not executed.
     pub rests: Vec<(u64, Rest)>,
 }
 
@@ -85,8 +85,8 @@ impl GroupEnd {
     }
 }
 
-/// What stands in for the operating system, and watches the runs and the records. The methods with
-/// defaults are needed only for a whole server.
+/// The simulator's replacement for the operating system. It also observes runs and appended
+/// records. The methods with defaults are needed only to simulate a whole server.
 pub trait Environment {
     /// Returns the time of leases.
     fn now(&self) -> Time;
@@ -96,7 +96,7 @@ pub trait Environment {
     fn unused_us(&self) -> &AtomicU64;
     /// Wakes all threads that wait for a signal.
     fn signal(&self, signal: Signal);
-    /// Lets as much time pass as the seed says.
+    /// Lets virtual time pass. The seed decides how much.
     fn delay(&self, delay: Delay);
     /// Calls `run` for a request, and returns the reply that its client gets.
     fn watch_run(&self, request: RunOf, records: &mut dyn Records, run: RunOn<'_>) -> Vec<u8>;
@@ -118,7 +118,7 @@ pub trait Environment {
     }
     /// Notes a record or an atomic batch that is part of the next append.
     fn note_staged(&self, _batch: &[Write<'_>]) {}
-    /// Notes how that append has ended.
+    /// Notes the result of the append that wrote the staged records.
     fn note_append(&self, _error: Option<&Error>) {}
 }
 
@@ -135,7 +135,7 @@ impl Drop for Entered {
 /// Makes this thread a simulated one.
 ///
 /// # Panics
-/// If it is one already.
+/// If the thread is simulated already.
 #[must_use]
 pub fn enter(environment: Rc<dyn Environment>) -> Entered {
     assert!(ENVIRONMENT.replace(Some(environment)).is_none(), "a thread has one environment");
@@ -171,7 +171,7 @@ pub(crate) fn is_on() -> bool {
     with(|_| ()).is_some()
 }
 
-/// Lets a simulated thread lose time.
+/// Delays this thread if it is simulated.
 #[inline]
 pub fn delay(delay: Delay) {
     with(|environment| environment.delay(delay));
@@ -183,8 +183,9 @@ pub(crate) fn signal(signal: Signal) {
     with(|environment| environment.signal(signal));
 }
 
-/// Has a simulated thread wait until `is_done`, which it checks after each signal, or for `limit`.
-/// Returns how long the thread must wait in real time: not at all then, and otherwise for `limit`.
+/// Makes a simulated thread wait until `is_done`, which it checks after each signal, or for
+/// `limit`. Returns how long the caller must still wait in real time: zero if the thread is
+/// simulated, and `limit` if it is not.
 #[inline]
 pub(crate) fn wait(signal: Signal, limit: Duration, is_done: impl Fn() -> bool) -> Duration {
     let waited = with(|environment| {

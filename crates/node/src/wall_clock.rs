@@ -1,7 +1,8 @@
-//! The time of day, for values that expire.
+//! The time of day, by which values expire.
 //!
-//! It is this machine's own clock, unless the other servers show that this is wrong (R29: expiry goes
-//! by the median clock). The state machine decides, and [`set`] makes its decision known to all threads.
+//! One server with a wrong clock must not expire values early. So a server uses its computer's
+//! clock, unless the other servers show that it is wrong (R29: expiry goes by the median clock).
+//! The state machine decides, and [`set`] publishes its decision to all threads.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -17,7 +18,7 @@ const UNKNOWN: i64 = i64::MIN;
 static MEDIAN_MS: AtomicI64 = AtomicI64::new(UNKNOWN);
 static TRUSTED_MS: AtomicI64 = AtomicI64::new(UNKNOWN);
 
-/// Sets the clocks to go by.
+/// Publishes the time that the servers agree on to all threads.
 pub fn set(agreed: AgreedTime) {
     if simulation::is_on() {
         // Simulated servers run side by side in one process, and their clocks are right.
@@ -37,7 +38,7 @@ fn own_time() -> Duration {
         .unwrap_or_else(|| SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
-/// Returns what this machine's own clock shows, in milliseconds since 1970-01-01 UTC.
+/// Returns what this computer's own clock shows, in milliseconds since 1970-01-01 UTC.
 pub fn own_ms() -> u64 {
     u64::try_from(own_time().as_millis()).unwrap_or(u64::MAX)
 }
@@ -68,8 +69,8 @@ pub fn now_us() -> u64 {
     }
 }
 
-/// Calls `read`, while [`now_ms`] stands at `at_ms` for this thread. That is the store's clock, so
-/// values expire by `at_ms`. Merges remove them only a minute after their end.
+/// Calls `read` with [`now_ms`] frozen at `at_ms` for this thread. The store uses that clock, so
+/// values expire as of `at_ms`. Merges remove a value only a minute after it has expired.
 pub fn as_of<T>(at_ms: u64, read: impl FnOnce() -> T) -> T {
     held_time::as_of(at_ms, read)
 }
@@ -79,7 +80,7 @@ pub fn merge_ms() -> u64 {
     agreed().merge_ms(clock::now(), own_ms())
 }
 
-/// Returns how far this machine's clock is ahead of the median of its own and its peers' clocks.
+/// Returns how far this computer's clock is ahead of the median of its own and its peers' clocks.
 pub fn skew_ms() -> i64 {
     agreed().skew_ms(clock::now(), own_ms())
 }

@@ -2,107 +2,31 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use bitcask::reserved::DATABASE_PREFIX_LEN;
+use collections::collection::{CUT_COUNT_MIN, LEAF_LEN_MAX};
+use collections::string::{CHUNK_LEN, PLAIN_LEN_MAX};
+use collections::{PresentValue, Settings};
+use eviction::Databases;
 use names::cursors::ScanOrder;
 use names::{Numbering, PagedString, Pinned};
 use resp::{Arg, Protocol, Writer, parse_integer};
 
+use crate::base::change::Change;
+use crate::base::digits::Digits;
+use crate::base::failure::{
+    Failure, NO_APPLICATIONS, NO_CONDITIONS, NO_MESSAGES, NO_NEWER_COMMANDS, NO_REDIS_74,
+    NO_SUCH_DATABASE, Outcome, too_long,
+};
+use crate::base::flag::{Flag, Group};
+use crate::base::key_indexes::KeyIndexes;
+use crate::base::run_time::RunTime;
 use crate::command::{Command, PutArgs, Run, RunOne, Wait};
-use crate::connection::hits;
-use crate::digits::Digits;
-use crate::execution::change::{Change, PresentValue};
-use crate::execution::run_time::RunTime;
-use crate::flag::{Flag, Group};
-use crate::key_indexes::KeyIndexes;
-use crate::pubsub::space::OwnChannels;
-use crate::table;
-use crate::types::collection::{CUT_COUNT_MIN, LEAF_LEN_MAX};
-use crate::types::string::{CHUNK_LEN, PLAIN_LEN_MAX};
-
-/// The reply to a repeated request whose first result is gone.
-pub const RESULT_GONE: &str = "ERR the command was carried out, but its result is no longer known";
-
-/// How an error begins after which nothing was done, if the client must not repeat its pipeline.
-pub const NOT_EXECUTED: &str = "ERR the command was not executed";
-
-/// The reply to a request over several slots while not all servers know transactions.
-pub const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
-
-/// The reply to a command for another type than its key has.
-pub const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
-
-/// Why a command failed: the text of the error reply, with its first word in capitals.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure(pub Cow<'static, str>);
-
-/// The result of a command.
-pub type Outcome<T> = Result<T, Failure>;
-
-impl Failure {
-    pub(crate) const NOT_AN_INTEGER: Self =
-        Self(Cow::Borrowed("ERR value is not an integer or out of range"));
-    pub(crate) const NO_SUCH_DATABASE: Self = Self(Cow::Borrowed("ERR DB index is out of range"));
-    pub(crate) const SYNTAX: Self = Self(Cow::Borrowed("ERR syntax error"));
-    pub(crate) const WRONG_TYPE: Self = Self(Cow::Borrowed(WRONG_TYPE));
-    pub(crate) const RESERVED_VALUE: Self =
-        Self(Cow::Borrowed("ERR this value begins with bytes that are reserved for the servers"));
-    /// Clients repeat a command after some other errors by themselves, but not after a plain `ERR`.
-    pub(crate) const NOT_ONE_SLOT: Self = Self(Cow::Borrowed(CROSS_SLOT));
-    pub(crate) const TOO_MANY_BYTES: Self = Self(Cow::Borrowed(
-        "ERR too many bytes change together: at most 512 MiB; split the request",
-    ));
-    pub(crate) const TOO_MANY_BYTES_IN_SLOT: Self = Self(Cow::Borrowed(
-        "ERR too many bytes change together: in a cluster at most 15 MiB in one slot; split the request, or use fewer keys with one tag",
-    ));
-    pub(crate) const OVER_LIMIT: Self =
-        Self(Cow::Borrowed("OOM command not allowed when used memory > 'maxmemory'."));
-    const NO_COLLECTIONS: Self = Self(Cow::Borrowed(
-        "ERR collections and databases need Ringcask 0.1.6 or later on all servers",
-    ));
-    pub(crate) const NO_MESSAGES: Self =
-        Self(Cow::Borrowed("ERR pub/sub needs Ringcask 0.1.6 or later on all servers"));
-    const NO_REDIS_74: Self =
-        Self(Cow::Borrowed("ERR this command needs Ringcask 0.1.11 or later on all servers"));
-    const NO_NEWER_COMMANDS: Self =
-        Self(Cow::Borrowed("ERR this command needs Ringcask 0.1.13 or later on all servers"));
-    const NO_CONDITIONS: Self =
-        Self(Cow::Borrowed("ERR this command needs Ringcask 0.1.14 or later on all servers"));
-    const NO_APPLICATIONS: Self = Self(Cow::Borrowed(
-        "ERR applications need Ringcask 0.1.15 or later on all servers, and format level 8",
-    ));
-
-    /// Returns the error for a key or a value of more than `len_max` bytes.
-    #[cold]
-    fn too_long(what: &str, len_max: usize) -> Self {
-        format!("ERR a {what} has at most {len_max} bytes").into()
-    }
-
-    /// Returns whether the cluster's format level is too low (R48). That refuses a whole request.
-    pub(crate) fn is_missing_level(&self) -> bool {
-        [
-            Self::NO_COLLECTIONS,
-            Self::NO_MESSAGES,
-            Self::NO_REDIS_74,
-            Self::NO_NEWER_COMMANDS,
-            Self::NO_CONDITIONS,
-        ]
-        .contains(self)
-    }
-}
-
-impl From<&'static str> for Failure {
-    fn from(text: &'static str) -> Self {
-        Self(text.into())
-    }
-}
-
-impl From<String> for Failure {
-    fn from(text: String) -> Self {
-        Self(text.into())
-    }
-}
+use crate::counts::hits;
+use crate::pubsub::space::{ChannelSpace, OwnChannels};
+use crate::pubsub::subscriptions::{Kind, Message};
+use crate::script::cache::KnownScript;
+use crate::table::Table;
 
 /// What a command needs to know besides its arguments.
 #[derive(Clone, Copy, Debug)]
@@ -185,8 +109,6 @@ pub struct CallContext {
     pub(crate) is_noloop: bool,
     /// Whether its reads count as no uses of their keys (R94).
     pub(crate) is_no_touch: bool,
-    /// Whether the collections that it opens count as hits and misses.
-    pub(crate) is_counted_read: bool,
     /// Whether a script gives the command.
     pub(crate) is_in_script: bool,
     /// Whether the connection has subscriptions in RESP2, so that it could take replies for messages.
@@ -197,20 +119,18 @@ pub struct CallContext {
     /// The longest key from format level 6 on.
     #[doc(hidden)]
     pub newer_key_len_max: usize,
-    /// Finds the commands that transactions and scripts contain.
-    pub(crate) find: fn(&[u8]) -> Option<&'static Command>,
+    /// The commands that its client and its scripts can give.
+    pub(crate) table: &'static Table,
 }
 
 impl CallContext {
-    /// Returns the context of a connection that has just been opened.
-    #[must_use]
-    pub fn new(limits: protocol::Limits) -> Self {
+    /// Returns the context of a connection that has just been opened, and knows these commands.
+    pub(crate) fn with_table(limits: protocol::Limits, table: &'static Table) -> Self {
         let protocol::Limits { key_len_max, value_len_max } = limits;
-        let (protocol, find) = (Protocol::Resp2, table::find);
         Self {
             now_ms: 0,
             shown_us: 0,
-            protocol,
+            protocol: Protocol::Resp2,
             may_run_long: false,
             database: 0,
             numbering: Numbering::PLAIN,
@@ -241,13 +161,12 @@ impl CallContext {
             client_id: 0,
             is_noloop: false,
             is_no_touch: false,
-            is_counted_read: false,
             is_in_script: false,
             only_listens: false,
             key_len_max,
             value_len_max,
             newer_key_len_max: key_len_max,
-            find,
+            table,
         }
     }
 
@@ -284,7 +203,7 @@ impl CallContext {
     /// Returns a value unless it has expired: one that has just been written may have.
     #[inline]
     pub(crate) fn alive<'c>(&self, current: Option<PresentValue<'c>>) -> Option<PresentValue<'c>> {
-        current.filter(|current| current.expires_at_ms.is_none_or(|at_ms| at_ms > self.now_ms))
+        current.filter(|current| current.is_live_at(self.now_ms))
     }
 
     /// Checks that no server is too old for the commands of Redis 7.4 (R48).
@@ -293,12 +212,12 @@ impl CallContext {
     /// One is, which refuses the whole request.
     #[doc(hidden)]
     pub fn check_redis_74_commands(&self) -> Outcome<()> {
-        if self.has_redis_74_commands { Ok(()) } else { Err(Failure::NO_REDIS_74) }
+        if self.has_redis_74_commands { Ok(()) } else { Err(NO_REDIS_74) }
     }
 
     /// Checks that no server is too old for geo commands, and those of Redis 8 (R48).
     pub(crate) fn check_newer_commands(&self) -> Outcome<()> {
-        if self.has_newer_commands { Ok(()) } else { Err(Failure::NO_NEWER_COMMANDS) }
+        if self.has_newer_commands { Ok(()) } else { Err(NO_NEWER_COMMANDS) }
     }
 
     /// Returns the version of Redis whose commands all servers have. Clients choose theirs by it.
@@ -313,11 +232,64 @@ impl CallContext {
 
     /// Checks that no server is too old for collections and databases.
     pub(crate) fn check_level(&self) -> Outcome<()> {
-        if self.has_collections || mutant!("collections below their format level") {
-            Ok(())
-        } else {
-            Err(Failure::NO_COLLECTIONS)
+        collections::check_level(self.has_collections)
+    }
+
+    /// Returns the settings by which collections are opened, without counting hits.
+    #[inline]
+    pub(crate) fn for_collections(&self) -> Settings {
+        Settings {
+            now_ms: self.now_ms,
+            database: self.database,
+            pinned: self.pinned,
+            note_hit: None,
+            has_collections: self.has_collections,
+            has_cuts: self.has_large_requests,
+            has_list_buffers: self.has_list_buffers,
+            leaf_len_max: self.leaf_len_max,
+            chunk_len: self.chunk_len,
+            cut_count_min: self.cut_count_min,
         }
+    }
+
+    /// Returns whether an edit that leaves a string of this length moves it into pages.
+    pub(crate) fn converts_string_of(&self, len: usize) -> bool {
+        self.has_paged_strings && len > self.plain_len_max.into()
+    }
+
+    /// Returns the subscriptions of a kind that its messages reach.
+    #[inline]
+    pub(crate) fn channel_space(&self, kind: Kind) -> ChannelSpace {
+        let databases = match self.numbering.home() {
+            Some(_) => Databases(self.numbering.mask()),
+            None => self.own_channels.reached_from(self.database),
+        };
+        ChannelSpace { kind, databases }
+    }
+
+    /// Returns the database that its subscriptions belong to.
+    pub(crate) fn subscribing_database(&self) -> u8 {
+        self.numbering.home().unwrap_or(self.database)
+    }
+
+    /// Checks that a channel or a pattern can be used. Matching takes the product of their lengths.
+    pub(crate) fn check_channel(&self, name: &[u8]) -> Outcome<()> {
+        self.check_messages()?;
+        match name.len() {
+            len if len > self.key_len_max => {
+                Err(format!("ERR a channel or pattern has at most {} bytes", self.key_len_max)
+                    .into())
+            }
+            _ if bitcask::reserved::is_reserved(name) => {
+                Err("ERR this channel is reserved for the servers".into())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks that no server is too old for messages (R48).
+    pub(crate) fn check_messages(&self) -> Outcome<()> {
+        if self.has_collections { Ok(()) } else { Err(NO_MESSAGES) }
     }
 
     pub(crate) fn check_key_len(&self, key: &[u8]) -> Outcome<()> {
@@ -326,7 +298,7 @@ impl CallContext {
             _ if bitcask::reserved::is_reserved(key) && !mutant!("a client writes a page") => {
                 Err("ERR this key is reserved for the servers".into())
             }
-            len if len > self.key_len_max => Err(Failure::too_long("key", self.key_len_max)),
+            len if len > self.key_len_max => Err(too_long("key", self.key_len_max)),
             len if self.has_prefixed_names() => check_name_len(DATABASE_PREFIX_LEN + len),
             _ => Ok(()),
         }
@@ -342,21 +314,6 @@ pub(crate) fn check_name_len(len: usize) -> Outcome<()> {
         return Err(format!("ERR a key has at most {key_len_max} bytes outside database 0").into());
     }
     Ok(())
-}
-
-/// A script that the server knows.
-#[derive(Debug)]
-pub(crate) struct KnownScript {
-    pub(crate) sha: String,
-    pub(crate) source: Vec<u8>,
-    /// Whether this server has forwarded it before, so that others may know its hash (R107).
-    pub(crate) was_forwarded: AtomicBool,
-}
-
-impl KnownScript {
-    pub(crate) fn new(sha: String, source: &[u8]) -> Self {
-        Self { sha, source: source.into(), was_forwarded: false.into() }
-    }
 }
 
 /// A command with its arguments.
@@ -389,8 +346,8 @@ impl<'a> Call<'a> {
             return Err("ERR Please specify at least one argument for this redis lib call");
         };
         let arg_count = args.len();
-        let whole = (cx.find)(name).filter(|found| !found.is(Flag::Sub));
-        let sub = || (cx.find)(&[name, &b"|"[..], args.get(1)?].concat());
+        let whole = cx.table.find(name).filter(|found| !found.is(Flag::Sub));
+        let sub = || cx.table.find(&[name, &b"|"[..], args.get(1)?].concat());
         let command = whole.or_else(sub).ok_or("ERR Unknown Redis command called from script")?;
         if !command.has_right_arity(arg_count) {
             return Err("ERR Wrong number of args calling Redis command from script");
@@ -407,9 +364,11 @@ impl<'a> Call<'a> {
         self.cx.protocol
     }
 
-    /// Returns the context in which it opens collections.
-    pub(crate) fn collection_cx(&self) -> CallContext {
-        CallContext { is_counted_read: self.command.is(Flag::ReadOnly), ..self.cx }
+    /// Returns the settings by which it opens collections. A read counts its hits and misses.
+    #[inline]
+    pub(crate) fn for_collections(&self) -> Settings {
+        let note_hit = self.command.is(Flag::ReadOnly).then_some(hits::note as fn(bool));
+        Settings { note_hit, ..self.cx.for_collections() }
     }
 
     /// Returns an argument. The command's name is number 0.
@@ -442,7 +401,7 @@ impl<'a> Call<'a> {
         match number.and_then(|number| self.cx.numbering.stored(number)) {
             Some(0) => Ok(0),
             Some(stored) => self.cx.check_level().map(|()| stored),
-            None => Err(Failure::NO_SUCH_DATABASE),
+            None => Err(NO_SUCH_DATABASE),
         }
     }
 
@@ -479,6 +438,13 @@ impl<'a> Call<'a> {
         self.script.as_ref().map_or(self.arg(1), |script| &script.source)
     }
 
+    /// Returns the message that it publishes, if any.
+    #[inline]
+    pub(crate) fn as_message(&self) -> Option<Message<'_>> {
+        let space = self.cx.channel_space(self.command.publishes?);
+        Some(Message { space, channel: self.arg(1), payload: self.arg(2) })
+    }
+
     /// Returns the value and its expiry if it only stores them and replies `OK`.
     #[inline]
     pub(crate) fn as_put(&self) -> Option<(&[u8], Option<u64>)> {
@@ -498,6 +464,17 @@ impl<'a> Call<'a> {
     #[inline]
     pub(crate) fn byte_len(&self) -> usize {
         self.source().len() + self.args_from(2).iter().map(|arg| arg.len()).sum::<usize>()
+    }
+
+    /// Returns the bytes that the call has for itself. All calls of a script share its source,
+    /// unless each is forwarded with it, as below format level 7 (R107).
+    #[inline]
+    pub(crate) fn unshared_len(&self) -> usize {
+        if self.cx.has_forwarded_rights {
+            self.args_from(1).iter().map(|arg| arg.len()).sum()
+        } else {
+            self.byte_len()
+        }
     }
 
     /// Returns about how many elements of collections its arguments hold.
@@ -559,10 +536,10 @@ impl<'a> Call<'a> {
             return Ok(());
         }
         if self.command.is(Flag::ManagesApplications) && !self.cx.has_applications {
-            return Err(Failure::NO_APPLICATIONS);
+            return Err(NO_APPLICATIONS);
         }
         if self.command.is(Flag::Conditional) && !self.cx.has_conditions {
-            return Err(Failure::NO_CONDITIONS);
+            return Err(NO_CONDITIONS);
         }
         if self.command.is(Flag::Newer) {
             self.cx.check_newer_commands()?;
@@ -582,7 +559,7 @@ impl<'a> Call<'a> {
             true => Ok(()),
             // A payload holds a whole collection. Its elements are checked when they are read.
             false if self.command.is(Flag::Unpacks) && self.cx.has_newer_commands => Ok(()),
-            false => Err(Failure::too_long("value", value_len_max)),
+            false => Err(too_long("value", value_len_max)),
         }
     }
 
@@ -668,9 +645,4 @@ impl<'a> Call<'a> {
             Change::Same
         })
     }
-}
-
-/// Returns a length or a count as the number of a reply.
-pub(crate) fn count(count: usize) -> i64 {
-    i64::try_from(count).unwrap_or(i64::MAX)
 }

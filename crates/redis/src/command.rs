@@ -3,20 +3,22 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use collections::PresentValue;
+use collections::collection::Database;
+use collections::string::{Parts, Patch};
 use resp::Writer;
 
-use crate::call::{Call, Outcome};
+use crate::base::change::Change;
+use crate::base::failure::Outcome;
+use crate::base::flag::{Flag, Group, Origin};
+use crate::base::key_indexes::KeyIndexes;
+use crate::call::Call;
 use crate::connection::session::Context;
 use crate::events::log::{self, KeyEvents};
-use crate::execution::change::{Change, PresentValue};
 use crate::execution::keyspace::Keyspace;
-use crate::flag::{Flag, Group, Origin};
 use crate::host::Connection;
-use crate::key_indexes::KeyIndexes;
 use crate::pubsub::subscriptions::Kind;
 use crate::queries::RunView;
-use crate::types::collection::Database;
-use crate::types::string::{Parts, Patch};
 
 /// Executes a command for one key: writes the reply, and returns the key's change.
 pub(crate) type RunOne =
@@ -35,7 +37,7 @@ pub(crate) enum Run {
     /// Any keys, at one moment.
     Keys(fn(&Call<'_>, &mut Keyspace<'_>, &mut Writer<'_>) -> Outcome<()>),
     /// Collections, at one moment.
-    Collections(fn(&Call<'_>, &Database<'_, '_>, &mut Writer<'_>) -> Outcome<()>),
+    Collections(fn(&Call<'_>, &Database<'_>, &mut Writer<'_>) -> Outcome<()>),
     /// Only its arguments.
     Plain(fn(&Call<'_>, &mut Writer<'_>) -> Outcome<()>),
     /// The connection or the server.

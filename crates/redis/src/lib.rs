@@ -6,32 +6,37 @@
 //! Request::run_on(records) ─▶ changes and a reply, wherever and whenever the caller runs it
 //! ```
 //!
-//! **A command is one row and one function**, both in its family's file in `commands/`. The row has
-//! its arity, keys, flags and permissions. Nothing else tests a command's name.
+//! **A command is one row and one function**, both in its family's file in `commands/` or
+//! `server_commands/`. The row has its arity, keys, flags and permissions. Nothing else tests a
+//! command's name.
 //!
-//! | where | what it does |
-//! |---|---|
-//! | `connection/` | checks a client's commands, and answers them or makes requests of them |
-//! | `execution/` | runs a request on records, and collects its changes |
-//! | `commands/` | the commands, by family |
-//! | `types/` | lists, hashes, sets, sorted sets and streams as records; the tree in their pages |
-//! | `script/` | Lua |
-//! | `queries/` | `SCAN`, `INFO` and their like inside a script or a transaction |
-//! | `applications/` | logins of applications, and the command `APP` |
-//! | `cache/`, `tracking/` | limits of data and eviction; clients' own caches |
-//! | `functions/` | libraries of functions |
-//! | `events/` | keyspace notifications |
-//! | `pubsub/`, `blocking/` | messages; clients that wait |
-//! | `peers/` | the master for Sentinel clients; counts and clients of all servers |
-//! | `command`, `flag`, `table`, `call` | what a row is; its flags; all rows; a command with its arguments |
-//! | `host/`, `shared` | what commands need from the server; the state that its connections share |
-//! | `compat/` | released interfaces that no request of a server passes |
-//! | `system_keys` | the keys in which servers keep what holds for the whole cluster |
-//! | `pieces` | the commands with which an import or a restore stores a key |
-//! | `memory_limits` | the memory of requests, and what connections hold |
-//! | `digits` | the text of floats |
-//! | `glob` | patterns such as `user:*` |
-//! | `key_indexes` | the positions of a command's keys |
+//! A folder imports none of a higher floor. Those of floor 2 import each other, because a row names
+//! the session and the keyspace that its function gets, and both hold rows.
+//!
+//! | floor | where | what it does |
+//! |---|---|---|
+//! | 7 | `compat/`, `simulation` | released interfaces that no request of a server passes; what the simulator needs |
+//! | 6 | `entry/` | takes the commands of clients and the requests of other servers |
+//! | | `copies/` | reads keys for a backup; the commands with which an import or a restore stores them |
+//! | 5 | `server_commands/` | the commands about a connection, a server or the cluster |
+//! | 4 | `requests/`, `blocking/` | run a request on records; let a client wait |
+//! | 3 | `commands/` | the commands on keys, by family |
+//! | 2 | `command`, `table`, `call` | what a row is; rows by name; a command with its arguments |
+//! | | `execution/`, `eval/` | the keyspace of a run; scripts on it |
+//! | | `queries/` | `SCAN`, `INFO` and their like inside a script or a transaction |
+//! | | `connection/`, `shared` | the state of one connection, and of all |
+//! | | `host/` | what commands need from the server |
+//! | | `applications/`, `functions/` | logins of applications; libraries of functions |
+//! | | `cache/`, `tracking/` | limits of data and eviction; clients' own caches |
+//! | | `events/` | keyspace notifications |
+//! | | `peers/` | messages, counts and clients of all servers |
+//! | | `system_keys` | the keys in which servers keep what holds for the whole cluster |
+//! | 1 | `script/`, `pubsub/` | Lua; this server's subscriptions |
+//! | 0 | `waiters/`, `sentinel/` | decide which blocked client is woken, and which server is the master |
+//! | | `base/`, `counts/` | errors, flags, limits of memory; counters |
+//!
+//! Below them all, the crate `collections` has the stored forms of lists, hashes, sets, sorted sets
+//! and streams.
 //!
 //! The commands are those of Redis 7.4. Some replies are still those of 7.0.
 //! `docs/reference/redis-differences.md` lists the differences.
@@ -40,6 +45,7 @@
 extern crate mutant;
 
 mod applications;
+mod base;
 mod blocking;
 #[doc(hidden)]
 pub mod cache;
@@ -48,27 +54,23 @@ mod command;
 mod commands;
 mod compat;
 mod connection;
-#[doc(hidden)]
-pub mod copy_reads;
-mod digits;
+mod copies;
+mod counts;
+mod entry;
+mod eval;
 mod events;
 mod execution;
-mod flag;
 #[doc(hidden)]
 pub mod functions;
-mod glob;
 #[doc(hidden)]
 pub mod host;
-mod key_indexes;
-#[doc(hidden)]
-pub mod memory_limits;
 mod peers;
-#[doc(hidden)]
-pub mod piece_body;
-pub mod pieces;
 mod pubsub;
 mod queries;
+mod requests;
 mod script;
+mod sentinel;
+mod server_commands;
 mod shared;
 #[cfg(feature = "mutants")]
 #[doc(hidden)]
@@ -76,39 +78,43 @@ pub mod simulation;
 mod system_keys;
 mod table;
 mod tracking;
-mod types;
+mod waiters;
 
-pub use blocking::wait::Alarm;
-pub use call::{
-    CROSS_SLOT, Call, CallContext, Failure, NOT_EXECUTED, Outcome, RESULT_GONE, WRONG_TYPE,
+pub use base::failure::{
+    CROSS_SLOT, Failure, NOT_EXECUTED, Outcome, RESULT_GONE, TOO_MANY_CLIENTS, WRONG_TYPE,
 };
+pub use base::memory_limits::REPLY_LEN_MAX;
+pub use base::run_time::RunTime;
+pub use call::{Call, CallContext};
+pub use collections::{PresentValue, Written};
 pub use command::{Command, Merge, Wait};
-pub use commands::all_keys::after_deletes;
-pub use commands::cluster::hash_slot;
-pub use commands::connection::TOO_MANY_CLIENTS;
 pub use compat::Current;
 pub use compat::records::Records;
 pub use compat::server::Server;
 pub use connection::clients::Endpoints;
-pub use connection::hits::Tally;
 pub use connection::permissions::NO_LOGIN;
-pub use connection::session::{Accepted, Session};
+pub use connection::session::Session;
 pub use connection::stats::Meter;
-pub use execution::change::{PresentValue, Written};
-#[doc(hidden)]
-pub use execution::forwarded::UNKNOWN_SOURCE;
-pub use execution::keyspace::REPLY_LEN_MAX;
+pub use copies::pieces;
+pub use counts::hits::Tally;
+pub use entry::receive::Accepted;
 pub use execution::request::Request;
 pub use execution::run_records::Version;
-pub use execution::run_time::RunTime;
 pub use host::{CURSOR_END, Facts, KeyPage, Member, ProcessorTimes, ServerSettings, Traffic};
+pub use peers::exchange::{Exchange, Peers};
 pub use peers::sentinel::Sentinel;
 pub use pubsub::envelope::Notices;
-pub use pubsub::exchange::{Exchange, Peers};
 pub use pubsub::subscriptions::Outlet;
+#[doc(hidden)]
+pub use requests::forwarded::UNKNOWN_SOURCE;
 pub use script::{SHORT_RUN_MAX, script_start_count, suspend_scripts};
+pub use server_commands::all_keys::after_deletes;
+pub use server_commands::cluster::hash_slot;
 pub use shared::{Appearance, Shared};
+pub use waiters::clients::Alarm;
 
+#[doc(hidden)]
+pub use collections::stream::group::NAME_LEN_MAX as STREAM_NAME_LEN_MAX;
 #[doc(hidden)]
 pub use names::FieldExpiry;
 
@@ -116,12 +122,13 @@ pub use names::FieldExpiry;
 #[doc(hidden)]
 pub use self::{
     applications::{Directory, LocalApplication},
-    connection::database_counts::{Counted, Counts, DatabaseCounts, RECENT},
+    base::memory_limits,
     connection::slow_log::{SLOW_COUNT_MAX, SlowEntry, SlowLog},
+    copies::{copy_reads, piece_body},
+    counts::database_counts::{Counted, Counts, DatabaseCounts, RECENT},
     events::KeyEvent,
-    execution::run,
     pubsub::space::OwnChannels,
+    requests::run,
     system_keys::{EVICTION_KEY, LibraryKeys, peeked_value},
     tracking::registry::VersionOf,
-    types::stream::group::NAME_LEN_MAX as STREAM_NAME_LEN_MAX,
 };

@@ -5,20 +5,21 @@ use std::sync::Arc;
 use names::Numbering;
 
 use crate::applications::Directory;
-use crate::blocking::wait::BlockedClients;
+use crate::base::memory_limits::{ClientBudget, MemoryTurn};
 use crate::cache::EvictionStats;
 use crate::connection::clients::Clients;
 use crate::connection::monitors::Monitors;
 use crate::connection::stats::Stats;
 use crate::functions::KnownCatalog;
 use crate::host::{ConnectionRoom, Ports};
-use crate::memory_limits::{ClientBudget, MemoryTurn};
 use crate::peers::key_counts::ReportedCounts;
 use crate::peers::receivers::RecentReceivers;
 use crate::peers::sentinel::Sentinel;
 use crate::pubsub::subscriptions::Registry;
 use crate::script::cache::{ForwardedSources, ScriptCache};
 use crate::tracking;
+use crate::waiters::clients::BlockedClients;
+use crate::waiters::queues::End;
 
 /// How a server presents itself to clients.
 #[doc(hidden)]
@@ -76,6 +77,12 @@ impl Shared {
             }
             None => self.appearance.is_cluster_mode,
         }
+    }
+
+    /// Closes a connection, also if its client is blocked.
+    pub(crate) fn disconnect(&self, id: i64) {
+        self.clients.kill(id);
+        self.blocked.end(id, End::Closed);
     }
 
     /// Returns `cluster` or `standalone`, for `INFO` and `HELLO`.

@@ -2,11 +2,12 @@
 
 use resp::Arg;
 
-use crate::call::{Call, CallContext, Outcome};
-use crate::commands::transactions::EXEC;
-use crate::execution::request::{Multi, MultiStep, Request, Scope};
-pub use crate::script::skip_turns;
+use crate::base::failure::Outcome;
+use crate::call::{Call, CallContext};
+use crate::execution::request::{EXEC, Multi, MultiStep, Request, Scope};
 use crate::shared::Shared;
+
+pub use crate::script::skip_turns;
 
 /// Seeds the numbers of this thread's scripts, which would otherwise depend on its earlier runs.
 pub fn seed_scripts(seed: u64) {

@@ -10,17 +10,19 @@
 //! | `v` | a random text that changes with `f` |
 //! | `f:NAME`, `v:NAME` | the same for an application |
 
+use collections::PresentValue;
 use names::{Numbering, SYSTEM_DATABASE};
 use resp::{Protocol, Reply, Writer, read_reply};
 
-use crate::call::{Call, CallContext, Failure, Outcome};
+use crate::base::change::Change;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{ReadOnly, Write};
+use crate::base::flag::{Flag, Origin};
+use crate::call::{Call, CallContext};
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, command};
-use crate::execution::change::{Change, PresentValue};
 use crate::execution::keyspace::Keyspace;
 use crate::execution::request::Request;
-use crate::flag::Flag::{ReadOnly, Write};
-use crate::flag::{Flag, Origin};
 use crate::host::{Connection, Retries};
 
 /// The key of the settings of eviction.

@@ -1,100 +1,76 @@
-//! All commands of all families, by name.
+//! Finds commands by name, and numbers them. `entry/families.rs` fills the table.
 //!
 //! Arity, flags and positions of keys are those of Redis. A subcommand has a row of its own:
 //! `object|encoding`.
 
-use std::ptr;
-use std::sync::LazyLock;
+use std::{fmt, ptr};
 
 use foldhash::HashMap;
 
 use crate::command::Command;
-use crate::commands::FAMILIES;
 
-static ALL: LazyLock<Vec<&'static Command>> = LazyLock::new(|| {
-    let mut all: Vec<_> = FAMILIES.iter().copied().flatten().collect();
-    all.sort_by_key(|command| command.name);
-    all
-});
-
-static POSITIONS: LazyLock<HashMap<&'static [u8], usize>> =
-    LazyLock::new(|| all().iter().map(|command| command.name.as_bytes()).zip(0..).collect());
-
-/// The positions by the addresses of the rows, which are quicker to find than names.
-static ROW_POSITIONS: LazyLock<HashMap<usize, usize>> =
-    LazyLock::new(|| all().iter().map(|row| ptr::from_ref(*row).addr()).zip(0..).collect());
+/// Most rows of a table. A server has counters for so many.
+pub(crate) const ROW_COUNT_MAX: usize = 512;
 
 /// No command has a longer name, with that of its subcommand.
 const NAME_LEN_MAX: usize = 32;
 
-/// Returns all commands, ordered by name.
-pub(crate) fn all() -> &'static [&'static Command] {
-    &ALL
+/// The commands that clients can give.
+pub(crate) struct Table {
+    rows: Vec<&'static Command>,
+    positions: HashMap<&'static [u8], usize>,
+    /// The positions by the addresses of the rows, which are quicker to find than names.
+    row_positions: HashMap<usize, usize>,
 }
 
-/// Returns the position in [`all`] of the command with this name, in letters of any case.
-pub(crate) fn position(name: &[u8]) -> Option<usize> {
-    let mut lowercase = [0; NAME_LEN_MAX];
-    let lowercase = lowercase.get_mut(..name.len())?;
-    for (lower, letter) in lowercase.iter_mut().zip(name) {
-        *lower = letter.to_ascii_lowercase();
+impl fmt::Debug for Table {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Table")
     }
-    POSITIONS.get(&*lowercase).copied()
 }
 
-/// Returns the position in [`all`] of a row, or of the command whose form for one key it is.
-pub(crate) fn position_of(row: &Command) -> Option<usize> {
-    let known = ROW_POSITIONS.get(&ptr::from_ref(row).addr()).copied();
-    known.or_else(|| position(row.name.as_bytes()))
-}
+impl Table {
+    pub(crate) fn new(mut rows: Vec<&'static Command>) -> Self {
+        assert!(rows.len() <= ROW_COUNT_MAX, "{} commands need more counters", rows.len());
+        rows.sort_by_key(|command| command.name);
+        let positions = rows.iter().map(|command| command.name.as_bytes()).zip(0..).collect();
+        let row_positions = rows.iter().map(|row| ptr::from_ref(*row).addr()).zip(0..).collect();
+        Self { rows, positions, row_positions }
+    }
 
-/// Returns the command of this name, in letters of any case. A subcommand stands behind a bar.
-pub(crate) fn find(name: &[u8]) -> Option<&'static Command> {
-    all().get(position(name)?).copied()
-}
+    /// Returns all commands, ordered by name.
+    pub(crate) fn all(&self) -> &[&'static Command] {
+        &self.rows
+    }
 
-/// Returns whether commands of this name have subcommands. This looks at all commands.
-pub(crate) fn has_subcommands(name: &[u8]) -> bool {
-    let begins = |command: &&Command| {
-        let parts = command.name.split_once('|');
-        parts.is_some_and(|(first, _)| first.as_bytes().eq_ignore_ascii_case(name))
-    };
-    all().iter().any(begins)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_command_has_one_row_and_is_found_in_any_case() {
-        assert!(all().is_sorted_by(|a, b| a.name < b.name));
-        for command in all() {
-            let found = find(command.name.to_uppercase().as_bytes());
-            assert_eq!(found.map(|found| found.name), Some(command.name));
+    /// Returns the position of the command with this name, in letters of any case.
+    fn position(&self, name: &[u8]) -> Option<usize> {
+        let mut lowercase = [0; NAME_LEN_MAX];
+        let lowercase = lowercase.get_mut(..name.len())?;
+        for (lower, letter) in lowercase.iter_mut().zip(name) {
+            *lower = letter.to_ascii_lowercase();
         }
-        assert!(
-            find(b"swapdb").is_none() && has_subcommands(b"Client") && !has_subcommands(b"get")
-        );
+        self.positions.get(&*lowercase).copied()
     }
 
-    #[test]
-    fn a_file_of_users_can_deny_every_command_that_needs_a_login() {
-        let rows = all().iter().filter(|row| !row.is(crate::flag::Flag::NoAuth));
-        let names: Vec<_> = rows.map(|row| row.name).collect();
-        let listed: Vec<_> = access::DENIABLE_COMMANDS.split_whitespace().collect();
-        assert_eq!(names, listed, "update access/src/commands.txt");
+    /// Returns the position in [`all`](Self::all) of a row, or of the command whose form for one key
+    /// it is.
+    pub(crate) fn position_of(&self, row: &Command) -> Option<usize> {
+        let known = self.row_positions.get(&ptr::from_ref(row).addr()).copied();
+        known.or_else(|| self.position(row.name.as_bytes()))
     }
 
-    #[test]
-    fn keys_are_found_among_arguments() {
-        let keys = |name: &str, count| {
-            find(name.as_bytes()).unwrap().key_indexes(count).collect::<Vec<_>>()
+    /// Returns the command of this name, in letters of any case. A subcommand stands behind a bar.
+    pub(crate) fn find(&self, name: &[u8]) -> Option<&'static Command> {
+        self.rows.get(self.position(name)?).copied()
+    }
+
+    /// Returns whether commands of this name have subcommands. This looks at all commands.
+    pub(crate) fn has_subcommands(&self, name: &[u8]) -> bool {
+        let begins = |command: &&Command| {
+            let parts = command.name.split_once('|');
+            parts.is_some_and(|(first, _)| first.as_bytes().eq_ignore_ascii_case(name))
         };
-        assert_eq!(keys("get", 2), [1]);
-        assert_eq!(keys("mset", 5), [1, 3]);
-        assert_eq!(keys("del", 4), [1, 2, 3]);
-        assert_eq!(keys("rename", 3), [1, 2]);
-        assert!(keys("ping", 2).is_empty());
+        self.rows.iter().any(begins)
     }
 }

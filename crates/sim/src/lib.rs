@@ -6,6 +6,7 @@
 //! | `plan` | what a seed decides |
 //! | `hosts/` | the processes, disks and network around the shipped state machines |
 //! | `workloads/` | the clients |
+//! | `recording/` | a recorder beside any of them, and what must hold of its history |
 //! | `faults/` | what goes wrong, and the operator who repairs it |
 //! | `check/` | what must hold at each step, and of the clients' histories |
 //! | `report`, `measure`, `trace`, `words` | what comes out |
@@ -16,8 +17,8 @@
 //! | `pool` | runs seeds on all processors |
 //!
 //! All but the history checkers and their workload need the feature `simulator`. The example
-//! `simulate` of the package `cluster` is its command line. `tests/scenarios` runs it with chosen
-//! seeds and plans.
+//! `simulate` is its command line, and the example `scale` measures large clusters.
+//! `tests/scenarios` runs it with chosen seeds and plans.
 
 #![allow(
     clippy::unwrap_used,
@@ -52,6 +53,8 @@ pub mod plan;
 pub mod pool;
 #[cfg(feature = "simulator")]
 pub mod queue;
+#[cfg(feature = "simulator")]
+pub mod recording;
 #[cfg(feature = "simulator")]
 pub mod report;
 #[cfg(feature = "simulator")]

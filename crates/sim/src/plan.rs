@@ -12,6 +12,7 @@ use crate::faults::strain::Strain;
 use crate::faults::zones::ZonePlan;
 use crate::hosts::group::GroupPlan;
 use crate::queue::{MS, Nanos, SECOND};
+use crate::recording::RecorderPlan;
 use crate::workloads::transactions::drills::Drill;
 
 /// When appended records are told durable.
@@ -187,6 +188,12 @@ pub struct Plan {
     pub has_events: bool,
     /// Whether keys are evicted, and clients keep caches.
     pub has_caches: bool,
+    /// The recorder that keeps a history of the cluster, if there is one.
+    pub recorder: Option<RecorderPlan>,
+    /// Whether all databases are relaxed, except for `synced_database`.
+    pub has_relaxed: bool,
+    /// The database that stays synced beside the relaxed ones.
+    pub synced_database: Option<u8>,
     /// What slows the cluster down or sets its servers apart.
     pub strain: Strain,
     /// Whether the story is told in full.
@@ -218,7 +225,6 @@ impl Plan {
         let is_slow = (2..6).contains(&kind);
         let slots = if kind < 2 { SLOT_COUNT_MAX } else { slots };
         let config = if is_slow { slow_moves(&mut rng) } else { config(&mut rng) };
-        let strain = Strain::draw(&mut stream(seed, 11));
         let window_len_min = [100, 2_000, 1 << 20][stream(seed, 12).usize(0..3)];
         let config = Config { window_len_min, ..config };
         let rejoin = [1_500, 3_000, 3_000, 10_000][rng.usize(0..4)];
@@ -271,7 +277,10 @@ impl Plan {
             has_comparisons: false,
             has_events: false,
             has_caches: false,
-            strain,
+            recorder: None,
+            has_relaxed: false,
+            synced_database: None,
+            strain: Strain::draw(&mut stream(seed, 11)),
             is_traced: false,
             look_every: 64,
         }

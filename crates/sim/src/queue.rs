@@ -40,6 +40,8 @@ pub enum What {
     Connecting { index: usize, is_made: bool },
     /// The host of a server tries to reach the coordinator.
     EcsConnect { node: usize, boot: u32 },
+    /// A write call returns.
+    WriteDone { node: usize, boot: u32, position: u64 },
     /// A sync ends.
     SyncDone { node: usize, boot: u32, position: u64 },
     /// The system writes back what nobody waits for.
@@ -72,6 +74,8 @@ pub enum What {
     GiveUp { conn: usize, first: usize },
     /// The next fault begins.
     Fault,
+    /// A fault follows an early reply in a slot.
+    StrikeMembers { slot: u16 },
     /// A fault ends.
     FaultEnd { index: usize },
     /// A slot's pair of counters takes its next step.
@@ -88,6 +92,10 @@ pub enum What {
     Transactions(usize, crate::workloads::transactions::Happening),
     /// Something of the feed of events happens at a server.
     Feed(usize, crate::hosts::feed::Happening),
+    /// Something happens to the recorder.
+    Recorder(crate::recording::Happening),
+    /// A server does a task for the recorder, or for a moment.
+    History { node: usize, index: usize },
     /// A process dies in its next step.
     Dies { node: usize, boot: u32 },
     /// A server is put onto the ring.

@@ -69,6 +69,17 @@ pub struct Report {
     pub events: u64,
     /// Keys that were evicted.
     pub evictions: u64,
+    /// The recorder's moments that could be restored, and those that were void.
+    pub moments: u64,
+    pub void_moments: u64,
+    /// How often one was read from a base, and compared with what was committed.
+    pub restored_moments: u64,
+    /// Chains of the history that have ended.
+    pub chain_ends: u64,
+    /// Writes that were answered before their syncs.
+    pub promises: u64,
+    /// Those of them that a power cut has taken.
+    pub lost_promises: u64,
     /// Attempts refused.
     pub refused: u64,
     /// Attempts that ended unknown or with a lost connection.
@@ -114,6 +125,12 @@ impl Report {
         self.members += other.members;
         self.events += other.events;
         self.evictions += other.evictions;
+        self.moments += other.moments;
+        self.void_moments += other.void_moments;
+        self.restored_moments += other.restored_moments;
+        self.chain_ends += other.chain_ends;
+        self.promises += other.promises;
+        self.lost_promises += other.lost_promises;
         self.refused += other.refused;
         self.unknown += other.unknown;
         self.excused += other.excused;

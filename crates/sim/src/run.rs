@@ -19,6 +19,9 @@ const HAPPENINGS_MAX: u64 = 50_000_000;
 /// How long after the faults a slot without a primary may still find one.
 const EXCUSE_AFTER: Nanos = 20 * SECOND;
 
+/// The least time for the final reading of all keys, of which some reads are slow on purpose.
+const READING_TIME_MIN: Nanos = 20 * SECOND;
+
 /// Lives through a plan.
 pub fn run(plan: &Plan) -> Report {
     if plan.is_standalone {
@@ -114,7 +117,8 @@ impl World {
         let is_any_excused = self.truth.iter().any(|truth| truth.is_excused);
         let late = if is_any_excused { self.plan.heal_max } else { 0 };
         let missing_event = || if self.is_reading { self.missing_event() } else { None };
-        match self.unfinished().or_else(|| self.closed_database()).or_else(missing_event) {
+        let missing = self.unfinished().or_else(|| self.closed_database()).or_else(missing_event);
+        match missing.or_else(|| self.missing_moment()) {
             None if self.is_reading => self.is_done = true,
             None if self.are_transactions_settled() => self.read_all(),
             None => {}
@@ -148,6 +152,9 @@ impl World {
     /// Fresh clients read every key once more.
     fn read_all(&mut self) {
         self.is_reading = true;
+        // A cluster that is whole just in time has kept its promise.
+        self.deadline = self.deadline.max(self.now + READING_TIME_MIN);
+        self.retract_lost_replies();
         let mut keys = self.history.keys();
         let is_excused = |key: &[u8]| {
             let slot = slot_of(key, self.plan.slots);
@@ -176,6 +183,8 @@ impl World {
         self.check_transactions();
         self.check_subscriptions();
         let has_queues = self.plan.has_lists && self.plan.drill.is_none() && !self.plan.has_crowds;
+        // The queues have a model of the store, which knows no relaxed databases.
+        let has_queues = has_queues && !self.plan.has_relaxed;
         if self.violation.is_none() && self.plan.has_transactions && has_queues {
             let pins = self.plan.settings.pinned != names::Pinned::NONE;
             let run = if pins { queues::run_with_change_of_form } else { queues::run };

@@ -80,7 +80,9 @@ pub fn message(message: &Message) -> String {
         | Message::Heartbeat(_)
         | Message::Hello { .. }
         | Message::Pull { .. }
-        | Message::Ack { .. } => {
+        | Message::Ack { .. }
+        | Message::AskWritten
+        | Message::Written { .. } => {
             format!("{message:?}")
         }
     }

@@ -16,6 +16,7 @@ use cluster::coordinator::Event as EcsEvent;
 use cluster::{Action, Bytes, Map, ServerId, SlotId};
 use fastrand::Rng;
 
+use crate::check::early_replies::Promises;
 use crate::check::forks::Forks;
 use crate::check::history::History;
 use crate::check::invariants::SlotTruth;
@@ -34,6 +35,7 @@ use crate::hosts::node::Host;
 use crate::measure::Probes;
 use crate::plan::{FAULTS_FROM, Plan, Under};
 use crate::queue::{MS, Nanos, Queue, SECOND, What};
+use crate::recording::Recording;
 use crate::report::{Report, Violation};
 use crate::trace::Trace;
 use crate::workloads::applications::Applications;
@@ -91,6 +93,8 @@ pub struct World {
     pub faults: Faults,
     /// What is known of each slot.
     pub truth: Vec<SlotTruth>,
+    /// What each slot has answered before its sync.
+    pub promises: Vec<Promises>,
     /// What is known of old and forged copies.
     pub forks: Forks,
     /// The values that must outlast those faults.
@@ -115,6 +119,8 @@ pub struct World {
     pub threads: Threads,
     /// The feeds of events, and their subscribers.
     pub feeds: Feeds,
+    /// The recorder, and what is under way for it.
+    pub recording: Recording,
     /// The writers of the load.
     pub crowd: Crowd,
     /// The restarts.
@@ -131,7 +137,7 @@ pub struct World {
     pub changes: u64,
     /// When the faults ended.
     pub healed_at: Nanos,
-    /// By when all must be whole.
+    /// By when all must be whole, and after that, by when all keys must be read.
     pub deadline: Nanos,
     /// Whether the run has come to its end.
     pub is_done: bool,
@@ -188,6 +194,7 @@ impl World {
             asked: Vec::new(),
             faults: Faults::new(node_count, plan.rng(5)),
             truth: (0..plan.slots).map(|_| SlotTruth::default()).collect(),
+            promises: (0..plan.slots).map(|_| Promises::default()).collect(),
             forks: Forks::default(),
             losses: Losses::default(),
             doubtful_keys: BTreeSet::new(),
@@ -200,6 +207,7 @@ impl World {
             threads: Threads::new(plan, &transactions),
             transactions,
             feeds: Feeds::new(plan),
+            recording: Recording::new(plan),
             crowd: Crowd::default(),
             restarter: Restarter::new(plan.rng(41)),
             probes: Probes::default(),
@@ -214,6 +222,11 @@ impl World {
             client_actions: Vec::new(),
             plan: plan.clone(),
         }
+    }
+
+    /// Returns a server's place among the nodes.
+    pub fn node_of(&self, id: ServerId) -> usize {
+        self.servers.iter().position(|host| host.id == id).unwrap()
     }
 
     /// Returns the coordinator's place among the nodes.
@@ -247,6 +260,7 @@ impl World {
         self.begin_pipelines();
         self.begin_transactions();
         self.begin_applications();
+        self.begin_recording();
         for node in 0..self.servers.len() {
             let at = self.net_rng.u64(0..=200 * MS);
             self.queue.push(at, What::Start { node, boot: 0 });
@@ -282,6 +296,7 @@ impl World {
             | What::Hear { node, .. }
             | What::Turn { node, .. }
             | What::GossipTick { node, .. }
+            | What::WriteDone { node, .. }
             | What::SyncDone { node, .. }
             | What::Persisted { node, .. }
             | What::ReadDone { node, .. }
@@ -293,6 +308,7 @@ impl World {
             | What::Group(Happening::LinkClosed { node, .. })
             | What::Transactions(node, _)
             | What::Feed(node, _)
+            | What::History { node, .. }
             | What::TellMap { node, .. } => Some(node),
             What::Group(
                 Happening::Tick { machine, .. }
@@ -324,13 +340,16 @@ impl World {
     /// Lets one thing happen.
     pub fn happen(&mut self, what: What) {
         let _entered = self.plan.has_transactions.then(|| self.threads.enter(self.now));
-        if let Some(node) = self.waits_for(&what) {
-            let until = self.faults.paused_until[node].max(self.locked_until(node, &what));
-            if until > self.now {
-                self.queue.push(until, what);
-                return;
-            }
+        let waits_until = self
+            .waits_for(&what)
+            .map_or(0, |node| self.faults.paused_until[node].max(self.locked_until(node, &what)));
+        if waits_until > self.now {
+            return self.queue.push(waits_until, what);
         }
+        self.dispatch(what);
+    }
+
+    fn dispatch(&mut self, what: What) {
         match what {
             What::Tick { node, boot } => {
                 self.tick(node, boot);
@@ -351,6 +370,7 @@ impl World {
             What::Closed { conn, end } => self.closed(conn, end),
             What::Connecting { index, is_made } => self.connecting(index, is_made),
             What::EcsConnect { node, boot } => self.connect_ecs(node, boot),
+            What::WriteDone { node, boot, position } => self.write_done(node, boot, position),
             What::SyncDone { node, boot, position } => self.sync_done(node, boot, position),
             What::WriteBack { node, boot } => self.write_back(node, boot),
             What::Persisted { node, boot } => self.persisted(node, boot),
@@ -368,6 +388,7 @@ impl World {
             What::EcsStart { .. } => self.restart_ecs(),
             What::GiveUp { conn, first } => self.give_up(conn, first),
             What::Fault => self.next_fault(),
+            What::StrikeMembers { slot } => self.strike_members(slot),
             What::FaultEnd { index } => self.end_fault(index),
             What::Dies { node, boot } => self.dies(node, boot),
             What::Join { node } => self.join(node),
@@ -386,6 +407,8 @@ impl World {
             What::Visit => self.visit_database(),
             What::Transactions(_, happening) => self.happen_to_transactions(happening),
             What::Feed(node, happening) => self.happen_to_feed(node, happening),
+            What::Recorder(happening) => self.happen_to_recorder(happening),
+            What::History { node, index } => self.do_history_task(node, index),
             What::Restart => self.next_restart(),
             What::Terminate { node } => self.terminate(node),
             What::Stopping { node, boot } => self.continue_stop(node, boot),

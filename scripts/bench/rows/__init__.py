@@ -1,11 +1,11 @@
 """The rows. Each module answers one question."""
 
 from row import Row
-from rows import cache, cluster, counts, data, failover, features, large, large_slot, moving, standalone
+from rows import cache, cluster, counts, data, failover, features, history, large, large_slot, moving, relaxed, standalone
 from settings import Settings
 
 
 def all_rows(settings: Settings) -> list[Row]:
     """Returns the rows in the order in which they run. Those that write the most come last."""
-    questions = (counts.rows, standalone.rows, cluster.rows, failover.rows, features.rows, cache.rows, moving.rows, large.rows, data.rows, large_slot.rows)
-    return [row for rows in questions for row in rows(settings)]
+    questions = (counts, standalone, cluster, relaxed, failover, features, cache, moving, history, large, data, large_slot)
+    return [row for question in questions for row in question.rows(settings)]

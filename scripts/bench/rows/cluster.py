@@ -139,7 +139,9 @@ def pinned_rows() -> list[Row]:
         row("pin6-job", "job, over six servers", Rate(JOBS), server_count=6),
         *(row(f"pin6-{name}-2ms", f"{title}, over six servers", measure, 2, server_count=6) for name, title, measure in operations[:2]),
     ]
-    return [replace(one, ours=replace(PINNED, server_count=one.ours.server_count), is_new=True) for one in spread]
+    pinned = [replace(one, ours=replace(PINNED, server_count=one.ours.server_count), is_new=True) for one in spread]
+    # Sidekiq needs no votes in either form, so pinning must at least cost it nothing.
+    return [replace(one, peers={**one.peers, "spread": CLUSTER}) if one.name == "pin3-sidekiq-2ms" else one for one in pinned]
 
 
 def rows(_: Settings) -> list[Row]:

@@ -17,6 +17,7 @@ apps: {}
 #    # As the flags of `kvclient app apply`.
 #    maxmemory: 2GiB
 #    policy: noeviction
+#    durability: synced
 #    databases: 1
 #    clusterClients: false
 #    # Databases to take over with their keys, in place of new ones.
@@ -122,7 +123,7 @@ monitoring:
   enabled: false
   labels: {}
 
-# The pods of backups, and of the hooks.
+# The pods of backups, and of the hooks. The recorder has their nodeSelector and tolerations.
 jobs:
   resources: {}
   nodeSelector: {}
@@ -145,3 +146,18 @@ backup:
     # How many of the newest backups stay, at the remote or else on the claim. 0 keeps all.
     # Beyond them, the newest that is over twice as large as the new one stays too.
     keepCount: 0
+
+# A recorder that keeps a history on a volume of its own, from which any moment can be restored.
+history:
+  enabled: false
+  # As the flags of `kvclient backup --follow`.
+  keep: 7d
+  every: 10s
+  withCaches: false
+  # Plan for two copies of the data and more, and for the changes of `keep` and up to a week besides.
+  storage:
+    size: 50Gi
+    className: ""
+  # A restore or a verify in its pod holds the keys of about 1 GiB of data in memory.
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}

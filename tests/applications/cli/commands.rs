@@ -86,11 +86,11 @@ impl Site<'_> {
         assert_eq!(self.ask(&old, "CONFIG GET maxmemory"), "maxmemory 4294967296");
         let listed = self.run("app list").succeeded().stdout;
         let rows: Vec<Vec<_>> = listed.lines().map(|it| it.split_whitespace().collect()).collect();
-        let heads = "name form policy data connections requests/s errors/s slow/s";
+        let heads = "name form policy durability data connections requests/s errors/s slow/s";
         let form = if self.servers.len() > 1 { "pinned" } else { "spread" };
         assert_eq!(rows[0].join(" "), heads);
-        assert_eq!(rows[1][..3], ["pages", "spread", "allkeys-lfu"]);
-        assert_eq!(rows[2][..3], ["shop", form, "noeviction"]);
+        assert_eq!(rows[1][..4], ["pages", "spread", "allkeys-lfu", "relaxed"]);
+        assert_eq!(rows[2][..4], ["shop", form, "noeviction", "synced"]);
         assert!(listed.contains(" of 4 GiB"), "{listed}");
         assert_eq!(json(self.run("app list --json"))[1]["name"], "shop");
         eventually("the keys are counted", || json(self.run("app show shop --json"))["keys"] == 2);

@@ -6,7 +6,7 @@ use super::production::{Home, Production};
 use super::site::{QUEUE, Site};
 
 /// Asserts that a cluster has all protected keys, and the busy queue as it was at one moment.
-fn assert_restored(site: &Site, cluster: &Production) {
+pub(super) fn assert_restored(site: &Site, cluster: &Production) {
     for keys in site.protected() {
         keys.assert_kept(&mut cluster.connect_to(keys.home));
     }
@@ -17,7 +17,8 @@ pub(super) fn back_up_and_restore(site: &mut Site) {
     let page = Page::of_guide("back-up");
     let restore = |end| page.inline("kvclient restore --cluster", end);
     let mut shell = site.production.shell();
-    let commands = &mut page.commands();
+    let commands = &mut page.section("Back up").commands();
+    commands.extend(page.section("Back up to object storage").commands());
     let names = shell.run_through(commands, "rclone lsf");
     let name = names.lines().rfind(|name| name.ends_with(".age")).unwrap();
     site.wait_for_neighbours();

@@ -10,7 +10,7 @@
 //! | `shell` | a terminal in which a reader types the commands |
 //! | `neighbours` | keys, a queue, a cache and a subscriber, which expect no loss and no error |
 //! | `site` | that cluster with those neighbours |
-//! | `applications`, `moving`, `pinning`, `backups` | the recipes |
+//! | `applications`, `moving`, `pinning`, `backups`, `histories` | the recipes |
 //! | `monitoring`, `sizing` | recipes with tests of their own, which need no neighbours |
 //!
 //! **A new command on one of these pages runs by itself. A new page needs a function in
@@ -19,6 +19,7 @@
 
 mod applications;
 mod backups;
+mod histories;
 mod monitoring;
 mod moving;
 mod neighbours;
@@ -34,12 +35,12 @@ use harness::{has_command, skip};
 use site::Site;
 
 /// The programs that the recipes call, besides ours.
-const PROGRAMS: [&str; 5] = ["age", "rclone", "redis-cli", "redis-server", "zstd"];
+const PROGRAMS: [&str; 6] = ["age", "rclone", "redis-cli", "redis-server", "sidekiq", "zstd"];
 
 type Recipe = fn(&mut Site);
 
 /// In their order: each finds what the earlier ones have left.
-const RECIPES: [(&str, Recipe); 7] = [
+const RECIPES: [(&str, Recipe); 8] = [
     ("several applications", applications::add_change_adopt_and_remove),
     ("a cache", applications::add_a_cache),
     ("move from Redis", moving::move_into_an_application_and_back),
@@ -47,10 +48,11 @@ const RECIPES: [(&str, Recipe); 7] = [
     ("plain databases", pinning::give_and_pin_databases),
     ("pin sessions", pinning::pin_sessions_that_fill_most_of_the_limit),
     ("back up and restore", backups::back_up_and_restore),
+    ("a flush and a lost site", histories::take_back_a_flush_and_survive_the_site),
 ];
 
 #[test]
-#[ignore = "heavy: two clusters, and needs rclone, age and zstd"]
+#[ignore = "heavy: two clusters, and needs rclone, age, zstd and Sidekiq"]
 fn the_guides_recipes_lose_no_protected_key_and_disturb_no_other_client() {
     if !PROGRAMS.into_iter().all(has_command) {
         return skip(&format!("the recipes need {}", PROGRAMS.join(", ")));

@@ -4,6 +4,7 @@
 
 use std::collections::VecDeque;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::PathBuf;
 use std::process::Command;
 use std::{env, fs};
 
@@ -46,6 +47,11 @@ impl<'p> Shell<'p> {
         fs::write(&kvclient, script).unwrap();
         fs::set_permissions(kvclient, fs::Permissions::from_mode(0o755)).unwrap();
         Self { place, followers: Vec::new(), redises: Vec::new(), home }
+    }
+
+    /// Returns where a file of this terminal's folder lies.
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.home.path().join(name)
     }
 
     fn bash(&self, script: &str) -> Command {
@@ -98,7 +104,8 @@ impl<'p> Shell<'p> {
         output
     }
 
-    fn start(&self, command: &str) -> Running {
+    /// Starts a command, which runs until the result is dropped.
+    pub(super) fn start(&self, command: &str) -> Running {
         eprintln!("$ {command} &");
         Running::start(&mut self.bash(&format!("source ~/.variables\nexec {command}")))
     }

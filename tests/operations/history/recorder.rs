@@ -1,144 +1,21 @@
 //! `backup --follow`, and what `restore --at` and `verify` make of its folder.
 
-use std::fs::{self, File};
-use std::net::SocketAddr;
+use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
-use std::time::{SystemTime, UNIX_EPOCH};
 
-use harness::binaries::binary;
 use harness::cluster::free_address;
 use harness::resp::Resp;
 use harness::secrets::Secrets;
 use harness::tool::Group;
-use harness::wait::{DEADLINE, eventually_some};
-use harness::{Ended, Launch, Server, Setup, eventually, folder, run};
-use rustix::process::Signal;
-use tempfile::TempDir;
+use harness::{Launch, Server, Setup, eventually, run};
 
-const FLAGS: [&str; 2] = ["--sync", "never"];
-
-const FOLLOW: &str = "backup --to past --follow --every 1s";
-
-const ACCOUNT_COUNT: usize = 30;
+use super::site::{
+    FLAGS, FOLLOW, Site, execute, password_in, shown_time_of, stop, text, time_in, time_ms_of,
+};
 
 const LIBRARY: &str = "#!lua name=lib\nredis.register_function('seven', function() return 7 end)";
-
-/// A machine on which `kvclient` runs, two hours east of UTC. Its history is the folder `past`.
-struct Site(TempDir);
-
-impl Site {
-    fn new() -> Self {
-        Self(folder())
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
-    }
-
-    fn command(&self, server: &Server, words: &str) -> Command {
-        let mut command = Command::new(binary("kvclient"));
-        command.args(["-s", &server.address().to_string()]);
-        command.args(["--timeout", &DEADLINE.as_secs().to_string()]);
-        command.args(words.split(' ')).current_dir(&self.0).env("TZ", "EET-2");
-        command
-    }
-
-    fn run(&self, server: &Server, words: &str) -> Ended {
-        run(&mut self.command(server, words)).succeeded()
-    }
-
-    /// Runs a `kvclient` that must end with `code`, and say all `texts`.
-    fn fails(&self, server: &Server, words: &str, code: i32, texts: &[&str]) {
-        let ended = run(&mut self.command(server, words));
-        let says_all = texts.iter().all(|text| ended.stderr.contains(text));
-        assert!(ended.code() == code && says_all, "{words}: {texts:?}: {ended:?}");
-    }
-
-    fn record(&self, server: &Server, words: &str) -> Group {
-        let log = File::options().create(true).append(true).open(self.path("log")).unwrap();
-        Group::spawn(self.command(server, words).stderr(log))
-    }
-
-    fn log(&self) -> String {
-        fs::read_to_string(self.path("log")).unwrap()
-    }
-
-    /// Returns the names of the history's files that end so, in order.
-    fn files(&self, ending: &str) -> Vec<String> {
-        let entries = fs::read_dir(self.path("past")).into_iter().flatten();
-        let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-        let mut names: Vec<_> = names.filter(|name| name.ends_with(ending)).collect();
-        names.sort();
-        names
-    }
-
-    /// Waits for a moment that has all writes so far, and returns its time in UTC.
-    fn moment(&self, server: &Server) -> String {
-        let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
-        let mut own = Resp::connect(server.address());
-        eventually_some("a new moment is recorded", || {
-            // An idle source would get its next file in a minute.
-            own.last_of("SELECT 15,SET tick 1");
-            let newest = self.files(".moment").pop()?;
-            (u128::from(time_ms_of(&newest)) > now_ms + 100).then(|| time_of(&newest))
-        })
-    }
-
-    /// Adds an application, and returns its password.
-    fn add(&self, server: &Server, words: &str) -> String {
-        password_in(&self.run(server, &format!("app add {words}")).stdout)
-    }
-}
-
-fn time_ms_of(file: &str) -> u64 {
-    file[28..41].parse().unwrap()
-}
-
-/// Returns the time of an increment as `date` writes it in a zone.
-fn time_in(zone: &str, form: &str, file: &str) -> String {
-    let time = format!("--date=@{}.{}", &file[28..38], &file[38..41]);
-    run(Command::new("date").args([&time, form]).env("TZ", zone)).succeeded().stdout.trim().into()
-}
-
-fn time_of(file: &str) -> String {
-    time_in("UTC", "+%FT%T.%3NZ", file)
-}
-
-fn shown_time_of(file: &str) -> String {
-    time_in("EET-2", "+%FT%T.%3N%:z", file)
-}
-
-fn password_in(text: &str) -> String {
-    let rest = &text[text.find("rca_").unwrap_or_else(|| panic!("no password in {text}"))..];
-    rest.chars().take_while(|it| it.is_ascii_alphanumeric() || *it == '_').collect()
-}
-
-/// Executes requests that are separated by commas, on a new connection. Returns their replies.
-fn execute(server: &Server, requests: &str) -> Vec<String> {
-    let mut own = Resp::connect(server.address());
-    let execute = |request: &str| {
-        let reply = own.ask(&request.split_whitespace().collect::<Vec<_>>());
-        let reply = String::from_utf8_lossy(&reply).into_owned();
-        assert!(!reply.starts_with('-'), "{request}: {reply}");
-        reply
-    };
-    requests.split(',').map(execute).collect()
-}
-
-/// Returns the string that the last of these requests answers.
-fn text(server: &Server, requests: &str) -> Option<String> {
-    execute(server, requests).pop().unwrap().lines().nth(1).map(str::to_owned)
-}
-
-fn stop(mut recorder: Group) {
-    recorder.signal(Signal::TERM);
-    assert!(eventually_some("the recorder ends", || recorder.ended()).success());
-}
 
 #[test]
 fn each_moment_comes_back_with_all_types_deletes_flushes_and_functions_r131() {
@@ -393,6 +270,50 @@ fn a_damaged_missing_or_foreign_file_is_named_with_the_last_moment_r135() {
     assert_eq!(text(target, "GET text").unwrap(), "2");
 }
 
+/// Replaces texts of the same length in a file, and gives its frames the right checksums again.
+fn falsify(path: &Path, changes: [(&str, &str); 2]) {
+    let mut bytes = fs::read(path).unwrap();
+    for (old, new) in changes {
+        let offset = bytes.windows(old.len()).position(|it| it == old.as_bytes()).unwrap();
+        bytes[offset..][..new.len()].copy_from_slice(new.as_bytes());
+    }
+    let shift = |crc: u32, _| (crc >> 1) ^ ((crc & 1) * 0xedb8_8320);
+    let add_byte = |crc: u32, byte: &u8| (0..8).fold(crc ^ u32::from(*byte), shift);
+    let mut crc = u32::MAX;
+    let mut offset = "RINGCASK HISTORY\n".len();
+    while offset < bytes.len() {
+        let len = u32::from_le_bytes(bytes[offset..][..4].try_into().unwrap());
+        let end = offset + 4 + usize::try_from(len).unwrap();
+        crc = bytes[offset..end].iter().fold(crc, add_byte);
+        bytes[end..][..4].copy_from_slice(&(!crc).to_le_bytes());
+        offset = end + 4;
+    }
+    fs::write(path, bytes).unwrap();
+}
+
+#[test]
+fn verify_names_the_keys_in_which_two_bases_differ_r135() {
+    let server = &Server::start(&FLAGS);
+    let site = Site::new();
+    execute(server, "MSET changed right-value right-name 1 same 1");
+    let recorder = site.record(server, FOLLOW);
+    site.moment(server);
+    stop(recorder);
+
+    // A recorder that misses its base reads another.
+    let base = site.path("past").join(&site.files(".base")[0]);
+    fs::rename(&base, site.path("hidden")).unwrap();
+    let recorder = site.record(server, FOLLOW);
+    site.moment(server);
+    stop(recorder);
+    fs::rename(site.path("hidden"), &base).unwrap();
+    assert!(site.run(server, "verify past").stdout.contains("is the same from"));
+
+    falsify(&base, [("right-value", "wrong-value"), ("right-name", "wrong-name")]);
+    let said = ["differs from", "in 3 records", "key changed", "key right-name", "key wrong-name"];
+    site.fails(server, "verify past", 1, &said);
+}
+
 #[test]
 fn a_second_recorder_and_a_wrong_folder_or_option_are_refused() {
     let server = &Server::start(&FLAGS);
@@ -416,16 +337,25 @@ fn a_second_recorder_and_a_wrong_folder_or_option_are_refused() {
 }
 
 #[test]
-fn a_recorder_uses_tls_and_needs_the_permissions_of_a_backup() {
-    let secrets = Secrets::new(&["saver admin read", "app read write"]);
-    let server = secrets.server("TLS USERS");
+fn a_recorder_and_a_backup_of_one_moment_use_tls_and_need_permissions() {
+    let secrets = Secrets::new(&["saver admin read", "app read write", "plain admin read db=0-15"]);
+    let setup = Setup::steady(2).with_ecs(&["--replicas", "1"]).with_clients(secrets.config());
+    let cluster = setup.with_all(secrets.flags("TLS USERS SECRET")).start();
+    let server = &cluster.servers[0];
     let command = |user: &str, words: &str| {
         let access = format!("-s {} --tls-ca certs/ca.pem --user {user}", server.address());
         let mut command = secrets.command(&format!("kvclient {access} --timeout 60 {words}"));
         command.env("RINGCASK_PASSWORD", format!("{user}-word"));
         command
     };
-    for (user, said) in [("app", "permission denied"), ("nobody", "cannot keep a history")] {
+    // Without a moment, two servers would be read with a note.
+    let said = run(&mut command("plain", "backup --to file")).succeeded().stderr;
+    assert!(said.starts_with("saved 0 keys"), "{said}");
+    for (user, said) in [
+        ("app", "permission denied"),
+        ("plain", "without db="),
+        ("nobody", "cannot keep a history"),
+    ] {
         let ended = run(&mut command(user, FOLLOW));
         assert!(ended.code() == 1 && ended.stderr.contains(said), "{ended:?}");
     }
@@ -436,64 +366,4 @@ fn a_recorder_uses_tls_and_needs_the_permissions_of_a_backup() {
     run(&mut command("root", "delete text")).succeeded();
     run(&mut command("root", "restore --cluster past")).succeeded();
     assert_eq!(run(&mut command("root", "get text")).stdout, "secret");
-}
-
-/// Moves money between accounts of several slots, and notes the number of each transfer, until told to stop.
-fn transfer_money(address: SocketAddr, client: usize, is_stopped: &AtomicBool) {
-    let mut own = Resp::connect(address);
-    let mut number = 0;
-    while !is_stopped.load(Ordering::Relaxed) {
-        let from = fastrand::usize(..ACCOUNT_COUNT);
-        let to = fastrand::usize(..ACCOUNT_COUNT);
-        let requests = format!("MULTI,DECR a{from},INCR a{to},RPUSH done{client} {number},EXEC");
-        // One that has failed may be executed nevertheless, so its number may appear twice.
-        number += u64::from(own.last_of(&requests).starts_with(':'));
-    }
-}
-
-#[test]
-fn each_moment_has_whole_transactions_in_order_through_crashes_and_a_join_r129() {
-    let mut cluster = Setup::of(3).with_servers(&FLAGS).start();
-    let site = Site::new();
-    let mut recorder = site.record(&cluster.servers[0], FOLLOW);
-    let is_stopped = Arc::new(AtomicBool::new(false));
-    let clients = [1, 2].map(|client| {
-        let address = cluster.servers[client].address();
-        let is_stopped = Arc::clone(&is_stopped);
-        thread::spawn(move || transfer_money(address, client, &is_stopped))
-    });
-    let wait_for_moments = |server: &Server| (0..3).for_each(|_| drop(site.moment(server)));
-    wait_for_moments(&cluster.servers[1]);
-    cluster.servers[0].kill();
-    wait_for_moments(&cluster.servers[1]);
-    recorder.kill();
-    let recorder = site.record(&cluster.servers[1], FOLLOW);
-    cluster.start_server(cluster.launch());
-    wait_for_moments(&cluster.servers[1]);
-    is_stopped.store(true, Ordering::Relaxed);
-    clients.into_iter().for_each(|client| client.join().unwrap());
-    stop(recorder);
-    drop(cluster);
-
-    let target = &Server::start(&FLAGS);
-    let mut own = Resp::connect(target.address());
-    let mut transfer_counts = Vec::new();
-    for file in site.files(".moment") {
-        execute(target, "FLUSHALL");
-        site.run(target, &format!("restore --cluster past --at {}", time_of(&file)));
-        let balance = |account| own.number(&format!("INCRBY a{account} 0")).unwrap();
-        assert_eq!((0..ACCOUNT_COUNT).map(balance).sum::<i64>(), 0, "{file}");
-        let mut transfer_count = 0;
-        for client in [1, 2] {
-            let done = own.words(&format!("LRANGE done{client} 0 -1"));
-            let mut numbers: Vec<usize> = done.lines().flat_map(str::parse).collect();
-            numbers.sort_unstable();
-            numbers.dedup();
-            assert!(numbers.iter().copied().eq(0..numbers.len()), "{file}: {done}");
-            transfer_count += numbers.len();
-        }
-        transfer_counts.push(transfer_count);
-    }
-    assert!(transfer_counts.is_sorted() && transfer_counts.first() < transfer_counts.last());
-    assert_eq!(site.files(".base").len(), 1, "{}", site.log());
 }

@@ -9,7 +9,7 @@ use harness::resp::Resp;
 use harness::{Server, Setup, has_command, skip};
 
 use super::requests::{SUFFIXES, TYPES, draw_pipeline};
-use super::sum_of;
+use super::{relax, sum_of};
 use crate::redis::replies::start_redis;
 
 const PIPELINE_COUNT: usize = 250;
@@ -140,4 +140,15 @@ fn every_way_of_three_servers_with_one_pinned_database_has_the_results_of_redis_
 #[test]
 fn every_way_of_six_servers_with_pinned_databases_has_the_results_of_redis_r105() {
     compare_cluster(&Setup::steady(6).with_ecs(&["--pin=0,1"]));
+}
+
+#[test]
+fn every_way_of_three_servers_with_relaxed_databases_has_the_results_of_redis_r141() {
+    // One of the two databases is pinned. Without syncs no write would be answered early.
+    let setup = Setup::steady(3).with_ecs(&["--pin=1"]).with_servers(&["--ordered-pipelines"]);
+    compare(|flags, check| {
+        let cluster = setup.clone().with_servers(flags).start();
+        relax(&cluster.servers);
+        check(&cluster.servers);
+    });
 }

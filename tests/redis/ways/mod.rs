@@ -9,12 +9,20 @@ mod results;
 use harness::resp::Resp;
 use harness::{Launch, Server, Setup};
 
-/// Runs a check on a standalone server, on three servers and on six.
+/// Runs a check on a standalone server, on three servers and on six, and in relaxed databases.
 fn in_each_layout(flags: &[&str], check: impl Fn(&[Server])) {
     check(&[Launch::new(flags).start()]);
     for count in [3, 6] {
         check(&Setup::steady(count).with_servers(flags).start().servers);
     }
+    let cluster = Setup::steady(3).with_servers(flags).start();
+    relax(&cluster.servers);
+    check(&cluster.servers);
+}
+
+/// Makes the databases that these tests use relaxed.
+fn relax(servers: &[Server]) {
+    assert_eq!(client_at(servers, 0).words("CONFIG SET relaxed-databases 0,1"), "+OK\r\n");
 }
 
 /// Connects to the server whose turn it is.

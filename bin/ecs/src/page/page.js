@@ -189,9 +189,13 @@ function activityCells({ connections, recent }) {
   ];
 }
 
+function policyOf(one) {
+  return one.is_relaxed ? `${one.policy}, relaxed` : one.policy;
+}
+
 function applicationRow(one) {
   const isWell = one.warnings.length === 0;
-  const name = make('span', {}, one.name, make('small', {}, `${one.is_pinned ? 'pinned' : 'spread'}, ${one.policy}`));
+  const name = make('span', {}, one.name, make('small', {}, `${one.is_pinned ? 'pinned' : 'spread'}, ${policyOf(one)}`));
   const state = make('span', { class: `figure state ${isWell ? 'good' : 'warn'}` }, isWell ? 'well' : 'needs care');
   const text = bytes(one.bytes) + (one.max_bytes > 0 ? ` of ${bytes(one.max_bytes)}` : '');
   const data = make('span', { class: 'figure' }, text);
@@ -279,6 +283,14 @@ function backupLine(servers, status) {
   return `Last backup: ${time}${without > 0 ? `, without ${count(without, 'server')}` : ''}`;
 }
 
+// Returns a line with the age of the newest moment, if a history is kept.
+function historyLines({ history }) {
+  if (!history) return [];
+  const [seconds, unit] = [[86400, 'day'], [3600, 'hour'], [60, 'minute']].find(([one]) => history.age_s >= 2 * one) ?? [1, 'second'];
+  const age = count(Math.floor(history.age_s / seconds), unit);
+  return [history.restorable_at_ms === null ? `History: no moment yet, ${age} after its start` : `History: the newest moment is ${age} old`];
+}
+
 function show(status) {
   const { group } = status;
   const isLeader = 'servers' in status;
@@ -311,7 +323,8 @@ function showCluster(status) {
   drawRing(servers, all);
   const hints = status.hints.map(hintOf);
   find('warnings').replaceChildren(...(hints.length ? hints : [make('li', {}, 'Nothing.')]));
-  find('data').replaceChildren(...[...keyLines(servers, status), backupLine(servers, status)].map((line) => make('li', {}, line)));
+  const data = [...keyLines(servers, status), backupLine(servers, status), ...historyLines(status)];
+  find('data').replaceChildren(...data.map((line) => make('li', {}, line)));
   find('moves').replaceChildren(...status.moves.map((move) => moveOf(move, names)));
   find('copying').hidden = status.moves.length === 0;
   find('servers').replaceChildren(...servers.map((server) => row(server, all, status.free_disk_bytes[server.id])));
@@ -322,7 +335,7 @@ function showCluster(status) {
 
 function showDatabases(databases) {
   const cellsOf = (one) => [
-    String(one.database), one.is_pinned ? 'pinned' : 'spread', number(one.keys), bytes(one.bytes), one.policy, ...activityCells(one),
+    String(one.database), one.is_pinned ? 'pinned' : 'spread', number(one.keys), bytes(one.bytes), policyOf(one), ...activityCells(one),
   ];
   find('in-use').hidden = databases.length === 0;
   find('databases').replaceChildren(...databases.map((one) => rowOf(DATABASE_HEADS, cellsOf(one))));

@@ -15,7 +15,7 @@ use std::time::Instant;
 
 use access::CertificateTerms;
 use cluster::SKEW_MAX_MS;
-use cluster::coordinator::{ApplicationStatus, AsideFolder, DatabaseStatus, Space};
+use cluster::coordinator::{ApplicationStatus, AsideFolder, DatabaseStatus, HistoryStatus, Space};
 
 use connections::Connections;
 use memory::ServerMemory;
@@ -44,6 +44,8 @@ pub(crate) struct ServerFacts {
     pub(crate) warnings: Vec<String>,
     pub(crate) aside: Vec<AsideFolder>,
     pub(crate) last_backup_at_s: Option<u64>,
+    /// The state of the history at the time of the answer.
+    pub(crate) history: Option<HistoryStatus>,
     /// The keys of each database in the slots that it leads, if it was asked for them.
     pub(crate) key_counts: Option<Vec<u64>>,
     /// Its share of the databases. `None` from a server before version 0.1.14.
@@ -78,6 +80,7 @@ impl ServerFacts {
             warnings: warnings(address, info),
             aside: aside_folders(info),
             last_backup_at_s: number(info, "last_backup_at_s"),
+            history: HistoryStatus::from_info(|name| number(info, name)),
             key_counts: None,
             databases: None,
             applications: Vec::new(),

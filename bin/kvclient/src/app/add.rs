@@ -109,6 +109,7 @@ fn add_new(
             "{name} exists already; `app set {name}` changes it, and `app password {name}` prints its address with a new password"
         ))));
     }
+    let is_first = admin.list()?.iter().all(|other| other.name == name);
     let mut steps = || -> Result<_, Answer> {
         forms::prepare(admin, name, options, present)?;
         // Nothing may fail between storing a new password and printing it.
@@ -129,7 +130,7 @@ fn add_new(
     report.add_address(name, &addresses, stored.new_password.as_deref());
     let notes = [
         (admin.client.config().credentials.is_none(), WITHOUT_USERS),
-        (true, OLD_BACKUPS),
+        (is_first, OLD_BACKUPS),
         (options.adopted.is_some(), SHARED_CHANNELS),
     ];
     report.notes.extend(notes.iter().filter(|(holds, _)| *holds).map(|(_, it)| (*it).to_owned()));
@@ -141,6 +142,7 @@ fn agrees(present: &Description, options: &Options) -> bool {
     options.kind.is_none_or(|kind| kind == present.kind)
         && options.len_max.is_none_or(|len| len == present.rule.len_max)
         && options.policy.is_none_or(|policy| policy == present.rule.policy)
+        && options.durability.is_none_or(|it| it == present.durability)
         && options.database_count.is_none_or(|it| usize::from(it) == present.databases.len())
         && options.has_cluster_clients.is_none_or(|it| it == present.has_cluster_clients)
 }

@@ -7,10 +7,10 @@ use applications::{Kind, Options, check_name};
 use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgGroup, Args, Command, Subcommand};
-use eviction::Policy;
+use eviction::{Durability, Policy};
 use names::DATABASE_COUNT;
 
-use crate::cluster::cache::{parse_limit, parse_policy};
+use crate::cluster::cache::{parse_durability, parse_limit, parse_policy};
 use crate::keys::parse_database;
 
 /// The arguments of `app`.
@@ -41,7 +41,7 @@ pub(super) enum Verb {
     },
     /// Change an application's settings. Another form, or fewer databases, needs empty databases.
     #[command(group = any_of(&[
-        "queue", "store", "cache", "maxmemory", "policy", "databases", "cluster_clients",
+        "queue", "store", "cache", "maxmemory", "policy", "durability", "databases", "cluster_clients",
     ]))]
     Set {
         /// The application.
@@ -90,7 +90,7 @@ pub(super) struct Settings {
     /// For data that must stay: spread over all servers, and nothing is evicted.
     #[arg(long, conflicts_with = "cache")]
     store: bool,
-    /// For a cache: spread over all servers, with the policy allkeys-lru.
+    /// For a cache: spread over all servers, with the policy allkeys-lru, and relaxed.
     #[arg(long)]
     cache: bool,
     /// The most live bytes of one copy of its data, such as 4GiB; 0 for no limit [default: 1GiB, for a new application].
@@ -99,6 +99,9 @@ pub(super) struct Settings {
     /// Which keys go at that limit: noeviction, allkeys-lru, or another policy of `kvclient cache`.
     #[arg(long, value_name = "POLICY", value_parser = parse_policy)]
     policy: Option<Policy>,
+    /// When a write is answered: synced, or relaxed, which waits for no disk [default: relaxed for --cache, otherwise synced].
+    #[arg(long, value_name = "DURABILITY", value_parser = parse_durability)]
+    durability: Option<Durability>,
     /// How many databases its clients can select, from 1 to 16 [default: 1, for a new application].
     #[arg(long, value_name = "COUNT")]
     #[arg(value_parser = clap::value_parser!(u8).range(1..=i64::from(DATABASE_COUNT)))]
@@ -139,6 +142,7 @@ impl Settings {
             database_count: self.databases,
             len_max: self.maxmemory,
             policy: self.policy,
+            durability: self.durability,
             has_cluster_clients: self.cluster_clients,
             ..Options::default()
         }

@@ -3,26 +3,18 @@
 use std::time::Instant;
 
 use applications::{Description, Kind, Options, Stage};
-use client::{Client, Coordinator, Error};
+use client::{Client, Coordinator};
 use cluster::coordinator;
 use names::DATABASE_COUNT;
 
 use super::admin::Admin;
 use super::refused;
 use crate::answer::Answer;
+pub(super) use crate::cluster::is_cluster;
 use crate::cluster::{ask, ecs_of, request_json};
 use terminal::exit_status::Status;
 use terminal::show;
 use transfer::connections::redis_connection::RedisConnection;
-
-/// Returns whether the server of `client` has a cluster. A standalone server pins nothing.
-pub(super) fn is_cluster(client: &mut Client) -> Result<bool, Answer> {
-    match client.ecs() {
-        Ok(_) => Ok(true),
-        Err(Error::Rejected { .. }) => Ok(false),
-        Err(error) => Err(error.into()),
-    }
-}
 
 /// Reserves the databases that `options` ask for, and gives them their form. `present` is the
 /// application as it is now.

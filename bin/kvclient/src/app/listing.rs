@@ -6,12 +6,15 @@ use applications::{Description, Stage};
 use cluster::coordinator::{
     Activity, ApplicationStatus, Gathered, LargeCollection, ShareStatus, SlowCommand,
 };
+use eviction::Durability;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::admin::{Admin, unfinished};
+use super::forms;
 use super::report::{Report, extend, fields, settings, size};
 use crate::answer::{Answer, printable};
+use crate::cluster::cache::relaxed_legend;
 use crate::cluster::table::{add_part, table};
 use terminal::show::{self, number};
 
@@ -60,6 +63,7 @@ pub(super) fn list(admin: &mut Admin<'_>) -> Result<Report, Answer> {
     let status_of = |it: &Description| statuses.iter().find(|status| status.name == it.name);
     let mut lines = overview(all.iter().map(|it| (it, status_of(it))));
     add_part(&mut lines, all.iter().flat_map(|it| warnings(it, status_of(it))));
+    add_part(&mut lines, legend(admin, &all)?);
     let json = all.iter().map(|it| to_json(it, status_of(it))).collect();
     Ok(Report { notes, ..Report::new(lines, json) })
 }
@@ -79,12 +83,21 @@ pub(super) fn show(admin: &mut Admin<'_>, name: &str) -> Result<Report, Answer> 
     let mut lines = overview([(&application, status)].into_iter());
     add_part(&mut lines, details(&application, status));
     add_part(&mut lines, warnings(&application, status));
+    add_part(&mut lines, legend(admin, std::slice::from_ref(&application))?);
     add_part(&mut lines, status.map(|status| share_lines(&status.shares)).unwrap_or_default());
     add_part(&mut lines, slow.as_deref().map(slow_lines).unwrap_or_default());
     add_part(&mut lines, largest.as_deref().map(largest_lines).unwrap_or_default());
     let mut json = to_json(&application, status);
     extend(&mut json, json!({ "slow_log": slow, "largest": largest }));
     Ok(Report { notes, ..Report::new(lines, json) })
+}
+
+/// Returns what `relaxed` means, if any of the applications is.
+fn legend(admin: &mut Admin<'_>, all: &[Description]) -> Result<Option<String>, Answer> {
+    if all.iter().all(|application| application.durability == Durability::Synced) {
+        return Ok(None);
+    }
+    Ok(Some(relaxed_legend(forms::is_cluster(admin.client)?)))
 }
 
 fn to_json(application: &Description, status: Option<&ApplicationStatus>) -> Value {
@@ -107,6 +120,7 @@ fn overview<'a>(
             printable(&application.name),
             cell(|it| it.form().to_owned()),
             application.rule.policy.name().to_owned(),
+            application.durability.name().to_owned(),
             cell(|it| size(it.bytes)) + &limit,
             cell(|it| number(it.connections)),
             cell(|it| rate(it.recent.requests)),
@@ -114,7 +128,7 @@ fn overview<'a>(
             cell(|it| rate(it.recent.slow_commands)),
         ]
     });
-    let heads = "<name <form <policy <data >connections >requests/s >errors/s >slow/s";
+    let heads = "<name <form <policy <durability <data >connections >requests/s >errors/s >slow/s";
     table(&heads.split(' ').collect::<Vec<_>>(), rows)
 }
 
@@ -161,7 +175,11 @@ fn share_lines(shares: &[ShareStatus]) -> Vec<String> {
         let amount = |count| if share.of == "connections" { number(count) } else { size(count) };
         vec![printable(&share.of), amount(share.used), amount(share.max), printable(&share.server)]
     });
-    table(&["<share", ">used", ">of", "<at"], rows)
+    let mut lines = table(&["<share", ">used", ">of", "<at"], rows);
+    if shares.iter().any(|share| share.of == "disk") {
+        lines.push("keys that can be evicted use no share of the disk or memory".to_owned());
+    }
+    lines
 }
 
 fn slow_lines(commands: &[SlowCommand]) -> Vec<String> {

@@ -3,10 +3,12 @@
 use std::io::{self, Write as _};
 
 use applications::{Description, Kind};
+use eviction::Durability;
 use serde_json::{Value, json};
 
 use super::addresses::Addresses;
 use crate::answer::{Answer, printable};
+use crate::cluster::cache::relaxed_note;
 use terminal::exit_status::{Status, complain};
 use terminal::show;
 
@@ -37,7 +39,11 @@ impl Report {
         let line = format!("{} {state}: {shown_form}{}", application.name, settings(application));
         let mut json = fields(application);
         extend(&mut json, json!({ "form": form }));
-        Self::new(vec![line], json)
+        let mut report = Self::new(vec![line], json);
+        if application.durability == Durability::Relaxed {
+            report.notes.push(relaxed_note(&application.name, is_cluster));
+        }
+        report
     }
 
     /// Adds an application's address, with its password if that is new.
@@ -94,7 +100,8 @@ pub(super) fn settings(application: &Description) -> String {
     };
     let databases = show::count(application.databases.len(), "database");
     let clients = if application.has_cluster_clients { ", for cluster clients" } else { "" };
-    format!("{}, {limit}, {databases}{clients}", application.rule.policy.name())
+    let relaxed = if application.durability == Durability::Relaxed { ", relaxed" } else { "" };
+    format!("{}{relaxed}, {limit}, {databases}{clients}", application.rule.policy.name())
 }
 
 /// Returns an application's settings as JSON, with the names that the cluster's status has for them.
@@ -104,6 +111,7 @@ pub(super) fn fields(application: &Description) -> Value {
         "stage": application.stage,
         "kind": application.kind,
         "policy": application.rule.policy.name(),
+        "durability": application.durability,
         "max_bytes": application.rule.len_max,
         "databases": application.databases,
         "password_count": application.password_count,

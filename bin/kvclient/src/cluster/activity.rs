@@ -3,6 +3,7 @@
 use cluster::coordinator::{Activity, Status};
 use terminal::show::number;
 
+use super::cache::relaxed_legend;
 use super::printable;
 use super::table::{bytes, table};
 
@@ -40,11 +41,21 @@ pub(super) fn applications(status: &Status) -> Vec<String> {
             application.form().to_owned(),
             number(application.keys),
             data,
-            printable(&application.policy),
+            policy_cell(&application.policy, application.is_relaxed),
         ];
         with_activity(cells, application.connections, &application.recent)
     });
     table(&[["<application", "<form", ">keys", ">data", "<policy"], ACTIVITY_HEADS].concat(), rows)
+}
+
+fn policy_cell(policy: &str, is_relaxed: bool) -> String {
+    printable(policy) + if is_relaxed { ", relaxed" } else { "" }
+}
+
+/// Returns what `relaxed` means, if these tables have that word.
+pub(super) fn legend(status: &Status) -> Option<String> {
+    let is_cluster = true;
+    status.databases.iter().any(|it| it.is_relaxed).then(|| relaxed_legend(is_cluster))
 }
 
 /// Returns a table of the databases that are in use and belong to no application, if there are any.
@@ -56,7 +67,7 @@ pub(super) fn databases(status: &Status) -> Vec<String> {
             database.form().to_owned(),
             number(database.keys),
             bytes(database.bytes),
-            printable(&database.policy),
+            policy_cell(&database.policy, database.is_relaxed),
         ];
         with_activity(cells, database.connections, &database.recent)
     });

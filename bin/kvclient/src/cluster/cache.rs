@@ -1,16 +1,16 @@
-//! `cache`: shows and changes the limits of data and the policies of eviction. It also finds the
-//! hot keys for `cluster status`. Both use the command `CACHE` of Redis's protocol.
+//! `cache`: shows and changes the limits of data, the policies of eviction and the durability. It
+//! also finds the hot keys for `cluster status`. Both use the command `CACHE` of Redis's protocol.
 
 use std::io;
 use std::time::Duration;
 
 use client::{Client, Config, Tls};
 use cluster::coordinator::Status;
-use eviction::{Policy, Rule, parse_len};
+use eviction::{Durability, Policy, Rule, parse_len};
 use resp::Reply;
 
-use super::printable;
 use super::table::{add_part, bytes, table};
+use super::{is_cluster, printable};
 use crate::answer::Answer;
 use crate::keys::parse_database;
 use terminal::exit_status;
@@ -23,7 +23,7 @@ const HOT_KEYS_WAIT_MAX: Duration = Duration::from_millis(1500);
 /// The arguments of `cache`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct CacheArgs {
-    /// Change this database's own limit and policy, and not the cluster's.
+    /// Change this database's own settings, and not the cluster's.
     #[arg(long, value_name = "NUMBER", value_parser = parse_database)]
     database: Option<u8>,
     /// The most live bytes of one copy of the data, such as 500MiB; 0 for no limit.
@@ -32,8 +32,11 @@ pub(crate) struct CacheArgs {
     /// Which keys go: noeviction, allkeys-lru, allkeys-lfu, allkeys-random, volatile-lru, volatile-lfu, volatile-random or volatile-ttl.
     #[arg(long, value_name = "POLICY", value_parser = parse_policy)]
     policy: Option<Policy>,
-    /// Let the database have the cluster's limit and policy again.
-    #[arg(long, requires = "database", conflicts_with_all = ["maxmemory", "policy"])]
+    /// When a write to the database is answered: synced, or relaxed, which waits for no disk.
+    #[arg(long, value_name = "DURABILITY", value_parser = parse_durability, requires = "database")]
+    durability: Option<Durability>,
+    /// Let the database have the cluster's limit and policy again, and be synced.
+    #[arg(long, requires = "database", conflicts_with_all = ["maxmemory", "policy", "durability"])]
     reset: bool,
 }
 
@@ -44,6 +47,33 @@ pub(crate) fn parse_limit(text: &str) -> Result<u64, &'static str> {
 
 pub(crate) fn parse_policy(text: &str) -> Result<Policy, String> {
     Policy::parse(text.as_bytes())
+}
+
+pub(crate) fn parse_durability(text: &str) -> Result<Durability, &'static str> {
+    Durability::parse(text.as_bytes())
+}
+
+/// Returns what being relaxed means, as the end of a sentence.
+fn meaning_of_relaxed(is_cluster: bool) -> String {
+    if is_cluster {
+        format!("waits for no disk, and {}", Durability::RISK)
+    } else {
+        "has no effect on a standalone server, which goes by its --sync".to_owned()
+    }
+}
+
+/// Returns the line that explains the word `relaxed` in a table.
+pub(crate) fn relaxed_legend(is_cluster: bool) -> String {
+    format!("relaxed: {}", meaning_of_relaxed(is_cluster))
+}
+
+/// Returns the remark for an application that is relaxed.
+pub(crate) fn relaxed_note(name: &str, is_cluster: bool) -> String {
+    let subject = if is_cluster { "it" } else { "that" };
+    let meaning = meaning_of_relaxed(is_cluster);
+    format!(
+        "{name} is relaxed: {subject} {meaning}; `kvclient app set {name} --durability synced` ends that"
+    )
 }
 
 /// The reply to `CACHE STATUS`.
@@ -90,9 +120,25 @@ fn read_report(connection: &mut RedisConnection) -> io::Result<Report> {
     })
 }
 
-/// Returns the command for the change that the arguments ask for, if any.
-fn change_of(args: &CacheArgs, report: &Report) -> Option<Vec<String>> {
-    let CacheArgs { database, maxmemory, policy, reset } = *args;
+/// Returns the numbers of the relaxed databases, with commas between them. An older server has none.
+fn read_relaxed(connection: &mut RedisConnection) -> io::Result<String> {
+    connection.call(&[b"CONFIG", b"GET", b"relaxed-databases"], |reply| match reply {
+        Reply::Array(pair) => match &pair[..] {
+            [_, Reply::Bulk(list)] => Some(printable(&String::from_utf8_lossy(list))),
+            _ => Some(String::new()),
+        },
+        _ => None,
+    })
+}
+
+/// Returns the command for the change of durability that the arguments ask for, if any.
+fn durability_change_of(args: &CacheArgs) -> Option<String> {
+    Some(format!("CACHE DURABILITY {} {}", args.database?, args.durability?.name()))
+}
+
+/// Returns the command for the change of a rule that the arguments ask for, if any.
+fn rule_change_of(args: &CacheArgs, report: &Report) -> Option<String> {
+    let CacheArgs { database, maxmemory, policy, reset, .. } = *args;
     let line = match database {
         Some(database) if reset => format!("CACHE RESET {database}"),
         _ if maxmemory.is_none() && policy.is_none() => return None,
@@ -109,7 +155,7 @@ fn change_of(args: &CacheArgs, report: &Report) -> Option<Vec<String>> {
             format!("CONFIG SET{limit}{policy}")
         }
     };
-    Some(line.split(' ').map(str::to_owned).collect())
+    Some(line)
 }
 
 fn lines(report: &Report) -> Vec<String> {
@@ -137,15 +183,24 @@ fn lines(report: &Report) -> Vec<String> {
 pub(crate) fn answer(client: &mut Client, args: &CacheArgs) -> Answer {
     let shown = RedisConnection::beside(client).and_then(|mut connection| {
         let mut report = read_report(&mut connection)?;
-        if let Some(words) = change_of(args, &report) {
+        let changes = [durability_change_of(args), rule_change_of(args, &report)];
+        for line in changes.into_iter().flatten() {
             connection
-                .call(&words.iter().map(String::as_bytes).collect::<Vec<_>>(), |_| Some(()))?;
+                .call(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), |_| Some(()))?;
             report = read_report(&mut connection)?;
         }
-        Ok(lines(&report))
+        Ok((lines(&report), read_relaxed(&mut connection)?))
     });
     match shown {
-        Ok(lines) => Answer::table(lines, None),
+        Ok((lines, relaxed)) if relaxed.is_empty() => Answer::table(lines, None),
+        Ok((mut lines, relaxed)) => match is_cluster(client) {
+            Ok(is_cluster) => {
+                let list = format!("relaxed databases: {}", relaxed.replace(',', ", "));
+                add_part(&mut lines, [list, relaxed_legend(is_cluster)]);
+                Answer::table(lines, None)
+            }
+            Err(answer) => answer,
+        },
         Err(error) if error.to_string().starts_with("ERR unknown command") => {
             Answer::failed(exit_status::Status::Refused, "eviction needs Ringcask 0.1.13 or later")
         }

@@ -12,7 +12,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use client::{Error, Interrupt};
-use cluster::coordinator::Health;
+use cluster::coordinator::{Health, HistoryStatus};
 use cluster::{Standing, coordinator};
 
 use super::{ClusterArgs, find, printable, request_json, status};
@@ -99,7 +99,14 @@ fn verdict(found: &coordinator::Status) -> String {
         let name = printable(&application.name);
         line += &format!("; but application {name} needs care, as `cluster status` says");
     }
-    line
+    line + &history_warnings(found.history)
+}
+
+/// Returns what the line says about a history that does not work.
+fn history_warnings(history: Option<HistoryStatus>) -> String {
+    let old = history.filter(|history| history.is_old()).map(HistoryStatus::summary);
+    let chain_end = history.and_then(HistoryStatus::recent_chain_end);
+    old.into_iter().chain(chain_end).fold(String::new(), |line, clause| line + "; but " + &clause)
 }
 
 /// Returns whether all voters, and all servers with copies, were heard within `time`.
@@ -144,7 +151,13 @@ fn of_standalone(session: &mut Session) -> Option<Answer> {
         [0, 0] => (Status::Done, "serves all keys, from its one copy"),
         _ => (Status::Unserved, "has damaged files, so some keys may not be readable"),
     };
-    Some(Answer { status, ..Answer::done(format!("the standalone server {state}")) })
+    let mut line = format!("the standalone server {state}");
+    // A standalone server has no status, so this line also has the age of a history that works.
+    let history = HistoryStatus::from_info(|name| figure(&info, name));
+    if let Some(history) = history.filter(|history| !history.is_old()) {
+        line += &format!("; {}", history.summary());
+    }
+    Some(Answer { status, ..Answer::done(line + &history_warnings(history)) })
 }
 
 fn of(found: &coordinator::Status) -> Status {

@@ -383,6 +383,9 @@ fn read_reply(
             Some((server, why)) if matches!(verb, "join" | "leave" | "remove_node" | "discard") => {
                 format!("refused: {server}: {why}")
             }
+            Some((database, why)) if matches!(verb, "pin" | "unpin") => {
+                format!("refused: database {database}: {why}")
+            }
             _ => format!("refused: {why}"),
         },
         (None, Some(why)) => format!("refused: {why}"),
@@ -447,4 +450,13 @@ fn raw(coordinator: &mut Coordinator, line: &str) -> Result<Answer, Answer> {
 fn order(coordinator: &mut Coordinator, line: &str, done: &str) -> Result<Answer, Answer> {
     let server = printable(&ask(coordinator, line)?);
     Ok(Answer::done(format!("{server} {done}").trim_start()))
+}
+
+/// Returns whether the server of `client` has a cluster, or is standalone.
+pub(crate) fn is_cluster(client: &mut Client) -> Result<bool, Answer> {
+    match client.ecs() {
+        Ok(_) => Ok(true),
+        Err(client::Error::Rejected { .. }) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
 }

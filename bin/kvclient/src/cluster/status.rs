@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::coordinator::{Difference, Move, ServerStatus, Status};
+use cluster::coordinator::{Difference, HistoryStatus, Move, Next, ServerStatus, Status};
 use cluster::{Level, Standing};
 
 use super::plan::{copies, decided_line, next_lines, spawned_lines};
@@ -12,6 +12,10 @@ use terminal::show::{count, number};
 
 /// The most pairs of differing servers that the summary line names. The hints have all.
 const SHOWN_DIFFERENCE_COUNT_MAX: usize = 3;
+
+/// Explains the two columns whose heads are not the usual words. Scripts rely on the heads.
+const LEGEND: &str =
+    "backup: slots of which the server is a replica; life: how often it has started";
 
 /// Returns the lines of a status, with `hints` behind those of the ECS.
 pub(super) fn lines(status: &Status, hints: Vec<String>) -> Vec<String> {
@@ -25,19 +29,22 @@ pub(super) fn lines(status: &Status, hints: Vec<String>) -> Vec<String> {
         status.level.map(|level| format!(", format level {}", level.0)).unwrap_or_default(),
     )];
     add_part(&mut lines, servers(status, &names));
+    add_part(&mut lines, [LEGEND.to_owned()]);
     if let Some(group) = status.group.as_ref().filter(|group| group.nodes.len() > 1) {
         add_part(&mut lines, nodes::node_table(group).into_iter().chain([nodes::verdict(group)]));
     }
     add_part(&mut lines, zones(status, &names));
     add_part(&mut lines, activity::applications(status));
     add_part(&mut lines, activity::databases(status));
+    add_part(&mut lines, activity::legend(status));
     add_part(&mut lines, pinned_databases(status, &names));
+    add_part(&mut lines, status.history.map(HistoryStatus::summary));
     add_part(&mut lines, versions(status));
     add_part(&mut lines, level_obstacles(status));
     add_part(&mut lines, status.moves.iter().map(|moved| progress(moved, &names)));
     add_part(&mut lines, nodes::hints(&status.hints));
     add_part(&mut lines, hints);
-    let next = status.next.as_ref().filter(|next| next.step != "none");
+    let next = status.next.as_ref().filter(|next| is_worth_showing(next));
     let spawned = status.spawned.as_ref();
     let mut elastic: Vec<String> = status.decided.iter().map(decided_line).collect();
     elastic.extend(next.into_iter().flat_map(|next| next_lines(next, spawned)));
@@ -45,6 +52,13 @@ pub(super) fn lines(status: &Status, hints: Vec<String>) -> Vec<String> {
     add_part(&mut lines, elastic);
     add_part(&mut lines, [verdict(status)]);
     lines
+}
+
+/// Returns whether the next automatic step would change what a server stores or does. A rebalance
+/// of bytes that copies nothing would not, as when each server has all slots.
+fn is_worth_showing(next: &Next) -> bool {
+    let levels_bytes = next.step == "rebalance" && !next.why.contains("by operations");
+    next.step != "none" && !(levels_bytes && next.slots == 0)
 }
 
 fn servers(status: &Status, names: &Names) -> Vec<String> {

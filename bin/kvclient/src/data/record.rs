@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use client::Config;
+use client::{Client, Config};
 use history::{Notice, Trouble};
 use indicatif::{HumanBytes, HumanDuration};
 
@@ -13,6 +13,7 @@ use terminal::exit_status::{Status, complain};
 use terminal::show;
 use terminal::signals::Signals;
 use transfer::histories::disk_folder::DiskFolder;
+use transfer::histories::ending::end_history;
 use transfer::histories::recording::{Caches, Recording};
 use transfer::histories::times::Now;
 
@@ -31,7 +32,7 @@ const SUMMARY_EVERY: Duration = Duration::from_secs(60 * 60);
 
 /// The options of a recorder.
 #[derive(Clone, Debug, Default, clap::Args)]
-#[group(multiple = true, conflicts_with_all = ["cluster", "no_confirm", "confirm", "folder"])]
+#[group(multiple = true, conflicts_with_all = ["cluster", "no_confirm", "confirm", "end_history", "folder"])]
 pub(crate) struct RecordArgs {
     /// Keep a history in the folder of --to, from which any of its moments can be restored. Runs until it is stopped.
     #[arg(long, requires = "to")]
@@ -85,6 +86,8 @@ pub(crate) fn run(
             HumanDuration(every),
             HumanDuration(keep)
         ));
+        // It is ready without the servers, because it waits for them for as long as it takes.
+        process::report_ready().map_err(|error| format!("cannot tell systemd: {error}"))?;
         recording.run(|notice| log.tell(notice))
     });
     if let Err(why) = outcome {
@@ -94,6 +97,21 @@ pub(crate) fn run(
     let newest = log.newest_ms.map(|it| format!("; the newest moment is {}", log.zone.show(it)));
     log.write(&format!("stopped{}", newest.unwrap_or_default()));
     Ok(Status::Done)
+}
+
+/// Has all servers stop watching the history. It fails unless each of them has.
+pub(crate) fn end(client: &mut Client) -> Status {
+    let problems = end_history(client);
+    if problems.is_empty() {
+        let done = "the servers no longer watch a history, until a recorder runs again";
+        drop(writeln!(io::stderr(), "{done}"));
+        return Status::Done;
+    }
+    for why in problems {
+        complain(&why);
+    }
+    complain(&"not all servers were told: repeat this command when they answer");
+    Status::Refused
 }
 
 /// Turns notices into lines. While all is well, it writes one an hour.

@@ -39,6 +39,7 @@ pub(super) fn provide(client: &mut Client, wanted: &Wanted, free: &[u8]) -> Resu
         adopted: Some(adopted).filter(|databases| !databases.is_empty()),
         len_max: Some(saved.len_max),
         policy: Some(saved.policy),
+        durability: Some(saved.durability),
         has_cluster_clients: Some(saved.has_cluster_clients),
         event_letters: Some(saved.event_letters.clone()),
     };

@@ -82,6 +82,8 @@ fn a_status_is_a_table_with_bars_hints_and_a_verdict() {
         "111d1b1b  10.0.0.1:5153  serving  33.3 %    1,365   2,731        0  1.00 GiB      0     3  now",
         "221d1b1b  10.0.0.2:5153  silent   33.3 %        0       0        0       0 B      0     1  4 s ago",
         "",
+        "backup: slots of which the server is a replica; life: how often it has started",
+        "",
         "221d1b1b [======>                 ] 1,024 of 4,096 slots, 2.00 MiB to copy from 111d1b1b, 7 to take over as primary",
         "",
         "! look here",
@@ -89,6 +91,21 @@ fn a_status_is_a_table_with_bars_hints_and_a_verdict() {
         "all 4,096 slots are served; 3,072 have fewer than 2 copies, 64 are being copied",
     ];
     assert_eq!(ran.stdout.lines().collect::<Vec<_>>(), expected, "{ran:?}");
+}
+
+#[test]
+fn the_status_advises_no_rebalance_of_bytes_that_copies_nothing() {
+    let ecs = FakeEcs::start(&[]);
+    for (why, slots, is_shown) in
+        [("rebalance", 0, false), ("rebalance", 7, true), ("rebalance by operations", 0, true)]
+    {
+        let next = format!(
+            r#""next":{{"mode":"suggest","step":"rebalance","server":null,"why":"{why}, because","in_ms":1,"slots":{slots},"bytes":0,"transfer_ms":0}}"#
+        );
+        ecs.set("status", &two_servers(&[(r#""later":1"#, &next)]));
+        let ran = run(&["cluster", "--ecs", &ecs.address, "status"]);
+        assert_eq!((ran.code, ran.stdout.contains("next: rebalance")), (0, is_shown), "{ran:?}");
+    }
 }
 
 #[test]
@@ -353,6 +370,7 @@ fn orders_are_given_and_refusals_told() {
         ),
         ("rebalance", "rebalance_success"),
         ("rebalance ops", "rebalance_success"),
+        ("pin 0", "pin_error 0 only an empty database changes its form"),
         ("status", "put_success k"),
     ]);
     let ask = |args: &[&str]| run(&[&["cluster", "--ecs", &ecs.address], args].concat());
@@ -367,6 +385,7 @@ fn orders_are_given_and_refusals_told() {
     assert_eq!(refused.code, 1);
     let why = format!("refused: {ID}: nobody who is there would be left on the ring\n");
     assert!(refused.stderr.ends_with(&why), "{refused:?}");
+    assert!(ask(&["pin", "0"]).stderr.contains("refused: database 0: only an empty database"));
     let nonsense = ask(&["status"]);
     assert!(nonsense.code == 1 && nonsense.stderr.contains("is it an ECS?"), "{nonsense:?}");
     assert_eq!(ask(&["plan", "join"]).code, 2);

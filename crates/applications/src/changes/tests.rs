@@ -130,3 +130,28 @@ fn an_application_has_one_or_two_passwords_that_no_other_has_r118() {
     }
     assert_eq!(settings.applications["a"].passwords, [second]);
 }
+
+#[test]
+fn only_a_cache_is_relaxed_unless_an_operator_says_otherwise_r137() {
+    let mut site = Site::default();
+    site.settings.relaxed = [3, 4, 6].into();
+    site.settings.cluster.policy = Policy::AllkeysLru;
+    let synced = Options { durability: Some(Durability::Synced), ..of_kind(Kind::Cache) };
+    for (name, options, durability) in [
+        ("queue", of_kind(Kind::Queue), Durability::Synced),
+        ("store", of_kind(Kind::Store), Durability::Synced),
+        ("cache", of_kind(Kind::Cache), Durability::Relaxed),
+        ("careful", synced, Durability::Synced),
+        ("relaxed", adopting(&[3]), Durability::Relaxed),
+        ("mixed", adopting(&[4, 2]), Durability::Synced),
+        ("evicting", adopting(&[1]), Durability::Synced),
+    ] {
+        assert_eq!(site.add(name, options).unwrap().durability, durability, "{name}");
+    }
+    let relaxed = |site: &Site| site.settings.relaxed_databases().iter().collect::<Vec<_>>();
+    assert_eq!(relaxed(&site), [3, 6, 18]);
+    site.change(set, "cache", of_kind(Kind::Store)).unwrap();
+    site.change(set, "careful", of_kind(Kind::Cache)).unwrap();
+    site.settings.applications.remove("relaxed");
+    assert_eq!(relaxed(&site), [6]);
+}

@@ -32,7 +32,7 @@ use super::draft::Draft;
 use super::event::{Action, Entry};
 use super::slot_changes::{self, Life};
 use crate::map::listed::{Server, Slot, Standing};
-use crate::rules::signs_of_life::patience;
+use crate::rules::keep_alives::patience;
 use crate::types::{Epoch, ServerId, SlotId, Time};
 
 /// How long a slot waits after its second failure, as a part of `learner_max`. The wait doubles each time.

@@ -150,6 +150,13 @@ pub(super) fn ask_for_checks(map: &Map, slot: &Slot, asker: Life, log_end: LogEn
             mark.learned_in = Epoch(0);
         }
     }
+    // No member is left that could show up an old image (R133).
+    if slot.backups.is_empty()
+        && map.allows(Feature::History)
+        && !mutant!("a chain that goes on with an unconfirmed only member")
+    {
+        next.marks.lost_in = next.epoch;
+    }
     Some(next)
 }
 

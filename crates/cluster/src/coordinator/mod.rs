@@ -97,6 +97,7 @@ pub use status::applications::{
 pub use status::databases::DatabaseStatus;
 pub use status::group::{GroupStatus, NodeRole, NodeStatus};
 pub use status::health::Health;
+pub use status::history::HistoryStatus;
 pub use status::moves::Moves;
 pub use status::pinned::PinnedStatus;
 pub use status::waits::{Loss, WaitStatus};

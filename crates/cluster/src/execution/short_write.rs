@@ -14,7 +14,7 @@ use crate::event::{Refusal, WriteOutcome};
 use crate::feed::{Announcement, Events};
 use crate::map::feature::Feature;
 use crate::rules::expiry;
-use crate::server::{Awaited, ChangeSize, Intent, Newest, Replica, Server};
+use crate::server::{Awaited, ChangeSize, Intent, LocalSlot, Newest, Server};
 use crate::storage::Storage;
 use crate::storage_types::Entry;
 use crate::txn::steps::{CHANGES_LEN_MAX, Edit, READ_LEN_MAX};
@@ -54,6 +54,9 @@ pub(crate) struct RunResult {
     pub(crate) events: Vec<(SlotId, Events)>,
     /// The newest pending record that it has read.
     pub(crate) pending: Option<Lsn>,
+    /// Whether its caller goes on with the published records, as a sweep does. An early reply would
+    /// not do then (R140).
+    pub(crate) needs_commit: bool,
     /// The locked key that it has met. The run then counts for nothing.
     pub(crate) locked: Option<Awaited>,
     /// The latest time that it may have shown (R89).
@@ -147,13 +150,13 @@ impl ShortWriteRun<'_> {
     #[inline]
     fn pending(&mut self, slot: SlotId, key: &[u8]) -> Result<Option<Newest>, Refusal> {
         self.check(slot, key, Intent::Read)?;
-        let replica =
-            self.server.replica(slot).filter(|replica| slot == self.own_slot || replica.is_alone());
-        let Some(replica) = replica else { return self.refuse(Refusal::Stopped) };
-        if replica.pending.is_empty() || mutant!("pending pages overlooked") && is_page(key) {
+        let local =
+            self.server.local_slot(slot).filter(|local| slot == self.own_slot || local.is_alone());
+        let Some(local) = local else { return self.refuse(Refusal::Stopped) };
+        if local.pending.is_empty() || mutant!("pending pages overlooked") && is_page(key) {
             return Ok(None);
         }
-        let pending = replica.newest(key, self.storage).filter(|newest| newest.is_pending);
+        let pending = local.newest(key, self.storage).filter(|newest| newest.is_pending);
         self.ran.pending = self.ran.pending.max(pending.map(|newest| newest.lsn));
         Ok(pending)
     }
@@ -162,12 +165,12 @@ impl ShortWriteRun<'_> {
     /// lists only committed pages (R54), and an aborted attempt may just have staged more (R63).
     fn await_pending_pages(&mut self, slot: SlotId, name: &[u8]) {
         let Some(id) = PagesId::in_name(name) else { return };
-        let Some(replica) = self.server.replica(slot) else { return };
+        let Some(local) = self.server.local_slot(slot) else { return };
         if *name != *id.anchor() || mutant!("a sweep that lists before staged pages are committed")
         {
             return;
         }
-        let mut pending = replica.pending.iter().map(|item| &item.info);
+        let mut pending = local.pending.iter().map(|item| &item.info);
         let last = pending.rfind(|info| PagesId::in_name(&info.key) == Some(id));
         self.ran.pending = self.ran.pending.max(last.map(|info| info.lsn));
     }
@@ -362,6 +365,7 @@ impl Records for ShortWriteRun<'_> {
         if self.server.is_locked(slot, key, Intent::Write) && !mutant!("a sweep passes locks") {
             return Err(Refusal::Locked);
         }
+        self.ran.needs_commit = true;
         self.await_pending_pages(slot, key);
         match self.pending(slot, key)? {
             Some(newest) => self.value_of(key, newest, Extent::Whole),
@@ -384,7 +388,7 @@ impl Records for ShortWriteRun<'_> {
     }
 
     fn may_evict(&mut self, slot: SlotId, key: &[u8], version: Lsn, until_ms: u64) -> bool {
-        let is_dirty = self.server.replica(slot).is_none_or(|it| it.pending.is_dirty(key));
+        let is_dirty = self.server.local_slot(slot).is_none_or(|it| it.pending.is_dirty(key));
         let is_chosen = self.storage.newest(slot, key).is_some_and(|entry| entry.lsn == version);
         !self.server.is_locked(slot, key, Intent::Write)
             && (is_chosen && !is_dirty || mutant!("a key evicted without a second look"))
@@ -408,7 +412,7 @@ impl Records for ShortWriteRun<'_> {
     }
 
     fn commit_point(&self, slot: SlotId) -> Lsn {
-        self.server.replica(slot).map(Replica::commit_point).unwrap_or_default()
+        self.server.local_slot(slot).map(LocalSlot::commit_point).unwrap_or_default()
     }
 
     fn allowance(&self) -> &Allowance {

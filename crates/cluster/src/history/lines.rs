@@ -18,6 +18,9 @@ use crate::types::{Bytes, Epoch, Record};
 /// How a request's line begins.
 pub const REQUEST_PREFIX: &str = "history ";
 
+/// The line with which an operator has a server stop watching the history. Only the host sees it.
+pub const END_REQUEST: &str = "history end";
+
 /// How a reply's line begins.
 pub const REPLY_PREFIX: &str = "history_success ";
 
@@ -66,6 +69,7 @@ wire!(enum Request {
     3 => Stored(stored),
     4 => Pause(take),
     5 => Release(id),
+    6 => HoldReplies(id),
 });
 wire!(enum Reply {
     0 => Done,
@@ -74,6 +78,8 @@ wire!(enum Reply {
     3 => Settled(edits),
     4 => Released(report),
     5 => Refused(refusal),
+    6 => Committed,
+    7 => Uncommitted,
 });
 wire!(enum Refusal {
     0 => LowLevel,

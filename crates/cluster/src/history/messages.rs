@@ -23,6 +23,9 @@ pub enum Request {
     Pause(Take),
     /// From the same server: go on. The answer is [`Reply::Released`].
     Release(MomentId),
+    /// From the same server, before the pause: answer no relaxed write before its commit (R146). The
+    /// answer is [`Reply::Committed`] or [`Reply::Uncommitted`].
+    HoldReplies(MomentId),
 }
 
 /// A request for a moment (R128).
@@ -131,6 +134,10 @@ pub enum Reply {
     Released(Report),
     /// Nothing was done.
     Refused(Refusal),
+    /// The server has committed all writes that it has answered.
+    Committed,
+    /// The server has not yet, and must be asked again.
+    Uncommitted,
 }
 
 /// Why a request was not executed.

@@ -12,6 +12,10 @@ use crate::types::{Epoch, Lsn, ServerId, SlotId, Version};
 /// The longest pause of commits for a recorder's moment, and for a backup's first try.
 pub const PAUSE_USUAL: Duration = Duration::from_millis(50);
 
+/// How long a moment waits for the commit of the writes that were answered early (R146). That takes
+/// two syncs, and early replies stop by themselves when those take 0.2 s.
+pub(crate) const HOLD_MAX: Duration = Duration::from_millis(500);
+
 /// The longest pause of commits for a backup. Clients' requests wait several times as long.
 pub const PAUSE_MAX: Duration = Duration::from_secs(2);
 
@@ -150,9 +154,12 @@ impl fmt::Display for ChainEnd {
             Self::BelowFloor(slot) => {
                 write!(f, "slot {} has forgotten deletes that the history lacks", slot.index())
             }
-            Self::LostRecords(slot) => {
-                write!(f, "slot {} may have lost writes that the history has", slot.index())
-            }
+            Self::LostRecords(slot) => write!(
+                f,
+                "slot {} may have lost writes that the history has (this is assumed after a \
+                 recovery, and whenever all servers of a slot have restarted)",
+                slot.index()
+            ),
             Self::OtherSource => {
                 f.write_str("this is another cluster, or a standalone server that has restarted")
             }

@@ -4,6 +4,9 @@
 //! pausing ──all have answered, or the pause is over──▶ releasing ──all have answered──▶ finished
 //! ```
 //!
+//! While a database is relaxed, a round of *holding* comes first: the primaries stop their early
+//! replies, and commit the writes that they have answered (R146).
+//!
 //! The moment's instant lies between the two rounds. A primary's slots count only if its answer to
 //! the pause came before that, and it reports afterwards that they have stood still.
 
@@ -11,12 +14,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::messages::{Refusal, Reply, Request, Take};
-use super::moment::{Moment, PAUSE_MAX, Report, SlotPoint, SourceId};
+use super::moment::{HOLD_MAX, Moment, PAUSE_MAX, Report, SlotPoint, SourceId};
 use crate::map::Map;
 use crate::types::{ServerId, SlotId, Time, Version};
 
 /// How long the answers to the releases may take. Nobody else waits meanwhile.
 const RELEASE_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// How often a primary is asked whether it has committed the writes that it has answered.
+const ASK_EVERY: Duration = Duration::from_millis(1);
 
 /// What happens to a [`Taker`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,6 +46,8 @@ pub enum TakerAction {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
+    /// The primaries commit what they have answered, until this time at most.
+    Holding(Time),
     Pausing,
     Releasing,
     Finished,
@@ -48,6 +56,7 @@ enum Phase {
 /// Takes one moment.
 #[derive(Debug)]
 pub struct Taker {
+    take: Take,
     phase: Phase,
     began_at: Time,
     deadline: Time,
@@ -55,6 +64,8 @@ pub struct Taker {
     asked: BTreeSet<ServerId>,
     /// Those whose answer to the present round is missing.
     awaited: BTreeSet<ServerId>,
+    /// Those of them that must be asked again at the deadline.
+    uncommitted: BTreeSet<ServerId>,
     /// Those that were known to pause at the moment's instant.
     paused: BTreeSet<ServerId>,
     has_other_recorder: bool,
@@ -83,11 +94,13 @@ impl Taker {
         actions.extend(asked.iter().map(|id| TakerAction::Send(*id, Request::Pause(take))));
         let servers = map.servers().iter().map(|(id, server)| (*id, server.address.clone()));
         Self {
+            take,
             phase: Phase::Pausing,
             began_at: now,
             deadline: now + Duration::from_millis(take.pause_max_ms).min(PAUSE_MAX),
             awaited: asked.clone(),
             asked,
+            uncommitted: BTreeSet::new(),
             paused: BTreeSet::new(),
             has_other_recorder: false,
             points: BTreeMap::new(),
@@ -104,6 +117,43 @@ impl Taker {
                 committed: Vec::new(),
                 servers: servers.collect(),
             },
+        }
+    }
+
+    /// Begins a moment of a cluster with relaxed databases. Without its first round, a slot with
+    /// early replies would not count.
+    pub fn with_relaxed_databases(
+        now: Time,
+        take: Take,
+        source: SourceId,
+        map: &Map,
+        actions: &mut Vec<TakerAction>,
+    ) -> Self {
+        // The requests to pause are sent later.
+        let mut taker = Self::new(now, take, source, map, &mut Vec::new());
+        taker.deadline = now + HOLD_MAX;
+        taker.phase = Phase::Holding(taker.deadline);
+        let hold = |id: &ServerId| TakerAction::Send(*id, Request::HoldReplies(take.id));
+        actions.extend(taker.asked.iter().map(hold));
+        taker
+    }
+
+    /// Asks again the primaries that had uncommitted replies, or begins the pause.
+    fn continue_holding(&mut self, now: Time, until: Time, actions: &mut Vec<TakerAction>) {
+        let take = self.take;
+        if self.awaited.is_empty() || now >= until {
+            self.phase = Phase::Pausing;
+            self.began_at = now;
+            self.deadline = now + Duration::from_millis(take.pause_max_ms).min(PAUSE_MAX);
+            self.awaited = self.asked.clone();
+            actions
+                .extend(self.asked.iter().map(|id| TakerAction::Send(*id, Request::Pause(take))));
+        } else if now >= self.deadline {
+            self.deadline = until;
+            let hold = |id| TakerAction::Send(id, Request::HoldReplies(take.id));
+            actions.extend(std::mem::take(&mut self.uncommitted).into_iter().map(hold));
+        } else if !self.uncommitted.is_empty() {
+            self.deadline = self.deadline.min(now + ASK_EVERY);
         }
     }
 
@@ -129,6 +179,9 @@ impl Taker {
             }
             TakerEvent::Tick => {}
         }
+        if let Phase::Holding(until) = self.phase {
+            self.continue_holding(now, until, actions);
+        }
         if self.phase == Phase::Pausing && (self.awaited.is_empty() || now >= self.deadline) {
             self.phase = Phase::Releasing;
             self.deadline = now + RELEASE_WAIT_MAX;
@@ -153,8 +206,10 @@ impl Taker {
                     self.awaited.clear();
                 }
             }
-            // A late answer to the pause.
-            (_, Reply::Done) => {}
+            (Phase::Holding(_), Reply::Committed) => _ = self.awaited.remove(&server),
+            (Phase::Holding(_), Reply::Uncommitted) => _ = self.uncommitted.insert(server),
+            // A late answer to an earlier round.
+            (_, Reply::Done | Reply::Committed | Reply::Uncommitted) => {}
             (_, Reply::Released(report)) => {
                 self.awaited.remove(&server);
                 self.take_report(server, report);

@@ -41,6 +41,8 @@
 //! | `unlisted <slot> <epoch>` | | |
 //! | `committed <slot> <epoch> <lsn>` | | |
 //! | `ack <upto>` | | `Ack` |
+//! | `ask_written` | | `AskWritten` |
+//! | `written <upto>` | | `Written` |
 //!
 //! | record | meaning |
 //! |---|---|

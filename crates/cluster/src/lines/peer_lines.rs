@@ -51,6 +51,11 @@ fn write(out: &mut Vec<u8>, message: &Message, unescaped_len_min: usize) {
             out.extend_from_slice(b"ack");
             text::number(out, *upto);
         }
+        Message::AskWritten => out.extend_from_slice(b"ask_written"),
+        Message::Written { upto } => {
+            out.extend_from_slice(b"written");
+            text::number(out, *upto);
+        }
         Message::Commits(points) => {
             out.extend_from_slice(b"commits");
             text::list(out, points, |out, point| {
@@ -196,6 +201,8 @@ pub(super) fn read_first(
             Message::Slot { slot, epoch, body: SlotMessage::Prepare { commit, record } }
         }
         b"ack" => Message::Ack { upto: words.number("position")? },
+        b"ask_written" => Message::AskWritten,
+        b"written" => Message::Written { upto: words.number("position")? },
         b"commits" => {
             Message::Commits(words.list("commit points", COMMIT_COUNT_MAX, read_commit_point)?)
         }

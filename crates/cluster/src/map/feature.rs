@@ -86,6 +86,8 @@ pub enum Feature {
     Applications,
     /// Moments, and the requests of a recorder (R128 to R133).
     History,
+    /// Writes to a database may be answered before their syncs (R137 to R146).
+    RelaxedDatabases,
 }
 
 impl Feature {
@@ -145,7 +147,8 @@ impl Level {
             | Feature::WaitReports
             | Feature::WideAnnouncements
             | Feature::Applications
-            | Feature::History => Self::VERDICTS,
+            | Feature::History
+            | Feature::RelaxedDatabases => Self::VERDICTS,
         }
     }
 }

@@ -210,10 +210,12 @@ impl Marks {
         self.copies.iter().any(|mark| lsn > mark.log_end && lsn < mark.checked_in.lsn(0))
     }
 
-    /// Returns whether a restarted primary certainly lacked the record with this lsn. Records that the
-    /// slot has taken since are beyond the checked log too, if the primary has restarted again.
-    pub(crate) fn is_lost(&self, lsn: Lsn) -> bool {
-        self.copies.iter().any(|mark| lsn > mark.log_end && lsn < mark.log_term.lsn(0))
+    /// Returns whether a copy with the commit point `commit` has a record, at `lsn`, that a
+    /// restarted primary lacked. What came from that primary's term or a later one is not lost. That
+    /// includes all records up to such a commit point, because an unfinished primary also commits
+    /// pending records that lie beyond the end of its log.
+    pub(crate) fn is_lost(&self, lsn: Lsn, commit: Lsn) -> bool {
+        self.copies.iter().any(|mark| lsn > mark.log_end && lsn.max(commit) < mark.log_term.lsn(0))
     }
 
     /// Gives a server's copy a state, and keeps what else its mark says.

@@ -61,8 +61,6 @@ pub struct Router {
     is_late: bool,
     /// Whether its commands are the tries of a blocked client.
     is_brief: bool,
-    /// When that client's pop was first sent with its present request id.
-    pop_sent_at: Time,
 }
 
 /// Memory for a router's commands. Routers can share it, because an idle one needs none.
@@ -102,10 +100,11 @@ impl Router {
     /// waits longer, unless it is blocked.
     const WAIT_MAX: Duration = Duration::from_secs(30);
 
-    /// How long the outcome of a blocked client's pop is sought, because only its reply has the
-    /// element (R57). A slot remembers a request and its reply for two minutes (R24, R47). The rest
-    /// of that time is for the last try's way, and for clocks that differ.
-    const POP_RETRY_MAX: Duration = Duration::from_secs(110);
+    /// How long after its first try a write may be repeated. A slot remembers a request and its
+    /// reply for two minutes (R24, R47). The rest of that time is for the last try's way, and for
+    /// clocks that differ. The outcome of a blocked client's pop is sought for all of this time,
+    /// because only its reply has the element (R57).
+    const REPEAT_MAX: Duration = Duration::from_secs(110);
 
     /// The pause after a round that has brought nothing.
     pub const RETRY_PAUSE: Duration = Duration::from_millis(10);
@@ -127,7 +126,6 @@ impl Router {
             has_written: false,
             is_late: false,
             is_brief: false,
-            pop_sent_at: Time(0),
         }
     }
 
@@ -174,12 +172,14 @@ impl Router {
         }
     }
 
-    /// Returns whether a blocked client's pop may have been executed.
-    fn has_open_pop(&self) -> bool {
-        let may_be_executed = |routed: &Routed| {
+    /// Returns a blocked client's pop, if it may have been executed.
+    fn open_pop(&self) -> Option<&Routed> {
+        if !self.is_brief {
+            return None;
+        }
+        self.commands.iter().find(|routed| {
             routed.is_lost || routed.is_write() && matches!(routed.state, RouteState::Trying(_))
-        };
-        self.is_brief && self.commands.iter().any(may_be_executed)
+        })
     }
 
     /// Returns how long the present commands are tried, unless they are an open pop.
@@ -189,19 +189,19 @@ impl Router {
 
     /// Returns whether the present commands have waited for too long.
     fn is_time_over(&self, now: Time, view: RouterView<'_>) -> bool {
-        if self.has_open_pop() {
-            return Self::has_pop_timed_out(now, self.pop_sent_at);
+        if let Some(pop) = self.open_pop() {
+            return Self::may_be_forgotten(now, pop.sent_at);
         }
         Self::has_timed_out(now, self.waiting_since, view.well_at, self.time_limit())
     }
 
-    /// Returns whether a blocked client's pop must not be sent again, because its slot may soon
-    /// forget a try from `sent_at`.
-    pub(crate) fn has_pop_timed_out(now: Time, sent_at: Time) -> bool {
+    /// Returns whether a write must not be sent again, because its slot may soon forget a try from
+    /// `sent_at`.
+    pub(crate) fn may_be_forgotten(now: Time, sent_at: Time) -> bool {
         let limit = if mutant!("a pop given up after half a minute") {
             Self::WAIT_MAX
         } else {
-            Self::POP_RETRY_MAX
+            Self::REPEAT_MAX
         };
         now.since(sent_at) >= limit && !mutant!("a pop repeated after it is forgotten")
     }
@@ -256,7 +256,7 @@ impl Router {
             (RouterEvent::Tick, RouterPhase::Paused { until }) if now < until => {
                 actions.push(RouterAction::WakeAt(until))
             }
-            (RouterEvent::Tick, RouterPhase::Paused { .. }) => self.begin_round(now, view, actions),
+            (RouterEvent::Tick, RouterPhase::Paused { .. }) => self.end_pause(now, view, actions),
             (RouterEvent::Tick, RouterPhase::Idle)
             | (RouterEvent::Claimed, RouterPhase::Claiming) => {
                 self.restart_timeout(now);
@@ -318,6 +318,15 @@ impl Router {
             self.failing_since = None;
         }
         (waited / 8).clamp(Self::RETRY_PAUSE, CHECK_EVERY)
+    }
+
+    /// Begins the next round. If this server has stood still, the pause may have lasted for minutes,
+    /// and a lost write would now be executed twice (R24).
+    fn end_pause(&mut self, now: Time, view: RouterView<'_>, actions: &mut Vec<RouterAction>) {
+        let series = first_series(&mut self.commands, self.answered_count);
+        let mut lost = series.iter().filter(|routed| routed.is_lost && !routed.is_ended());
+        self.is_late |= lost.any(|routed| Self::may_be_forgotten(now, routed.sent_at));
+        self.begin_round(now, view, actions);
     }
 
     /// Takes the outcome of a command's try, if one is under way.
@@ -426,7 +435,8 @@ impl Router {
         let pause = self.begin_pause(now);
         // A try may take long and then fail, such as one at a server whose disk hangs.
         let failing_since = *self.failing_since.get_or_insert(now);
-        let fails_too_long = now.since(failing_since) >= self.time_limit() && !self.has_open_pop();
+        let fails_too_long =
+            now.since(failing_since) >= self.time_limit() && self.open_pop().is_none();
         self.is_late |= fails_too_long || self.is_time_over(now, view);
         if when == NextRound::AtOnce || self.is_late {
             return self.begin_round(now, view, actions);
@@ -537,9 +547,6 @@ impl Router {
 
     fn begin_tries(&mut self, now: Time, view: RouterView<'_>, actions: &mut Vec<RouterAction>) {
         self.round += 1;
-        if self.is_brief && !self.has_open_pop() {
-            self.pop_sent_at = now;
-        }
         // A command without a primary gets no try, and must not count as advancing for ever.
         if let Some(first) = self.commands.get_mut(self.answered_count) {
             first.has_advanced = false;
@@ -586,6 +593,9 @@ impl Router {
                 let number = last_number - later.iter().filter(is_behind).count() as u64;
                 routed.request = Some(RequestId { number, ..self.last_request });
                 self.last_request.number = last_number;
+            }
+            if !routed.is_lost {
+                routed.sent_at = now;
             }
             routed.state = RouteState::Trying(place);
             sent_count += 1;

@@ -6,6 +6,7 @@ use super::event::{Access, Grouping, Place, Route, Settings, TryOutcome};
 use crate::event::{Refusal, Reply};
 use crate::map::Map;
 use crate::request_id::RequestId;
+use crate::types::Time;
 
 /// A command on its way.
 #[derive(Debug)]
@@ -14,6 +15,8 @@ pub(super) struct Routed {
     pub(super) series: u64,
     pub(super) state: RouteState,
     pub(super) request: Option<RequestId>,
+    /// When it was first sent with its present request id.
+    pub(super) sent_at: Time,
     /// Whether it is a write that an earlier try may have executed.
     pub(super) is_lost: bool,
     /// Whether this server's replica could not answer it.
@@ -54,6 +57,7 @@ impl Routed {
             series,
             state: RouteState::Open(Refusal::Stopped),
             request: None,
+            sent_at: Time(0),
             is_lost: false,
             has_missed: false,
             claimed_len: None,

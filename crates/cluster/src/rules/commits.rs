@@ -9,11 +9,11 @@ pub(crate) fn acknowledged_upto(durable: Position, storage: &dyn Storage) -> Pos
     if mutant!("acknowledgement before fsync") { storage.appended() } else { durable }
 }
 
-/// Returns whether a commit waits for a follower. It waits for every member. A member whose removal (`leaving`) has been requested
+/// Returns whether a commit waits for a secondary. It waits for every member. A member whose removal (`leaving`) has been requested
 /// still counts until the ECS has removed it (R10).
-pub(crate) fn waits_for(follower: ServerId, leaving: Option<ServerId>) -> bool {
+pub(crate) fn waits_for(secondary: ServerId, leaving: Option<ServerId>) -> bool {
     let is_skipped = mutant!("acknowledgement before a backup's")
-        || leaving == Some(follower) && mutant!("commit without a member not yet removed");
+        || leaving == Some(secondary) && mutant!("commit without a member not yet removed");
     !is_skipped
 }
 
@@ -24,6 +24,6 @@ pub(crate) fn is_on_too_few(lacks_copies: bool) -> bool {
 }
 
 /// Returns whether a write is committed as soon as it is durable here. It is if no other server holds the slot (R10).
-pub(crate) fn needs_nobody_else(has_followers: bool) -> bool {
-    !has_followers || mutant!("a write committed though others hold the slot")
+pub(crate) fn needs_nobody_else(has_secondaries: bool) -> bool {
+    !has_secondaries || mutant!("a write committed though others hold the slot")
 }

@@ -41,7 +41,7 @@ pub(crate) fn is_complete(
     is_copied && (are_leftovers_replaced || mutant!("level before what was noted is there"))
 }
 
-/// Returns whether a follower adopts its primary's tombstone floor. It does if that is higher than its own (R5).
+/// Returns whether a secondary adopts its primary's tombstone floor. It does if that is higher than its own (R5).
 pub(crate) fn takes_floor(own: Lsn, primarys: Lsn) -> bool {
     primarys > own && !mutant!("tombstone floor not moved")
 }

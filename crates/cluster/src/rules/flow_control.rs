@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Returns whether a write may begin. It may if all its followers have credit, so that no backlog
+/// Returns whether a write may begin. It may if all its secondaries have credit, so that no backlog
 /// grows behind a slow peer (R26).
 pub(crate) fn may_begin(has_credit: bool) -> bool {
     has_credit || mutant!("a write begun without credit")
@@ -26,7 +26,7 @@ pub(crate) fn counted_round_trip(round_trip: Duration) -> Duration {
     if mutant!("a window without the round trip") { Duration::ZERO } else { round_trip }
 }
 
-/// Returns whether writes wait for a follower's credit. They do not wait for a learner that is
+/// Returns whether writes wait for a secondary's credit. They do not wait for a learner that is
 /// silent or stalled (R26).
 pub(crate) fn waits_for(is_counted: bool, is_well: bool) -> bool {
     is_counted || is_well || mutant!("writes that wait for a silent learner")

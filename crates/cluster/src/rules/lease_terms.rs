@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::types::{ServerId, Time, Version};
 
-/// Returns when a lease began: when its holder **sent** the beacon that the grantor echoed (R13). The grantor counts from
-/// when it received that beacon, so the holder's lease always ends first. `now` is when the grant arrived.
+/// Returns when a lease began: when its holder **sent** the lease renewal that the grantor echoed (R13). The grantor counts from
+/// when it received that lease renewal, so the holder's lease always ends first. `now` is when the grant arrived.
 pub(crate) fn began_at(sent_at: Time, now: Time) -> Time {
     if mutant!("lease counted from receipt") { now } else { sent_at }
 }
@@ -44,7 +44,7 @@ pub(crate) fn is_withheld(is_stalled: bool) -> bool {
 
 /// Returns by how much this server's clock must fall behind to count as stopped: half the margin, so that no pause that goes unnoticed
 /// outlasts it (R27).
-pub(crate) fn standstill_min() -> Duration {
+pub(crate) fn clock_pause_min() -> Duration {
     Config::MARGIN_MIN * if mutant!("a pause as long as the margin unnoticed") { 4 } else { 1 } / 2
 }
 

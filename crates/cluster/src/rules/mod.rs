@@ -25,7 +25,7 @@
 //! | `whole_groups` | how several keys change together | R25 |
 //! | `clearings` | what a record that clears a slot means before it is committed | R50 |
 //! | `pages` | how the pages of a collection are read with its head | R53 |
-//! | `signs_of_life` | how often a server contacts the ECS, and how long the ECS waits for that | |
+//! | `keep_alives` | how often a server contacts the ECS, and how long the ECS waits for that | |
 //! | `swim` | how gossip finds out which servers are alive | SWIM, Lifeguard |
 //! | `scaling` | when the cluster grows, shrinks and moves data | |
 //!
@@ -41,6 +41,7 @@ pub(crate) mod complete_copies;
 pub(crate) mod expiry;
 pub(crate) mod flow_control;
 pub(crate) mod hand_over;
+pub(crate) mod keep_alives;
 pub(crate) mod lease_terms;
 pub(crate) mod leftovers;
 pub(crate) mod membership;
@@ -51,7 +52,6 @@ pub(crate) mod progress;
 pub(crate) mod reconciliation;
 pub(crate) mod safe_reads;
 pub(crate) mod scaling;
-pub(crate) mod signs_of_life;
 pub(crate) mod swim;
 pub(crate) mod whole_groups;
 pub(crate) mod withdrawals;

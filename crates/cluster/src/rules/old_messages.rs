@@ -10,10 +10,10 @@ pub(crate) fn is_taken(message: &SlotMessage, is_current: bool, is_holder: bool)
     is_current || is_holder && is_prepare && mutant!("epoch unchecked in prepares")
 }
 
-/// Returns whether an acknowledgement counts. The message must have been sent in the follower's current life, which ends with its
-/// session and with the slot's epoch (R9).
-pub(crate) fn counts_acknowledgement(life: u64, acknowledged_life: u64) -> bool {
-    life == acknowledged_life || mutant!("epoch unchecked in acknowledgements")
+/// Returns whether an acknowledgement counts. The message must have been sent under the secondary's
+/// present serial number, which changes with its session and with the slot's epoch (R9).
+pub(crate) fn counts_acknowledgement(serial: u64, acknowledged_serial: u64) -> bool {
+    serial == acknowledged_serial || mutant!("epoch unchecked in acknowledgements")
 }
 
 /// Returns whether a message belongs to the newest session. A new session ends the old one, whose thread may still hold unread

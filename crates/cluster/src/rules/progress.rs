@@ -15,9 +15,9 @@ const ANSWER_SYNC_COUNT: u32 = 8;
 /// Syncs that a join or a hand-over may have to wait for.
 const MOVE_SYNC_COUNT: u32 = 3;
 
-/// Returns whether a heartbeat counts as a sign of life. Beacons alone would not do, because they
+/// Returns whether a heartbeat counts as a sign of life. Lease renewals alone would not do, because they
 /// need a turn of the state machine at both ends (R16).
-pub(crate) fn is_sign_of_life() -> bool {
+pub(crate) fn are_heartbeats_heard() -> bool {
     !mutant!("heartbeats not counted as signs of life")
 }
 
@@ -41,12 +41,12 @@ pub(crate) fn is_disk_hung(is_sync_overdue: bool) -> bool {
     is_sync_overdue && !mutant!("a hung disk not accused")
 }
 
-/// Returns whether a peer's state machine is stuck: it has sent no beacon within the limit (R16).
-pub(crate) fn is_stuck(is_beacon_overdue: bool) -> bool {
-    is_beacon_overdue && !mutant!("a stuck server not accused")
+/// Returns whether a peer's state machine is stuck: it has sent no lease renewal within the limit (R16).
+pub(crate) fn is_stuck(is_renewal_overdue: bool) -> bool {
+    is_renewal_overdue && !mutant!("a stuck server not accused")
 }
 
-/// Returns whether a follower's data connection is dead: it owes answers and gives none (R16).
+/// Returns whether a secondary's data connection is dead: it owes answers and gives none (R16).
 pub(crate) fn is_unanswered(is_answer_overdue: bool) -> bool {
     is_answer_overdue && !mutant!("a dead data connection not accused")
 }

@@ -55,6 +55,14 @@ pub(crate) fn before_hand_over(permits: &Permits, slot: SlotId) {
     }
 }
 
+/// Withdraws a primary's permit before it answers a relaxed write, because a permit reads only
+/// published records (R141).
+pub(crate) fn before_early_reply(permits: &Permits, slot: SlotId) {
+    if !mutant!("a permit kept over an early reply") {
+        permits.withdraw(slot);
+    }
+}
+
 /// Withdraws a primary's permit before it says that it has voted, because from then on the vote's changes may be committed in
 /// another slot (R42).
 pub(crate) fn before_voting(permits: &Permits, slot: SlotId) {

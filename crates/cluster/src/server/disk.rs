@@ -1,5 +1,7 @@
-//! How much of the log is durable, which slots wait for a sync, and whether the disk has failed
-//! (R3).
+//! Tracks how much of the log is durable, because nothing may be acknowledged before its sync (R3).
+//!
+//! The host syncs in the background, and reports the position that it has reached. The slots that
+//! wait for that position then continue. After a failed write, all further reports are ignored.
 
 use std::collections::VecDeque;
 
@@ -14,7 +16,14 @@ pub(super) struct Disk {
     /// The slots with this server as primary that wait for a sync, in the order of the positions
     /// that it must reach.
     unsynced: VecDeque<(Position, SlotId)>,
-    /// The oldest sync that is missing.
+    /// The position up to which the kernel has the log, as far as the host has reported it.
+    written: Position,
+    /// The highest position whose write is awaited, for a relaxed record.
+    awaited_write: Position,
+    /// The slots with this server as primary that wait for a write, in the order of their
+    /// positions.
+    unwritten: VecDeque<(Position, SlotId)>,
+    /// The oldest sync that has not finished.
     awaited: Option<AwaitedSync>,
     has_failed: bool,
 }
@@ -31,17 +40,34 @@ impl Disk {
         self.durable
     }
 
+    /// Returns the position up to which the log survives the end of the process.
+    pub(super) fn written(&self) -> Position {
+        self.written.max(self.durable)
+    }
+
+    /// Asks the host to report when everything up to `position` is written.
+    pub(super) fn await_write(&mut self, position: Position) {
+        self.awaited_write = self.awaited_write.max(position);
+    }
+
+    /// Asks the host to report when everything up to `position` is written, and touches `slot`
+    /// then.
+    pub(super) fn await_write_of(&mut self, slot: SlotId, position: Position) {
+        self.await_write(position);
+        self.unwritten.push_back((position, slot));
+    }
+
     /// Returns whether the storage takes no more writes until a restart.
     pub(super) fn has_failed(&self) -> bool {
         self.has_failed
     }
 
-    /// Returns since when the oldest missing sync is missing.
+    /// Returns since when this server has waited for its oldest unfinished sync.
     pub(super) fn syncing_since(&self) -> Option<Time> {
         self.awaited.map(|sync| sync.since)
     }
 
-    /// Has a slot touched when everything up to `position` is durable.
+    /// Touches a slot later, when everything up to `position` is durable.
     pub(super) fn await_sync(&mut self, slot: SlotId, position: Position) {
         let last = self.unsynced.back().map(|(last, _)| *last).unwrap_or_default();
         self.unsynced.push_back((position.max(last), slot));
@@ -57,6 +83,31 @@ impl Disk {
 }
 
 impl Server {
+    /// Returns whether the host must send [`Event::Written`](crate::Event::Written), now that its
+    /// kernel has the log up to `written`. It asks after each write.
+    #[must_use]
+    #[inline]
+    pub fn awaits_write(&self, written: Position) -> bool {
+        let disk = &self.disk;
+        disk.written < written.min(disk.awaited_write) && !disk.has_failed && !self.has_stopped()
+    }
+
+    /// Records that the kernel has the log up to `position`, and touches the slots that waited for
+    /// it.
+    pub(super) fn handle_write(&mut self, position: Position) {
+        let disk = &mut self.disk;
+        if disk.has_failed {
+            return;
+        }
+        disk.written = disk.written.max(position);
+        while let Some((awaited, slot)) = disk.unwritten.front().copied()
+            && awaited <= disk.written
+        {
+            disk.unwritten.pop_front();
+            self.touched.insert(slot);
+        }
+    }
+
     /// Records that the log is durable up to `position`, and touches the slots that waited for it.
     pub(super) fn handle_sync(&mut self, position: Position, cx: &mut Context<'_>) {
         let disk = &mut self.disk;
@@ -78,7 +129,8 @@ impl Server {
         disk.watch_syncs(cx);
     }
 
-    /// Gives up the writes that are under way, because they can no longer become durable.
+    /// Withdraws all read permits, and answers the writes in flight as unknown, because they can no
+    /// longer become durable.
     pub(super) fn handle_storage_failure(&mut self, cx: &mut Context<'_>) {
         self.permits.withdraw_all();
         self.disk.has_failed = true;

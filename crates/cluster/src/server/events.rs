@@ -1,8 +1,12 @@
-//! A primary's side of the [feed](crate::feed): finds the events of each write, and keeps them until
-//! it is committed (R70).
+//! Finds the keyspace events of each write, and holds them until the write is committed. Otherwise
+//! a subscriber could hear of a write that a failover undoes (R70). This is a primary's side of the
+//! [feed](crate::feed).
 //!
 //! Events are found before the write is appended, because `expired` and `new` depend on the record
-//! that it replaces.
+//! that the write replaces.
+//!
+//! The host takes the committed events, and sends them in *frames*. A *gap* in a frame says that
+//! events are missing.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,24 +23,29 @@ use crate::write::Write;
 /// The events that this server has not sent yet.
 #[derive(Debug, Default)]
 pub(super) struct EventLog {
+    /// The classes of events that are announced.
     classes: Classes,
     /// The events of pending records.
     pending: BTreeMap<SlotId, VecDeque<(Lsn, Events)>>,
+    /// The events of committed records, for the next frame.
     committed: Events,
-    /// The slots of the committed events, and of those that the host is sending.
+    /// The slots of the events in `committed`.
     committed_slots: SlotSet,
+    /// The slots of the events that the host is sending.
     sending_slots: SlotSet,
-    /// The slots whose hand-over waits for that.
+    /// The slots whose hand-over waits until their events are sent.
     waiting_slots: SlotSet,
-    /// The map whose roles were taken last, and the last in which this server became a primary.
+    /// The version of the newest map whose roles this server has taken.
     map_version: Version,
+    /// The version of the last map in which this server became a primary.
     begun_version: Version,
-    /// The primaries since the host last took events, each with its last map.
+    /// The servers that have been primaries since the host last took events, each with the version
+    /// of the last map that listed it as one.
     primaries: BTreeMap<Source, Version>,
 }
 
 impl EventLog {
-    /// Takes the events of a write that is committed.
+    /// Queues the events of a committed write for the next frame.
     #[inline]
     pub(super) fn add(&mut self, slot: SlotId, events: &Events) {
         if !events.is_empty() {
@@ -45,7 +54,7 @@ impl EventLog {
         }
     }
 
-    /// Takes those of a pending one.
+    /// Holds the events of a pending write until it is committed.
     #[inline]
     pub(super) fn hold(&mut self, slot: SlotId, lsn: Lsn, events: Events) {
         if events.is_empty() {
@@ -57,7 +66,7 @@ impl EventLog {
         self.pending.entry(slot).or_default().push_back((lsn, events));
     }
 
-    /// Notes that a slot's records are committed up to an lsn.
+    /// Queues the held events of a slot's records up to an lsn, which are now committed.
     pub(super) fn commit(&mut self, slot: SlotId, upto: Lsn) {
         let Some(pending) = self.pending.get_mut(&slot) else { return };
         let count = pending.partition_point(|(lsn, _)| *lsn <= upto);
@@ -86,17 +95,19 @@ impl EventLog {
 }
 
 impl Server {
-    /// Has a primary tell caches of a slot's pending records, once all are committed. Those from before
-    /// its term or before the tracking have no events, and a client may just have read the value that they replace (R95).
+    /// Holds invalidations of clients' caches for a slot's pending records, to be sent once all of
+    /// these records are committed. Records from before this primary's term, or from before
+    /// tracking began, have no events. Yet a client may just have cached the value that they
+    /// replace (R95).
     pub(super) fn announce_pending_records(&mut self, slot: SlotId) {
         let classes = self.events.classes;
-        let Some(replica) = self.replica(slot).filter(|it| it.primary().is_some()) else { return };
-        let Some(last) = replica.pending.last() else { return };
+        let Some(local) = self.local_slot(slot).filter(|it| it.primary().is_some()) else { return };
+        let Some(last) = local.pending.last() else { return };
         if !classes.has(Classes::CHANGED) || mutant!("caches miss the records that were pending") {
             return;
         }
         let mut events = Events::default();
-        for name in replica.pending.iter().map(|item| &*item.info.key) {
+        for name in local.pending.iter().map(|item| &*item.info.key) {
             if names::key_in(name).is_some() || is_clearing(name) {
                 events.push(Event::changed(name, b""), classes);
             }
@@ -117,15 +128,15 @@ impl Server {
         }
     }
 
-    /// Ends this server's term in a slot, if it has one. Without a hand-over that leaves a gap: the
-    /// next primary commits the pending records, and does not have their events.
+    /// Ends this server's term in a slot, if it has one. A term that ends without a hand-over
+    /// leaves a gap: the next primary commits the pending records, and does not have their events.
     pub(super) fn end_events_of_term(&mut self, slot: SlotId, next_term: Epoch) {
-        let Some(replica) = self.replica(slot) else { return };
-        let Some(primary) = replica.primary() else { return };
+        let Some(local) = self.local_slot(slot) else { return };
+        let Some(primary) = local.primary() else { return };
         let is_handed_over = matches!(primary.phase(), Phase::HandingOver { .. })
             && primary.moves.awaits_outcome()
-            && replica.pending.is_empty()
-            && next_term == replica.epoch().next();
+            && local.pending.is_empty()
+            && next_term == local.epoch().next();
         self.events.pending.remove(&slot);
         if !is_handed_over && !mutant!("a replaced primary admits no gap") {
             self.lose_events();
@@ -151,7 +162,7 @@ impl Server {
         if classes.is_empty() {
             return events;
         }
-        let newest = self.replica(slot).and_then(|replica| replica.newest(write.key, storage));
+        let newest = self.local_slot(slot).and_then(|local| local.newest(write.key, storage));
         if newest.is_none_or(|newest| !newest.is_live) {
             if newest.is_some() && self.has_expired(slot, write.key, u64::MAX, storage) {
                 self.push_expiry(slot, write.key, storage, &mut events);
@@ -165,6 +176,7 @@ impl Server {
     }
 
     /// Returns the events that changes of these records have if they are written now.
+    /// `announcement` has the events that the update itself noted when it ran.
     pub(crate) fn events_of_changes<'n>(
         &self,
         slot: SlotId,
@@ -177,7 +189,8 @@ impl Server {
         if classes.is_empty() {
             return events;
         }
-        // Caches need no more than the keys, so a run with an older setting leaves them no gap.
+        // Clients' caches need only the changed keys, which are known here. So an update that ran
+        // with an older setting causes no gap for them.
         let are_keys_named = announcement.is_some_and(|it| it.classes.has(Classes::CHANGED))
             || mutant!("caches miss the changes of an older setting");
         let mut keys = Vec::new();
@@ -195,7 +208,7 @@ impl Server {
         }
         let needed = classes.with(Classes::CHANGED, false);
         let Some(announcement) = announcement.filter(|it| it.classes.covers(needed)) else {
-            // It has run at a server with an older setting.
+            // The update ran at a server with an older setting, so some of its events are missing.
             if !needed.is_empty() && !mutant!("changes without an announcement leave no gap") {
                 events.lose();
             }
@@ -238,7 +251,7 @@ impl Server {
         now_ms: u64,
         storage: &dyn Storage,
     ) -> bool {
-        self.replica(slot).is_some_and(|replica| !replica.pending.is_dirty(key))
+        self.local_slot(slot).is_some_and(|local| !local.pending.is_dirty(key))
             && storage.expires_at_ms(slot, key).is_some_and(|at_ms| at_ms <= now_ms)
     }
 }
@@ -252,7 +265,8 @@ impl Server {
         let begins_tracking =
             setting.classes().has(Classes::CHANGED) && !log.classes.has(Classes::CHANGED);
         log.classes = setting.classes();
-        // The change was acknowledged without this server, which may have written since.
+        // This server became a primary after the setting changed, so the change was acknowledged
+        // without it. Its writes since then may lack events.
         if has_lacked && log.begun_version > setting.map_version {
             log.committed.lose();
         }
@@ -267,7 +281,7 @@ impl Server {
         self.note_primaries();
     }
 
-    /// Returns what belongs into the next frame. The host must report when that is
+    /// Returns what belongs into the next frame. The host must report when the frame is
     /// [sent](Self::note_events_sent).
     pub fn take_events(&mut self) -> Collected {
         let source = (self.me(), self.incarnation());

@@ -1,4 +1,5 @@
-//! The state machine of one server: its slots, peers and leases.
+//! One server of a cluster. It must keep every acknowledged write while disks, connections and
+//! other servers fail. So that the simulator can test this, it is a state machine without I/O.
 //!
 //! [`Server::step`] takes an event and returns actions for the host to execute.
 //!
@@ -12,7 +13,7 @@
 //! | `liveness/` | leases, heartbeats and failure detection |
 //! | `membership/` | maps, requests to the ECS, changes of members, and the stop |
 //! | `txn/` | locks, votes and commits of transactions |
-//! | `history/` | moments, and what a recorder is owed |
+//! | `history/` | moments, and what is kept for a recorder |
 //! | `events` | the events of writes, until they are sent |
 //! | `disk` | what is durable, and whether the disk has failed |
 //! | `peer` | another server |
@@ -48,7 +49,7 @@ mod txn;
 pub use lineage::{Notice, UnfinishedCopy};
 pub use membership::{DamageInquiry, Renewal};
 pub use repair::Verification;
-pub(crate) use replication::{Newest, Replica};
+pub(crate) use replication::{LocalSlot, Newest};
 pub(crate) use requests::ChangeSize;
 pub use requests::{ListMark, ListState, Waits};
 pub use server_machine::{Identity, Server};
@@ -56,5 +57,6 @@ pub use slot_status::{Role, SlotStatus};
 pub(crate) use txn::{Awaited, Intent};
 pub use txn::{Mark, TransactionCounts};
 
-/// Whether to check the invariants that cost too much in production. Tests have the feature `mutants`.
+/// Whether to check the invariants that cost too much in production. Tests have the feature
+/// `mutants`.
 const HAS_SLOW_CHECKS: bool = cfg!(any(debug_assertions, feature = "mutants"));

@@ -1,4 +1,5 @@
-//! What a server knows about one other server.
+//! What a server knows about one other server. Replication and liveness both keep state for each
+//! peer, and find it here.
 
 use super::liveness::{Health, Lease};
 use super::replication::Sessions;

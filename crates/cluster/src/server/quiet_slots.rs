@@ -1,8 +1,10 @@
-//! Finds the *quiet* slots without looking at them (R98).
+//! Answers questions about all 4,096 slots without visiting each, by finding the *quiet* ones
+//! (R98).
 //!
-//! A quiet slot may be read here. At its primary it also has no pending record, lock, vote or learner,
-//! so its published keys are complete (R77: a list waits for votes and pending renewals). A question
-//! about all slots treats the quiet ones alike, and visits only the others.
+//! A quiet slot may be read here. At its primary it also has no pending record, lock, vote or
+//! learner, so its published keys are complete (R77: a listing of keys must otherwise wait for open
+//! votes, and for pending records that may renew an expired value). A question about all slots
+//! treats the quiet ones alike, and visits only the others.
 //!
 //! ```text
 //! quiet = leased (by replica set) ∩ at rest (noted when a slot changes) − resigning − unverified − in a transaction
@@ -30,7 +32,8 @@ impl Server {
         self.quiet_slots_like(now, |newest| self.map.slot(newest).primary_id() == Some(self.me()))
     }
 
-    /// Returns the quiet slots of the replica sets whose newest slot is wanted.
+    /// Returns the quiet slots of some replica sets (slots with the same members). `is_wanted` is
+    /// asked once for each set, about the set's newest slot.
     fn quiet_slots_like(&self, now: Time, is_wanted: impl Fn(SlotId) -> bool) -> SlotSet {
         if !self.membership.is_registered()
             || self.has_stopped()
@@ -49,7 +52,8 @@ impl Server {
         quiet
     }
 
-    /// Returns whether this server has the leases that its role in the map needs for reads (R13, R14).
+    /// Returns whether this server has the leases that its role in the map needs for reads (R13,
+    /// R14).
     fn has_leases_for(&self, slot: SlotId, now: Time) -> bool {
         if mutant!("a slot quiet without leases") {
             return true;
@@ -64,7 +68,9 @@ impl Server {
         listed.is_member(self.me()) && self.read_lease_until(slot, primary) > Some(now)
     }
 
-    /// Notes whether a slot is at rest, after its role, its phase or its pending records have changed.
+    /// Notes whether a slot is *at rest*: this server is a replica that may serve reads, or a
+    /// serving primary without pending records. Call this after the slot's role, phase or pending
+    /// records have changed.
     pub(super) fn note_rest(&mut self, slot: SlotId) {
         if self.is_at_rest(slot) {
             self.at_rest.insert(slot);
@@ -74,17 +80,17 @@ impl Server {
     }
 
     fn is_at_rest(&self, slot: SlotId) -> bool {
-        self.replica(slot).is_some_and(|replica| match replica.role() {
+        self.local_slot(slot).is_some_and(|local| match local.role() {
             RoleState::None => false,
-            RoleState::Follower(role) => role.has_reads,
+            RoleState::Secondary(role) => role.has_reads,
             RoleState::Primary(primary) => {
-                primary.phase() == Phase::Serving && replica.pending.is_empty()
+                primary.phase() == Phase::Serving && local.pending.is_empty()
             }
         })
     }
 
-    /// Returns whether a slot counts as quiet although a visit would show otherwise. This must never
-    /// happen.
+    /// Returns whether a slot counts as quiet although a visit would show otherwise. This must
+    /// never happen.
     #[doc(hidden)]
     #[must_use]
     pub fn is_wrongly_quiet(&self, now: Time, slot: SlotId) -> bool {

@@ -1,7 +1,9 @@
-//! The state of a server, and how it handles events.
+//! Connects the mechanisms of a server. They share one state, and this file decides which of them
+//! handles each event, and in which order they run.
 //!
-//! A step takes events and returns actions. At the end of the step it updates every slot that the
-//! events concerned.
+//! A step takes events and returns actions. An event mostly just records what has happened, and
+//! *touches* the slots that it concerns. At the end of the step each touched slot is updated once,
+//! so many events share that work.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +16,7 @@ use super::liveness::Liveness;
 use super::membership::Membership;
 use super::peer::Peer;
 use super::repair::Repairs;
-use super::replication::{Phase, Primary, Replica, Replication};
+use super::replication::{LocalSlot, Phase, Primary, Replication};
 use super::requests::{ClientOperation, Requests};
 use super::txn::Transactions;
 use crate::config::Config;
@@ -26,29 +28,34 @@ use crate::map::slot_set::SlotSet;
 use crate::permit::Permits;
 use crate::storage::Storage;
 use crate::types::{Epoch, ServerId, SlotId, Time, Version};
+use crate::write::Durability;
 
-/// A server, in one life of its process.
+/// What identifies a server, and this start of its process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// Its id, kept in its folder.
+    /// The server's id, which is kept in its folder.
     pub server: ServerId,
-    /// Where it listens: `ip:port`.
+    /// The address on which the server listens: `ip:port`.
     pub address: String,
-    /// A random number that the process draws when it starts.
+    /// The run id: a random number that the process draws when it starts. It distinguishes this
+    /// process from the server's earlier ones, even before the ECS has given it an incarnation.
     pub life: u64,
-    /// Whether it certainly has everything that it ever acknowledged: either each acknowledged
-    /// write was synced and recovery found no damage, or the machine has not gone down since.
+    /// Whether the server certainly has everything that it ever acknowledged: either each
+    /// acknowledged write was synced and recovery found no damage, or the computer has not gone
+    /// down since.
     pub is_complete: bool,
-    /// Whether it stays off the ring until an operator or the ECS puts it on.
+    /// Whether the server stays off the ring until an operator or the ECS puts it on.
     pub is_standby: bool,
-    /// The highest epoch in data that it had before it joined this cluster; 0 if it had none.
+    /// The highest epoch in data that the server had before it joined this cluster; 0 if it had
+    /// none.
     pub brings: Epoch,
 }
 
 impl Identity {
-    /// Returns whether a server whose storage has unnamed damage may still register as complete: in
-    /// the map from its folder, each of its slots has another member to compare with (R81). One that
-    /// an operator has told to leave may never come back.
+    /// Returns whether a server whose storage has *unnamed* damage (it is not known which records
+    /// were lost) may still register as complete. The map from its folder must allow repairs, and
+    /// each of its slots must have another member to compare with (R81). A member that an operator
+    /// has told to leave does not qualify, because it may never come back.
     #[must_use]
     pub fn can_verify_copies(server: ServerId, map: &Map) -> bool {
         let stays = |id: ServerId| {
@@ -73,7 +80,7 @@ impl Context<'_> {
         self.actions.push(Action::Reply(op, reply));
     }
 
-    /// Answers an operation that has done nothing.
+    /// Refuses an operation, which must have had no effect.
     pub(super) fn refuse(&mut self, op: OpId, refusal: Refusal) {
         self.reply(op, Reply::Refused(refusal));
     }
@@ -86,17 +93,18 @@ pub struct Server {
     pub(super) config: Config,
     /// The current map. It is copied only if it changes while another thread still reads it.
     pub(super) map: Arc<Map>,
-    /// All slots, by their numbers.
-    pub(super) replicas: Vec<Replica>,
+    /// This server's state of every slot, by the slot's number.
+    pub(super) local_slots: Vec<LocalSlot>,
     pub(super) peers: BTreeMap<ServerId, Peer>,
     /// The servers that share a slot with this one.
     pub(super) wanted_peers: BTreeSet<ServerId>,
-    /// The slots that other threads may read without asking this state machine.
+    /// The read permits: the slots that other threads may read without asking this state machine.
     pub(super) permits: Arc<Permits>,
     /// Slots that an event has touched. They are updated before the step ends.
     pub(super) touched: SlotSet,
-    /// The slots that are quiet as far as their own state tells: see `quiet_slots`.
+    /// The slots whose role, phase and pending records allow them to be quiet: see `quiet_slots`.
     pub(super) at_rest: SlotSet,
+    /// The time of the last tick.
     pub(super) ticked_at: Option<Time>,
     pub(super) serials: Serials,
 
@@ -113,7 +121,8 @@ pub struct Server {
     pub(super) transactions: Transactions,
 }
 
-/// Gives each session, each life of a follower and each transfer a number of its own.
+/// A source of numbers that are unique in this process. Sessions, transfers and secondaries carry
+/// them, so that a late message is recognized by its old number.
 #[derive(Debug, Default)]
 pub(super) struct Serials(u64);
 
@@ -134,7 +143,7 @@ impl Server {
         let mut server = Self {
             identity,
             config,
-            replicas: map.slots().map(|(slot, _)| Replica::new(slot)).collect(),
+            local_slots: map.slots().map(|(slot, _)| LocalSlot::new(slot)).collect(),
             permits: Arc::new(permits),
             map: Arc::new(map),
             peers: BTreeMap::new(),
@@ -154,11 +163,15 @@ impl Server {
             requests: Requests::default(),
             transactions: Transactions::default(),
         };
+
+        // Load each stored slot's commit point and pending records.
         for slot in storage.slots() {
-            if let Some(replica) = server.replica_mut(slot) {
-                replica.recover(storage);
+            if let Some(local) = server.local_slot_mut(slot) {
+                local.recover(storage);
             }
         }
+
+        // Note which copies may be unfinished or damaged, before any of them gets a role.
         server.note_folder(storage);
         server.note_unnamed_damage(storage);
         server.note_copies_to_renew(storage);
@@ -189,9 +202,10 @@ impl Server {
         self.requests.end_turn();
         let mut has_client = false;
         for event in events {
-            // Only steps for clients run scripts, so that leases never wait for one in their own
-            // step.
-            let is_for_client = matches!(event, Event::Client { .. } | Event::Turn);
+            // Only steps for clients run scripts, so that a step which renews leases never waits
+            // for a script.
+            let is_for_client =
+                matches!(event, Event::Client { .. } | Event::RelaxedClient { .. } | Event::Turn);
             if is_for_client && !has_client {
                 has_client = true;
                 self.requests.give_turn();
@@ -210,7 +224,7 @@ impl Server {
     /// Refuses operations that arrive after this server has stopped.
     fn refuse_after_stop(event: &Event, cx: &mut Context<'_>) {
         let op = match event {
-            Event::Client { op, .. } => *op,
+            Event::Client { op, .. } | Event::RelaxedClient { op, .. } => *op,
             Event::ReadDone { ticket, .. } | Event::ReadFailed(ticket) => ticket.op,
             _ => return,
         };
@@ -223,6 +237,7 @@ impl Server {
                 self.tick(cx);
                 self.continue_stop(cx);
             }
+            // Connections to other servers, and their messages.
             Event::Connected(link) => self.handle_connected(link, cx),
             Event::Closed(link) => self.handle_closed(link, cx.now),
             Event::Refused(link) => self.handle_refused_connection(link, cx.now),
@@ -231,22 +246,31 @@ impl Server {
             }
             Event::Vitals(vitals) => self.handle_vitals(vitals, cx),
             Event::Received(link, message) => self.handle_message(link, message, cx),
+            // The ECS and the map.
             Event::EcsConnected => self.handle_ecs_connected(cx),
             Event::EcsClosed => self.handle_ecs_closed(),
             Event::FromEcs(message) => self.take_ecs_message(message, cx),
             Event::GossipedDelta(delta) => self.take_delta(delta, cx),
             Event::UnanimousSuspects(servers) => self.note_unanimous_suspects(servers, cx),
             Event::MapPersisted(version) => self.handle_persisted_map(version, cx),
+            // The disk, and the host's listener.
             Event::Durable(position) => self.handle_sync(position, cx),
+            Event::Written(position) => self.handle_write(position),
             Event::StorageFailed => self.handle_storage_failure(cx),
             Event::Accepting(is_accepting) => self.liveness.note_accepting(is_accepting),
+            // Clients' operations.
             Event::Client { op, slot, key, ask } => {
-                self.take_operation(slot, ClientOperation { op, key, ask }, cx)
+                self.take_operation(slot, ClientOperation::new(op, key, ask), cx)
+            }
+            Event::RelaxedClient { op, slot, key, ask, database } => {
+                let durability = Durability::Relaxed(database);
+                self.take_operation(slot, ClientOperation { op, key, ask, durability }, cx);
             }
             Event::Turn => self.requests.note_turn_granted(),
             Event::ReadDone { ticket, value } => self.finish_read(ticket, value, cx),
             Event::ReadFailed(ticket) => self.handle_read_failure(ticket, cx),
             Event::PermitWanted(slot) => self.permit_and_renew(slot, cx.now),
+            // Copies, their repair, and other work that no client waits for.
             Event::PageDone(ticket, page) if ticket.peer == self.me() => {
                 self.continue_read_through(ticket.slot, &page, cx);
             }
@@ -257,6 +281,7 @@ impl Server {
             Event::DamageReports { inquiry, undamaged } => {
                 self.handle_damage_reports(inquiry, &undamaged, cx);
             }
+            // Leaving and stopping.
             Event::Leave => self.membership.begin_leaving(),
             Event::Stop => self.begin_stop(cx.now),
             Event::Drained => self.handle_drained(cx),
@@ -276,12 +301,14 @@ impl Server {
             self.admit_waiting(cx);
             self.progress_touched(cx);
         }
-        // Locks come after the waiting writes, so that these go between two holders (R44).
+        // Grant locks after the waiting writes are admitted, so that those writes run between two
+        // holders of a lock and do not starve (R44).
         if !self.transactions.is_idle() {
             self.grant_locks(cx);
         }
         self.membership.pause_moves();
         self.send_requested_changes(cx);
+        self.exchange_written(cx);
         self.send_acks(cx);
         self.disk.watch_syncs(cx);
     }
@@ -320,22 +347,30 @@ impl Server {
         self.close_silent_ecs(cx);
         self.requests.forget_unasked_slots(cx.now);
         self.watch_full_disks(cx.now, cx.storage);
+
+        // A server has no roles before it is registered.
         if !self.membership.is_registered() {
             self.end_waits(cx);
             self.register_again(cx);
             return;
         }
+
+        // Keep connections and leases up, and continue what waits for them.
         self.requests.wake_waiting();
         self.connect_peers(cx);
         self.renew_permits(cx.now);
-        self.send_beacons(cx);
+        self.send_lease_renewals(cx);
         self.send_commit_points(cx);
         self.end_waits(cx);
         self.settle_overdue_transactions(cx);
+
+        // Continue copies and repairs.
         self.request_pages(cx);
         self.continue_repairs(cx);
-        self.attend_marks(cx);
+        self.execute_verdicts(cx);
         self.renew_copies(cx);
+
+        // Accuse failed peers, and drop what is no longer needed.
         self.detect_failures(cx);
         self.raise_floors(cx);
         self.drop_surplus(cx);
@@ -343,21 +378,21 @@ impl Server {
         self.end_leaving(cx);
     }
 
-    pub(crate) fn replica(&self, slot: SlotId) -> Option<&Replica> {
-        self.replicas.get(usize::from(slot.index()))
+    pub(crate) fn local_slot(&self, slot: SlotId) -> Option<&LocalSlot> {
+        self.local_slots.get(usize::from(slot.index()))
     }
 
-    pub(super) fn replica_mut(&mut self, slot: SlotId) -> Option<&mut Replica> {
-        self.replicas.get_mut(usize::from(slot.index()))
+    pub(super) fn local_slot_mut(&mut self, slot: SlotId) -> Option<&mut LocalSlot> {
+        self.local_slots.get_mut(usize::from(slot.index()))
     }
 
     /// Returns this server's state as the slot's primary.
     pub(super) fn primary(&self, slot: SlotId) -> Option<&Primary> {
-        self.replica(slot)?.primary()
+        self.local_slot(slot)?.primary()
     }
 
     pub(super) fn primary_mut(&mut self, slot: SlotId) -> Option<&mut Primary> {
-        self.replica_mut(slot)?.primary_mut()
+        self.local_slot_mut(slot)?.primary_mut()
     }
 
     pub(super) fn all_slots(&self) -> impl Iterator<Item = SlotId> + use<> {

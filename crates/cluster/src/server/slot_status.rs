@@ -1,6 +1,7 @@
-//! The state of a slot on one server, for tests and people.
+//! Shows a slot's role, commit point and pending records to tests and operators, which cannot see
+//! the server's private state.
 
-use super::replication::{Replica, RoleState};
+use super::replication::{LocalSlot, RoleState};
 use super::server_machine::Server;
 use crate::slot_copies::SlotCopy;
 use crate::storage::Storage;
@@ -9,30 +10,30 @@ use crate::types::{Bytes, Epoch, Lsn, SlotId, Time};
 /// The state of a slot on one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SlotStatus {
-    /// Its role, by the server's map.
+    /// The server's role, according to its map.
     pub role: Role,
     /// The slot's epoch.
     pub epoch: Epoch,
     /// The commit point.
     pub commit: Lsn,
-    /// Records above it: lsn and key.
+    /// The lsn and key of each record above the commit point.
     pub pending: Vec<(Lsn, Bytes)>,
-    /// Whether it would now serve a read of a key without pending records.
+    /// Whether the server would now serve a read of a key without pending records.
     pub can_read: bool,
-    /// Whether it would now accept a write.
+    /// Whether the server would now accept a write.
     pub can_write: bool,
 }
 
 /// The role of a server in a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Nothing.
+    /// The server has no role in the slot.
     None,
-    /// It is being brought up to date.
+    /// The server receives a copy, and is not a member yet.
     Learner,
-    /// It holds a complete copy.
+    /// The server is a replica: it holds a complete copy.
     Backup,
-    /// It orders the writes.
+    /// The server orders the slot's writes.
     Primary,
 }
 
@@ -47,18 +48,18 @@ impl Server {
     /// Returns the stored copies that have data, or had some before.
     #[must_use]
     pub fn copies(&self, storage: &dyn Storage) -> Vec<SlotCopy> {
-        self.replicas.iter().filter_map(|replica| replica.describe_copy(storage)).collect()
+        self.local_slots.iter().filter_map(|local| local.describe_copy(storage)).collect()
     }
 
     /// Returns the state of a slot on this server.
     #[must_use]
     pub fn slot_status(&self, now: Time, slot: SlotId) -> SlotStatus {
-        let replica = self.replica(slot);
-        let pending = replica.into_iter().flat_map(|replica| replica.pending.iter());
+        let local = self.local_slot(slot);
+        let pending = local.into_iter().flat_map(|local| local.pending.iter());
         SlotStatus {
             role: self.role_in(slot),
-            epoch: replica.map(Replica::epoch).unwrap_or_default(),
-            commit: replica.map(Replica::commit_point).unwrap_or_default(),
+            epoch: local.map(LocalSlot::epoch).unwrap_or_default(),
+            commit: local.map(LocalSlot::commit_point).unwrap_or_default(),
             pending: pending.map(|item| (item.info.lsn, item.info.key.clone())).collect(),
             can_read: self.can_read(now, slot),
             can_write: self.can_write(slot),
@@ -68,14 +69,14 @@ impl Server {
 
 #[doc(hidden)]
 impl Server {
-    /// Returns its role in a slot.
+    /// Returns this server's role in a slot.
     #[must_use]
     pub fn role_in(&self, slot: SlotId) -> Role {
-        self.replica(slot).map_or(Role::None, |replica| match replica.role() {
+        self.local_slot(slot).map_or(Role::None, |local| match local.role() {
             RoleState::None => Role::None,
             RoleState::Primary(_) => Role::Primary,
-            RoleState::Follower(role) if role.is_learner => Role::Learner,
-            RoleState::Follower(_) => Role::Backup,
+            RoleState::Secondary(role) if role.is_learner => Role::Learner,
+            RoleState::Secondary(_) => Role::Backup,
         })
     }
 

@@ -24,6 +24,7 @@ use crate::map::listed::Slot;
 use crate::router::TryOutcome;
 use crate::rules::pages;
 use crate::types::{Bytes, SlotId};
+use crate::write::Durability;
 
 /// Smaller differences between the changes of two slots do not decide which is the home.
 const HOME_LEN_UNIT: usize = 4096;
@@ -400,9 +401,17 @@ impl Transaction {
 
     pub(super) fn send_commit(&mut self, cx: &mut TxnContext<'_>) {
         let lost_at = if let Phase::Committing { lost_at } = self.phase { lost_at } else { None };
+        if lost_at.is_none() {
+            self.attempt.commit_sent_at = cx.now;
+        }
         if let Some((home, commit)) = &self.attempt.commit {
-            let step =
-                Step::Commit(commit.clone()).with_time(self.attempt.purpose, self.attempt.shown_us);
+            let TxnAttempt { purpose, shown_us, .. } = self.attempt;
+            let step = match self.plan.durability {
+                Durability::Relaxed(database) if commit.others.is_empty() => {
+                    Step::RelaxedCommit(database, shown_us, purpose, commit.clone())
+                }
+                _ => Step::Commit(commit.clone()).with_time(purpose, shown_us),
+            };
             self.round.push_step(*home, step, Weight::default());
         }
         self.begin_round(Phase::Committing { lost_at }, cx);

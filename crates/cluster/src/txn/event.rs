@@ -11,6 +11,7 @@ use crate::txn::settlement::Settlement;
 use crate::txn::steps::{Found, Name, Step};
 use crate::types::{Bytes, ServerId, SlotId, Time};
 use crate::update::Extent;
+use crate::write::Durability;
 
 /// What must be known of a request before it runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,6 +39,8 @@ pub struct Plan {
     /// Whether this server has all slots. It then has no limits of keys and bytes, and only a large
     /// transaction needs votes (R69).
     pub is_standalone: bool,
+    /// When its commit may be answered, if that needs no votes (R138).
+    pub durability: Durability,
 }
 
 /// Names the attempts of one process. The numbers are a Lamport clock, which also gives their ages.

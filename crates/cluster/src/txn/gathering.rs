@@ -10,6 +10,7 @@ use super::machine::{Phase, Transaction, TxnContext};
 use super::steps::CHANGES_LEN_MAX;
 use crate::event::Refusal;
 use crate::types::{Bytes, SlotId};
+use crate::write::Durability;
 
 /// A group that needs more attempts is broken up. Among many short-lived keys, one may always
 /// expire between its lock and its vote (R40).
@@ -33,6 +34,8 @@ pub struct Gathered {
     pub(crate) blind_keys: Vec<Bytes>,
     pub(crate) connection_count: usize,
     pub(crate) has_blocked_client: bool,
+    /// The durability that all members share.
+    pub(crate) durability: Durability,
 }
 
 impl Transaction {
@@ -74,6 +77,7 @@ impl Transaction {
     }
 
     pub(super) fn take_members(&mut self, gathered: &Gathered, cx: &mut TxnContext<'_>) {
+        self.plan.durability = gathered.durability;
         self.attempt.has_members = true;
         self.has_blocked_client = gathered.has_blocked_client;
         let keys = &mut self.attempt.keys;

@@ -97,6 +97,11 @@ pub(crate) fn reply_key(request: RequestId) -> Bytes {
     key.into()
 }
 
+/// Returns whether a name is that of a reply's record.
+pub(crate) fn is_reply(name: &[u8]) -> bool {
+    matches!(name.strip_prefix(&PREFIX), Some([REPLY, ..]))
+}
+
 /// Returns the record of a reply.
 pub(crate) fn reply_record(request: RequestId, reply: &[u8], expires_at_ms: u64) -> Edit {
     let value = request.number.to_le_bytes().iter().chain(reply).copied().collect();

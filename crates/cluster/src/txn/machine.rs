@@ -109,6 +109,8 @@ pub(super) struct TxnAttempt {
     /// Its home slot, if that was locked early because a vote has parts.
     pub(super) locked_home: Option<SlotId>,
     pub(super) commit: Option<(SlotId, Commit)>,
+    /// When the commit was first sent. The home slot's memory of it may count from then (R24).
+    pub(super) commit_sent_at: Time,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,8 +129,7 @@ pub(super) enum Phase {
     Checking,
     Staging,
     Voting,
-    /// `lost_at` is when a try of the commit first got no answer. With a blocked client it is when
-    /// that try was sent, because the home slot's memory of it may count from then.
+    /// `lost_at` is when a try of the commit first got no answer.
     Committing {
         lost_at: Option<Time>,
     },
@@ -146,7 +147,7 @@ pub(super) enum Interruption {
 
 /// The environment of a step.
 pub(super) struct TxnContext<'a> {
-    now: Time,
+    pub(super) now: Time,
     pub(super) view: TxnView<'a>,
     pub(super) actions: &'a mut Vec<TxnAction>,
 }
@@ -211,7 +212,7 @@ impl Transaction {
                 self.begin_attempt(cx);
             }
             (TxnEvent::Tick, _) if !self.round.open.is_empty() => self.check_wave(cx),
-            (TxnEvent::Tick, Phase::Committing { .. }) => self.send_commit(cx),
+            (TxnEvent::Tick, Phase::Committing { .. }) => self.repeat_commit(cx),
             (TxnEvent::Replied(id, reply), _) if id.round == self.round.wave => {
                 self.take(id.slot, reply, cx);
             }
@@ -478,23 +479,31 @@ impl Transaction {
                 at
             }
             (_, Reply::Refused(refusal)) => return self.refuse(refusal, cx),
-            (Phase::Committing { .. }, _) if self.has_blocked_client => self.round.sent_at,
             (Phase::Committing { .. }, _) => cx.now,
             _ => return self.refuse(Refusal::Stopped, cx),
         };
         self.round.clear();
-        let is_late = if self.has_blocked_client {
-            Router::has_pop_timed_out(cx.now, lost_at)
-        } else {
-            cx.now.since(lost_at) >= Router::RETRY_MAX
-        };
+        let is_late = !self.has_blocked_client && cx.now.since(lost_at) >= Router::RETRY_MAX;
         if is_late || self.plan.request.is_none() {
-            // The slots that have voted will ask the home slot.
-            self.attempt.slots.clear();
-            return self.end(TryOutcome::Replied(Reply::Unknown), cx);
+            return self.give_up_commit(cx);
         }
         self.phase = Phase::Committing { lost_at: Some(lost_at) };
         cx.actions.push(TxnAction::WakeAt(cx.now + Router::RETRY_PAUSE));
+    }
+
+    /// Sends a lost commit again, unless the home slot may have forgotten it (R24). That is checked
+    /// here, because this server may have stood still since the loss.
+    fn repeat_commit(&mut self, cx: &mut TxnContext<'_>) {
+        if Router::may_be_forgotten(cx.now, self.attempt.commit_sent_at) {
+            return self.give_up_commit(cx);
+        }
+        self.send_commit(cx);
+    }
+
+    /// Ends without an outcome. The slots that have voted will ask the home slot.
+    fn give_up_commit(&mut self, cx: &mut TxnContext<'_>) {
+        self.attempt.slots.clear();
+        self.end(TryOutcome::Replied(Reply::Unknown), cx);
     }
 
     /// Goes on, since all steps of the round have succeeded.

@@ -169,6 +169,9 @@ pub enum Step {
     EndWait(WaitReport),
     /// Adds a part to an attempt's vote (R69, R110). The attempt must have its lock in the home slot.
     VotePart(Name, SlotId, VotePart),
+    /// A commit without votes whose requests all use this relaxed database (R138). It has what
+    /// [`Timed`](Self::Timed) adds, and needs format level 8.
+    RelaxedCommit(u8, Option<u64>, Purpose, Commit),
 }
 
 /// The answer to a step.
@@ -205,7 +208,7 @@ wire!(enum Step {
     4 => Commit(commit), 5 => Resolve(name, is_committed), 6 => Decide(name), 7 => Forget(name),
     8 => Prolong(name), 9 => Stage(name, owner, pages), 10 => Drain(step),
     11 => Timed(shown_us, purpose, step), 12 => Wait(report), 13 => EndWait(report),
-    14 => VotePart(name, home, part),
+    14 => VotePart(name, home, part), 15 => RelaxedCommit(database, shown_us, purpose, commit),
 });
 wire!(enum Answer {
     0 => Found(found, age), 1 => Large(len), 2 => Yes, 3 => No, 4 => Undecided, 5 => Repeated(reply),
@@ -302,10 +305,18 @@ impl Step {
                 edits.iter().map(Edit::byte_len).sum()
             }
             Self::VotePart(_, _, part) => part.byte_len(),
-            Self::Commit(commit) => commit.edits.iter().map(|(_, edit)| edit.byte_len()).sum(),
+            Self::Commit(commit) | Self::RelaxedCommit(.., commit) => {
+                commit.edits.iter().map(|(_, edit)| edit.byte_len()).sum()
+            }
             Self::Drain(step) | Self::Timed(_, _, step) => step.byte_len(),
             _ => 0,
         }
+    }
+
+    /// Returns whether its answer waits for a sync, so that it loses no time behind a running one.
+    #[must_use]
+    pub fn needs_sync(&self) -> bool {
+        self.is_write() && !matches!(self, Self::RelaxedCommit(..))
     }
 
     /// Returns whether it brings records, and so needs credit (R26).
@@ -319,6 +330,7 @@ impl Step {
                 | Self::Stage(..)
                 | Self::Drain(_)
                 | Self::Timed(..)
+                | Self::RelaxedCommit(..)
         )
     }
 }

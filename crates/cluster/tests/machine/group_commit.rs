@@ -141,6 +141,44 @@ fn a_write_of_one_key_passes_the_groups_that_need_other_keys_too_r66() {
 }
 
 #[test]
+fn a_write_of_one_key_joins_the_groups_whose_keys_lie_in_one_slot_r66() {
+    let pop = Candidates { is_for_primary: true, ..TRANSACTION };
+    let pinned = names::Pinned::NONE.with(1, names::Form::Pinned);
+    for keys in [
+        [b"a", b"q"].map(|it| pinned.name(1, it)),
+        [b"{t}a", b"{t}q"].map(|it| names::of_key(1, it)),
+    ] {
+        let enqueue = || {
+            let plan =
+                Plan { keys: keys.iter().map(|key| key[..].into()).collect(), ..Plan::default() };
+            let footprint =
+                Footprint::new(CallKind::of(0, &plan.keys), plan, &CallHistory::default());
+            let mut joined = ConnectionMembers::new(());
+            joined.push(Box::new(SMALL), footprint);
+            joined
+        };
+        let mut registry = Registry::default();
+        let lead = registry.join(enqueue()).unwrap();
+        registry.join(enqueue());
+        registry.close(Time(0), lead.id);
+        assert_eq!(registry.try_ungrouped(Time(0), &pop, &[&keys[1]]), None);
+    }
+}
+
+#[test]
+fn a_leader_with_eight_requests_of_one_slot_does_not_wait_for_its_predecessor_r148() {
+    for (keys, count, must_wait) in [("q", 7, true), ("q", 8, false), ("aq", 8, true)] {
+        let mut registry = Registry::default();
+        registry.try_ungrouped(Time(0), &TRANSACTION, &[b"q"]).unwrap();
+        let mut joined = ConnectionMembers::new(keys);
+        for _ in 0..count {
+            joined.push(Box::new(SMALL), footprint(keys));
+        }
+        assert_eq!(registry.join(joined).unwrap().must_wait, must_wait, "{count} of {keys}");
+    }
+}
+
+#[test]
 fn a_group_takes_512_members_or_a_mebibyte_and_not_one_more_r66() {
     for (count, len) in [(MEMBER_COUNT_MAX, 0), (4, 256 << 10)] {
         let mut registry = Registry::default();

@@ -235,6 +235,24 @@ fn a_pop_is_repeated_through_any_refusal_for_as_long_as_it_is_remembered_r57() {
 }
 
 #[test]
+fn a_lost_write_is_not_repeated_after_its_server_has_stood_still_for_110_seconds_r24() {
+    for is_pop in [false, true] {
+        for (seconds, is_repeated) in [(109, true), (110, false)] {
+            let mut played = Played::new("POP a", false);
+            if is_pop {
+                played.router.shorten_time_limit();
+            }
+            let tried = played.tries.pop().unwrap();
+            played.step(Event::Tried(tried.id, Outcome::Replied(Reply::Unknown)));
+            played.now = played.now + Duration::from_secs(seconds);
+            played.step(Event::Tick);
+            assert_eq!(played.tries.len(), usize::from(is_repeated), "{is_pop}, {seconds}");
+            assert_eq!(played.replies == [(Reply::Unknown, false)], !is_repeated);
+        }
+    }
+}
+
+#[test]
 fn a_script_that_asks_for_a_batch_or_for_memory_after_a_long_try_is_not_refused_r31() {
     let mut played = Played::new("RUN a", false);
     let needs_batch = Outcome::Replied(Reply::Refused(Refusal::NeedsLocks));

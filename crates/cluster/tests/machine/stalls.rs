@@ -83,7 +83,7 @@ fn a_peer_s_sync_may_take_four_times_as_long_as_the_accuser_s_own_r28() {
 }
 
 /// Makes C the learner of slot 0 and lets it copy, with `meanwhile` every 50 ms. Returns after how long its promotion is requested.
-fn promoted_after(host: &mut Host, mut meanwhile: impl FnMut(&mut Host)) -> Option<Duration> {
+pub fn promoted_after(host: &mut Host, mut meanwhile: impl FnMut(&mut Host)) -> Option<Duration> {
     host.actions.clear();
     host.change(vec![], vec![(slot(0), held(3, ME, &[], Some(C)))]);
     let begin = host.now;
@@ -107,7 +107,7 @@ fn promoted_after(host: &mut Host, mut meanwhile: impl FnMut(&mut Host)) -> Opti
 }
 
 /// Returns a primary whose backup C is in touch, and the connection to C.
-fn primary() -> (Host, Link) {
+pub fn primary() -> (Host, Link) {
     let mut host = Host::new(vec![(slot(0), held(1, ME, &[C], None))]);
     host.connect_all();
     let link = host.out(C);

@@ -123,7 +123,7 @@ fn a_commit_whose_reply_is_lost_is_sent_until_it_is_answered_and_counts_once_r41
 #[test]
 fn the_commit_of_a_blocked_client_is_sent_for_110_seconds_r57() {
     for (is_blocked, lost_count, is_known) in
-        [(false, 4, true), (false, 5, false), (true, 109, true), (true, 110, false)]
+        [(false, 4, true), (false, 5, false), (true, 108, true), (true, 109, false)]
     {
         let mut rounds = Rounds::new();
         rounds.mishaps = vec![Reply::Unknown; lost_count];
@@ -131,7 +131,7 @@ fn the_commit_of_a_blocked_client_is_sent_for_110_seconds_r57() {
         if is_blocked {
             rounds.mark_blocked(0);
         }
-        // The commit is sent once a second.
+        // The second try is sent after two seconds, and then one each second.
         let play = |_| {
             let reply = rounds.play().pop().map(|it| it.1);
             rounds.host.now = rounds.host.now + ms(1000);
@@ -139,6 +139,26 @@ fn the_commit_of_a_blocked_client_is_sent_for_110_seconds_r57() {
         };
         let reply = (0..600).find_map(play).unwrap();
         assert_eq!(reply != Reply::Unknown, is_known, "{is_blocked}, {lost_count}: {reply:?}");
+    }
+}
+
+#[test]
+fn a_lost_commit_is_not_repeated_after_its_server_has_stood_still_for_110_seconds_r24() {
+    for is_blocked in [false, true] {
+        for (seconds, is_repeated) in [(109, true), (110, false)] {
+            let mut rounds = Rounds::new();
+            rounds.mishaps = vec![Reply::Unknown];
+            rounds.begin(0, Script(vec![key_of(0)], vec![1]));
+            if is_blocked {
+                rounds.mark_blocked(0);
+            }
+            while !rounds.mishaps.is_empty() {
+                assert!(rounds.play().is_empty());
+            }
+            rounds.host.now = rounds.host.now + ms(seconds * 1000);
+            let expected = if is_repeated { None } else { Some(Reply::Unknown) };
+            assert_eq!(rounds.step(0, Event::Tick), expected, "{is_blocked}, {seconds}");
+        }
     }
 }
 

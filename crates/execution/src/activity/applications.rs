@@ -73,6 +73,7 @@ pub fn own_applications(context: &ServerContext, node: &Node) -> Vec<Application
             name: application.name.clone(),
             databases: entry.databases.clone(),
             is_pinned: node.forms().pinned.has(entry.home()),
+            is_relaxed: node.relaxed_databases().has(entry.home()),
             policy: rule.policy.name().to_owned(),
             is_cache: rule.policy.evicts(),
             keys: amount.key_count,

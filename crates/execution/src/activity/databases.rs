@@ -52,6 +52,7 @@ pub(crate) fn write_databases(context: &ServerContext, node: &Node, out: &mut Ve
     for (share, bytes) in shares.iter_mut().zip(node.own_database_lens()) {
         let database = share.database;
         share.is_pinned = pinned.has(database);
+        share.is_relaxed = node.relaxed_databases().has(database);
         share.keys = key_counts.get(usize::from(database)).map_or(0, |counts| counts.live as u64);
         share.bytes = bytes;
         context.redis.cache.rule_of(database).policy.name().clone_into(&mut share.policy);
@@ -59,7 +60,11 @@ pub(crate) fn write_databases(context: &ServerContext, node: &Node, out: &mut Ve
     }
     shares.retain(|share| {
         let is_used = share.connections > 0 || share.total != Activity::default();
-        is_used || share.is_pinned || share.keys > 0 || share.application.is_some()
+        is_used
+            || share.is_pinned
+            || share.is_relaxed
+            || share.keys > 0
+            || share.application.is_some()
     });
     write_line("databases", serde_json::to_vec(&shares), out);
 }

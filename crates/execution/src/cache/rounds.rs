@@ -131,10 +131,11 @@ impl Rounds {
         }
     }
 
-    /// Lets the applications and the channels go by the settings.
+    /// Lets the applications, the channels and the durability of writes go by the settings.
     fn apply_applications(&mut self, settings: &Settings) {
-        // The events come first, because the server then confirms the settings.
+        // The events and the durability come first, because the server then confirms the settings.
         self.application_events.follow(settings, &self.node);
+        self.node.set_relaxed_databases(settings.relaxed_databases());
         // A restore may bring own channels into a cluster with older servers. They wait for those.
         let is_allowed = self.node.map().allows(Feature::OwnChannels);
         let own_channels = if is_allowed { OwnChannels::of(settings) } else { OwnChannels::NONE };

@@ -31,9 +31,15 @@ impl ClientConnection {
         Self { servers: server.clone(), server, pipeline: Pipeline::new(node, number), meter }
     }
 
-    /// Chooses the way of one of the client's requests.
+    /// Chooses the way of one of the client's requests, and marks it if its database is relaxed.
+    #[inline]
     pub(super) fn job_of<'a>(&self, request: Request<'a>) -> Job<'a> {
-        Job::new(&self.server.node, Some(&self.servers), request)
+        let node = &self.server.node;
+        let mut job = Job::new(node, Some(&self.servers), request);
+        if job.relax_in(node.relaxed_databases()) {
+            self.server.relaxed_writes.note_write(node);
+        }
+        job
     }
 
     /// Adds requests to the server's counts by kind.

@@ -46,7 +46,8 @@ pub(super) struct Window<'a, 'c> {
     /// How often it has done something that may wait for disks or other servers.
     pub(super) wait_count: usize,
     jobs: Vec<Job<'a>>,
-    /// The bytes of the jobs. They are executed when they could make a value large.
+    /// The bytes of the jobs, with each script once. They are executed when they could make a value
+    /// large.
     jobs_len: usize,
     /// The replies between the jobs.
     texts: Vec<u8>,
@@ -140,8 +141,8 @@ impl<'a, 'c> Window<'a, 'c> {
         if self.connection.server.node.may_await_admission(request.database()) {
             self.await_admission(&request);
         }
-        self.jobs_len += request.byte_len();
         let mut job = self.connection.job_of(request);
+        self.jobs_len += self.added_len(&job);
         job.text_end = self.texts.len();
         job.is_silent = is_silent;
         if job.may_split {
@@ -154,6 +155,16 @@ impl<'a, 'c> Window<'a, 'c> {
         if self.jobs.len() >= count_max || self.jobs_len >= LARGE_REPLY_LEN {
             self.flush();
         }
+    }
+
+    /// Returns the bytes that a job adds to the window. Only the first call of a script adds its
+    /// source, so that the calls of a long script share their syncs (R147).
+    #[inline]
+    fn added_len(&self, job: &Job<'_>) -> usize {
+        let shared_len = job.request.shared_len();
+        let is_repeated =
+            shared_len > 0 && self.jobs.iter().any(|other| other.route.shape == job.route.shape);
+        job.request.byte_len() + if is_repeated { 0 } else { shared_len }
     }
 
     /// Lets a write to a cache wait until eviction has made space (R93). Only the window's first one

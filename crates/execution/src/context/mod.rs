@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `server_context` | all of it, in one struct |
 //! | `facts` | what does not change while the server runs |
+//! | `history_watch` | the newest moment that a recorder has reported |
 //! | `idle_timeouts` | how long connections may be idle |
 //! | `memory` | the last reading of the memory |
 //! | `connection_limit` | how many more connections the flags and the memory allow |
@@ -19,6 +20,7 @@
 pub(crate) mod connection_limit;
 pub(crate) mod database_use;
 pub(crate) mod facts;
+pub(crate) mod history_watch;
 pub(crate) mod idle_timeouts;
 pub(crate) mod key_count_cache;
 pub(crate) mod memory;

@@ -11,6 +11,7 @@ use protocol::{Dialect, Limits};
 
 use super::database_use::DatabaseUse;
 use super::facts::ServerFacts;
+use super::history_watch::HistoryWatch;
 use super::idle_timeouts::IdleTimeouts;
 use super::key_count_cache::KeyCountCache;
 use super::memory::MemoryGauge;
@@ -47,6 +48,8 @@ pub struct ServerContext {
     pub latencies: Latencies,
     /// What does not change while the server runs.
     pub facts: ServerFacts,
+    /// The newest moment that a recorder has reported.
+    pub history: HistoryWatch,
     /// The last reading of the memory.
     pub memory: Arc<MemoryGauge>,
     /// Users and TLS.

@@ -172,10 +172,11 @@ impl ForwardedSession {
             return Incoming::NotReady;
         }
         match Request::read_forwarded(args, cx.with_protocol(tag.protocol), &self.context.redis) {
-            Ok((request, is_update)) => Incoming::Job(
-                Job::new(&self.node, None, request),
-                Attempt { is_update, ..tag.attempt },
-            ),
+            Ok((request, is_update)) => {
+                let mut job = Job::new(&self.node, None, request);
+                job.durability = tag.durability;
+                Incoming::Job(job, Attempt { is_update, ..tag.attempt })
+            }
             Err(Failure(text)) if text == UNKNOWN_SOURCE => {
                 self.lacks_source = true;
                 Incoming::NotReady

@@ -19,6 +19,10 @@ use crate::context::server_context::ServerContext;
 /// How long a cut waits for its client, which may wait ten minutes for another server's merge.
 const CUT_IDLE_MAX: Duration = Duration::from_secs(11 * 60);
 
+/// By how much the lines of a cut may exceed the server's limit. The step `at` names all slots and
+/// committed attempts, whatever the limit of values is.
+const CUT_LINE_EXTRA_LEN: usize = 16 << 20;
+
 /// Makes a backup in the folder `path` on this machine.
 pub(super) fn back_up<'a>(node: &Node, context: &ServerContext, path: &'a [u8]) -> Reply<'a> {
     let folder = Path::new(std::ffi::OsStr::from_bytes(path));
@@ -41,6 +45,11 @@ pub(super) enum Backup {
 }
 
 impl Backup {
+    /// Returns by how much the connection's next lines may exceed the server's limit.
+    pub(super) fn line_extra_len(&self) -> usize {
+        if matches!(self, Self::Cutting(_)) { CUT_LINE_EXTRA_LEN } else { 0 }
+    }
+
     /// Checks that a user may take a step. A backup that is pulled shows its user all keys.
     pub(super) fn check(&self, step: &[u8], login: &Login) -> Result<(), Denial> {
         login.check(Need::Admin)?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use access::Login;
-use cluster::history::{Limits, Request};
+use cluster::history::{END_REQUEST, Limits, Reply, Request, Status, Take};
 use node::Node;
 
 use super::backups::Backup;
@@ -19,23 +19,38 @@ pub(super) fn answer(
 ) -> Result<String, String> {
     // A recorder sees all keys, as a backup that is pulled does.
     Backup::None.check(b"pull", login).map_err(|denial| denial.to_string())?;
-    if !login.has_all_databases() {
+    let request = Request::from_line(line);
+    // A backup's moment shows no key, and its copy checks the databases.
+    let is_of_backup = matches!(request, Some(Request::Take(Take { recorder: None, .. })));
+    if !is_of_backup && !login.has_all_databases() {
         return Err("permission denied: this needs a user without db= in its permissions".into());
     }
-    let request = match Request::from_line(line) {
+    if line == END_REQUEST.as_bytes() {
+        context.history.end().map_err(|error| format!("cannot forget the history: {error}"))?;
+        return Ok(Reply::Done.to_line());
+    }
+    let request = match request {
         None | Some(Request::Pause(_) | Request::Release(_)) => {
             return Err("this is no request of a recorder; use `kvclient backup`".into());
         }
         Some(request) => request,
     };
     let keys_len_max = context.memory.read().keys_len_max;
-    if matches!(request, Request::Stored(_)) && keys_len_max > 0 {
+    let is_report = matches!(request, Request::Stored(_));
+    let is_recorders_moment = matches!(&request, Request::Take(take) if take.recorder.is_some());
+    if is_report && keys_len_max > 0 {
         node.limit_history(Limits::for_memory(keys_len_max));
     }
     let prepared = node.prepare_history(request);
     if prepared.has_reads() {
-        at_low_priority(|| node.finish_history(prepared).to_line())
-    } else {
-        Ok(node.finish_history(prepared).to_line())
+        return at_low_priority(|| node.finish_history(prepared).to_line());
     }
+    let reply = node.finish_history(prepared);
+    match reply {
+        Reply::Done if is_report => context.history.note(node.history_status()),
+        // A recorder that never writes a file never reports, and must be noticed too.
+        Reply::Moment(_) if is_recorders_moment => context.history.note(Status::default()),
+        _ => {}
+    }
+    Ok(reply.to_line())
 }

@@ -20,6 +20,8 @@ pub fn pairs(context: &ServerContext, more: Vec<InfoPair<'static>>) -> Vec<InfoP
     pairs.extend(of_store(&context.store.stats()));
     pairs.push(pair("keys_expiring", context.store.expiring_count().to_string()));
     pairs.extend(of_care(context));
+    let history = context.history.fields(node::wall_clock::now_ms());
+    pairs.extend(history.into_iter().map(|(name, value)| pair(name, value.to_string())));
     pairs.extend(of_memory(context));
     let free_len = context.store.room().map_or("unknown".into(), |len| len.to_string());
     pairs.push(pair("disk_free_bytes", free_len));

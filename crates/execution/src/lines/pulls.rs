@@ -22,7 +22,7 @@ use node::{HeldCopy, Node, Pass, copies, engine_slot};
 use redis::copy_reads::{SlotRecords, encode_small_collection, execute};
 use redis::piece_body::{PieceBody, PieceHead};
 use redis::pieces::Part;
-use redis::{CallContext, EVICTION_KEY, FieldExpiry};
+use redis::{CallContext, EVICTION_KEY, FieldExpiry, LibraryKeys};
 use resp::{Protocol, Reply, Writer, read_reply};
 
 use crate::context::process_usage::resident_len;
@@ -245,9 +245,12 @@ fn explain(error: &bitcask::Error, node: &Node) -> String {
     format!("{error}; try again, unless `kvclient cluster verify` says that this is lost")
 }
 
-/// Returns whether a system key has settings in which there is no application.
+/// Returns whether a system key has the plain clients' libraries, or settings without applications.
 fn is_without_applications(key: &[u8], value: Option<&[u8]>) -> bool {
-    key == EVICTION_KEY && Settings::from_stored(value).is_ok_and(|it| it.applications.is_empty())
+    if key == EVICTION_KEY {
+        return Settings::from_stored(value).is_ok_and(|it| it.applications.is_empty());
+    }
+    key == LibraryKeys::of(None).libraries
 }
 
 fn decode(text: &[u8]) -> Result<Vec<u8>, &'static str> {

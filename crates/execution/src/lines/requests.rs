@@ -104,10 +104,7 @@ impl<'a> ClientRequests<'a> {
         Outcomes::renew(batch, self.requests.len(), number);
         self.held.drain(..).for_each(|value| batch.keep(value));
         let all = self.requests.iter().enumerate();
-        node.submit(
-            all.map(|(index, it)| Operation { index, slot: it.slot, task: it.task() }),
-            batch,
-        );
+        node.submit(all.map(|(index, it)| Operation::new(index, it.slot, it.task())), batch);
         if batch.wait(Duration::ZERO) && batch.unsynced().is_none_or(|it| node.is_synced(it)) {
             batch.take(|index, outcome| {
                 let echo = self.requests.get(index).map(|request| request.echo(dialect));

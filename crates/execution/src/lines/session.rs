@@ -150,7 +150,7 @@ impl net::Session for LineSession {
 
         // Answer each line. Reads and writes are collected.
         let context = Arc::clone(&self.context);
-        let mut framer = Framer::new(context.limits.line_len_max());
+        let mut framer = Framer::new(context.limits.line_len_max() + self.backup.line_extra_len());
         let mut requests = std::mem::take(&mut self.spare_requests).into_empty();
         let mut reads = recycle(std::mem::take(&mut self.spare_reads));
         for line in framer.lines(lines) {
@@ -176,6 +176,7 @@ impl net::Session for LineSession {
         self.has_waited = false;
         self.spare_reads = recycle(reads);
         self.spare_requests = requests.into_empty();
+        replies.extend_lines(self.backup.line_extra_len());
         replies.limit_stranger(self.login.is_pending());
         Next::Continue
     }

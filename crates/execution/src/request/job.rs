@@ -1,5 +1,6 @@
 //! A request of a Redis client as the node sees it: something to route, and an update to run.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use cluster::execution::{Budget, Choice, Way};
 use cluster::feed::Classes;
 use cluster::router::{self, Access, Grouping, Route};
 use cluster::txn::{KEY_COUNT_MAX, Plan};
-use cluster::{Compute, Extent, Feature, Records, SlotId, Time, Update};
+use cluster::{Compute, Durability, Extent, Feature, Records, SlotId, Time, Update};
 use eviction::Databases;
 use net::LARGE_REPLY_LEN;
 use node::front_end::{BatchRequest, LocalRequest, RoutedRequest, ScriptSettings};
@@ -28,7 +29,7 @@ use redis::{Notices, PresentValue, Request, RunTime, Tally};
 use super::budget::{STRING_READ, budget};
 use super::run_time;
 use super::way::route_of;
-use crate::wire::link_requests::write_request;
+use crate::wire::link_requests::{Tag, write_request};
 use crate::wire::reply_codes::read_outcome;
 
 /// Length of most replies to writes of strings, such as numbers. A [`cluster::Reply`] has room for so many.
@@ -87,6 +88,8 @@ pub struct Job<'a> {
     pub(crate) is_silent: bool,
     /// The blocked client on whose behalf this job runs.
     pub blocked_client: Option<EndWatch>,
+    /// When its writes may be answered. Only the client's own server decides that (R137).
+    pub durability: Durability,
 }
 
 /// Shows only what is the same in every run, so that a simulation's traces can be compared.
@@ -167,7 +170,20 @@ impl<'a> Job<'a> {
             text_end: 0,
             is_silent: false,
             blocked_client: None,
+            durability: Durability::Synced,
         }
+    }
+
+    /// Marks the job if its database is among the relaxed ones. Returns whether it may then be
+    /// answered before its sync.
+    #[inline]
+    pub fn relax_in(&mut self, relaxed: Databases) -> bool {
+        let database = self.request.database();
+        if !relaxed.has(database) || self.request.must_be_synced {
+            return false;
+        }
+        self.durability = Durability::Relaxed(database);
+        self.route.access == Access::Write
     }
 
     /// Returns a copy that has its own arguments, and has not been tried.
@@ -192,6 +208,7 @@ impl<'a> Job<'a> {
             text_end,
             is_silent,
             blocked_client: self.blocked_client.clone(),
+            durability: self.durability,
         }
     }
 
@@ -333,6 +350,7 @@ impl LocalRequest for Job<'_> {
             is_blind,
             outline_keys: outline_keys.into_iter().map(Into::into).collect(),
             is_write: self.request.is_write(),
+            durability: self.durability,
             ..Plan::default()
         }
     }
@@ -368,6 +386,10 @@ impl LocalRequest for Job<'_> {
         self.request.paged_read_len(value)
     }
 
+    fn durability(&self) -> Durability {
+        self.durability
+    }
+
     fn task(&self, attempt: Attempt) -> Task<'_> {
         let key = self.key();
         let Attempt { request, is_retry, .. } = attempt;
@@ -399,13 +421,26 @@ impl LocalRequest for Job<'_> {
 
 impl RoutedRequest for Job<'_> {
     fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>) {
-        let mut args = Vec::with_capacity(self.request.call().args.len());
-        if self.was_forwarded.swap(true, Relaxed) {
-            self.request.to_forwarded(attempt.is_update, &mut args);
-        } else {
-            self.request.to_first_forwarded(attempt.is_update, &mut args);
+        Self::write_round([(self, attempt)].into_iter(), out);
+    }
+
+    /// A first try has the hash of its script. A later one has the source, unless a try before it in
+    /// the round has that (R107, R147).
+    fn write_round<'r>(tries: impl Iterator<Item = (&'r Self, Attempt)>, out: &mut Vec<u8>)
+    where
+        Self: 'r,
+    {
+        let mut shapes_with_source = BTreeSet::new();
+        for (job, attempt) in tries {
+            let mut args = Vec::with_capacity(job.request.call().args.len());
+            if job.was_forwarded.swap(true, Relaxed) && shapes_with_source.insert(job.route.shape) {
+                job.request.to_forwarded(attempt.is_update, &mut args);
+            } else {
+                job.request.to_first_forwarded(attempt.is_update, &mut args);
+            }
+            let tag = Tag::new(job.request.call().protocol(), attempt);
+            write_request(Tag { durability: job.durability, ..tag }, &args, out);
         }
-        write_request(self.request.call().protocol(), attempt, &args, out);
     }
 
     fn understand(&self, outcome: OperationOutcome) -> router::TryOutcome {

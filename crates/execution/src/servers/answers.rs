@@ -6,6 +6,7 @@
 //! | `dbsize [database]` | how many keys the server is the primary of |
 //! | `slotsizes [database]` | from format level 6 on: the [counts](super::exact_count) of single slots |
 //! | `emptyslots [database]` | from format level 6 on: the slots that a [scan](super::scans) may skip |
+//! | `syncedterms <ms>` | from format level 8 on: the [digest](super::relaxed_writes) of its terms, once its early replies are committed |
 //! | `script\|load <source> [application]` | `OK` |
 //!
 //! Database 0 is not named, so that older servers understand the question.
@@ -15,6 +16,7 @@ use cluster::{SlotId, SlotSet};
 use node::{Listed, Node};
 use resp::{Arg, Protocol, Writer, parse_integer};
 
+use super::relaxed_writes;
 use crate::context::server_context::ServerContext;
 
 /// The answer to `slotsizes`: the counted slots, and the counts of those that may have keys.
@@ -53,6 +55,7 @@ pub(crate) fn answer_question(
         (b"emptyslots", [_, rest @ ..]) => {
             out.bulk(node.empty_slots(database_in(rest)?).to_bytes())
         }
+        (b"syncedterms", [_, wait_ms]) => out.bulk(relaxed_writes::answer(node, number(wait_ms)?)),
         (b"script|load", [_, source]) => {
             context.redis.load_script(source);
             out.simple("OK");

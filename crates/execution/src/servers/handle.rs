@@ -5,6 +5,7 @@ use std::sync::Arc;
 use node::Node;
 use redis::{Exchange, Request};
 
+use super::relaxed_writes::RelaxedWrites;
 use crate::context::server_context::ServerContext;
 
 /// The node and the subscribers, as one connection sees them. Its scripts use them on any thread
@@ -16,12 +17,19 @@ pub(crate) struct ServerHandle {
     /// Selects the connection's counters and links.
     pub(crate) number: u64,
     pub(crate) exchange: Exchange,
+    pub(crate) relaxed_writes: RelaxedWrites,
 }
 
 impl ServerHandle {
     pub(crate) fn new(context: &Arc<ServerContext>, node: &Arc<Node>, number: u64) -> Self {
         let exchange = exchange_of(context, node);
-        Self { context: Arc::clone(context), node: Arc::clone(node), number, exchange }
+        Self {
+            context: Arc::clone(context),
+            node: Arc::clone(node),
+            number,
+            exchange,
+            relaxed_writes: RelaxedWrites::default(),
+        }
     }
 
     /// Tells this server's caching clients of a write, before its client gets the reply (R95).

@@ -1,5 +1,7 @@
 //! Implements what Redis's commands need from the servers: [`Servers`], [`Status`] and [`Caches`].
 
+use std::time::Duration;
+
 use cluster::feed::Classes;
 use cluster::{Feature, ServerId};
 use names::{Pinned, token_of};
@@ -9,7 +11,7 @@ use redis::host::{Caches, HostPort, MemoryUsage, Servers, Status, Unconfirmed};
 use redis::{Exchange, Facts, Failure, KeyPage, Member, Request};
 
 use super::handle::ServerHandle;
-use super::{exact_count, key_counts, questions, scans};
+use super::{exact_count, key_counts, questions, scans, sync_waits};
 use crate::activity::gathering;
 use crate::cache;
 use crate::context::process_usage::{peak_resident_len, processor_times, resident_len};
@@ -116,6 +118,7 @@ impl Status for ServerHandle {
         let ServerContext { facts, idle_timeouts, .. } = &*self.context;
         redis::ServerSettings {
             sync: Some(facts.sync),
+            relaxed: self.node.relaxed_databases(),
             idle_timeout: idle_timeouts.redis,
             cluster_id: self.node.cluster(),
         }
@@ -191,6 +194,10 @@ impl Caches for ServerHandle {
 
     fn allows_own_channels(&self) -> bool {
         self.node.map().allows(cluster::Feature::OwnChannels)
+    }
+
+    fn await_relaxed_writes(&self, limit: Option<Duration>) -> bool {
+        sync_waits::await_syncs(self, limit)
     }
 
     fn begin_tracking(&self) -> redis::Outcome<()> {

@@ -8,6 +8,7 @@
 //! | `answers` | answers the questions of other servers |
 //! | `exact_count` | counts the keys of all servers |
 //! | `scans` | lists them |
+//! | `relaxed_writes`, `sync_waits` | remember a connection's relaxed writes, and wait for their syncs |
 //! | `key_counts` | keeps `INFO keyspace` recent |
 //! | `compat/` | counts keys with older servers |
 //!
@@ -22,4 +23,6 @@ pub(crate) mod handle;
 mod host;
 pub(crate) mod key_counts;
 mod questions;
+mod relaxed_writes;
 mod scans;
+mod sync_waits;

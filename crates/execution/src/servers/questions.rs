@@ -16,7 +16,7 @@ use super::answers::{PeerAnswer, answer_question, number};
 use super::handle::ServerHandle;
 use crate::context::server_context::ServerContext;
 use crate::request::reads::read_apart;
-use crate::wire::link_requests::write_request;
+use crate::wire::link_requests::{Tag, write_request};
 use crate::wire::reply_codes::read_outcome;
 
 const UNREADABLE: &str = "ERR another server's answer cannot be read";
@@ -81,7 +81,7 @@ impl LocalRequest for Question<'_> {
 
 impl RoutedRequest for Question<'_> {
     fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>) {
-        write_request(Protocol::Resp2, attempt, self.words, out);
+        write_request(Tag::new(Protocol::Resp2, attempt), self.words, out);
     }
 
     fn understand(&self, outcome: OperationOutcome) -> router::TryOutcome {

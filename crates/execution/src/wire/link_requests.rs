@@ -4,9 +4,11 @@
 //! @<RESP version>:<client>:<number>:<must be small>:<is not first>:<is retry>:<capabilities>:<quota>:<share>
 //! ```
 //!
+//! A request to a relaxed database has that database as a further field (R137).
+//!
 //! Older versions send fewer fields, and ignore those that they do not know.
 
-use cluster::ForwardingCapabilities;
+use cluster::{Durability, ForwardingCapabilities};
 use node::Attempt;
 use node::front_end::Quota;
 use resp::{Arg, Protocol, Writer, push_decimal};
@@ -22,19 +24,15 @@ pub struct Tag {
     /// Its `is_update` is not set: that follows from the command.
     pub attempt: Attempt,
     pub capabilities: ForwardingCapabilities,
+    /// When the request's writes may be answered.
+    pub durability: Durability,
 }
 
 /// Most requests have fewer bytes, with their tag.
 const USUAL_REQUEST_LEN: usize = 256;
 
 /// Appends a request for another server.
-pub(crate) fn write_request(
-    protocol: Protocol,
-    attempt: Attempt,
-    args: &[Arg<'_>],
-    out: &mut Vec<u8>,
-) {
-    let tag = Tag { protocol, attempt, capabilities: ForwardingCapabilities::OWN };
+pub(crate) fn write_request(tag: Tag, args: &[Arg<'_>], out: &mut Vec<u8>) {
     // A new buffer would otherwise grow four times.
     out.reserve(USUAL_REQUEST_LEN);
     let mut writer = Writer::new(out, Protocol::Resp2);
@@ -55,8 +53,14 @@ fn limit_of(field: u64) -> usize {
 }
 
 impl Tag {
+    /// Returns this server's tag for a request whose writes wait for their syncs.
+    pub(crate) fn new(protocol: Protocol, attempt: Attempt) -> Self {
+        let capabilities = ForwardingCapabilities::OWN;
+        Self { protocol, attempt, capabilities, durability: Durability::Synced }
+    }
+
     fn to_bytes(self) -> Vec<u8> {
-        let Self { protocol, attempt, capabilities } = self;
+        let Self { protocol, attempt, capabilities, durability } = self;
         let (client, number) = attempt.request.unwrap_or_default();
         let fields = [
             client,
@@ -73,6 +77,10 @@ impl Tag {
         for field in fields {
             bytes.push(b':');
             push_decimal(&mut bytes, field);
+        }
+        if let Durability::Relaxed(database) = durability {
+            bytes.push(b':');
+            push_decimal(&mut bytes, u64::from(database));
         }
         bytes
     }
@@ -96,7 +104,9 @@ impl Tag {
         let quota = Quota { round_len: limit_of(optional()?), share_len: limit_of(optional()?) };
         let attempt =
             Attempt { is_update: false, request, is_retry, may_be_large, is_first, quota };
-        Some(Self { protocol, attempt, capabilities })
+        let relaxed = fields.next().and_then(|field| field.parse().ok());
+        let durability = relaxed.map_or(Durability::Synced, Durability::Relaxed);
+        Some(Self { protocol, attempt, capabilities, durability })
     }
 }
 
@@ -109,10 +119,12 @@ mod tests {
         let quota = Quota { round_len: 4096, ..Quota::default() };
         let attempt =
             Attempt { request: Some((7, 9)), is_first: true, quota, ..Attempt::default() };
-        let tag =
-            Tag { protocol: Protocol::Resp3, attempt, capabilities: ForwardingCapabilities::OWN };
+        let tag = Tag::new(Protocol::Resp3, attempt);
         assert_eq!(tag.to_bytes(), b"@3:7:9:1:0:0:3:4096:0");
         assert_eq!(Tag::read(&tag.to_bytes()), Some(tag));
+        let relaxed = Tag { durability: Durability::Relaxed(0), ..tag };
+        assert_eq!(relaxed.to_bytes(), b"@3:7:9:1:0:0:3:4096:0:0");
+        assert_eq!(Tag::read(&relaxed.to_bytes()), Some(relaxed));
     }
 
     #[test]

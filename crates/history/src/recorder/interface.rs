@@ -28,7 +28,7 @@ pub struct Config {
     pub base_every_max: Duration,
     /// After this time a request without an answer has failed.
     pub timeout: Duration,
-    /// The first pause after a failure. It doubles, up to `every`.
+    /// The first pause after a failure. It doubles up to half of `every`, and then begins anew.
     pub retry_after: Duration,
     /// About the most bytes of records in one answer.
     pub page_len_max: u64,

@@ -167,10 +167,14 @@ impl Recorder {
         self.requests.ask_at(taker, Purpose::Take, Request::Take(take), self.config.timeout);
     }
 
-    /// Lets the next round begin early, because this one gave no moment to restore.
+    /// Lets the next round begin early, because this one gave no moment to restore. The pauses double,
+    /// and then begin anew: only a try that follows another closely finds the moves waiting (R128).
     fn retry_soon(&mut self) {
         self.round_at = self.round_at.min(self.requests.now + self.retry_after);
-        self.retry_after = (self.retry_after * 2).min(self.config.every);
+        self.retry_after *= 2;
+        if self.retry_after > self.config.every / 2 {
+            self.retry_after = self.config.retry_after;
+        }
     }
 
     /// Asks the next of all known servers from now on.

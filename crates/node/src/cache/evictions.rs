@@ -1,4 +1,5 @@
-//! Gives the keys that a round has chosen to the state machine.
+//! Deletes the keys that a round of eviction has chosen, in small updates, so that clients' writes
+//! are not held up for long.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -20,7 +21,8 @@ const UPDATE_COUNT_MAX: usize = 256;
 /// Most keys of one slot that are evicted at a time. Its other writes wait behind them.
 const WAVE_COUNT_MAX: usize = 8 * UPDATE_COUNT_MAX;
 
-/// A round gives up waiting for its updates after this time. Their lease has long ended by then.
+/// How long a wave waits for its updates. A round may evict for only one second (R93), so an update
+/// that has not run by then evicts nothing.
 const OUTCOME_MAX: Duration = Duration::from_secs(2);
 
 impl Program for Eviction {
@@ -35,8 +37,9 @@ fn database_of(name: &[u8]) -> Option<u8> {
 
 #[doc(hidden)]
 impl Node {
-    /// Evicts keys, which come slot by slot, unless the time is `until_ms` or later. It waits for the
-    /// commits, and returns whether there was any.
+    /// Evicts `victims`, which are ordered by slot, unless the time is `until_ms` or later. Works
+    /// in waves, waits for each wave's commits, and stops at the first wave that writes nothing.
+    /// Returns whether anything was written.
     pub fn evict(self: &Arc<Self>, victims: &[Candidate], until_ms: u64) -> bool {
         let by_slot = victims.chunk_by(|one, next| one.slot == next.slot);
         let mut waves: Vec<_> = by_slot.map(|all| all.chunks(WAVE_COUNT_MAX)).collect();
@@ -50,12 +53,13 @@ impl Node {
         }
     }
 
-    /// Does that for some keys of each slot.
+    /// Evicts one wave: some keys of each slot. Returns whether anything was written.
     fn evict_at_once(self: &Arc<Self>, by_slot: &[&[Candidate]], until_ms: u64) -> bool {
         let classes = self.classes_to_announce();
         // A tombstone is final, so a clock that has jumped forward must not call a value expired.
         let now_ms = wall_clock::merge_ms();
-        // An update tells only how many keys it has evicted, so each has those of one database.
+        // An update reports only how many keys it has evicted, so each takes the keys of a single
+        // database.
         let mut updates = Vec::new();
         for candidates in by_slot {
             let Some(slot) = candidates.first().and_then(|it| SlotId::new(it.slot)) else {
@@ -73,6 +77,7 @@ impl Node {
         // All are submitted before any is awaited, so that they share their syncs.
         let batches: Vec<_> =
             updates.chunks(BATCH_COUNT_MAX).map(|it| self.submit_all(it)).collect();
+        // Wait for the outcomes, and count the evictions by database.
         let begun_at = self.now();
         let mut has_written = false;
         for (batch, updates) in batches.into_iter().zip(updates.chunks(BATCH_COUNT_MAX)) {
@@ -96,7 +101,7 @@ impl Node {
         let operations = updates.iter().enumerate().map(|(index, (slot, program))| {
             let key = program.victims.first().map_or(&[][..], |(name, _)| name);
             let task = Task::Run { key, program, request: None, is_retry: false };
-            Operation { index, slot: *slot, task }
+            Operation::new(index, *slot, task)
         });
         self.submit(operations, &batch);
         batch
@@ -116,8 +121,8 @@ impl Node {
         std::mem::take(&mut self.untaken_evictions())
     }
 
-    /// Says whether any database has a limit of data. Expired values are then deleted at once,
-    /// because they would count for it (R93).
+    /// Records whether any database has a limit of data. Expired values are then deleted four times
+    /// a second, because they would count against the limit (R93).
     pub fn note_limit_of_data(&self, has_limit: bool) {
         self.cache.has_limit.store(has_limit, Relaxed);
     }
@@ -126,12 +131,12 @@ impl Node {
         self.cache.has_limit.load(Relaxed)
     }
 
-    /// Says whether any database has keys to evict, so that a full disk may soon have space.
+    /// Records whether any database has keys to evict, so that a full disk may soon have space.
     pub fn note_evictable(&self, can_evict: bool) {
         self.with_core(|core| core.note_evictable(can_evict));
     }
 
-    /// Says whether any server needs the memory of deleted keys soon.
+    /// Records whether any server needs the memory of deleted keys soon.
     pub fn note_memory_short(&self, is_short: bool) {
         self.with_core(|core| core.note_memory_short(is_short));
     }

@@ -1,4 +1,5 @@
-//! Tells requests what the last round of eviction has decided about writes that add data (R93).
+//! Keeps writes from outrunning eviction. Each round of eviction decides which databases' writes
+//! are refused, slowed or stopped, and requests read that here without a lock (R93).
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -12,28 +13,32 @@ use crate::node::Node;
 /// How long writes wait while eviction is behind: about a round.
 const SLOWED_MAX: Duration = Duration::from_millis(100);
 
-/// How long they wait for space. It comes back after a seal, a merge and a sweep, which take a few
-/// seconds together, and several times as long on a busy machine.
+/// How long writes wait for space. Space comes back after a seal, a merge and a sweep, which take a
+/// few seconds together, and several times as long on a busy computer.
 const STOPPED_MAX: Duration = Duration::from_secs(30);
 
 const CHECK_EVERY: Duration = Duration::from_millis(10);
 
-/// The keydir grows by fewer bytes than this in a nanosecond, because each key is also written.
+/// The keydir grows by fewer bytes than this in a nanosecond, because each new key is also written
+/// to a data file.
 const GROWTH_LEN_PER_NS: u64 = 2;
 
-/// [`Admissions`] that all threads read.
+/// The last round's [`Admissions`], which say whose writes are refused or must wait, as atomics
+/// that all threads read.
 #[derive(Debug, Default)]
 pub(super) struct Gate {
     refused: AtomicU64,
     slowed: AtomicU64,
     stopped: AtomicU64,
-    /// It includes the slowed and the stopped ones.
+    /// The databases whose writes may have to wait, including the slowed and the stopped ones.
     watched: AtomicU64,
+    /// The memory of keys beyond which writes to watched databases wait.
     crowded_memory_len: AtomicU64,
-    /// The keys cannot reach that limit before this [`Time`].
+    /// The keys cannot reach `crowded_memory_len` before this [`Time`].
     uncrowded_until: AtomicU64,
-    /// The bytes that writes to the watched ones may take in this round, and those that they have taken.
+    /// The bytes that writes to the watched databases may take in this round.
     credit_len: AtomicU64,
+    /// The bytes that they have taken.
     spent_len: AtomicU64,
     round_count: AtomicU64,
 }
@@ -57,8 +62,9 @@ impl Node {
         gate.watched.store(watched.0, Relaxed);
     }
 
-    /// Counts a write that [may have to wait](Self::may_await_admission). Returns whether the round's
-    /// credit was used up before it. It must [wait](Self::await_admission) then.
+    /// Counts a write that [may have to wait](Self::may_await_admission). Returns whether the
+    /// round's credit was already used up, in which case the write must
+    /// [wait](Self::await_admission).
     pub fn overdraws_credit(&self, len: usize) -> bool {
         let gate = &self.cache.gate;
         gate.spent_len.fetch_add(len as u64, Relaxed) > gate.credit_len.load(Relaxed)
@@ -70,17 +76,18 @@ impl Node {
         Databases(self.cache.gate.refused.load(Relaxed))
     }
 
-    /// Returns whether writes to a database may have to wait. It is quick.
+    /// Returns whether writes to a database may have to wait. This costs one atomic load.
     #[inline]
     pub fn may_await_admission(&self, database: u8) -> bool {
         Databases(self.cache.gate.watched.load(Relaxed)).has(database)
     }
 
-    /// Returns how long they must [wait](Self::await_admission) at most, if at all.
+    /// Returns the longest time for which writes to a database must [wait](Self::await_admission),
+    /// or `None` if they need not wait.
     pub fn admission_wait(&self, database: u8) -> Option<Duration> {
         let gate = &self.cache.gate;
         let has = |databases: &AtomicU64| Databases(databases.load(Relaxed)).has(database);
-        // A store stays full until the next reading of memory, also when its keys have shrunk.
+        // A store counts as full until memory is next measured, even if its keys have shrunk.
         let is_crowded = || self.store.is_memory_full() || self.are_keys_crowded();
         if has(&gate.stopped) || has(&gate.watched) && is_crowded() {
             return Some(STOPPED_MAX);
@@ -88,8 +95,8 @@ impl Node {
         has(&gate.slowed).then_some(SLOWED_MAX)
     }
 
-    /// Returns whether the keys take more memory than caches may fill. Measuring them locks each slot
-    /// that has changed, so that is left out for as long as they need to grow to the limit.
+    /// Returns whether the keys take more memory than caches may fill. Measuring them locks each
+    /// slot that has changed, so it is skipped until they could have grown to the limit.
     fn are_keys_crowded(&self) -> bool {
         let gate = &self.cache.gate;
         let now = clock::now();
@@ -102,8 +109,9 @@ impl Node {
         false
     }
 
-    /// Waits until eviction has made space in a database, and for the next round if this one's credit
-    /// is used up. It gives up after as long as a client may wait.
+    /// Waits until eviction has made space in a database. If the round's credit is used up, it also
+    /// waits for the next round. It returns early when the server stops, and at the latest after
+    /// `STOPPED_MAX`, or after `SLOWED_MAX` if the database is only slowed.
     #[cold]
     pub fn await_admission(&self, database: u8) {
         let gate = &self.cache.gate;

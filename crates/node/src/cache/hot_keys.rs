@@ -1,8 +1,8 @@
-//! Finds a key that takes most of a server's requests.
+//! Finds a key that gets more than half of a server's requests.
 //!
 //! One request in 64, at random, goes into a summary of Misra and Gries (*Finding repeated
-//! elements*, 1982). Its counts are never too high, so a key that is named has had at least the share
-//! that is shown. A summary covers five seconds.
+//! elements*, 1982). Its counts are never too high, so a reported key has had at least the reported
+//! share of the samples. A summary covers five seconds.
 
 use std::cell::Cell;
 use std::sync::{Mutex, PoisonError};
@@ -13,15 +13,16 @@ use cluster::Time;
 use crate::clock;
 use crate::node::Node;
 
-/// One in so many requests is sampled, on average.
+/// On average, one in this many requests is sampled.
 const SAMPLED_PART: u8 = 64;
 
-/// The keys of a summary. A count is too low by at most this part of the other keys' requests.
+/// The keys that a summary holds. A count is too low by at most one part in this many of the other
+/// keys' requests.
 const KEY_COUNT_MAX: usize = 16;
 
 const PERIOD: Duration = Duration::from_secs(5);
 
-/// With fewer samples, about 400 requests a second, no key is worth a look.
+/// With fewer samples, about 400 requests a second, no key is reported.
 const SAMPLE_COUNT_MIN: u64 = 32;
 
 thread_local! {
@@ -29,13 +30,13 @@ thread_local! {
     static SKIPPED_COUNT: Cell<Option<u8>> = const { Cell::new(None) };
 }
 
-/// A key that has most of a server's requests.
+/// A key that gets more than half of a server's sampled requests.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HotKey {
-    /// Its [name](names).
+    /// The key's [name](names).
     pub name: Vec<u8>,
-    /// Its share of the requests, in hundredths.
+    /// The key's share of the requests, in percent.
     pub percent: u64,
 }
 
@@ -103,7 +104,8 @@ impl Node {
     #[cold]
     fn sample_request(&self, name: &[u8], is_due: bool) {
         SKIPPED_COUNT.set(Some(fastrand::u8(..2 * SAMPLED_PART - 1)));
-        // Clients that connect for each request are sampled as often as others.
+        // A thread's first request is sampled with the usual chance, so that clients that connect
+        // for each request are sampled as often as others.
         if is_due || fastrand::u8(..SAMPLED_PART) == 0 {
             self.cache.hot_keys.add(name, clock::now());
         }

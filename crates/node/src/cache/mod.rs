@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `gate` | refuses or holds up writes at a limit |
 //! | `evictions` | deletes the keys that were chosen |
+//! | `relaxed` | knows the databases whose writes wait for no sync |
 //! | `hot_keys` | finds a key that takes most requests |
 //!
 //! **Owns** the admissions of the last round, the count of evictions, and a sample of requests.
@@ -14,6 +15,7 @@
 mod evictions;
 mod gate;
 pub(crate) mod hot_keys;
+mod relaxed;
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -22,14 +24,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use gate::Gate;
 use hot_keys::HotKeys;
 
-/// What a server keeps for that, outside its state machine's lock.
+/// A server's cache state outside its state machine's lock.
 #[derive(Debug, Default)]
 pub(crate) struct Cache {
     gate: Gate,
     evicted_count: AtomicU64,
-    /// The evictions of each database that nobody has taken for its counts yet.
+    /// The evictions of each database that have not been collected for its statistics yet.
     untaken_evictions: Mutex<BTreeMap<u8, u64>>,
     /// Whether any database has a limit of data.
     has_limit: AtomicBool,
     hot_keys: HotKeys,
+    /// A bit for each relaxed database.
+    relaxed: AtomicU64,
 }

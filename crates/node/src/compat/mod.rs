@@ -20,7 +20,8 @@ use crate::request::server::spans_slots;
 const VOTE_CHECK_EVERY: Duration = Duration::from_micros(200);
 
 impl Node {
-    /// Waits until the changes of transactions whose clients may have been answered are published here.
+    /// Waits until the changes of transactions whose clients may have been answered are published
+    /// here.
     #[deprecated(note = "use `begin_lists`, which also waits for reconciliation and renewals")]
     pub fn await_votes(&self) {
         let at = clock::now();

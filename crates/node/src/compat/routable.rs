@@ -1,4 +1,5 @@
-//! The released trait [`Routable`], as the [traits](crate::front_end) that the node uses.
+//! Keeps the released trait [`Routable`] working, by implementing the node's current
+//! [traits](crate::front_end) for it.
 
 use std::time::Duration;
 
@@ -16,42 +17,43 @@ use crate::request::outcomes::OperationOutcome;
 
 /// A request of a front end that can be executed at any server.
 pub trait Routable {
-    /// Returns what the router must know of it.
+    /// Returns what the router must know of the request.
     fn command(&self) -> router::Command;
 
-    /// Returns its first key; it is empty if there is none.
+    /// Returns the first key, which is empty if there is none.
     fn key(&self) -> &[u8];
 
-    /// Gives each key whose value it reads to `visit`.
+    /// Gives each key whose value the request reads to `visit`.
     fn visit_read_keys(&self, visit: &mut dyn FnMut(&[u8]));
 
-    /// Returns it as an update.
+    /// Returns the request as an update.
     fn task(&self, attempt: Attempt) -> Task<'_>;
 
-    /// Returns the reply to it as a read, unless this server may not answer now.
+    /// Returns the reply to the request as a read, unless this server may not answer now.
     fn read(&self, node: &Node) -> Option<Vec<u8>>;
 
-    /// Appends it as another server expects it: one request of Redis's protocol.
+    /// Appends the request as another server expects it, in Redis's protocol.
     fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>);
 
-    /// Returns what an outcome means for it.
+    /// Returns what an outcome means for the router.
     fn understand(&self, outcome: OperationOutcome) -> router::TryOutcome;
 
-    /// Tells it the time, because it has waited.
+    /// Updates the request's time after it has waited.
     fn set_time(&mut self, now_ms: u64);
 
-    /// Fixes the time for its runs in a transaction, in microseconds since 1970-01-01 UTC.
+    /// Fixes the time for the request's runs in a transaction, in microseconds since 1970-01-01
+    /// UTC.
     fn fix_time(&mut self, now_us: u64) {
         self.set_time(now_us / 1000);
     }
 
-    /// Returns its keys and what it does with them, if it must run as a transaction.
+    /// Returns the request's keys and what it does with them, if it must run as a transaction.
     fn plan(&self) -> Plan {
         Plan::default()
     }
 
-    /// Calls `run`, which runs it outside the state machine's lock, for `limit` if it has proved long.
-    /// All runs of a transaction have the same seed.
+    /// Calls `run`, which runs the request outside the state machine's lock, for `limit` if it has
+    /// proved long. All runs of a transaction have the same seed.
     fn run_apart<T>(&self, _limit: Option<Duration>, _seed: u64, run: impl FnOnce() -> T) -> T {
         run()
     }

@@ -1,7 +1,7 @@
 //! The addresses of the ECS's nodes: `ip:port` or `name:port`, separated by commas.
 //!
-//! A name is resolved again for each attempt to connect. Containers and machines start in any order, so the name may
-//! not exist yet, and a restarted ECS may have another address.
+//! A name is resolved again for each attempt to connect. Containers and computers start in any
+//! order, so the name may not exist yet, and a restarted ECS may have another address.
 
 use std::fmt;
 use std::net::{Ipv6Addr, SocketAddr};
@@ -12,12 +12,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 #[derive(Clone, Debug)]
 pub struct EcsAddress {
     given: Arc<str>,
-    /// The address at which it was last reached.
+    /// The socket address at which the ECS was last reached.
     found: Arc<Mutex<Option<SocketAddr>>>,
 }
 
 impl EcsAddress {
-    /// Returns the address as given on the command line.
+    /// Returns the addresses as given on the command line.
     #[must_use]
     pub fn as_given(&self) -> &str {
         &self.given
@@ -39,10 +39,11 @@ impl FromStr for EcsAddress {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let is_name = |(name, port): (&str, &str)| {
-            let has_stranger = name.contains(|c: char| c.is_whitespace() || ":[]/".contains(c));
-            // The last colon separates the port, also after an IPv6 address without brackets, perhaps with a zone.
+            let has_invalid_char = name.contains(|c: char| c.is_whitespace() || ":[]/".contains(c));
+            // The last colon separates the port, also after an IPv6 address without brackets,
+            // perhaps with a zone.
             let without_zone = name.split('%').next().unwrap_or_default();
-            let is_host = !name.is_empty() && !has_stranger;
+            let is_host = !name.is_empty() && !has_invalid_char;
             (is_host || without_zone.parse::<Ipv6Addr>().is_ok()) && port.parse::<u16>().is_ok()
         };
         let is_address = |text: &str| {

@@ -1,13 +1,15 @@
-//! The connections to the nodes of the ECS. [`LeaderSearch`] decides which to make and which to use.
+//! Keeps this server connected to the ECS's leader, which may be any of its nodes and may change.
+//! [`LeaderSearch`] decides which connections to open and which one to use.
 //!
 //! ```text
 //! dial ─▶ `follow 1 <me> [<secret>]` ─▶ ◀─ `welcome …` ◀─ `group …` ─▶ EcsConnected ─▶ register or request …
 //! ```
 //!
-//! The search is stepped under the server's lock, so no message of a former leader gets in after a
-//! change (R35). Reads and writes continue without the ECS (P4). A server that has a map ignores the
-//! ECS of another cluster, unless that contradicts its own single node (R84). A server without a map
-//! stops if most nodes are of another cluster.
+//! The search is stepped under the state machine's lock, so no message of a former leader is
+//! handled after a change of leader (R35). Reads and writes continue without the ECS (P4). A server
+//! that has a map ignores the ECS of another cluster. It stops only if its own ECS is a single
+//! node, and most of the given addresses belong to another cluster (R84). A server without a map
+//! stops if most nodes belong to another cluster.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -32,10 +34,11 @@ use crate::host::machine::Core;
 use crate::node::Node;
 use crate::peer::dialer::refusal_line;
 
-/// How long the reply to a promise waits for the disk: less than `ecs rebuild` waits for the reply.
+/// How long the reply to a promise (to ignore older generations of the ECS) waits for the disk. It
+/// is less than `ecs rebuild` waits for that reply.
 const PROMISE_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The ECS, as this server knows it.
+/// The ECS's addresses, and the log of failures to reach it.
 #[derive(Debug)]
 pub(crate) struct EcsConnector {
     address: EcsAddress,
@@ -53,18 +56,18 @@ impl EcsConnector {
 pub(crate) struct EcsConnections {
     /// The connection to the leader.
     leader: Option<net::Sender>,
-    /// Those to all nodes. `None` for a standalone server, and at the end.
+    /// The connections to all nodes. `None` for a standalone server, and once the server is ending.
     links: Option<EcsLinks>,
 }
 
-/// The search, and the connections that stand.
+/// The search for the leader, and the open connections.
 #[derive(Debug)]
 struct EcsLinks {
     search: LeaderSearch,
     open: BTreeMap<LinkId, OpenLink>,
-    /// The zone that this server states to each leader.
+    /// The zone that this server reports to each leader.
     zone: Option<Zone>,
-    /// The same for its names.
+    /// The names that this server reports to each leader.
     names: Names,
 }
 
@@ -73,12 +76,13 @@ struct OpenLink {
     sender: net::Sender,
     address: String,
     remote: SocketAddr,
-    /// The format level that the node has announced. `None` before its first announcement.
+    /// The format level that the node has announced. `None` before its first *announcement*: the
+    /// line in which a node states its term, its level and whether it leads.
     level: Option<Level>,
 }
 
-/// What remains to be done after the lock is released.
-enum Chore {
+/// Work that the search leaves until the state machine's lock is released.
+enum Deferred {
     Dial(LinkId, String, bool),
     Close(OpenLink),
     Dismiss(OpenLink, u64),
@@ -106,18 +110,19 @@ impl EcsConnections {
         self.leader.is_some()
     }
 
-    /// Returns whether it is connected to the leader, or to a node that has not said whether it leads.
+    /// Returns whether this server is connected to the leader, or to a node that has not said
+    /// whether it leads.
     pub(crate) fn may_have_leader(&self) -> bool {
         let mut open = self.links.iter().flat_map(|links| links.open.values());
         self.has_leader() || open.any(|link| link.level.is_none())
     }
 
-    /// Returns the generation below which groups are ignored.
+    /// Returns the lowest generation of the ECS that this server accepts.
     pub(crate) fn generation(&self) -> Option<u64> {
         Some(self.links.as_ref()?.search.known().generation)
     }
 
-    /// Returns the nodes that the leader has named, with commas; `-` for a single ECS.
+    /// Returns the nodes that the leader has named, separated by commas; `-` for a single ECS.
     pub(crate) fn nodes(&self) -> String {
         let Some(links) = &self.links else { return String::new() };
         let addresses = &links.search.known().addresses;
@@ -149,10 +154,11 @@ impl Core {
         self.machine().map().version() > Version(0)
     }
 
-    /// Steps the search, and tells the state machine of a change of leader.
-    fn search_leader(&mut self, event: SearchEvent, address: &EcsAddress) -> Vec<Chore> {
+    /// Steps the search, and reports a change of leader to the state machine.
+    fn search_leader(&mut self, event: SearchEvent, address: &EcsAddress) -> Vec<Deferred> {
         let Some(mut links) = self.ecs.links.take() else { return Vec::new() };
-        let (mut actions, mut chores) = (Vec::new(), Vec::new());
+        let (mut actions, mut deferred) = (Vec::new(), Vec::new());
+        // Update the open connections, and then step the search.
         match &event {
             SearchEvent::Announced(id, announcement) => {
                 links.open.entry(*id).and_modify(|link| link.level = Some(announcement.level));
@@ -168,26 +174,29 @@ impl Core {
         if is_other_cluster && !self.has_map() && links.search.is_mostly_foreign() {
             // Nothing is stored, because the next start asks again which cluster this is.
             actions.retain(|action| !matches!(action, Action::Store | Action::Stop));
-            chores.push(Chore::End(End::OtherCluster));
+            deferred.push(Deferred::End(End::OtherCluster));
         }
+        // Execute the actions that change the leader. Defer those that need I/O.
         for action in actions {
             let generation = links.search.known().generation;
             match action {
                 Action::Dial { link, address, is_legacy } => {
-                    chores.push(Chore::Dial(link, address, is_legacy));
+                    deferred.push(Deferred::Dial(link, address, is_legacy));
                 }
-                Action::Close(id) => chores.extend(links.open.remove(&id).map(Chore::Close)),
+                Action::Close(id) => deferred.extend(links.open.remove(&id).map(Deferred::Close)),
                 Action::Dismiss(id) => {
-                    chores.extend(links.open.remove(&id).map(|it| Chore::Dismiss(it, generation)));
+                    deferred
+                        .extend(links.open.remove(&id).map(|it| Deferred::Dismiss(it, generation)));
                 }
-                Action::Store => chores.push(Chore::Store),
+                Action::Store => deferred.push(Deferred::Store),
                 Action::Stop => {
                     let others = links.search.known().contradicted_by.iter().cloned().collect();
-                    chores.push(Chore::End(End::Contradicted(others)));
+                    deferred.push(Deferred::End(End::Contradicted(others)));
                 }
                 Action::Follow(id) => {
                     let link = links.open.get(&id).inspect(|link| address.note(link.remote));
-                    // An older ECS would refuse these lines.
+                    // Send only the lines that the leader's format level knows. An older ECS would
+                    // refuse the others.
                     if let Some(link) = link.filter(|link| link.level > Some(Level::BASE)) {
                         link.sender.queue(|line| write_level(line, Level::OWN));
                     }
@@ -211,7 +220,7 @@ impl Core {
             }
         }
         self.ecs.links = Some(links);
-        chores
+        deferred
     }
 }
 
@@ -226,8 +235,9 @@ impl Node {
         self.tell_search(SearchEvent::Tick);
     }
 
-    /// Promises to ignore every group of the ECS below this generation (R39), and returns whether that
-    /// is on the disk. A disk that fails or hangs must not prevent a rebuild.
+    /// Promises to ignore every ECS below this generation (R39), and returns whether the promise is
+    /// on the disk. The promise is stored on another thread, because a disk that fails or hangs
+    /// must not prevent a rebuild.
     pub fn promise(self: &Arc<Self>, generation: u64) -> bool {
         self.step_search(SearchEvent::Promise(generation));
         let (node, (done, stored)) = (Arc::clone(self), crossbeam_channel::bounded(1));
@@ -236,37 +246,39 @@ impl Node {
             && stored.recv_timeout(PROMISE_WAIT_MAX).unwrap_or(false)
     }
 
+    /// Steps the search, and stores what it has learned.
     fn tell_search(self: &Arc<Self>, event: SearchEvent) {
         if self.step_search(event) {
             self.store_known_group();
         }
     }
 
-    /// Steps the search and does its chores. Returns whether it has something to store.
+    /// Steps the search, and executes its deferred actions. Returns whether the caller must store
+    /// the known nodes.
     fn step_search(self: &Arc<Self>, event: SearchEvent) -> bool {
         let Some(ecs) = &self.ecs else { return false };
-        let (mut chores, mut must_store) = (Vec::new(), false);
-        self.run_without_sync(|core| chores = core.search_leader(event, &ecs.address));
-        for chore in chores {
-            match chore {
-                Chore::Dial(link, address, is_legacy) => {
+        let (mut deferred, mut must_store) = (Vec::new(), false);
+        self.run_without_sync(|core| deferred = core.search_leader(event, &ecs.address));
+        for work in deferred {
+            match work {
+                Deferred::Dial(link, address, is_legacy) => {
                     self.dial_ecs(ecs, link, address, is_legacy)
                 }
-                Chore::Close(link) => {
+                Deferred::Close(link) => {
                     if link.level.is_none() {
                         ecs.outage.log_silent(&link.address);
                     }
                     link.sender.close();
                 }
-                Chore::Dismiss(link, generation) => {
+                Deferred::Dismiss(link, generation) => {
                     let why =
                         format!("`ecs rebuild` has replaced this ECS by generation {generation}");
                     refuse(&link.sender, &why);
                     ecs.outage.log_replaced(&link.address);
                 }
-                Chore::Store => must_store = true,
-                Chore::End(end) => {
-                    // The process may end before this thread goes on.
+                Deferred::Store => must_store = true,
+                Deferred::End(end) => {
+                    // Store first, because the process may end before this thread continues.
                     if std::mem::take(&mut must_store) {
                         self.store_known_group();
                     }
@@ -277,13 +289,14 @@ impl Node {
         must_store
     }
 
-    /// Stores the generation and the nodes. Returns whether it could.
+    /// Stores the ECS's generation and nodes. Returns whether that succeeded.
     fn store_known_group(&self) -> bool {
         while let Some(known) = self.known_group() {
             if !self.store_ecs_group(&known) {
                 break;
             }
-            // Another thread may have stored a newer one in between.
+            // The group may have changed meanwhile, and this write may have replaced another
+            // thread's newer one. Repeat until the stored group is the newest.
             if self.known_group().is_none_or(|newest| newest == known) {
                 return true;
             }
@@ -312,13 +325,14 @@ impl Node {
     }
 }
 
-/// Tells a node why this server does not use it. The node closes the connection, and its status shows the reason.
+/// Sends a node the reason why this server does not use it. The node closes the connection, and its
+/// status shows the reason.
 fn refuse(sender: &net::Sender, why: &str) {
     sender.queue(|line| write_refusal(line, why));
     sender.flush();
 }
 
-/// A connection that was asked for.
+/// A connection that the search has asked for.
 #[derive(Clone, Debug)]
 struct Link {
     node: Arc<Node>,
@@ -333,10 +347,10 @@ struct EcsSession {
     link: Link,
     sender: net::Sender,
     has_welcome: bool,
-    /// Whether it sent anything after its welcome.
+    /// Whether the node has sent anything after its welcome.
     has_message: bool,
-    /// Makes the event that tells how the connection has ended.
-    ending: fn(LinkId) -> SearchEvent,
+    /// Creates the event that reports to the search how the connection has ended.
+    end_event: fn(LinkId) -> SearchEvent,
 }
 
 impl net::Service for Link {
@@ -360,7 +374,7 @@ impl net::Service for Link {
             sender,
             has_welcome: false,
             has_message: false,
-            ending: SearchEvent::Closed,
+            end_event: SearchEvent::Closed,
         }
     }
 
@@ -391,25 +405,30 @@ impl EcsSession {
         match read_welcome(line) {
             Ok(welcome) if welcome == node.welcome => {
                 self.has_welcome = true;
-                return if *is_legacy { self.hear(Announcement::LEGACY) } else { Next::Continue };
+                return if *is_legacy {
+                    self.handle_announcement(Announcement::LEGACY)
+                } else {
+                    Next::Continue
+                };
             }
             Err(error) if has_no_cluster(&error) => {
                 ecs.outage.log_no_cluster(address);
                 return self.tell_cluster();
             }
-            // The first refusal may only mean that the ECS is older than the opening.
+            // The first refusal may only mean that the ECS is too old for this handshake.
             Err(_) if !is_legacy => {
-                self.ending = SearchEvent::Misunderstood;
+                self.end_event = SearchEvent::Misunderstood;
                 return Next::Close;
             }
             Ok(_) => return self.refuse_other_cluster(),
             Err(error) => ecs.outage.log_refused(address, &error),
         }
-        self.ending = SearchEvent::Refused;
+        self.end_event = SearchEvent::Refused;
         Next::Close
     }
 
-    /// Tells a node without a cluster that this server has one, so that it founds no other (R83).
+    /// Reports to a node without a cluster that this server belongs to one, so that the node does
+    /// not found another (R83). Sends nothing if the server has no map yet.
     fn tell_cluster(&self) -> Next {
         let node = &self.link.node;
         if node.inspect(Core::has_map) {
@@ -421,7 +440,7 @@ impl EcsSession {
 
     /// Handles a node of another cluster. The search decides whether the server goes on.
     fn refuse_other_cluster(&mut self) -> Next {
-        self.ending = SearchEvent::OtherCluster;
+        self.end_event = SearchEvent::OtherCluster;
         let Link { node, ecs, address, .. } = &self.link;
         let version = node.inspect(|core| core.machine().map().version());
         if version > Version(0) {
@@ -434,15 +453,15 @@ impl EcsSession {
         Next::Close
     }
 
-    /// Handles an announcement. A node that does not know the map's level would admit older servers,
-    /// so it is refused (R48).
-    fn hear(&mut self, announcement: Announcement) -> Next {
+    /// Handles a node's announcement of its term, role and format level. A node that does not know
+    /// the map's format level would admit older servers, so it is refused (R48).
+    fn handle_announcement(&mut self, announcement: Announcement) -> Next {
         let Link { node, ecs, id, address, .. } = &self.link;
         let level = node.inspect(|core| core.machine().map().level());
         if announcement.level < level {
             refuse(&self.sender, &format!("the server's map has {level}"));
             ecs.outage.log_old_program(address);
-            (self.ending, self.has_message) = (SearchEvent::Refused, true);
+            (self.end_event, self.has_message) = (SearchEvent::Refused, true);
             return Next::Close;
         }
         if !announcement.is_leader {
@@ -456,7 +475,7 @@ impl EcsSession {
         let Link { node, ecs, id, address, .. } = &self.link;
         self.has_message = true;
         if let Some(announcement) = Announcement::read(line) {
-            return self.hear(announcement);
+            return self.handle_announcement(announcement);
         }
         match read_from_ecs(line) {
             Ok(message) => {
@@ -470,7 +489,7 @@ impl EcsSession {
                 return Next::Continue;
             }
             Err(error) if matches!(error.fault, Fault::Refused { .. }) => {
-                self.ending = SearchEvent::Refused;
+                self.end_event = SearchEvent::Refused;
                 ecs.outage.log_refused(address, &error);
             }
             Err(error) => log::warn!("invalid message from the ECS: {error}"),
@@ -485,8 +504,8 @@ impl Drop for EcsSession {
         let is_unanswered = self.has_welcome && !self.has_message && !node.is_ending();
         if *is_legacy && is_unanswered {
             ecs.outage.log_refused(address, &"it closes the connection without an answer");
-            self.ending = SearchEvent::Refused;
+            self.end_event = SearchEvent::Refused;
         }
-        node.tell_search((self.ending)(*id));
+        node.tell_search((self.end_event)(*id));
     }
 }

@@ -1,8 +1,9 @@
 //! Finds out how the keys in a standalone server's folder are placed.
 //!
-//! The folder may be a copy of a cluster's server, which has no map. That cluster may have had fewer
-//! slots, or pinned databases (R105). A server that assumed otherwise would list these keys, and read
-//! them as missing. The names of the keys tell both.
+//! The folder may be a copy of a cluster's server, which has no map. That cluster may have had
+//! fewer slots, or pinned databases (R105). A server that assumed otherwise would list these keys,
+//! and read them as missing. The keys' names and slots reveal both the number of slots and the
+//! pinned databases.
 
 use bitcask::{ScanHash, SlotId, Store};
 use cluster::lines::Welcome;
@@ -10,21 +11,21 @@ use hashring::{Ring, SLOT_COUNT};
 use names::{Form, Pinned, STORED_DATABASE_COUNT, database_and_form, pinned_slot, token_of};
 
 use super::standalone;
-use crate::storage::adapter::engine_slot;
+use crate::storage::conversions::engine_slot;
 
-/// So many keys of each database and slot must fit a ring. A key fits a wrong ring only by chance,
-/// at most one time in two.
+/// How many keys of each database and slot are checked against a ring. A key fits a wrong ring only
+/// by chance, at most one time in two.
 const SAMPLE_COUNT: usize = 32;
 
 /// About the most names that are listed at once.
 const NAME_COUNT_MAX: usize = 1 << 14;
 
-/// The ring and the forms of a standalone server.
+/// A standalone server's number of slots, and the forms of its databases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {
-    /// The slots of its ring.
+    /// The number of slots of the ring.
     pub slot_count: u16,
-    /// The databases whose pinned keys it serves.
+    /// The databases whose pinned keys the server serves.
     pub pinned: Pinned,
     /// The databases that have keys in both forms.
     mixed: Pinned,
@@ -38,8 +39,8 @@ impl Default for Layout {
 }
 
 impl Layout {
-    /// Returns the layout of a store. Of a database with keys in both forms it has the pinned ones,
-    /// unless the database is among `unpinned`.
+    /// Returns the layout of a store. A database with keys in both forms is treated as pinned,
+    /// unless it is among `unpinned`.
     #[must_use]
     pub fn of(store: &Store, unpinned: &[u8]) -> Self {
         let mut layout = Self { slot_count: slot_count_of(store), ..Self::default() };
@@ -49,7 +50,8 @@ impl Layout {
             if !has_key(store, own_slot, database, Form::Pinned) {
                 continue;
             }
-            // The pinned keys' slot comes last, because all of them must be looked at.
+            // Look for a spread key. The pinned keys' slot comes last, because it may take a scan
+            // of all those keys.
             let others = SlotId::all().filter(|slot| *slot != own_slot);
             let is_mixed =
                 others.chain([own_slot]).any(|slot| has_key(store, slot, database, Form::Spread));
@@ -63,7 +65,7 @@ impl Layout {
         layout
     }
 
-    /// Returns the number and shape of the server's cluster.
+    /// Returns the welcome that an ECS would send for this layout.
     pub(crate) fn welcome(self) -> Welcome {
         Welcome { slot_count: self.slot_count, ..standalone::welcome() }
     }
@@ -82,7 +84,8 @@ impl Layout {
     }
 }
 
-/// Returns the smallest ring that has all slots of the store, and on which its keys lie right.
+/// Returns the size of the smallest ring that has all slots of the store, and on which each sampled
+/// key belongs to the slot that holds it.
 fn slot_count_of(store: &Store) -> u16 {
     let Some(last) = SlotId::all().filter(|slot| store.has_slot(*slot)).last() else {
         return SLOT_COUNT;
@@ -104,8 +107,8 @@ fn fits(store: &Store, ring: &Ring) -> bool {
     })
 }
 
-/// Returns whether a slot has a key of a database in this form. Pending records count, because the
-/// server commits them at its start.
+/// Returns whether a slot has a key of a database in this form. Pending records are included,
+/// because the server commits them at its start.
 fn has_key(store: &Store, slot: SlotId, database: u8, form: Form) -> bool {
     let is_wanted = |name: &[u8]| database_and_form(name) == Some((database, form));
     let mut next = Some(ScanHash::FIRST);

@@ -1,12 +1,12 @@
-//! The ECS, as a server sees it.
+//! A server's side of the ECS: how it registers, and gets its maps.
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `connection` | connects to all its nodes, and follows the leader |
+//! | `connection` | connects to all nodes of the ECS, and follows the leader |
 //! | `welcome` | asks which cluster this is, before the first map |
-//! | `address`, `outage` | where it is, and why it cannot be reached |
+//! | `address`, `outage` | where the ECS is, and why it cannot be reached |
 //! | `standalone` | the ECS inside a standalone server |
-//! | `layout` | the ring and the forms that such a server takes from its folder |
+//! | `layout` | finds the number of slots and the pinned databases in such a server's folder |
 //!
 //! **Owns** the connections to the ECS, and the search for its leader.
 //!

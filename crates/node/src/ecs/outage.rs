@@ -1,7 +1,8 @@
 //! Logs why there is no connection to a node of the ECS, without repeating it at every attempt.
 //!
-//! A server tries to connect several times a second, and can run for days without an ECS (P4: reads and writes do not need it). So
-//! a reason is logged when it is new, and again every [`REPEAT_AFTER`].
+//! A server tries to connect several times a second, and can run for days without an ECS (P4: reads
+//! and writes do not need it). So a reason is logged when it is new, and again every
+//! [`REPEAT_AFTER`].
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -70,7 +71,7 @@ impl EcsOutage {
     }
 
     fn log(&self, level: Level, address: &str, why: &str) {
-        if self.is_news(address, why, Instant::now()) {
+        if self.must_log(address, why, Instant::now()) {
             log::log!(level, "the ECS at {address} {why}");
         }
     }
@@ -88,7 +89,7 @@ impl EcsOutage {
         }
     }
 
-    fn is_news(&self, address: &str, why: &str, now: Instant) -> bool {
+    fn must_log(&self, address: &str, why: &str, now: Instant) -> bool {
         let mut last_logged = self.last_logged();
         let is_old = last_logged.get(address).is_some_and(|(last, at)| {
             last == why && now.saturating_duration_since(*at) < REPEAT_AFTER
@@ -111,14 +112,14 @@ mod tests {
     #[test]
     fn a_reason_is_told_when_it_is_new_and_again_after_a_while() {
         let (outage, now) = (EcsOutage::default(), Instant::now());
-        assert!(outage.is_news("a", "sleeps", now) && outage.is_news("b", "sleeps", now));
-        assert!(!outage.is_news("a", "sleeps", now + REPEAT_AFTER - Duration::from_millis(1)));
-        assert!(outage.is_news("a", "sleeps", now + REPEAT_AFTER));
-        assert!(outage.is_news("a", "talks", now + REPEAT_AFTER));
+        assert!(outage.must_log("a", "sleeps", now) && outage.must_log("b", "sleeps", now));
+        assert!(!outage.must_log("a", "sleeps", now + REPEAT_AFTER - Duration::from_millis(1)));
+        assert!(outage.must_log("a", "sleeps", now + REPEAT_AFTER));
+        assert!(outage.must_log("a", "talks", now + REPEAT_AFTER));
         outage.log_refused("a", &"it sleeps");
         assert_eq!(outage.retry_delay(), RETRY_REFUSED);
         outage.log_connected("a");
         assert_eq!(outage.retry_delay(), RETRY);
-        assert!(outage.is_news("a", "talks", now + REPEAT_AFTER));
+        assert!(outage.must_log("a", "talks", now + REPEAT_AFTER));
     }
 }

@@ -1,11 +1,13 @@
-//! The ECS of a standalone server: a cluster of one, with a coordinator in the same process.
+//! The ECS of a standalone server. Such a server runs the same state machine as any other, which
+//! needs an ECS. So the server is a cluster of one, with a coordinator in the same process.
 //!
 //! ```text
 //! server ──registers, requests──▶ Coordinator (in this process) ──map, answers──▶ server, in the same step
 //! ```
 //!
-//! The map has one server, which holds every slot. It is derived from the data folder and not stored. The slots get an epoch above
-//! all epochs in the store (R19: each incarnation of a primary has its own epoch, so that no lsn is used twice).
+//! The map has one server, which holds every slot. It is derived from the data folder and not
+//! stored. The slots get an epoch above all epochs in the store (R19: each incarnation of a primary
+//! has its own epoch, so that no lsn is used twice).
 
 use std::time::Duration;
 
@@ -20,7 +22,8 @@ pub use super::layout::Layout;
 /// The only connection.
 const ME: ConnectionId = ConnectionId(1);
 
-/// Tombstones are kept for servers that return. There are none here, so the next merge after this time removes them.
+/// How long tombstones are kept. They serve servers that return after an absence, and there are
+/// none here. So the next merge after this short time removes them.
 const TOMBSTONE_AGE: Duration = Duration::from_secs(15);
 
 /// The coordinator of a cluster of one.
@@ -53,7 +56,8 @@ impl StandaloneEcs {
     }
 }
 
-/// Adds the folder's forms to the server's first map. A coordinator pins only empty databases.
+/// Marks the folder's pinned databases in the server's first map. The coordinator cannot do that,
+/// because it pins only empty databases.
 fn with_forms(mut message: FromEcs, pinned: Pinned) -> FromEcs {
     if let FromEcs::Registered { delta, .. } = &mut message
         && pinned != Pinned::NONE
@@ -63,7 +67,7 @@ fn with_forms(mut message: FromEcs, pinned: Pinned) -> FromEcs {
     message
 }
 
-/// Returns the number and shape of a new standalone server's cluster.
+/// Returns the welcome of a standalone server with a new folder.
 pub fn welcome() -> Welcome {
     let Settings { slot_count, .. } = Settings::default();
     Welcome { cluster: 0, slot_count, replica_count: 1 }
@@ -71,7 +75,8 @@ pub fn welcome() -> Welcome {
 
 /// Returns the settings of a standalone server.
 pub fn config(config: Config) -> Config {
-    // If a record is written and not synced yet, `UnsyncedReplies` holds back all replies that depend on it.
+    // If a record is written and not synced yet, `UnsyncedReplies` holds back all replies that
+    // depend on it.
     Config {
         tombstone_age: TOMBSTONE_AGE,
         is_durable_when_written: true,
@@ -80,7 +85,8 @@ pub fn config(config: Config) -> Config {
     }
 }
 
-/// Returns the highest epoch in the store; 0 if it is new. Tombstone floors count too, because their records may be gone.
+/// Returns the highest epoch in the store; 0 if it is new. Tombstone floors are included, because
+/// the records with those lsns may have been merged away.
 pub fn highest_epoch(store: &Store) -> Epoch {
     let stats = bitcask::SlotId::all().filter_map(|slot| store.slot_stats(slot));
     let floor = stats.map(|stats| stats.tombstone_floor).max().unwrap_or_default();

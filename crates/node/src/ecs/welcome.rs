@@ -1,4 +1,5 @@
 //! Opens connections to the ECS, and asks it which cluster this is when the server has no map yet.
+//! The answer is the *welcome*: the cluster's number, and its numbers of slots and of copies.
 
 use std::io;
 use std::sync::Arc;
@@ -34,7 +35,7 @@ pub(crate) fn dial(
     dialled.unwrap_or_else(|error| failed(io::Error::other(error)));
 }
 
-/// Sends the first line. `is_legacy`: the one that an ECS before version 0.1.4 knows.
+/// Sends the handshake. With `is_legacy`, it is the one that an ECS before version 0.1.4 knows.
 pub(crate) fn send_opening(
     to: &net::Sender,
     from: ServerId,
@@ -53,8 +54,8 @@ pub(crate) fn has_no_cluster(error: &LineError) -> bool {
     matches!(&error.fault, Fault::Refused { what } if what == NO_CLUSTER)
 }
 
-/// Asks all nodes for their welcome, and returns the one that most give. `None` if there is none;
-/// `outage` logs the reasons.
+/// Asks all nodes for their welcome, and returns the one that most give. Returns `None` if no node
+/// gives one in time; `outage` logs the reasons.
 pub(crate) fn ask_welcome(
     ecs: &EcsAddress,
     from: ServerId,
@@ -65,7 +66,7 @@ pub(crate) fn ask_welcome(
     let (answer, answers) = bounded(ecs.nodes().count());
     let is_reached = Arc::new(AtomicBool::new(false));
     for address in ecs.nodes() {
-        let question = Question {
+        let request = WelcomeRequest {
             address: address.to_owned(),
             from,
             secret: secret.cloned(),
@@ -75,7 +76,7 @@ pub(crate) fn ask_welcome(
             outage: Arc::clone(outage),
             is_reached: Arc::clone(&is_reached),
         };
-        question.ask();
+        request.ask();
     }
     drop(answer);
     let answer = answers.recv_timeout(OPENING_MAX);
@@ -88,8 +89,9 @@ pub(crate) fn ask_welcome(
     answer.ok().map(|first| most_common(first, &answers, ecs.nodes().count()))
 }
 
-/// Waits for further welcomes until most nodes agree, and returns the most common one. The node that
-/// answers first may have lost its folder, and founded a second cluster (R84).
+/// Waits for further welcomes until most nodes agree or no more arrive in time, and returns the
+/// most common one. The node that answers first may have lost its folder, and founded a second
+/// cluster (R84).
 fn most_common(first: Welcome, answers: &Receiver<Welcome>, node_count: usize) -> Welcome {
     let mut welcomes = vec![first];
     let mut best = first;
@@ -105,9 +107,9 @@ fn most_common(first: Welcome, answers: &Receiver<Welcome>, node_count: usize) -
     best
 }
 
-/// Requests one node's welcome, and passes it on.
+/// A request for one node's welcome. The welcome is sent to `answer`.
 #[derive(Clone, Debug)]
-struct Question {
+struct WelcomeRequest {
     address: String,
     from: ServerId,
     secret: Option<Secret>,
@@ -115,10 +117,11 @@ struct Question {
     is_legacy: bool,
     answer: Sender<Welcome>,
     outage: Arc<EcsOutage>,
+    /// Whether any node has accepted a connection.
     is_reached: Arc<AtomicBool>,
 }
 
-impl Question {
+impl WelcomeRequest {
     fn ask(self) {
         let (address, outage) = (self.address.clone(), Arc::clone(&self.outage));
         let failed = move |error| outage.log_unreachable(&address, &error);
@@ -126,7 +129,7 @@ impl Question {
     }
 }
 
-impl net::Service for Question {
+impl net::Service for WelcomeRequest {
     type Session = Self;
 
     fn open(&self, _: &Peer, replies: &mut Replies) -> Self {
@@ -140,7 +143,7 @@ impl net::Service for Question {
     }
 }
 
-impl net::Session for Question {
+impl net::Session for WelcomeRequest {
     fn handle(&mut self, lines: &[u8], _: &mut Replies) -> Next {
         let line = lines.split(|byte| *byte == b'\n').next().unwrap_or_default();
         match read_welcome(line) {

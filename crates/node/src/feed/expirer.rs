@@ -1,8 +1,10 @@
-//! Deletes expired values while `expired` is announced (R71), while clients' caches must hear of
-//! them (R95), and while they would count for a limit of data (R93).
+//! Deletes expired values promptly when that matters: while subscribers get the event `expired`
+//! (R71), while clients' caches need invalidations (R95), and while expired values would count
+//! against a limit of data (R93).
 //!
-//! One thread goes round the slots whose primary this server is, and finds such values in the
-//! keydir. That is only a hint: each [`Expiry`] looks again. The next round finds what is left.
+//! One thread visits the slots whose primary this server is, and finds expired values in the
+//! keydir. That is only a hint: each [`Expiry`] checks again under the lock. The next round finds
+//! what is left.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +16,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError};
 use crate::node::Node;
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 use crate::request::outcomes::Outcomes;
-use crate::storage::adapter::{engine_slot, ring_slots};
+use crate::storage::conversions::{engine_slot, ring_slots};
 use crate::storage::expiring_fields::field_expiry;
 use crate::storage::sweeper::sweep_pause;
 use crate::wall_clock;
@@ -25,7 +27,7 @@ const ROUND_PAUSE: Duration = Duration::from_millis(250);
 /// Most keys of one slot in a round. That bounds the memory of their names.
 const LISTED_COUNT_MAX: usize = 1 << 17;
 
-/// About so many keys share a step and a sync. They hold the lock for a few milliseconds.
+/// About this many keys share a step and a sync. They hold the lock for a few milliseconds.
 const STEP_COUNT: usize = 2048;
 
 impl Program for Expiry {
@@ -64,11 +66,13 @@ impl Expirer<'_> {
         let map = node.map();
         let due = ring_slots(node.store.slots_expired_by(wall_clock::merge_ms()));
         for slot in due.filter(|slot| map.slot(*slot).primary_id() == Some(node.id)) {
-            // A tombstone is final, so a clock that has jumped forward must not decide (R29).
+            // A tombstone is final, so use the clock of merges, which does not follow a sudden jump
+            // forward (R29).
             let now_ms = wall_clock::merge_ms();
             let names = node.store.expired_keys(engine_slot(slot), now_ms, LISTED_COUNT_MAX);
             for some in names.chunks(STEP_COUNT) {
-                // The step asks the same under the lock, where it must not wait for the disk.
+                // Read the collections' heads into memory now. The step reads them under the lock,
+                // where it must not wait for the disk.
                 for name in some {
                     field_expiry(&node.store, slot, name);
                 }
@@ -93,7 +97,7 @@ impl Expirer<'_> {
         let operations = updates.iter().enumerate().map(|(index, (slot, program))| {
             let key = program.names.first().map_or(&[][..], Vec::as_slice);
             let task = Task::Run { key, program, request: None, is_retry: false };
-            Operation { index, slot: *slot, task }
+            Operation::new(index, *slot, task)
         });
         self.node.submit(operations, &batch);
         while !batch.wait(ROUND_PAUSE) {

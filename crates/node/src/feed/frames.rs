@@ -1,4 +1,6 @@
-//! Sends this server's events to all servers, and takes theirs. These words are broadcast:
+//! Sends this server's events to all servers, and receives theirs, because a subscriber may be
+//! connected to any server. A *frame* carries the events of one round, and the sender's setting.
+//! These commands are broadcast:
 //!
 //! | words | the answer |
 //! |---|---|
@@ -20,7 +22,7 @@ use crate::node::Node;
 const FRAME: &[u8] = b"feed";
 pub(super) const SETTING: &[u8] = b"setting";
 
-/// The pause between two looks at the setting while notifications are off.
+/// Pause between two checks of the setting while notifications are off.
 const IDLE_PAUSE: Duration = Duration::from_millis(100);
 
 impl Node {
@@ -32,16 +34,19 @@ impl Node {
         }
     }
 
-    /// Makes one round, if notifications are on.
+    /// Sends the events that were collected since the last round, if notifications are on.
     pub(crate) fn send_events(self: &Arc<Self>) {
         if self.event_classes().is_empty() {
             return;
         }
         let _round = self.notifications.round.lock().unwrap_or_else(PoisonError::into_inner);
+        // A standalone server sends events only after their writes are synced (R70).
         let (mut collected, position) = self.with_core(|core| core.take_events());
         if !collected.events.is_empty() && !self.await_sync_or_end(position) {
             collected.events.lose();
         }
+        // Build the frame. If a server has fallen silent, subscribers may miss its events, so
+        // disconnect them.
         let mut feed = self.notifications.feed();
         let frame = feed.frame_of(clock::now(), collected);
         if feed.find_silence(clock::now())
@@ -50,16 +55,17 @@ impl Node {
             subscribers.disconnect(feed.setting().letters);
         }
         drop(feed);
+        // Deliver the frame here, and then to the other servers.
         let Some(frame) = frame else { return };
-        self.hear_frame(&frame);
+        self.receive_frame(&frame);
         if !self.is_standalone() {
-            self.tell_all(FRAME, &frame.to_bytes());
+            self.broadcast_feed(FRAME, &frame.to_bytes());
             self.with_core(|core| core.note_events_sent());
         }
     }
 
-    /// Waits for a standalone server's sync, and returns whether that has succeeded. A full disk may
-    /// put it off until the server ends.
+    /// Waits for a standalone server's sync, and returns whether that has succeeded. A full disk
+    /// may delay the sync without limit, so this returns `false` when the server stops.
     fn await_sync_or_end(&self, position: u64) -> bool {
         let (sender, synced) = bounded(1);
         self.when_synced(Some(position), move |is_synced| _ = sender.send(is_synced));
@@ -71,16 +77,18 @@ impl Node {
         }
     }
 
-    /// Broadcasts words, and returns the settings of the servers that answer. It adopts a newer one.
-    pub(super) fn tell_all(
+    /// Broadcasts a command, and returns the settings of the servers that answer. A newer setting
+    /// among them is adopted.
+    pub(super) fn broadcast_feed(
         self: &Arc<Self>,
-        verb: &[u8],
+        command: &[u8],
         bytes: &[u8],
     ) -> Vec<(ServerId, Setting)> {
-        // Frames are counted, so their loss concerns no other subscribers.
+        // Frames are numbered, so their receivers detect a loss themselves. So a lost frame need
+        // not be reported as a gap in the messages of other subscribers (R56).
         let have_messages = false;
         let mut answers = Vec::new();
-        for reply in self.broadcast(&[verb, bytes], have_messages) {
+        for reply in self.broadcast(&[command, bytes], have_messages) {
             if let Ok(Some((Reply::Bulk(bytes), _))) = read_reply(&reply)
                 && let Some((id, setting)) = <(ServerId, Setting)>::from_bytes(bytes)
             {
@@ -91,12 +99,12 @@ impl Node {
         answers
     }
 
-    /// Takes the words of a broadcast and returns the answer, if they belong to the feed.
+    /// Handles a broadcast and returns the answer, if its words belong to the feed.
     #[doc(hidden)]
     pub fn hear_feed(&self, words: &[Arg<'_>]) -> Option<Vec<u8>> {
-        let [verb, bytes] = words else { return None };
-        match &**verb {
-            FRAME => self.hear_frame(&Frame::from_bytes(bytes)?),
+        let [command, bytes] = words else { return None };
+        match &**command {
+            FRAME => self.receive_frame(&Frame::from_bytes(bytes)?),
             SETTING => self.adopt_setting(Setting::from_bytes(bytes)?),
             _ => return None,
         }
@@ -106,7 +114,7 @@ impl Node {
         Some(answer)
     }
 
-    fn hear_frame(&self, frame: &Frame) {
+    fn receive_frame(&self, frame: &Frame) {
         self.adopt_setting(frame.setting);
         // The lock keeps the order of frames that arrive on an old and a new link.
         let mut feed = self.notifications.feed();

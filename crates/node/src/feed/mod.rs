@@ -1,12 +1,13 @@
-//! The host of the [feed](cluster::feed) behind keyspace notifications.
+//! The host of the [feed](cluster::feed) behind keyspace notifications. The feed carries the events
+//! of each primary's writes to the subscribers at all servers.
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `frames` | sends this server's events to all servers, and takes theirs |
 //! | `setting` | changes, spreads and stores the setting |
-//! | `expirer` | deletes expired values, so that they are announced |
+//! | `expirer` | deletes expired values, so that their events are sent |
 //!
-//! Its locks are taken in this order: the round, the feed, the server's state machine.
+//! Locks are taken in this order: the round, the feed, the server's state machine.
 //!
 //! **Owns** the feed's state machine, and the file `notifications`.
 //!
@@ -30,13 +31,14 @@ use crate::node::Node;
 /// This server's subscribers of events.
 #[doc(hidden)]
 pub trait Subscribers: fmt::Debug + Send + Sync {
-    /// Gives them events, on the kinds of channels among the setting's `letters`. It never waits.
+    /// Delivers events on the kinds of channels that the setting's `letters` enable. This never
+    /// waits.
     fn deliver(&self, events: &Events, letters: Classes);
 
-    /// Disconnects them, because events may be lost. The setting has these `letters`.
+    /// Disconnects the subscribers, because events may be lost. `letters` are those of the setting.
     fn disconnect(&self, letters: Classes);
 
-    /// Disconnects the clients with caches, because changes are no longer announced for them.
+    /// Disconnects the clients with caches, because they no longer get invalidations.
     fn end_tracking(&self) {}
 }
 
@@ -46,7 +48,7 @@ pub(crate) struct Notifications {
     feed: Mutex<Feed>,
     /// The setting's classes, for the path of every request.
     classes: AtomicU64,
-    /// The last setting of which this server has seen that all primaries have it.
+    /// The last setting that this server knows all primaries to have.
     confirmed: Mutex<Option<Setting>>,
     /// Held during a round, so that frames leave in order.
     round: Mutex<()>,
@@ -74,7 +76,7 @@ impl Notifications {
 
 #[doc(hidden)]
 impl Node {
-    /// Says who gets the events. Only the first call counts.
+    /// Sets the receiver of events. Later calls are ignored.
     pub fn set_subscribers(&self, subscribers: impl Subscribers + 'static) {
         self.notifications.subscribers.get_or_init(|| Box::new(subscribers));
     }
@@ -85,11 +87,13 @@ impl Node {
         Classes(self.notifications.classes.load(Ordering::Acquire))
     }
 
-    /// Returns the classes of events that an update must announce if it begins now.
+    /// Returns the classes for which an update must produce events if it begins now.
     ///
-    /// While subscribers get any class, these are all classes, and the primary keeps those that are
-    /// on at the commit. So a class that is added meanwhile leaves no gap (R70). `new` is announced
-    /// only while it is on, because it costs a read of each key.
+    /// While subscribers get any class, the update produces all classes, and the primary keeps
+    /// those that are on at the commit. So a class that is switched on meanwhile leaves no gap
+    /// (R70). `new` is produced only while it is on, because it costs a read of each key. The class
+    /// for clients' caches is also produced only while it is on. At a format level without wide
+    /// announcements, only the classes that are on are produced.
     #[inline]
     pub(crate) fn classes_to_announce(&self) -> Classes {
         let on = self.event_classes();

@@ -1,4 +1,6 @@
-//! Changes, spreads and stores the [`Setting`].
+//! Keeps the [`Setting`] of keyspace notifications the same on all servers. Any server may change
+//! it, and waits until all primaries have it. The setting's *letters* say which classes of events
+//! are sent, and on which kinds of channels.
 //!
 //! The file `notifications` in the data folder has one checksummed line: `RCNOTE1`, the setting's
 //! time, its map's version, and the bits of its letters. Without the file notifications are off.
@@ -32,7 +34,7 @@ pub enum SettingError {
     /// Nothing has changed.
     #[error("the setting was not changed: {0}")]
     NotStored(#[from] MetadataError),
-    /// Some servers have it, and the others get it when they are reached.
+    /// Some servers have the setting, and the others get it when they are reached.
     #[error("not all servers have confirmed the setting, and it may still take effect")]
     NotConfirmed,
 }
@@ -79,7 +81,7 @@ impl Node {
         })
     }
 
-    /// Has exactly these classes announced for applications, and waits until all primaries go by that.
+    /// Sets the classes of events that applications get, and waits until all primaries apply them.
     ///
     /// # Errors
     /// [`SettingError`].
@@ -88,12 +90,12 @@ impl Node {
         classes: Classes,
     ) -> Result<(), SettingError> {
         // This server may have missed a change of the other letters, which must stay.
-        self.tell_all(SETTING, &self.notification_setting().to_bytes());
+        self.broadcast_feed(SETTING, &self.notification_setting().to_bytes());
         self.change_setting(|old| Setting::with_application_classes(old, classes))
     }
 
-    /// Has all changed keys announced for clients' caches, or no longer. It waits until all
-    /// primaries go by that (R95).
+    /// Switches on or off the events for all changed keys, which invalidate clients' caches. Waits
+    /// until all primaries apply that (R95).
     ///
     /// # Errors
     /// [`SettingError`].
@@ -104,7 +106,7 @@ impl Node {
             return Ok(());
         }
         // This server may have missed a change of the other letters, which must stay.
-        self.tell_all(SETTING, &known.to_bytes());
+        self.broadcast_feed(SETTING, &known.to_bytes());
         self.change_setting(|old| old.with(Classes::CHANGED, is_on))
     }
 
@@ -117,17 +119,29 @@ impl Node {
         change: impl Fn(Classes) -> Classes,
     ) -> Result<(), SettingError> {
         let begun_at = clock::now();
+        let mut was_broadcast = false;
         loop {
+            // Apply the change to the newest setting that this server knows, and store it.
             let map = self.map();
             let mut feed = self.notifications.feed();
             let letters = change(feed.setting().letters);
             let setting = feed.setting().changed_to(letters, &map, wall_clock::now_ms());
             if setting != feed.setting() {
-                self.store_setting(setting)?;
+                match self.store_setting(setting) {
+                    Ok(()) => {}
+                    // Other servers may have the change from an earlier try.
+                    Err(error) if was_broadcast => {
+                        log::warn!("cannot store the setting of keyspace notifications: {error}");
+                        return Err(SettingError::NotConfirmed);
+                    }
+                    Err(error) => return Err(error.into()),
+                }
                 self.apply_setting(&mut feed, setting);
             }
             drop(feed);
-            let answers = self.tell_all(SETTING, &setting.to_bytes());
+            // Broadcast it. Retry if a primary has not confirmed it, or a newer setting has come.
+            let answers = self.broadcast_feed(SETTING, &setting.to_bytes());
+            was_broadcast = true;
             let others = answers.iter().filter(|(_, theirs)| *theirs == setting).map(|(id, _)| *id);
             let holders: Vec<_> = others.chain([self.id]).collect();
             if setting == self.notification_setting() && setting.is_in_force(&map, &holders) {
@@ -141,7 +155,7 @@ impl Node {
         }
     }
 
-    /// Takes another server's setting, if it is newer.
+    /// Adopts and stores another server's setting, if it is newer.
     pub(super) fn adopt_setting(&self, setting: Setting) {
         let mut feed = self.notifications.feed();
         if self.apply_setting(&mut feed, setting)
@@ -152,7 +166,7 @@ impl Node {
         }
     }
 
-    /// Goes by a setting if it is newer, and returns whether it is.
+    /// Applies a setting if it is newer than this server's, and returns whether it was.
     fn apply_setting(&self, feed: &mut Feed, setting: Setting) -> bool {
         let was_tracking = feed.setting().letters.has(Classes::CHANGED);
         let is_newer = feed.adopt(setting, self.borrow_map().version());

@@ -1,5 +1,5 @@
-//! Does the jobs that a server's state machine leaves to its host: it reads pages and votes from the
-//! storage engine (R129, R130, R132).
+//! Reads pages and votes from the storage engine for a recorder (R129, R130, R132). The state
+//! machine leaves these jobs to its host, because disk reads must not hold its lock.
 
 use bitcask::{Chosen, Store, Wanted};
 use cluster::history::{
@@ -8,13 +8,13 @@ use cluster::history::{
 };
 use cluster::{Record, SlotSet};
 
-use crate::storage::adapter::{engine_slot, record};
+use crate::storage::conversions::{engine_slot, record};
 
 /// The most bytes of records that a reader may ask for at once. It may get twice as many, and one
 /// atomic batch besides.
 const PAGE_LEN_MAX: usize = 4 << 20;
 
-/// A request whose work under locks is done.
+/// A request of which the part that needs locks is done. Only the disk reads may be left.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Prepared(Rest);
@@ -95,6 +95,7 @@ fn choose(
     let mut slots = Vec::new();
     let mut len = 0;
     for &range in &read.ranges {
+        // Choose the range's entries piece by piece, until the range ends or the page is full.
         let Range { slot, mut above, upto, .. } = range;
         let mut parts = if unreadable.contains(slot) { None } else { Some(Vec::new()) };
         while let Some(chosen_parts) = parts.as_mut().filter(|_| above < upto && len < len_max) {
@@ -117,6 +118,7 @@ fn choose(
             break;
         }
     }
+    // A base is limited in its rate: tell the reader how long to pause after this page.
     let rest_ms = match moment {
         Some(_) => 0,
         None => (len as u64 * 1000).checked_div(base_rate).unwrap_or(0),
@@ -124,7 +126,8 @@ fn choose(
     Ok(Prepared(Rest::Page { slots, left_out: read.left_out, rest_ms }))
 }
 
-/// Reads the chosen records of a range, unless one is damaged. The store then has that repaired.
+/// Reads the chosen records of a range. Returns `None` if one cannot be read. The store has a
+/// damaged record repaired.
 fn read_slot(store: &Store, range: Range, chosen: &[Chosen], left_out: u64) -> Option<SlotPage> {
     let mut records = Vec::new();
     for part in chosen {
@@ -142,7 +145,8 @@ fn read_slot(store: &Store, range: Range, chosen: &[Chosen], left_out: u64) -> O
     })
 }
 
-/// Returns the changes of the votes that were open and committed at a moment.
+/// Returns the changes of the votes that were open at a moment, although their transactions had
+/// committed. Without them a restore would have half a transaction (R129).
 fn read_votes(store: &Store, settle: &Settle) -> Reply {
     let mut all = Vec::new();
     for &slot in &settle.slots {

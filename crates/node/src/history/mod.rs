@@ -1,5 +1,6 @@
-//! Serves a recorder, and takes moments for it and for backups (R128 to R133). The state machines of
-//! `cluster` decide.
+//! Serves a recorder, and takes moments for it and for backups (R128 to R133). A *moment* is the
+//! commit points of all slots at one instant. A *recorder* takes one every few seconds, and saves
+//! the records since the last. The state machines of `cluster` decide.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -24,7 +25,7 @@ use jobs::Prepared;
 
 #[doc(hidden)]
 impl Node {
-    /// Executes the part of a request that takes locks. The result reads the records.
+    /// Executes the part of a request that takes locks. `finish_history` then reads the records.
     pub fn prepare_history(self: &Arc<Self>, request: Request) -> Prepared {
         if let Request::Take(take) = request {
             return self.take_moment(take).into();
@@ -40,7 +41,7 @@ impl Node {
         prepared.finish(&self.store)
     }
 
-    /// Sets the most that this server does for a recorder.
+    /// Sets the limits on what this server keeps for a recorder, and for how long.
     pub fn limit_history(&self, limits: Limits) {
         self.with_core(|core| core.limit_history(limits));
     }
@@ -60,7 +61,8 @@ impl Node {
 
     fn answer_history(self: &Arc<Self>, request: Request) -> Answer {
         let mut answer = Answer::Now(Reply::Done);
-        // A sync on this thread would hold up the release.
+        // A sync on this thread would delay the moment's release, which all paused primaries wait
+        // for.
         self.run_without_sync(|core| answer = core.answer_history(request, self.welcome.cluster));
         answer
     }

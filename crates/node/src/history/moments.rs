@@ -1,4 +1,4 @@
-//! Runs a [`Taker`] on the thread of the connection that has asked for a moment (R128).
+//! Takes a moment: runs a [`Taker`] on the thread of the connection that has asked for it (R128).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use crate::peer::moment_links::MomentLinks;
 use crate::{clock, wall_clock};
 
 impl Node {
-    /// Has all primaries pause and note their commit points.
+    /// Makes all primaries pause and note their commit points.
     pub(super) fn take_moment(self: &Arc<Self>, take: Take) -> Reply {
         let source = match self.inspect(|core| core.machine().history_source(self.welcome.cluster))
         {
             Ok(source) => source,
             Err(refusal) => return Reply::Refused(refusal),
         };
-        // The links are open before the first server pauses.
+        // Open the links first, so that no handshake lengthens the pause.
         let map = self.map();
         let mut peers = Taker::primaries(&map);
         peers.remove(&self.id);
@@ -25,7 +25,9 @@ impl Node {
 
         let mut actions = Vec::new();
         let mut events = VecDeque::new();
-        let mut taker = Taker::new(clock::now(), take, source, &map, &mut actions);
+        let begin =
+            if self.has_relaxed_databases() { Taker::with_relaxed_databases } else { Taker::new };
+        let mut taker = begin(clock::now(), take, source, &map, &mut actions);
         if actions.is_empty() {
             events.push_back(TakerEvent::Tick);
         }

@@ -1,43 +1,46 @@
-//! Notices when the accept loop has stalled, so that other servers can take over (R16: a server sends lease renewals only
-//! while it accepts connections).
+//! Detects a stalled accept loop. A server that takes no new connections looks healthy to its
+//! peers, but clients cannot reach it. It must stop renewing leases, so that other servers take
+//! over (R16: a server sends lease renewals only while it accepts connections).
 
 use std::sync::Arc;
 
 use net::Counters;
 
-/// Ticks without a turn of the accept loop after which it counts as stalled: a second, or ten turns. Ticks are
-/// counted instead of time, so a process that was paused or waits for a processor is not affected.
+/// The accept loop counts as stalled after this many ticks without an iteration: one second, in
+/// which it normally iterates ten times. Counting ticks instead of time spares a process that was
+/// paused or is waiting for a processor.
 const STALLED_TICK_COUNT: u32 = 100;
 
-/// Watches whether the accept loop makes turns.
+/// Watches whether the accept loop still iterates.
 #[derive(Debug)]
 pub(super) struct AcceptWatch {
     connections: Arc<Counters>,
-    /// The last turn seen; 0 before the first.
+    /// The loop's count of iterations at the last tick; 0 before the first iteration.
     turn: u64,
-    quiet_count: u32,
+    /// The ticks since that count last changed.
+    idle_tick_count: u32,
     is_stalled: bool,
 }
 
 impl AcceptWatch {
     pub(super) fn new(connections: Arc<Counters>) -> Self {
-        Self { connections, turn: 0, quiet_count: 0, is_stalled: false }
+        Self { connections, turn: 0, idle_tick_count: 0, is_stalled: false }
     }
 
     /// Checks the loop once a tick. Returns whether connections are accepted, if that has changed.
     pub(super) fn tick(&mut self) -> Option<bool> {
-        // A listener that was told to stop makes no turns, and the server is stopping.
+        // A listener that is stopping reports no count, and is not treated as stalled.
         self.observe(self.connections.accept_turns()?)
     }
 
     fn observe(&mut self, turn: u64) -> Option<bool> {
-        self.quiet_count = match turn == self.turn && turn > 0 {
-            true => self.quiet_count.saturating_add(1),
+        self.idle_tick_count = match turn == self.turn && turn > 0 {
+            true => self.idle_tick_count.saturating_add(1),
             false => 0,
         };
         self.turn = turn;
         let was_stalled =
-            std::mem::replace(&mut self.is_stalled, self.quiet_count >= STALLED_TICK_COUNT);
+            std::mem::replace(&mut self.is_stalled, self.idle_tick_count >= STALLED_TICK_COUNT);
         match (was_stalled, self.is_stalled) {
             (false, true) => {
                 log::error!("the accept loop has stalled, so other servers take over");

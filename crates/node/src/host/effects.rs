@@ -1,4 +1,6 @@
-//! Executes the state machine's actions that must wait until its lock is released.
+//! Executes the actions that are too slow to execute under the state machine's lock: replies,
+//! writes to sockets, file reads and syncs. A step collects them as [`Effects`], and the same
+//! thread executes them after it has released the lock.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,7 +16,7 @@ use crate::host::lifecycle::End;
 use crate::host::open_operations::Answers;
 use crate::node::Node;
 use crate::simulation::{self, Delay};
-use crate::storage::adapter::engine_slot;
+use crate::storage::conversions::engine_slot;
 use crate::storage::sync::SyncBy;
 
 /// What the thread must do after it has released the lock.
@@ -30,29 +32,30 @@ pub(super) struct Effects {
     pub(super) reads: Vec<(ReadTicket, Bytes)>,
     /// The connections with queued messages. A write usually goes to two replicas.
     pub(super) senders: SmallVec<[net::Sender; 2]>,
-    /// Whether scripts wait in the state machine for a turn.
+    /// Whether scripts wait in the state machine for their turn to run.
     pub(super) wants_turn: bool,
     /// The position up to which records need a sync, if any do.
     pub(super) unsynced: Option<u64>,
-    /// How soon those of this step need it, in a cluster.
+    /// How soon this step's records need their sync. Only a cluster sets it.
     pub(super) urgency: Option<Urgency>,
     rare: Option<Box<RareEffects>>,
 }
 
-/// The effects that no request has. They stand apart, so that a step need not move and drop them.
+/// The effects that ordinary requests never have. They are boxed, so that a usual step need not
+/// move and drop them.
 #[derive(Debug, Default)]
 pub(super) struct RareEffects {
-    /// Pages that the state machine needs.
+    /// Pages of records that the state machine needs for learners.
     pub(super) pages: Vec<PageTicket>,
     /// Connections to open.
     pub(super) dials: Vec<(Link, String)>,
     /// Heartbeat connections to open.
     pub(super) heartbeat_dials: Vec<(Link, String)>,
-    /// The peers that this server has accused.
+    /// The peers that this server asks the ECS to replace, for the log.
     pub(super) accused: Vec<(ServerId, Cause)>,
     /// Findings about this server's copies, for the log.
     pub(super) notices: Vec<Notice>,
-    /// Whether the files must be set aside.
+    /// Whether the files must be linked into an `aside` folder before a copy is dropped.
     pub(super) must_set_aside: bool,
     /// Connections to close.
     pub(super) closes: Vec<net::Sender>,
@@ -88,19 +91,23 @@ impl Node {
     ) -> Vec<(ReadTicket, Bytes)> {
         simulation::delay(Delay::Preemption);
         if effects.rare.as_ref().is_some_and(|rare| rare.failure.is_some()) {
-            // Record this before other servers learn of it, because they may then continue without this one.
+            // Record the failure before other servers learn of it, because they may then continue
+            // without this server.
             self.record_disk_failure();
         }
+        // Send the queued messages first, so that other servers work while this one syncs.
         for sender in &effects.senders {
             sender.flush();
         }
         for sender in effects.rare.iter().flat_map(|rare| &rare.closes) {
             sender.close();
         }
+        // Deliver the outcomes. On a standalone server, replies may have to wait for a sync.
         let must_wait = self.disk.holds_replies()
             && effects.has_unsynced_outcome
             && !mutant!("a reply before its sync");
         effects.answers.deliver(if must_wait { effects.unsynced } else { None });
+        // Start the work that the step has asked for.
         for settlement in effects.settlements {
             self.settle(settlement);
         }
@@ -110,8 +117,10 @@ impl Node {
         if let Some(rare) = effects.rare.take() {
             self.execute_rare(*rare);
         }
+        // Sync last, because it may block this thread.
         if let Some(upto) = effects.unsynced {
-            // Clients that came meanwhile need not wait for this sync before their writes are appended.
+            // Clients that came meanwhile need not wait for this sync before their writes are
+            // appended.
             self.host.inbox.wake_helper();
             self.sync(upto, effects.urgency, sync_by);
         }
@@ -136,7 +145,8 @@ impl Node {
         self.report(&effects);
     }
 
-    /// Logs what has happened, and tells the rest of the process.
+    /// Logs what the step has found, updates `has_sole_copies` for a new map, and reports a stop to
+    /// the process.
     fn report(&self, effects: &RareEffects) {
         if let Some(error) = &effects.failure {
             log::error!("the disk failed, so this server refuses writes: {error}");
@@ -169,6 +179,7 @@ impl Node {
             let copied = found.map(|found| found.map(|it| (Bytes::from(it.value), it.lsn)));
             results.push((ticket.clone(), copied));
         }
+        // The files were read without the lock. Take it now, once for all results.
         let effects = Self::step(self.lock(), |core| {
             for (ticket, result) in results {
                 core.note_value_read(ticket.slot);

@@ -1,7 +1,8 @@
-//! Batches of operations that wait for the state machine.
+//! The queue of clients' operations that wait for the state machine. It lets a connection's thread
+//! go back to its socket instead of blocking on the state machine's lock.
 //!
-//! A thread that finds the state machine locked leaves its batch here. The next thread that takes the lock gives waiting
-//! batches to the state machine, in the order in which they came (`submit.rs`).
+//! A thread that finds the state machine locked leaves its batch here. The next thread that takes
+//! the lock submits the waiting batches in their order of arrival (`submit.rs`).
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering, fence};
@@ -16,7 +17,7 @@ use crate::host::machine::Core;
 use crate::host::open_operations::{Queued, QueuedSteps};
 use crate::simulation::{self, Signal};
 
-/// Bytes added for each batch to those of its keys and values.
+/// The bytes that are charged for each batch, besides its keys and values.
 const BATCH_LEN: usize = 64;
 
 /// How long a thread gives batches to the state machine before it releases the lock: half a tick.
@@ -43,9 +44,9 @@ pub(super) struct Inbox {
 impl Inbox {
     /// Returns an empty inbox, and the channel that wakes its helper thread.
     pub(super) fn new() -> (Self, Receiver<()>) {
-        let (helper, calls) = bounded(1);
+        let (helper, wakeups) = bounded(1);
         let (batches, len, is_paused, wants_turn) = Default::default();
-        (Self { batches, len, helper, is_paused, wants_turn }, calls)
+        (Self { batches, len, helper, is_paused, wants_turn }, wakeups)
     }
 
     /// Returns the bytes of the waiting batches.
@@ -60,14 +61,16 @@ impl Inbox {
         self.len.fetch_add(len, Ordering::Relaxed);
     }
 
-    /// Has a thread give the state machine a turn for a waiting script, as if that were a batch.
+    /// Asks for a turn for a script that waits in the state machine. The request is served like a
+    /// waiting batch.
     pub(super) fn push_turn(&self) {
         self.wants_turn.store(true, Ordering::SeqCst);
         self.wake_helper();
     }
 
-    /// Returns whether batches wait. Call this after releasing the state machine's lock. A thread that finds the lock taken
-    /// adds its batch before it checks the lock, so one of the two threads always sees the other's step.
+    /// Returns whether batches or scripts wait, and the inbox is not paused. Call this after
+    /// releasing the state machine's lock. A thread that finds the lock taken pushes its batch and
+    /// then tries the lock again, so at least one of the two threads sees the batch.
     pub(super) fn has_more(&self) -> bool {
         fence(Ordering::SeqCst);
         (self.len() > 0 || self.wants_turn.load(Ordering::Relaxed)) && !self.is_paused()
@@ -87,13 +90,15 @@ impl Inbox {
         self.is_paused.store(false, Ordering::SeqCst);
     }
 
-    /// Gives waiting batches to the state machine, in order of arrival, for [`TURN_MAX`] at most. Returns whether all had their turn.
+    /// Submits waiting batches to the state machine in their order of arrival, for [`TURN_MAX`] at
+    /// most. Returns whether all were submitted.
     pub(super) fn deliver_some_to(&self, core: &mut Core) -> bool {
         let wants_turn = self.wants_turn.load(Ordering::Relaxed);
         if !wants_turn && self.len() == 0 {
             return true;
         }
         let begun_at = clock::now();
+        // Scripts that wait in the state machine go first.
         if wants_turn {
             self.wants_turn.store(false, Ordering::SeqCst);
             core.step(Event::Turn);
@@ -102,6 +107,7 @@ impl Inbox {
                 core.step(Event::Turn);
             }
         }
+        // Take the whole queue, so that other threads can push while these batches are submitted.
         let mut taken = {
             let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
             self.len.store(0, Ordering::Relaxed);
@@ -116,6 +122,7 @@ impl Inbox {
         if taken.is_empty() {
             return true;
         }
+        // Time is up. Put the rest back, ahead of the batches that came meanwhile.
         let len = len_of(&taken);
         let mut newer = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
         taken.append(&mut newer);
@@ -124,7 +131,7 @@ impl Inbox {
         false
     }
 
-    /// Wakes the helper thread if a batch waits.
+    /// Wakes the helper thread if batches or scripts wait, and the inbox is not paused.
     pub(super) fn wake_helper(&self) {
         if self.has_more() {
             // If the helper was woken already, or has ended, nothing more is needed.

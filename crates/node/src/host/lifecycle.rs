@@ -13,7 +13,8 @@ use crate::node::Node;
 /// Pause between two checks whether a standalone server serves.
 const BEGIN_CHECK_EVERY: Duration = Duration::from_millis(1);
 
-/// Pause between two counts of its open votes. A count looks at all slots that have one.
+/// Pause between two counts of a standalone server's open votes. A count visits every slot that has
+/// one.
 const VOTES_CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// How long a standalone server may take to start serving.
@@ -27,9 +28,10 @@ const STOP_CHECK_EVERY: Duration = Duration::from_millis(10);
 pub enum End {
     /// The state machine decided so.
     StateMachine(StopReason),
-    /// The ECS is that of another cluster.
+    /// The ECS belongs to another cluster.
     OtherCluster,
-    /// Its ECS is a single node, and these addresses, most of the given ones, are of another cluster (R84).
+    /// The server's ECS is a single node, and most of the given addresses belong to another cluster
+    /// (R84). The list has those addresses.
     Contradicted(Vec<String>),
 }
 
@@ -41,18 +43,21 @@ impl Node {
             let mut all = SlotId::all().take(usize::from(self.welcome.slot_count));
             all.all(|slot| core.machine.slot_status(clock::now(), slot).can_write)
         };
-        // This happens in that one step, unless the disk is full or fails. Then the server serves what it can.
+        // The step above normally makes every slot writable. If the disk is full or fails, the
+        // server waits for `BEGIN_MAX`, and then serves what it can.
         let until = clock::now() + BEGIN_MAX;
         while !self.inspect(is_ready) && clock::now() < until {
             clock::sleep(BEGIN_CHECK_EVERY);
         }
         self.await_stored_votes();
-        // The first frame after a start counts as a gap, so it must come before any subscriber.
+        // The first frame of keyspace events after a start signals a gap in the events, so it must
+        // be sent before any client subscribes.
         self.send_events();
     }
 
-    /// Waits while the votes that the last run has left open are being resolved (R69). Clients
-    /// would be refused their keys, and could count half of them.
+    /// Waits until the votes that were open at the last stop are resolved (R69). Until then clients
+    /// would be refused those keys, and a count of keys could include half a transaction. Stops
+    /// waiting after [`BEGIN_MAX`] without progress.
     fn await_stored_votes(&self) {
         let mut open_count = self.transaction_counts().open_count;
         let mut progress_at = clock::now();
@@ -66,7 +71,7 @@ impl Node {
         }
     }
 
-    /// Asks the ECS to let this server leave the ring. Returns why that is not possible, if it is not.
+    /// Asks the ECS to let this server leave the ring. Returns the reason if it cannot leave.
     pub fn leave(self: &Arc<Self>) -> Result<(), &'static str> {
         let mut outcome = Ok(());
         self.run(|core| {
@@ -84,7 +89,8 @@ impl Node {
         outcome
     }
 
-    /// Begins the stop. An [`End`] follows when other servers have taken over, as far as they can.
+    /// Begins to stop the server. An [`End`] follows when other servers have taken over what they
+    /// can.
     pub fn begin_stop(self: &Arc<Self>) {
         self.handle(Event::Stop);
     }
@@ -94,19 +100,21 @@ impl Node {
         self.inspect(|core| core.machine.is_stopping())
     }
 
-    /// Says that all clients are gone, and waits until the peers no longer need this server.
+    /// Reports that all clients have disconnected, and waits until the peers no longer need this
+    /// server.
     pub fn finish_stop(self: &Arc<Self>) {
         self.handle(Event::Drained);
         while !self.inspect(|core| core.machine.has_stopped()) {
             clock::sleep(STOP_CHECK_EVERY);
         }
         if !self.is_standalone() {
-            // Without a frame after its last hand-over, the others would take its end for a gap.
+            // Send a last frame of keyspace events. Otherwise the other servers would treat this
+            // server's silence after its last hand-over as a gap.
             self.send_events();
         }
     }
 
-    /// Tells the process that this server must stop.
+    /// Reports to the process that this server must stop.
     pub(crate) fn report_end(&self, end: End) {
         // If this fails, the process is ending.
         self.host.ends.send(end).unwrap_or_default();
@@ -126,7 +134,8 @@ impl Node {
         }
     }
 
-    /// Returns whether the server has hung up. It then opens no more connections.
+    /// Returns whether [`hang_up`](Self::hang_up) was called. The server then opens no more
+    /// connections.
     #[doc(hidden)]
     pub fn is_ending(&self) -> bool {
         self.host.is_ending.load(Ordering::Relaxed)

@@ -1,7 +1,8 @@
 //! The lock around the state machine, and how threads wait for it.
 //!
-//! Its holder keeps it for a few microseconds only. So a thread first tries again for a short time, then yields the
-//! processor if it can afford that, and sleeps last.
+//! The lock is usually held for a few microseconds, which is less than a thread needs to fall
+//! asleep and wake. So a waiting thread spins first, then yields the processor if it can afford the
+//! delay, and sleeps only as a last resort.
 
 use std::sync::{MutexGuard, TryLockError};
 use std::time::Duration;
@@ -10,26 +11,28 @@ use crate::host::machine::Core;
 use crate::node::Node;
 use crate::simulation;
 
-/// Attempts to take the lock before this thread yields. Together they last as long as a batch.
+/// Attempts to take the lock before this thread yields. Together they take about as long as one
+/// batch holds the lock.
 const TRY_COUNT: u32 = 100;
 
-/// Pauses between two attempts, because each one slows the lock's holder.
+/// Spin-loop hints between two attempts, because each attempt slows the lock's holder.
 const PAUSE_COUNT: u32 = 10;
 
 /// How often a thread that can wait yields the processor before it sleeps. On busy processors each
 /// yield costs a whole time slice, and only a thread that sleeps gets a turn between long holds.
 const YIELD_COUNT: u32 = 3;
 
-/// A thread yields once more for each so many operations, which it would have to copy otherwise. More yields would raise
-/// throughput a little, and make the slowest writes several times slower.
+/// A thread yields once more for every this many operations in its batch, because it must copy them
+/// into the inbox if it does not get the lock. More yields would raise throughput a little, and
+/// make the slowest writes several times slower.
 const OPERATIONS_PER_YIELD: u32 = 16;
 
-/// Pause between two checks whether the sleeping threads have had their turns: about one wake-up.
-const OWED_PAUSE: Duration = Duration::from_micros(50);
+/// Pause between two checks whether the sleepers with priority have had the lock: about one
+/// wake-up.
+const PRIORITY_PAUSE: Duration = Duration::from_micros(50);
 
 impl Node {
-    /// Takes the lock. It is held for a few microseconds, less than a thread needs to fall asleep and wake, so this
-    /// thread first waits awake for a short time.
+    /// Takes the lock. The thread spins briefly and then sleeps; it never yields.
     pub(super) fn lock(&self) -> MutexGuard<'_, Core> {
         self.spin_for_lock(0).unwrap_or_else(|| self.sleep_at_lock())
     }
@@ -42,7 +45,7 @@ impl Node {
     /// leases depend on it.
     pub(super) fn lock_for_bulk_work(&self) -> MutexGuard<'_, Core> {
         self.spin_for_lock(YIELD_COUNT).unwrap_or_else(|| {
-            self.host.turns.let_owed_pass(|| std::thread::sleep(OWED_PAUSE));
+            self.host.turns.wait_for_priority_sleepers(|| std::thread::sleep(PRIORITY_PAUSE));
             self.sleep_at_lock()
         })
     }
@@ -51,7 +54,8 @@ impl Node {
         self.host.turns.sleep_in(|| self.host.core.lock().unwrap_or_else(|_| abort_after_panic()))
     }
 
-    /// Takes the lock if it is released soon: in the time of a few batches of `operation_count` operations.
+    /// Takes the lock if it is released soon: in the time of a few batches of `operation_count`
+    /// operations.
     pub(super) fn lock_soon(&self, operation_count: usize) -> Option<MutexGuard<'_, Core>> {
         if simulation::with(|it| it.is_lock_contended()) == Some(true) {
             return None;
@@ -77,9 +81,10 @@ impl Node {
         None
     }
 
-    /// Takes the lock if it is free, and if no sleeping thread goes first.
+    /// Takes the lock if it is free, and if no thread has priority because it slept through a long
+    /// hold (`turns.rs`).
     pub(super) fn try_lock(&self) -> Option<MutexGuard<'_, Core>> {
-        if self.host.turns.are_owed() {
+        if self.host.turns.has_priority_sleepers() {
             return None;
         }
         match self.host.core.try_lock() {
@@ -90,7 +95,8 @@ impl Node {
     }
 }
 
-/// Ends the process, because a panic under the lock may have left the state machine in an invalid state.
+/// Ends the process, because a panic under the lock may have left the state machine in an invalid
+/// state.
 fn abort_after_panic() -> ! {
     log::error!("stopping this process after a panic in the server's state machine");
     std::process::abort()

@@ -1,4 +1,6 @@
-//! The state machine behind its lock, and what its actions turn into.
+//! Executes the state machine's actions under its lock. Messages must be queued in the order in
+//! which the state machine produced them, but slow I/O must not hold the lock. So [`Core`] queues
+//! messages at once, and collects everything else as *effects*, for after the lock is released.
 //!
 //! ```text
 //! lock ─▶ step, step, … ─▶ at once, in order: messages into the queues of connections, maps to the thread that stores them
@@ -6,8 +8,8 @@
 //! unlock ─▶ the same thread executes the effects, in any order
 //! ```
 //!
-//! Any thread may step the state machine: one that has read lines, one whose sync has ended, or the ticker. The only system call under the
-//! lock is the append.
+//! Any thread may step the state machine: one that has read lines, one whose sync has ended, or the
+//! ticker. The only system call under the lock is the append.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -29,7 +31,7 @@ use crate::host::effects::Effects;
 use crate::host::inbox::TURN_MAX;
 use crate::host::open_operations::{OpenOperations, Queued};
 use crate::host::turns::Turns;
-use crate::peer::gossip::Latest;
+use crate::peer::gossip::HighestSeen;
 use crate::peer::heartbeats::HeartbeatState;
 use crate::peer::replication::ReplicationLinks;
 use crate::request::operations::{Operation, Task};
@@ -45,8 +47,9 @@ pub(crate) struct Core {
     pub(crate) links: ReplicationLinks,
     /// The connections to the ECS.
     pub(crate) ecs: EcsConnections,
-    /// The newest set of suspected servers that the state machine knows.
-    pub(crate) unanimous_suspects: Latest,
+    /// The sequence number of the last set of unanimously suspected servers that the state machine
+    /// was given.
+    pub(crate) unanimous_suspects: HighestSeen,
 
     pub(super) machine: Server,
     pub(super) storage: NodeStorage,
@@ -63,20 +66,21 @@ pub(crate) struct Core {
     durable_position: u64,
     /// The positions that are durable only after a sync, whatever the policy, in rising order.
     forced_syncs: VecDeque<u64>,
-    /// Takes changes of the map to the thread that stores them.
-    keeper: Sender<Delta>,
+    /// Sends changes of the map to the thread that stores them.
+    map_changes: Sender<Delta>,
+    /// The buffer for a step's actions, which is reused.
     actions: Vec<Action>,
     /// Events from actions that were executed at once; the state machine gets them next.
     follow_ups: Vec<Event>,
     effects: Effects,
 }
 
-/// What a [`Core`] is made of.
+/// The arguments of [`Core::new`].
 pub(super) struct CoreParts {
     pub(super) machine: Server,
     pub(super) storage: NodeStorage,
     pub(super) sync: SyncPolicy,
-    pub(super) keeper: Sender<Delta>,
+    pub(super) map_changes: Sender<Delta>,
     pub(super) unsynced_replies: Option<Arc<UnsyncedReplies>>,
     pub(super) heartbeats: Arc<HeartbeatState>,
     pub(super) ecs: EcsConnections,
@@ -89,7 +93,7 @@ impl Core {
         Self {
             links: ReplicationLinks::default(),
             ecs: parts.ecs,
-            unanimous_suspects: Latest::default(),
+            unanimous_suspects: HighestSeen::default(),
             map: Arc::new(ArcSwap::new(parts.machine.shared_map())),
             machine: parts.machine,
             storage: parts.storage,
@@ -101,14 +105,14 @@ impl Core {
             sync: parts.sync,
             durable_position: 0,
             forced_syncs: VecDeque::new(),
-            keeper: parts.keeper,
+            map_changes: parts.map_changes,
             actions: Vec::new(),
             follow_ups: Vec::new(),
             effects: Effects::default(),
         }
     }
 
-    /// Returns the state machine for questions. Other folders change it only by [`step`](Self::step).
+    /// Returns the state machine, read-only. Other folders change it only by [`step`](Self::step).
     pub(crate) fn machine(&self) -> &Server {
         &self.machine
     }
@@ -123,12 +127,13 @@ impl Core {
         self.ops.count()
     }
 
-    /// Makes new votes of transactions wait until then, for a backup.
+    /// Makes new votes of transactions wait until `until`, for a backup.
     pub(crate) fn pause_votes(&mut self, until: Time) {
         self.machine.pause_votes(until);
     }
 
-    /// Gives the state machine a request of a recorder, or of the server that takes a moment.
+    /// Gives the state machine a request of a recorder, or of the server that takes a moment (the
+    /// commit points of all slots at one instant, R128).
     pub(crate) fn answer_history(
         &mut self,
         request: history::Request,
@@ -143,7 +148,7 @@ impl Core {
             &mut actions,
         );
         for action in actions {
-            self.act(action);
+            self.execute_action(action);
         }
         self.step_follow_ups();
         answer
@@ -165,8 +170,8 @@ impl Core {
         self.machine.set_notifications(setting);
     }
 
-    /// Returns the events for the next frame, and the position that a standalone server must sync
-    /// before anybody hears of them.
+    /// Returns the keyspace events for the next frame, and the position that a standalone server
+    /// must sync before it publishes them.
     pub(crate) fn take_events(&mut self) -> (Collected, u64) {
         (self.machine.take_events(), self.next_sync_position())
     }
@@ -175,7 +180,7 @@ impl Core {
         self.machine.note_events_sent();
     }
 
-    /// Tells the storage and the state machine that the disk has failed.
+    /// Marks the storage as failed, and reports that to the state machine.
     pub(crate) fn fail_storage(&mut self) {
         self.storage.fail();
         self.step(Event::StorageFailed);
@@ -203,26 +208,30 @@ impl Core {
         let mut actions = std::mem::take(&mut self.actions);
         self.machine.step_all(clock::now(), events, &mut self.storage, &mut actions);
         for action in actions.drain(..) {
-            self.act(action);
+            self.execute_action(action);
         }
         self.actions = actions;
     }
 
-    /// Gives the state machine what has arrived on heartbeat connections.
-    pub(super) fn hear(&mut self) {
+    /// Gives the state machine the heartbeats and lease renewals that have arrived.
+    pub(super) fn step_heartbeats(&mut self) {
         let events = self.heartbeats.take_events();
         if !events.is_empty() {
             self.step_all(events);
         }
     }
 
-    /// Ends a thread's turn under the lock: writes the appended records, and returns what is left to do.
+    /// Ends a thread's turn under the lock: writes the appended records, and returns what is left
+    /// to do.
     pub(super) fn end(&mut self) -> Effects {
+        // Write the staged records. If any were lost, all replies of this turn become *unknown*, or
+        // refusals where they report no write.
         self.storage.flush();
         if self.storage.take_loss() && !mutant!("a write acknowledged that found no room") {
             self.machine.lose_events();
             self.effects.answers.give_up();
         }
+        // Report a failure of the disk to the state machine.
         if let Some(error) = self.storage.take_failure() {
             if self
                 .unsynced_replies
@@ -236,20 +245,25 @@ impl Core {
             self.effects.rare().failure = Some(error);
             self.step(Event::StorageFailed);
         }
-        // A failed write has lost records that have positions. No later sync makes them durable (R3: acknowledged means durable).
+        // A failed write has lost records that were already given positions. So no position may be
+        // reported as durable any more (R3: acknowledged means durable).
         if self.storage.has_failed() {
             return std::mem::take(&mut self.effects);
         }
-        // Without syncs a record counts as durable when it is written, because it survives the end of the process.
-        let is_enough = self.sync != SyncPolicy::Always || self.unsynced_replies.is_some();
-        while is_enough && self.durable_position < self.durable_without_sync() {
+        self.report_written();
+        // Without syncs a record counts as durable when it is written, because it survives the end
+        // of the process.
+        let is_durable_when_written =
+            self.sync != SyncPolicy::Always || self.unsynced_replies.is_some();
+        while is_durable_when_written
+            && !self.storage.has_failed()
+            && self.durable_position < self.durable_without_sync()
+        {
             self.mark_durable(self.durable_without_sync());
+            // If this flush fails, the loop ends, and the next turn reports the failure.
             self.storage.flush();
-            if self.storage.has_failed() {
-                // The next step reports this. Nothing counts as durable until then.
-                break;
-            }
         }
+        // Find the position that still needs a sync, if any does.
         if let Some(unsynced_replies) = &self.unsynced_replies {
             let position = self.storage.position();
             self.effects.unsynced =
@@ -265,18 +279,28 @@ impl Core {
         std::mem::take(&mut self.effects)
     }
 
+    /// Reports to the state machine how far records are written. Relaxed writes wait for that
+    /// instead of a sync (R139).
+    #[inline]
+    fn report_written(&mut self) {
+        while self.machine.awaits_write(self.storage.written()) && !self.storage.has_failed() {
+            self.step(Event::Written(self.storage.written()));
+            self.storage.flush();
+        }
+    }
+
     /// Returns the position up to which everything is written, and nothing waits for a forced sync.
     fn durable_without_sync(&self) -> u64 {
         let written = self.storage.written().0;
         self.forced_syncs.front().map_or(written, |forced| written.min(forced - 1))
     }
 
-    /// Returns whether scripts wait for a turn. The caller must then give it.
+    /// Returns whether scripts wait for a turn. The caller must then step `Event::Turn`.
     pub(super) fn take_turn_request(&mut self) -> bool {
         std::mem::take(&mut self.effects.wants_turn)
     }
 
-    /// Returns the position up to which the next sync reaches.
+    /// Writes the staged records, and returns the position that a sync would cover if it began now.
     pub(crate) fn next_sync_position(&self) -> u64 {
         self.storage.flush();
         match &self.unsynced_replies {
@@ -285,7 +309,7 @@ impl Core {
         }
     }
 
-    /// Tells the state machine that everything up to a position is durable.
+    /// Reports to the state machine that everything up to a position is durable.
     pub(super) fn mark_durable(&mut self, position: u64) {
         if position > self.durable_position && !self.storage.has_failed() {
             self.durable_position = position;
@@ -296,8 +320,11 @@ impl Core {
         }
     }
 
-    /// Executes the first operations at once, as far as no other server needs them and there is time.
-    /// Returns how many. Their outcomes count after the lock is released, if the records could be written.
+    /// The fast path for slots without other copies: commits the leading operations at once,
+    /// without copying them. Stops at the first that needs a full step, after one that halts the
+    /// batch, or when scripts have used up [`TURN_MAX`]. Returns how many were committed. Their
+    /// outcomes are delivered after the lock is released, and become *unknown* if the records
+    /// cannot be written.
     pub(super) fn commit_first<'a>(
         &mut self,
         operations: impl Iterator<Item = Operation<'a>> + Clone,
@@ -307,7 +334,7 @@ impl Core {
         self.effects.answers.reserve(operations.size_hint().0);
         let mut done_count = 0;
         let mut scripts_since = None;
-        for operation @ Operation { index, slot, task } in operations {
+        for operation @ Operation { index, slot, task, .. } in operations {
             let is_late = operation.may_run_long() && {
                 let now = clock::now();
                 now.since(*scripts_since.get_or_insert(now)) >= TURN_MAX
@@ -330,7 +357,7 @@ impl Core {
             self.effects.has_unsynced_outcome = true;
             self.effects.answers.push(batch, index, OperationOutcome::Replied(reply));
             done_count += 1;
-            if batch.is_cut() {
+            if batch.is_halted() {
                 break;
             }
         }
@@ -339,8 +366,9 @@ impl Core {
 
     /// Gives the state machine some operations in one step.
     pub(super) fn submit(&mut self, Queued { batch, indexes, operations, .. }: Queued) {
-        // They must not overtake a script that runs again. In a cluster their request ids say that.
-        if batch.is_cut() && self.standalone_ecs.is_some() {
+        // These operations must not overtake a script that has to run again. In a cluster, their
+        // request ids prevent that.
+        if batch.is_halted() && self.standalone_ecs.is_some() {
             for index in indexes {
                 self.effects.answers.push(
                     &batch,
@@ -352,11 +380,14 @@ impl Core {
         }
         self.machine.set_sender(batch.connection_number());
         let first = self.ops.add(batch, indexes);
-        let event = |(op, (slot, key, ask))| Event::Client { op: OpId(op), slot, key, ask };
+        let event = |(op, (slot, key, ask, durability))| {
+            Event::of_client(OpId(op), slot, key, ask, durability)
+        };
         self.step_all((first.0..).zip(operations).map(event));
     }
 
-    fn act(&mut self, action: Action) {
+    /// Executes one action at once, or adds it to the effects.
+    fn execute_action(&mut self, action: Action) {
         match action {
             Action::Connect { link, address } => self.effects.rare().dials.push((link, address)),
             Action::Close(link) => {
@@ -393,7 +424,7 @@ impl Core {
             }
             Action::PersistMap(delta) => {
                 // If this fails, the process is ending.
-                self.keeper.send(delta).unwrap_or_default();
+                self.map_changes.send(delta).unwrap_or_default();
             }
             Action::Settle(settlement) => self.effects.settlements.push(settlement),
             Action::Reply(op, reply) => self.reply(op, reply),
@@ -421,7 +452,7 @@ impl Core {
         }
     }
 
-    /// Notes that a reply will contain a value of this slot.
+    /// Notes that a reply will contain a value of this slot, so that it waits for the slot's sync.
     pub(super) fn note_value_read(&mut self, slot: SlotId) {
         self.storage.note_read(slot);
         self.effects.has_unsynced_outcome |= self
@@ -436,7 +467,8 @@ impl Core {
         self.ops.end(op, OperationOutcome::Replied(reply), &mut self.effects.answers);
     }
 
-    /// Reads a value from memory at once, or reads the file after the lock is released.
+    /// Reads a value from memory at once, or defers the read of its file until the lock is
+    /// released.
     fn read(&mut self, ticket: ReadTicket, key: Bytes) {
         if self
             .unsynced_replies

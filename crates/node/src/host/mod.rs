@@ -1,5 +1,5 @@
-//! The host of the state machine ([`cluster::Server`]). The state machine decides; the host gives it
-//! events, executes its actions in their order, and reports the results back as events.
+//! The host of the state machine ([`cluster::Server`]). The state machine decides; the host gives
+//! it events, executes its actions in their order, and reports the results back as events.
 //!
 //! ```text
 //! any thread ─▶ lock ─▶ events ─▶ unlock ─▶ effects: replies, writes to sockets, reads, syncs
@@ -11,7 +11,7 @@
 //! | `machine`, `effects` | execute its actions under the lock, and after it |
 //! | `lock`, `turns` | decide who gets the lock next |
 //! | `submit`, `inbox`, `open_operations` | give it clients' operations, and collect their outcomes |
-//! | `ticker`, `accept_watch` | tell it the time, and whether this server is healthy |
+//! | `ticker`, `accept_watch` | give it the time, and whether this server is healthy |
 //! | `start`, `threads`, `lifecycle` | start and stop the server |
 //!
 //! **Owns** the state machine and its lock, the operations that wait for it, and the server's
@@ -47,7 +47,8 @@ use crate::host::machine::Core;
 use crate::host::turns::Turns;
 use crate::node::Node;
 
-/// A map that is borrowed without counting a reference, which all processors would contend for.
+/// A borrowed map. Borrowing leaves the reference count alone, which all processors would contend
+/// for.
 pub type BorrowedMap = arc_swap::Guard<Arc<Map>>;
 
 /// The state machine behind its lock, and what threads may know of it without the lock.
@@ -60,17 +61,17 @@ pub(crate) struct Host {
     map: Arc<ArcSwap<Map>>,
     /// Whether no other server holds copies of this server's slots.
     has_sole_copies: AtomicBool,
-    /// Whether writes waited for credit at the last tick.
+    /// Whether writes waited for flow-control credit at the last tick.
     is_throttled: AtomicBool,
     /// Whether a peer's disk was full at the last tick.
     has_full_peer: AtomicBool,
     /// When this server and all its peers last made progress.
     well_at: AtomicU64,
-    /// Whether the server has hung up.
+    /// Whether the server has closed its connections to peers and the ECS for good.
     is_ending: AtomicBool,
-    /// Leads to the thread `pages`.
+    /// Sends requests for pages to the thread `pages`.
     pages: Sender<PageTicket>,
-    /// Tells the process why the server must stop.
+    /// Reports to the process why the server must stop.
     ends: Sender<End>,
 }
 

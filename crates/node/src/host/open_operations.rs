@@ -1,4 +1,6 @@
-//! Operations on their way through the state machine.
+//! Matches the state machine's replies with the operations that wait for them. The state machine
+//! knows only an [`OpId`]. That id encodes a *place* in a table and an index within the place, so
+//! finding the operation needs no hash map.
 //!
 //! ```text
 //! Operation (borrowed) ─copy─▶ Queued ─▶ a place in OpenOperations ─▶ state machine ─▶ Answers ─▶ Batch
@@ -8,36 +10,37 @@
 
 use std::sync::Arc;
 
-use cluster::{Ask, Bytes, OpId, Refusal, Reply, SlotId, Write};
+use cluster::{Ask, Bytes, Durability, OpId, Refusal, Reply, SlotId, Write};
 use smallvec::SmallVec;
 
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Task};
 use crate::request::outcomes::{OperationOutcome, Outcomes};
 
-/// Bits of an operation's number for its index in its place.
+/// The bits of an [`OpId`] that hold the operation's index within its place.
 const INDEX_BITS: u32 = BATCH_COUNT_MAX.trailing_zeros();
 
-/// Bits for the place.
+/// The bits of an [`OpId`] that hold the index of the place.
 const PLACE_BITS: u32 = 32 - INDEX_BITS;
 
 /// The positions of operations in their batch. Those of a single request need no allocation.
 type Indexes = SmallVec<[usize; 2]>;
 
-/// The steps that some operations were cut into. A script or [`BATCH_COUNT_MAX`] ends a step.
+/// Operations, divided into steps of the state machine. A step ends after an operation that may run
+/// long, such as a script, or after [`BATCH_COUNT_MAX`] operations.
 pub(super) type QueuedSteps = SmallVec<[Queued; 1]>;
 
-/// Operations of one batch, for one step: only the last may be a script.
+/// Operations of one batch, for one step: only the last may run long.
 #[derive(Debug)]
 pub(super) struct Queued {
     pub(super) batch: Arc<Outcomes>,
     pub(super) indexes: Indexes,
-    pub(super) operations: Vec<(SlotId, Bytes, Ask)>,
-    /// The bytes of their keys and values.
+    pub(super) operations: Vec<(SlotId, Bytes, Ask, Durability)>,
+    /// The bytes of the operations' keys and values.
     pub(super) len: usize,
 }
 
 impl Queued {
-    /// Copies operations, and cuts them into steps.
+    /// Copies operations, and divides them into steps.
     pub(super) fn copy<'a>(
         batch: &Arc<Outcomes>,
         operations: impl Iterator<Item = Operation<'a>>,
@@ -59,18 +62,18 @@ impl Queued {
         all
     }
 
-    fn push(&mut self, Operation { index, slot, task }: Operation<'_>) {
+    fn push(&mut self, Operation { index, slot, task, durability }: Operation<'_>) {
         let (key, len, ask) = task.to_ask();
         self.len += key.len() + len;
         self.indexes.push(index);
-        // Steps have no key, and the default needs no allocation.
+        // A transaction's steps have no key, and the default needs no allocation.
         let key = if key.is_empty() { Bytes::default() } else { key.into() };
-        self.operations.push((slot, key, ask));
+        self.operations.push((slot, key, ask, durability));
     }
 }
 
 impl<'a> Task<'a> {
-    /// Returns its key, the bytes of its values, and a copy for the state machine.
+    /// Returns the task's key, the length of its values, and an owned copy for the state machine.
     #[doc(hidden)]
     #[inline]
     #[must_use]
@@ -109,20 +112,23 @@ impl<'a> Task<'a> {
 #[derive(Debug, Default)]
 pub(super) struct OpenOperations {
     places: Vec<Place>,
-    free: Vec<u32>,
+    /// The indexes of the unused places.
+    free_places: Vec<u32>,
     submitted_count: u64,
     open_count: usize,
 }
 
+/// The operations that were submitted in one step.
 #[derive(Debug, Default)]
 struct Place {
-    /// How often the place was used, so that no number is reused.
-    turn: u32,
+    /// How often the place has been used. It is part of each [`OpId`], so a late reply cannot end a
+    /// later operation.
+    use_count: u32,
     batch: Option<Arc<Outcomes>>,
     /// The operations' positions in the batch.
     indexes: Indexes,
     /// A bit for each operation without an outcome.
-    open: u128,
+    open_bits: u128,
 }
 
 /// Outcomes that are not added to their batches yet.
@@ -130,30 +136,31 @@ struct Place {
 pub(super) struct Answers {
     /// Each outcome with its position in its batch.
     outcomes: SmallVec<[(usize, OperationOutcome); 1]>,
-    /// Their batches in the same order, with the number of outcomes.
+    /// The batches in the same order, each with its number of outcomes.
     batches: SmallVec<[(Arc<Outcomes>, usize); 1]>,
 }
 
 impl OpenOperations {
-    /// Registers the operations for these positions of a batch, and returns the number of the first. The others follow.
+    /// Registers the operations at these positions of a batch, and returns the id of the first. The
+    /// others have consecutive ids.
     pub(super) fn add(&mut self, batch: Arc<Outcomes>, indexes: Indexes) -> OpId {
         let count = indexes.len();
         assert!((1..=BATCH_COUNT_MAX).contains(&count), "a place has a bit for each operation");
         self.submitted_count += count as u64;
         self.open_count += count;
-        let at = self.free.pop().unwrap_or_else(|| {
+        let at = self.free_places.pop().unwrap_or_else(|| {
             self.places.push(Place::default());
-            // The limits of connections and queues leave far fewer.
+            // The limits on connections and queues keep the table far smaller than this.
             u32::try_from(self.places.len() - 1).unwrap_or(u32::MAX)
         });
         assert!(at >> PLACE_BITS == 0, "there are fewer batches than places");
         let Some(place) = self.places.get_mut(at as usize) else {
             unreachable!("the place was just found")
         };
-        let turn = place.turn.wrapping_add(1);
-        let open = u128::MAX >> (BATCH_COUNT_MAX - count);
-        *place = Place { turn, batch: Some(batch), indexes, open };
-        OpId(u64::from(turn) << 32 | u64::from(at) << INDEX_BITS)
+        let use_count = place.use_count.wrapping_add(1);
+        let open_bits = u128::MAX >> (BATCH_COUNT_MAX - count);
+        *place = Place { use_count, batch: Some(batch), indexes, open_bits };
+        OpId(u64::from(use_count) << 32 | u64::from(at) << INDEX_BITS)
     }
 
     /// Sets the outcome of an operation, unless it has one already.
@@ -162,7 +169,7 @@ impl OpenOperations {
         let bit = usize::try_from(number).unwrap_or(usize::MAX) % BATCH_COUNT_MAX;
         let at = u32::try_from(number >> INDEX_BITS).unwrap_or(u32::MAX);
         let Some(place) = self.places.get_mut(at as usize) else { return };
-        let is_open = u64::from(place.turn) == op.0 >> 32 && place.open >> bit & 1 == 1;
+        let is_open = u64::from(place.use_count) == op.0 >> 32 && place.open_bits >> bit & 1 == 1;
         if !is_open {
             return;
         }
@@ -170,11 +177,11 @@ impl OpenOperations {
         let Some(index) = place.indexes.get(bit) else { return };
         answers.push(batch, *index, outcome);
         self.open_count -= 1;
-        place.open &= !(1 << bit);
-        if place.open == 0 {
+        place.open_bits &= !(1 << bit);
+        if place.open_bits == 0 {
             place.batch = None;
             place.indexes = Indexes::new();
-            self.free.push(at);
+            self.free_places.push(at);
         }
     }
 
@@ -203,7 +210,7 @@ impl Answers {
         if let OperationOutcome::Replied(Reply::Refused(refusal)) = outcome
             && (refusal.needs_batch() || refusal == Refusal::Occupied)
         {
-            batch.cut();
+            batch.halt();
         }
         match self.batches.last_mut() {
             Some((last, count)) if Arc::ptr_eq(last, batch) => *count += 1,
@@ -212,7 +219,8 @@ impl Answers {
         self.outcomes.push((index, outcome));
     }
 
-    /// Makes replies *unknown* that depend on records which could not be written.
+    /// Withdraws the collected replies, because they may depend on records that could not be
+    /// written or synced. Each becomes *unknown*, or a refusal if it reports no write.
     pub(super) fn give_up(&mut self) {
         for (_, outcome) in &mut self.outcomes {
             outcome.give_up();

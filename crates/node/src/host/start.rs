@@ -1,7 +1,8 @@
 //! Starts a server: reads its metadata, and creates the [`Node`] and its threads.
 //!
-//! A server without a map waits for the ECS, which knows the number of slots. A server with a map starts at once, and serves clients
-//! as soon as other servers grant leases, with or without the ECS (P4: reads and writes do not need it).
+//! A server without a map waits for the ECS, which knows the number of slots. A server with a map
+//! starts at once, and serves clients as soon as other servers grant leases, with or without the
+//! ECS (P4: reads and writes do not need it).
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -40,7 +41,8 @@ use crate::storage::adapter::NodeStorage;
 use crate::storage::metadata::{Metadata, MetadataError, with_freed_space};
 use crate::storage::unsynced_replies::UnsyncedReplies;
 
-/// Pages that may wait to be read: a little more than the number of concurrent transfers.
+/// Requests for pages of records that may wait for the thread `pages`: a little more than the
+/// number of concurrent transfers.
 const PAGE_COUNT_MAX: usize = 4096;
 
 /// The arguments for starting a server.
@@ -66,20 +68,21 @@ pub struct Start {
     pub secret: Option<Secret>,
     /// Encrypts connections to other servers and the ECS.
     pub tls: Option<tls::Connector>,
-    /// Its zone, if an operator has named one.
+    /// The server's zone, if an operator has named one.
     pub zone: Option<cluster::Zone>,
-    /// Its other addresses.
+    /// The server's other addresses.
     pub names: cluster::Names,
-    /// Whether it joins the ring only when an operator asks.
+    /// Whether the server joins the ring only when an operator asks.
     pub is_standby: bool,
     /// The counters that show whether the accept loop works.
     pub connections: Arc<Counters>,
-    /// A random number for this run of the server.
+    /// A random number that distinguishes this process from earlier ones of the same server.
     pub run_id: u64,
 }
 
 impl Start {
-    /// Reads the metadata. Without a map, it waits for the ECS at `ecs`. Returns `None` if `is_ending` is set first.
+    /// Reads the metadata. A server without a map waits for the ECS at `ecs`. Returns `None` if
+    /// `is_ending` is set first.
     ///
     /// # Errors
     /// [`MetadataError`].
@@ -120,7 +123,7 @@ impl Start {
         self.run_with_layout(metadata, Layout::default(), recovery, ends)
     }
 
-    /// Does the same. A standalone server looks for its keys where `layout` says.
+    /// Like [`run`](Self::run). A standalone server expects its keys to be placed as `layout` says.
     ///
     /// # Errors
     /// As [`run`](Self::run).
@@ -132,6 +135,7 @@ impl Start {
         recovery: &Recovery,
         ends: Sender<End>,
     ) -> Result<(Arc<Node>, Threads), MetadataError> {
+        // Read what the folder knows, and record this start in it.
         let is_standalone = metadata.is_none();
         let setting = feed::setting::load(&self.dir)?;
         let identity = self.begin(metadata.as_mut(), recovery)?;
@@ -143,6 +147,7 @@ impl Start {
         if !is_standalone {
             log::info!("server {id} at {}, map {}", self.address, map.version());
         }
+        // Build the storage, and the state machine on top of it.
         let sync = self.store.config().sync;
         let syncs_before_reply = is_standalone && sync == SyncPolicy::Always;
         let unsynced_replies =
@@ -152,28 +157,30 @@ impl Start {
             NodeStorage::new(store, map.slot_count(), is_standalone, unsynced_replies.clone());
         let config = if is_standalone { standalone::config(self.config) } else { self.config };
         let config = cluster::Config { tells_exits: true, ..config };
-        let heartbeat_every = config.beacon_every;
+        let heartbeat_interval = config.beacon_every;
         let mut machine = Server::new(config, identity, map, &storage);
         machine.set_notifications(setting);
         if let Some(metadata) = &mut metadata {
             keep_unfinished(&mut machine, metadata, &self.store);
         }
-        let (heartbeats, renewals) = HeartbeatState::new(machine.terms(), heartbeat_every);
+        // Gather what the state machine's lock guards.
+        let (heartbeats, renewals) = HeartbeatState::new(machine.terms(), heartbeat_interval);
         let heartbeats = Arc::new(heartbeats);
-        let (keeper, deltas) = unbounded();
+        let (map_changes, deltas) = unbounded();
         let core = Core::new(CoreParts {
             machine,
             storage,
             sync,
-            keeper,
+            map_changes,
             unsynced_replies: unsynced_replies.clone(),
             heartbeats: Arc::clone(&heartbeats),
             ecs: EcsConnections::new(self.ecs_address.as_ref(), known, self.zone, self.names),
             standalone_ecs: is_standalone.then(|| StandaloneEcs::new(clock::now(), layout)),
         });
 
+        // Build the node, and start its threads.
         let (pages, page_tickets) = bounded(PAGE_COUNT_MAX);
-        let (inbox, inbox_calls) = Inbox::new();
+        let (inbox, inbox_wakeups) = Inbox::new();
         let routing =
             router::Settings { own: id, is_standalone, is_strict: self.has_strict_pipelines };
         let mut requests = RequestState::new(routing, self.run_id, self.long_run_max);
@@ -198,12 +205,12 @@ impl Start {
             ranges: RangeCache::default(),
         });
         let accept_watch = AcceptWatch::new(self.connections);
-        let inputs = ThreadInputs { accept_watch, renewals, deltas, page_tickets, inbox_calls };
+        let inputs = ThreadInputs { accept_watch, renewals, deltas, page_tickets, inbox_wakeups };
         let threads = Threads::start(&node, inputs)?;
         Ok((node, threads))
     }
 
-    /// Records the start of this run, and returns the server's identity.
+    /// Records this start in the metadata, and returns the server's identity.
     fn begin(
         &self,
         metadata: Option<&mut Metadata>,
@@ -213,8 +220,10 @@ impl Start {
         let has_map = metadata.as_ref().is_some_and(|metadata| metadata.has_map());
         let mut is_complete = true;
         if let Some(metadata) = metadata {
-            // Damaged records are fetched from the others, and unnamed damage is found by comparing
-            // with them. Without that, all copies count as incomplete (R80, R81).
+            // Damaged records are fetched from other members (R80). If it is unknown which records
+            // are damaged, the copies are compared with theirs (R81). So after any damage the
+            // server counts as complete only if the map allows repairs, and each of its slots has
+            // another member that is not leaving.
             let is_whole = recovery.damage.is_empty() && !self.store.damage_counts().has_unnamed;
             let server = ServerId(self.store.server_id());
             is_complete = metadata.is_complete()
@@ -235,8 +244,9 @@ impl Start {
     }
 }
 
-/// Tells the state machine which copies were unfinished at the last start, and stores those that are
-/// now (R101). A disk that is too full for that does not prevent the start.
+/// Gives the state machine the copies whose transfer was unfinished at the last start, and stores
+/// those that are unfinished now, because the next map would hide their holes (R101). The server
+/// starts even if they cannot be stored.
 fn keep_unfinished(machine: &mut Server, metadata: &mut Metadata, store: &Store) {
     let unfinished = machine.recall_unfinished(metadata.unfinished());
     if unfinished != metadata.unfinished()

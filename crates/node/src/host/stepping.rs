@@ -1,9 +1,10 @@
-//! The ways to step the state machine, and to look at it.
+//! The entry points to the state machine. Leases expire if their events are delayed, while bulk
+//! work can wait. So a caller chooses how it waits for the lock, and whether its thread may sync.
 //!
 //! | function | for | waits for the lock | may sync |
 //! |---|---|---|---|
 //! | `run`, `handle` | events that leases depend on | without yielding | yes |
-//! | `run_without_sync` | the ticker | without yielding | no |
+//! | `run_without_sync` | the ticker, the leader search, history requests | without yielding | no |
 //! | `run_bulk_work` | other servers' records | yielding the processor | yes |
 
 use std::sync::{Arc, MutexGuard};
@@ -18,15 +19,16 @@ use crate::storage::adapter::NodeStorage;
 use crate::storage::sync::SyncBy;
 
 impl Node {
-    /// Gives the state machine events and executes its actions. Other threads serve waiting clients, because leases depend on the
-    /// callers of this function.
+    /// Runs `work` under the lock, and then executes the effects. The inbox is left to other
+    /// threads, because leases depend on the callers of this function.
     pub(crate) fn run(self: &Arc<Self>, work: impl FnOnce(&mut Core)) {
         let effects = Self::step(self.lock(), work);
         self.host.inbox.wake_helper();
         self.execute(effects, SyncBy::ThisThread);
     }
 
-    /// Like [`run`](Self::run), for the ticker. It leaves syncs to the helper thread.
+    /// Like [`run`](Self::run), for callers that must not wait for the disk, such as the ticker. It
+    /// leaves syncs to the helper thread.
     pub(crate) fn run_without_sync(self: &Arc<Self>, work: impl FnOnce(&mut Core)) {
         let effects = Self::step(self.lock(), work);
         self.host.inbox.wake_helper();
@@ -45,7 +47,7 @@ impl Node {
         self.run(|core| core.step(event));
     }
 
-    /// Does `work`, releases the lock, and returns what is left to do.
+    /// Runs `work`, releases the lock, and returns the effects for the caller to execute.
     pub(super) fn step(mut core: MutexGuard<'_, Core>, work: impl FnOnce(&mut Core)) -> Effects {
         let begun_at = Instant::now();
         work(&mut core);
@@ -54,29 +56,32 @@ impl Node {
         effects
     }
 
-    /// Returns the result of `inspect` for the state machine, which it cannot change.
+    /// Calls `inspect` under the lock, with read-only access.
     pub(crate) fn inspect<T>(&self, inspect: impl FnOnce(&Core) -> T) -> T {
         self.with_core(|core| inspect(core))
     }
 
-    /// Does `work` under the lock. It must not step the state machine.
+    /// Calls `work` under the lock. `work` must not step the state machine, because no effects are
+    /// executed afterwards.
     pub(crate) fn with_core<T>(&self, work: impl FnOnce(&mut Core) -> T) -> T {
         let found = work(&mut self.lock());
         self.host.inbox.wake_helper();
         found
     }
 
-    /// Like [`inspect`](Self::inspect), for questions that the state machine answers from its records.
+    /// Like [`inspect`](Self::inspect), for questions that the state machine answers from its
+    /// records.
     pub(crate) fn inspect_stored<T>(&self, inspect: impl FnOnce(&Server, &NodeStorage) -> T) -> T {
         self.inspect(|core| inspect(&core.machine, &core.storage))
     }
 
-    /// Like [`inspect_stored`](Self::inspect_stored), for reads of values, which use the storage's buffer.
+    /// Like [`inspect_stored`](Self::inspect_stored), for reads of values, which use the storage's
+    /// buffer.
     pub(crate) fn read_stored<T>(&self, read: impl FnOnce(&Server, &mut NodeStorage) -> T) -> T {
         self.with_core(|core| read(&core.machine, &mut core.storage))
     }
 
-    /// Reports a finished sync, and lets in the writes that have waited for it.
+    /// Reports a finished sync, and submits the writes that waited for it in the inbox.
     pub(crate) fn report_durable(self: &Arc<Self>, position: u64) {
         self.run_bulk_work(|core| {
             core.mark_durable(position);

@@ -6,12 +6,13 @@
 //! the lock is released ─▶ is there a batch in the inbox? ─▶ the thread takes the lock again, or wakes the helper thread
 //! ```
 //!
-//! So many batches become one append, and a write does not wake its connection's thread a second time. A thread serves the inbox for
-//! at most [`ROUND_COUNT_MAX`] rounds or [`TURN_MAX`], because its own client or the next sync may be waiting for it. Then the helper
-//! thread continues.
+//! Many batches thus become one append, and a write does not wake its connection's thread a second
+//! time. A thread serves the inbox for at most [`ROUND_COUNT_MAX`] rounds or [`TURN_MAX`], because
+//! its own client or the next sync may be waiting for it. Then the helper thread continues.
 //!
-//! Writes also wait in the inbox while this server syncs, at most until the next tick. They could not be durable before the next sync,
-//! so they lose no time, and they become one append and one message to each other server.
+//! Writes that need a sync also wait in the inbox while this server syncs, at most until the next
+//! tick. They could not be durable before the next sync, so they lose no time, and they become one
+//! append and one message to each other server.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -29,30 +30,33 @@ use crate::node::Node;
 use crate::request::operations::Operation;
 use crate::request::outcomes::Outcomes;
 use crate::simulation::{self, Delay, Signal};
-use crate::storage::adapter::engine_slot;
+use crate::storage::conversions::engine_slot;
 use crate::storage::sync::SyncBy;
 
-/// Rounds in a row in which a thread serves the inbox.
+/// Most rounds in a row in which one thread serves the inbox.
 const ROUND_COUNT_MAX: usize = 8;
 
-/// Bytes that may wait in the inbox. Above it a thread waits for the lock, and does not read its connection.
+/// Bytes that may wait in the inbox. Above this limit a thread waits for the lock, and does not
+/// read its connection.
 const LEN_MAX: usize = 16 << 20;
 
 impl Node {
-    /// Makes the processor fetch what these keys need, so that their cache misses overlap.
+    /// Prefetches the memory that look-ups of these keys need, so that their cache misses overlap.
     pub fn prefetch<'k>(&self, keys: impl Iterator<Item = (SlotId, &'k [u8])>, intent: Intent) {
         self.store.prefetch(keys.map(|(slot, key)| (engine_slot(slot), key)), intent);
     }
 
-    /// Gives operations to the state machine in order, or leaves them to the thread that has it.
-    /// Their outcomes go to `batch`. Writes that need no other server are executed without a copy.
+    /// Submits operations to the state machine in order, or leaves them to the thread that holds
+    /// its lock. Their outcomes go to `batch`. Writes that need no other server are executed
+    /// without a copy.
     pub fn submit<'a>(
         self: &Arc<Self>,
         operations: impl ExactSizeIterator<Item = Operation<'a>> + Clone,
         batch: &Arc<Outcomes>,
     ) {
         let is_write = operations.clone().any(|operation| operation.needs_sync());
-        // These operations must wait anyway, so copy them before taking the lock.
+        // Operations that must wait for other servers need a copy anyway. Make it before taking the
+        // lock.
         let has_sole_copies = self.host.has_sole_copies.load(Ordering::Relaxed);
         let copied =
             if has_sole_copies { None } else { Some(Queued::copy(batch, operations.clone())) };
@@ -66,6 +70,7 @@ impl Node {
         } else {
             self.try_lock()
         };
+        // Without the lock, leave the operations in the inbox, unless that is full.
         let core = match core {
             Some(core) => core,
             None if self.host.inbox.len() > LEN_MAX => self.lock(),
@@ -82,6 +87,7 @@ impl Node {
         let effects = Self::step(core, |core| {
             // The inbox may hold earlier operations of this connection.
             let is_next = self.host.inbox.deliver_some_to(core);
+            // Commit what needs no copy. Submit the rest, or queue it behind what still waits.
             let may_commit = is_next && copied.is_none();
             let done_count =
                 if may_commit { core.commit_first(operations.clone(), batch) } else { 0 };
@@ -100,7 +106,7 @@ impl Node {
         self.serve_inbox();
     }
 
-    /// Handles the batches that other threads left in the inbox while this one had the state machine.
+    /// Submits the batches that other threads left in the inbox while this one held the lock.
     pub(super) fn serve_inbox(self: &Arc<Self>) {
         let mut begun_at = None;
         for _ in 0..ROUND_COUNT_MAX {
@@ -120,7 +126,8 @@ impl Node {
         self.host.inbox.wake_helper();
     }
 
-    /// Handles the inbox once, unless another thread does, and leaves the sync to the helper thread.
+    /// Serves the inbox once, unless another thread holds the lock, and leaves any sync to the
+    /// thread `sync`.
     pub(crate) fn serve_inbox_without_sync(self: &Arc<Self>) {
         if self.host.inbox.has_more()
             && let Some(core) = self.try_lock()
@@ -133,7 +140,7 @@ impl Node {
         }
     }
 
-    /// Leaves operations in the inbox. The caller must have it served.
+    /// Leaves operations in the inbox. The caller must make sure that some thread serves the inbox.
     pub(crate) fn enqueue<'a>(
         &self,
         operations: impl Iterator<Item = Operation<'a>>,
@@ -142,14 +149,15 @@ impl Node {
         self.host.inbox.push(Queued::copy(batch, operations));
     }
 
-    /// Has the helper thread serve the inbox.
+    /// Wakes the helper thread to serve the inbox.
     pub(crate) fn serve_inbox_in_background(&self) {
         self.host.inbox.wake_helper();
     }
 
     /// Makes new writes wait in the inbox, because a sync begins.
     pub(crate) fn pause_writes(&self) {
-        // Operations that wait already, such as scripts, would get one turn for each sync.
+        // Pause only an empty inbox. Otherwise waiting operations, such as scripts, would get only
+        // one turn per sync.
         if self.host.inbox.len() == 0 {
             self.host.inbox.pause();
         }
@@ -165,13 +173,17 @@ impl Node {
         self.host.inbox.len()
     }
 
-    /// Runs the helper thread.
-    pub(super) fn run_inbox_helper(self: &Arc<Self>, calls: &Receiver<()>, stopped: &Receiver<()>) {
+    /// Runs the helper thread, `clients`.
+    pub(super) fn run_inbox_helper(
+        self: &Arc<Self>,
+        wakeups: &Receiver<()>,
+        stopped: &Receiver<()>,
+    ) {
         loop {
-            simulation::wait(Signal::InboxFilled, Duration::MAX, || !calls.is_empty());
+            simulation::wait(Signal::InboxFilled, Duration::MAX, || !wakeups.is_empty());
             crossbeam_channel::select! {
                 recv(stopped) -> _ => return,
-                recv(calls) -> _ => self.serve_inbox(),
+                recv(wakeups) -> _ => self.serve_inbox(),
             }
             thread::yield_now();
         }

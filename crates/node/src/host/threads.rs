@@ -1,12 +1,12 @@
-//! The threads of a server, besides those of its connections.
+//! Starts and stops a server's background threads. Connections have threads of their own.
 //!
 //! | thread | what it does |
 //! |---|---|
-//! | `tick` | tells the state machine the time every 10 ms, and keeps the connection to the ECS |
+//! | `tick` | gives the state machine the time every 10 ms, and keeps the connection to the ECS |
 //! | `heartbeats` | sends heartbeats, and ends the process if the state machine is stuck |
 //! | `keep` | stores maps durably, with one sync for all that wait |
 //! | `gossip` | gossips with other servers |
-//! | `hints` | tells other servers of keys that their blocked clients may wait for |
+//! | `hints` | notifies other servers of keys that their blocked clients may wait for |
 //! | `pages` | reads the records that learners lack, so that no connection waits for them |
 //! | `sweep` | deletes the pages of collections that are gone |
 //! | `scrub` | reads all files at a limited rate, and logs damage |
@@ -26,9 +26,9 @@ use crate::host::ticker;
 use crate::node::Node;
 use crate::scrub::passes;
 use crate::simulation;
-use crate::storage::adapter::page;
 use crate::storage::metadata::MetadataError;
 use crate::storage::metadata_updates::{StoppedNode, persist_maps};
+use crate::storage::reads::page;
 use crate::storage::sweeper;
 
 /// Stack size of these threads. Their calls are not nested deeply.
@@ -44,21 +44,21 @@ pub struct Threads {
     threads: Vec<JoinHandle<()>>,
 }
 
-/// Where the threads get their work.
+/// What the threads need to receive their work.
 pub(super) struct ThreadInputs {
     pub(super) accept_watch: AcceptWatch,
-    /// Says that lease renewals have arrived.
+    /// Signals that lease renewals have arrived.
     pub(super) renewals: Receiver<()>,
     /// Changes of the map that must be stored.
     pub(super) deltas: Receiver<Delta>,
     pub(super) page_tickets: Receiver<PageTicket>,
-    /// Says that batches wait in the inbox.
-    pub(super) inbox_calls: Receiver<()>,
+    /// Signals that batches wait in the inbox.
+    pub(super) inbox_wakeups: Receiver<()>,
 }
 
 impl Threads {
     pub(super) fn start(node: &Arc<Node>, inputs: ThreadInputs) -> Result<Self, MetadataError> {
-        let ThreadInputs { accept_watch, renewals, deltas, page_tickets, inbox_calls } = inputs;
+        let ThreadInputs { accept_watch, renewals, deltas, page_tickets, inbox_wakeups } = inputs;
         let (stop, stopped) = bounded(0);
         let mut all = Self { node: Arc::clone(node), stop, stopped, threads: Vec::new() };
         all.spawn("tick", move |node, stopped| {
@@ -77,7 +77,7 @@ impl Threads {
             all.spawn("gossip", Node::gossip)?;
             all.spawn("hints", Node::send_hints)?;
         }
-        all.spawn("clients", move |node, stopped| node.run_inbox_helper(&inbox_calls, stopped))?;
+        all.spawn("clients", move |node, stopped| node.run_inbox_helper(&inbox_wakeups, stopped))?;
         all.spawn("sweep", sweeper::run)?;
         all.spawn("sync", |node, _| node.run_sync_helper())?;
         Ok(all)
@@ -100,7 +100,7 @@ impl Threads {
         Ok(())
     }
 
-    /// Ends the threads. The result records how the run ended.
+    /// Stops the threads and waits for them. Use the result to record whether the stop was clean.
     pub fn stop(self) -> StoppedNode {
         self.node.end_gossip();
         self.node.hang_up();

@@ -1,5 +1,5 @@
-//! The thread `tick`: tells the state machine the time, and what has arrived on heartbeat
-//! connections. Leases depend on it, so it leaves the syncs of records to others.
+//! The thread `tick`. The state machine has no clock, so this thread gives it the time, and what
+//! has arrived on heartbeat connections. Leases depend on this thread, so it never syncs records.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -22,11 +22,11 @@ struct Ticker {
     accept_watch: AcceptWatch,
     /// Whether the disk had failed at the last tick.
     was_failed: bool,
-    /// Whether the metadata says that the ECS must still be told of lost records.
+    /// Whether the metadata says that a loss of records must still be reported to the ECS.
     has_unreported_loss: bool,
 }
 
-/// Ticks until the server stops. `renewals` says that lease renewals have arrived.
+/// Ticks until the server stops. `renewals` signals that lease renewals have arrived.
 pub(super) fn run(
     node: &Arc<Node>,
     accept_watch: AcceptWatch,
@@ -44,23 +44,26 @@ pub(super) fn run(
         crossbeam_channel::select_biased! {
             recv(stopped) -> _ => return,
             recv(ticks) -> _ => ticker.tick(node),
-            recv(renewals) -> _ => node.run_without_sync(Core::hear),
+            recv(renewals) -> _ => node.run_without_sync(Core::step_heartbeats),
         }
     }
 }
 
 impl Ticker {
     fn tick(&mut self, node: &Arc<Node>) {
+        // Check this server's own health: its disk and its accept loop.
         let has_failed = node.store.poison_cause().is_some();
         let is_new_failure = has_failed && !self.was_failed;
         self.was_failed = has_failed;
         if is_new_failure {
-            // A sync or merge in the background may have found it.
+            // A sync or merge in the background may have found the failure.
             node.record_disk_failure();
         }
         let accepting = self.accept_watch.tick();
-        // During a slow sync, writes must still reach the state machine: it may have to refuse them.
+        // During a slow sync, writes must still reach the state machine: it may have to refuse
+        // them.
         node.host.inbox.resume();
+        // Step the state machine, and publish what other threads read without the lock.
         let mut is_registered = false;
         node.run_without_sync(|core| {
             if let Some(accepting) = accepting {
@@ -69,7 +72,7 @@ impl Ticker {
             if is_new_failure {
                 core.fail_storage();
             }
-            core.hear();
+            core.step_heartbeats();
             core.step_all([Event::Vitals(node.vitals()), Event::Tick]);
             node.host.is_throttled.store(core.machine.throttled_count() > 0, Ordering::Relaxed);
             node.host.has_full_peer.store(core.machine.has_full_peer(), Ordering::Relaxed);
@@ -78,11 +81,12 @@ impl Ticker {
             }
             is_registered = core.machine.incarnation().0 > 0;
         });
+        // Drive the timers that are outside the state machine.
         node.tick_ecs();
         node.keep_locks();
         node.renew_waits();
         if self.has_unreported_loss && is_registered && !has_failed {
-            // The ECS knows now which records may be missing.
+            // The registration has reported to the ECS that records may be missing.
             match node.disk.clear_unreported_loss() {
                 Ok(()) => self.has_unreported_loss = false,
                 Err(error) => log::warn!("{error}"),
@@ -92,7 +96,7 @@ impl Ticker {
 }
 
 impl Node {
-    /// Returns what this server reports about itself.
+    /// Returns the signs of health that this server sends to its peers.
     pub(crate) fn vitals(&self) -> Vitals {
         Vitals {
             syncs: sync_times::times(),
@@ -106,7 +110,8 @@ impl Node {
         Time(self.host.well_at.load(Ordering::Relaxed))
     }
 
-    /// Returns whether writes wait for other servers. A client should then send no more until its own are answered.
+    /// Returns whether writes are waiting for other servers. A client's further writes should then
+    /// be held back until its earlier ones are answered.
     pub fn is_throttled(&self) -> bool {
         self.host.is_throttled.load(Ordering::Relaxed)
     }
@@ -114,17 +119,19 @@ impl Node {
 
 #[doc(hidden)]
 impl Node {
-    /// Returns the time by which waits are measured.
+    /// Returns the current time of the monotonic clock, by which waits are measured.
     pub fn now(&self) -> Time {
         clock::now()
     }
 
-    /// Returns whether the cluster has made no progress for `limit`, in a wait that began at `since`.
+    /// Returns whether a wait that began at `since` has timed out: the cluster has made no progress
+    /// for `limit`, or the wait has reached the router's overall limit.
     pub fn has_timed_out(&self, since: Time, limit: Duration) -> bool {
         router::Router::has_timed_out(clock::now(), since, self.well_at(), limit)
     }
 
-    /// Returns whether this server is full, or one which shares slots with it.
+    /// Returns whether this server's disk or memory is full, or a server that shares slots with it
+    /// has reported being full.
     #[inline]
     pub fn knows_of_full_disk(&self) -> bool {
         self.store.is_full()

@@ -1,6 +1,6 @@
 //! Lists the folders `aside-<seconds>` in the data folder, so that the ECS's status can name them.
 //!
-//! Only an operator deletes such a folder, at any time. So the disk is asked for each list.
+//! Only an operator deletes such a folder, and may do so at any time. So the list is never cached.
 
 use std::fs;
 use std::path::Path;

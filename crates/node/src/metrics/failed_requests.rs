@@ -1,7 +1,7 @@
 //! Counts the requests that clients were told are refused, or have an unknown outcome.
 //!
-//! Only refusals for the state of the store count: a full disk, too few copies, a failover. Those for
-//! the request itself do not, and neither do redirections to another server.
+//! A refusal counts only if the store's state caused it: a full disk, too few copies, a failover.
+//! An invalid request does not count, and neither does a redirection to another server.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 

@@ -47,13 +47,6 @@ impl Node {
         self.inspect(|core| {
             metrics.push(pair("operations", core.submitted_count().to_string()));
             metrics.push(pair("awaited_keys", core.machine().awaited_key_count().to_string()));
-            let history = core.machine().history_status();
-            for (name, at_ms) in [
-                ("history_restorable_at_ms", history.restorable_at_ms),
-                ("history_chain_ended_at_ms", history.chain_ended_at_ms),
-            ] {
-                metrics.extend(at_ms.map(|at_ms| pair(name, at_ms.to_string())));
-            }
             for (name, exits) in EXITS {
                 let count: u64 = exits.iter().map(|why| core.machine().exit_count(*why)).sum();
                 metrics.push(pair(name, count.to_string()));

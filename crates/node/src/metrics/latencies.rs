@@ -1,7 +1,8 @@
 //! How long requests take, as histograms by kind.
 //!
-//! Requests that arrive together are read, executed and answered together. So each of them counts with the time from that read until
-//! the replies to all are ready to be sent. The front end measures that.
+//! Requests that arrive together are read, executed and answered together. So each of them counts
+//! with the time from that read until the replies to all are ready to be sent. The front end
+//! measures that.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -38,7 +39,8 @@ struct Histogram {
 }
 
 impl Latencies {
-    /// Adds the requests of one read by connection number `session`: how many of each kind there were, and how long they took.
+    /// Adds the requests of one read by connection number `session`: how many of each kind there
+    /// were, and how long they took.
     pub fn add(&self, session: u64, counts: [u32; KIND_COUNT], took: Duration) {
         let index = usize::try_from(session).unwrap_or_default() % SHARE_COUNT;
         let Some(Share(histograms)) = self.shares.get(index) else { return };
@@ -52,8 +54,8 @@ impl Latencies {
         }
     }
 
-    /// Returns the histogram of the kind with this index: upper bounds in seconds, each with its number of requests, and the sum of all
-    /// times in seconds.
+    /// Returns the histogram of the kind with this index: upper bounds in seconds, each with its
+    /// number of requests, and the sum of all times in seconds.
     pub fn histogram(&self, kind: usize) -> (Vec<(f64, u64)>, f64) {
         let all = || self.shares.iter().filter_map(|Share(histograms)| histograms.get(kind));
         let count = |bucket: usize| {

@@ -23,7 +23,7 @@ impl Node {
         slot.is_some_and(|slot| self.inspect(|core| core.machine().can_read(clock::now(), slot)))
     }
 
-    /// Returns a number that differs for each run of the server.
+    /// Returns a number that differs for each process of the server. It is not a slot's epoch.
     pub fn epoch(&self) -> u32 {
         u32::try_from(self.run_id & u64::from(u32::MAX)).unwrap_or_default()
     }
@@ -54,7 +54,7 @@ impl Node {
         counts.min().map_or(0, |count| count.saturating_sub(1))
     }
 
-    /// Returns this server's id, and the random number of this run.
+    /// Returns this server's id, and the run id of its process.
     pub fn identity(&self) -> (ServerId, u64) {
         (self.id, self.run_id)
     }
@@ -64,13 +64,13 @@ impl Node {
         self.ecs.as_ref().map(|_| self.welcome.cluster)
     }
 
-    /// Returns the servers that are the primary of some slot, each with the first of these. One that
-    /// gossip has found dead is left out if `is_alive`.
+    /// Returns the servers that are the primary of some slot, each with its first slot. With
+    /// `is_alive`, those that gossip has found dead are left out.
     pub fn primaries(&self, is_alive: bool) -> BTreeMap<ServerId, SlotId> {
         if is_alive { self.live_primaries() } else { self.all_primaries() }
     }
 
-    /// Returns the slots of a whole ring whose state here is wanted, in order.
+    /// Returns the slots, of 4,096, whose status at this server satisfies `is_wanted`, in order.
     pub fn slots_where(&self, is_wanted: impl Fn(&SlotStatus) -> bool) -> Vec<u16> {
         self.inspect(|core| {
             let now = clock::now();
@@ -92,7 +92,7 @@ impl Node {
 
 #[doc(hidden)]
 impl Node {
-    /// Returns the servers that are the primary of some slot, each with the first of these.
+    /// Returns the servers that are the primary of some slot, each with its first slot.
     pub fn all_primaries(&self) -> BTreeMap<ServerId, SlotId> {
         let map = self.map();
         map.primaries_of(&map.slots_like(|_| true))
@@ -106,8 +106,9 @@ impl Node {
         primaries
     }
 
-    /// Returns how many copies the ring asks of this server that it lacks, and that a running primary
-    /// can supply. If it replaces a server, the copies that others must make for that one count too.
+    /// Returns how many copies the ring asks of this server that it lacks, and that a running
+    /// primary can supply. If it replaces a server, the copies that others must make for that one
+    /// count too.
     pub fn awaited_copy_count(&self) -> usize {
         let map = self.map();
         let dead = self.dead_servers();
@@ -117,7 +118,8 @@ impl Node {
             let ideal = map.ideal(*id);
             let is_own = ideal.contains(&self.id) && !slot.is_member(self.id);
             let is_inherited = !predecessors.is_empty() && {
-                // A predecessor counts as long as it is on the ring, because another will take its seat.
+                // A predecessor counts as long as it is on the ring, because another server will
+                // take its place.
                 let is_counted = |it: &&ServerId| predecessors.contains(it) || !dead.contains(it);
                 let copies = slot.members().filter(|it| !predecessors.contains(it));
                 copies.count() < ideal.iter().filter(is_counted).count()
@@ -145,7 +147,8 @@ impl Node {
         lens
     }
 
-    /// Returns a database's largest collections in the slots that this server leads, the largest first.
+    /// Returns a database's largest collections in the slots that this server leads, the largest
+    /// first.
     pub fn own_largest_keys(&self, database: u8) -> Vec<crate::LargeKey> {
         self.disk.page_sizes().largest_in(database).to_vec()
     }

@@ -21,7 +21,8 @@ struct Ranges {
 }
 
 impl Node {
-    /// Returns the key ranges with their primaries, as in `keyrange`, or with all members, as in `keyrange_read`.
+    /// Returns the key ranges with their primaries, as in `keyrange`, or with all members, as in
+    /// `keyrange_read`.
     pub fn ranges(&self, has_members: bool) -> Arc<str> {
         let mut ranges = self.ranges.0.lock().unwrap_or_else(PoisonError::into_inner);
         let map = self.map();

@@ -1,4 +1,5 @@
-//! Counts of requests, spread so that connections on different processors do not share a cache line.
+//! Counts of requests, spread so that connections on different processors do not share a cache
+//! line.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -11,13 +12,15 @@ const SHARE_COUNT: usize = 16;
 pub const KIND_COUNT: usize = 4;
 
 thread_local! {
-    /// The requests, by kind, that this connection's thread counted since it was last asked for them.
+    /// The requests, by kind, that this connection's thread counted since it was last asked for
+    /// them.
     static READ: Cell<[u32; KIND_COUNT]> = const { Cell::new([0; KIND_COUNT]) };
-    /// How long it was blocked at its client's wish meanwhile.
+    /// How long the thread was blocked by blocking commands meanwhile.
     static BLOCKED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
-/// Notes that this thread was blocked at its client's wish. That is no part of a request's time.
+/// Notes that a blocking command has blocked this thread. That does not count as the request's
+/// time.
 pub fn note_blocked(time: Duration) {
     BLOCKED.set(BLOCKED.get() + time);
 }
@@ -84,7 +87,7 @@ impl Counts {
         self.add_many(session, kind, 1);
     }
 
-    /// Counts several, which costs as much as one.
+    /// Counts `count` requests, at the cost of one.
     pub fn add_many(&self, session: u64, kind: Kind, count: u32) {
         let index = usize::try_from(session).unwrap_or_default() % SHARE_COUNT;
         if let Some(share) = self.shares.get(index) {

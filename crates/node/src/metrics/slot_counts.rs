@@ -1,5 +1,6 @@
-//! How many slots this server holds and serves. One slot stands for all quiet ones of its replica set,
-//! so only the busy ones are visited (R98).
+//! Counts the slots that this server holds and serves. Visiting every slot would hold the lock for
+//! long. So one slot stands for all quiet ones of its replica set, and only the busy ones are
+//! visited (R98).
 
 use cluster::{Role, Server, ServerId, SlotId};
 
@@ -14,7 +15,7 @@ pub(super) struct SlotCounts {
     pub(super) learner: u32,
     pub(super) readable: u32,
     pub(super) writable: u32,
-    /// Those of the whole ring that cannot complete a write.
+    /// The slots of the whole ring that cannot complete a write.
     pub(super) unavailable: usize,
 }
 
@@ -46,6 +47,7 @@ impl SlotCounts {
             counts.writable += count * u32::from(can_write);
             counts.unavailable += count as usize * usize::from(!is_available);
         };
+        // Count the busy slots of each replica set one by one, and the rest by their first.
         let quiet = machine.quiet_slots(now);
         for set in machine.map().replica_sets() {
             let mut alike = set.slots.clone();

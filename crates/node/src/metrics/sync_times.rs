@@ -17,10 +17,11 @@ use cluster::SyncTimes;
 /// How long a finished sync is remembered.
 const REMEMBER_FOR: Duration = Duration::from_secs(60);
 
-/// A disk is slow if most of its last syncs took this long: twenty times what a spinning disk needs.
+/// A disk is slow if most of its last syncs took this long: twenty times what a spinning disk
+/// needs.
 const SLOW_FROM: Duration = Duration::from_millis(200);
 
-/// The number of those syncs. One alone may have met a pause of the process.
+/// How many recent syncs decide that. A single slow one may have met a pause of the process.
 const RECENT_COUNT: usize = 5;
 
 static SYNCS: Mutex<Syncs> = Mutex::new(Syncs::new());
@@ -46,9 +47,9 @@ enum Caller {
 struct Syncs {
     /// When the running calls began.
     running: Vec<Instant>,
-    /// The end and the length of each call that was slower than all later ones.
+    /// The end time and duration of each call that was slower than all later ones.
     slowest: VecDeque<(Instant, Duration)>,
-    /// The same of the last calls.
+    /// The end time and duration of the most recent calls.
     recent: VecDeque<(Instant, Duration)>,
 }
 

@@ -1,5 +1,5 @@
-//! Connections that other servers open. They come to the clients' port, and their first line says
-//! what they are for.
+//! Distinguishes other servers' connections from clients'. Both arrive at the same port, so the
+//! first line decides. A server's first line is a handshake that says what the connection is for.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -15,20 +15,20 @@ use crate::peer::heartbeats::HeartbeatSession;
 use crate::peer::replication::PeerSession;
 use crate::peer::step_link::StepSession;
 
-/// A refused server dials again many times a second, and so do all that knew the last server at
-/// this address.
+/// Least time between two warnings. A refused server dials again many times a second, and so does
+/// every server that still expects another server at this address.
 const WARNING_EVERY: Duration = Duration::from_secs(10);
 
-/// What a connection is, by its first line.
+/// The kind of a connection, as its first line shows.
 #[derive(Debug)]
 pub enum Accepted {
-    /// A client's. The line is its first request.
+    /// A client's connection. The line is its first request.
     Client,
-    /// A server's, on which it forwards requests of its clients.
+    /// A connection on which another server forwards its clients' requests.
     Forwarder,
-    /// Another connection of a server.
+    /// Any other connection of a server.
     Peer(Box<PeerConnection>),
-    /// A server's that is refused. The reply says why.
+    /// A server's connection that is refused. The reply says why.
     Refused,
 }
 
@@ -55,7 +55,7 @@ impl net::Session for PeerConnection {
     }
 }
 
-/// Who has sent a first line.
+/// The result of checking a connection's first line.
 enum Admission {
     Client,
     Peer {
@@ -77,13 +77,13 @@ fn log_refusal(why: &str) {
 }
 
 impl Node {
-    /// Returns whether a connection with this first line is that of a server of this cluster.
+    /// Returns whether this first line is a valid handshake of a server of this cluster.
     #[must_use]
     pub fn is_of_peer(&self, line: &[u8]) -> bool {
         matches!(self.admit(line), Admission::Peer { .. })
     }
 
-    /// Takes the first line of a connection.
+    /// Classifies a new connection by its first line, and creates the session if it is a peer's.
     pub fn accept(self: &Arc<Self>, line: &[u8], replies: &mut Replies) -> Accepted {
         let (handshake, from) = match self.admit(line) {
             Admission::Client => return Accepted::Client,
@@ -112,7 +112,7 @@ impl Node {
     /// Checks the first line of a connection.
     fn admit(&self, line: &[u8]) -> Admission {
         if self.is_standalone() {
-            // It has no peers, so even a handshake is an invalid line of a client.
+            // A standalone server has no peers, so even a handshake is a client's invalid request.
             return Admission::Client;
         }
         let handshake = match read_opening(line.strip_suffix(b"\n").unwrap_or(line)) {

@@ -1,41 +1,47 @@
-//! Decides what is broadcast to which server, whose answer a client waits for, and who must be told
-//! that it has missed messages (R56). It has no I/O.
+//! Keeps one slow or dead server from holding up broadcasts. [`Audience`] decides what is sent to
+//! which server, whose answer a client waits for, and who must be told that it has missed messages
+//! (R56). It has no I/O.
 //!
 //! | a server | requests | its answers |
 //! |---|---|---|
 //! | has answered the last request in time | are sent | are awaited |
 //! | is *silent*: it was late, or its link has ended | are sent | are not awaited until one comes |
-//! | has [`OPEN_LEN_MAX`] bytes to answer | are dropped | |
+//! | has [`UNANSWERED_LEN_MAX`] bytes to answer | are dropped | |
 //!
-//! A message that is dropped or never answered leaves a *gap*. The next request says so.
+//! A message that is dropped or never answered leaves a *gap*. The next request to that server
+//! reports the gap.
 
 use std::collections::BTreeMap;
 
 use cluster::ServerId;
 
-/// Unanswered bytes from which on a server gets no more: seconds of messages at full speed.
-const OPEN_LEN_MAX: usize = 64 << 20;
+/// A server with this many unanswered bytes is sent nothing more. That is a few seconds of messages
+/// at full speed.
+const UNANSWERED_LEN_MAX: usize = 64 << 20;
 
 /// About the memory that an unanswered request takes besides its bytes.
 const REQUEST_HEAD_LEN: usize = 1024;
 
-/// What this server knows of those that it broadcasts to.
+/// What this server knows about the servers that it broadcasts to.
 #[derive(Debug, Default)]
-pub struct Audience(BTreeMap<ServerId, Listener>);
+pub struct Audience(BTreeMap<ServerId, Recipient>);
 
 #[derive(Debug, Default)]
-struct Listener {
-    open_len: usize,
+struct Recipient {
+    /// The bytes of the requests that the server has not answered yet.
+    unanswered_len: usize,
+    /// Whether the server was late, or its link has ended.
     is_silent: bool,
+    /// Whether the next request must tell the server that it has missed messages.
     has_gap: bool,
 }
 
 /// What a request carries.
 #[derive(Clone, Copy, Debug)]
 pub struct Cargo {
-    /// Its bytes.
+    /// The request's length in bytes.
     pub len: usize,
-    /// Whether its loss leaves a gap.
+    /// Whether losing the request leaves a gap.
     pub has_messages: bool,
 }
 
@@ -44,48 +50,50 @@ pub struct Cargo {
 pub struct Sending {
     to: ServerId,
     cargo: Cargo,
-    /// Whether it must tell the server of a gap.
+    /// Whether the request must tell the server of a gap.
     pub has_gap: bool,
-    /// Whether a client waits for its answer.
+    /// Whether a client waits for the answer.
     pub is_awaited: bool,
 }
 
 impl Audience {
     /// Returns how a request is sent, or `None` if it is dropped.
     pub fn begin(&mut self, to: ServerId, cargo: Cargo) -> Option<Sending> {
-        let listener = self.0.entry(to).or_default();
-        if listener.open_len >= OPEN_LEN_MAX {
-            listener.has_gap |= cargo.has_messages;
+        let recipient = self.0.entry(to).or_default();
+        if recipient.unanswered_len >= UNANSWERED_LEN_MAX {
+            recipient.has_gap |= cargo.has_messages;
             return None;
         }
-        listener.open_len += REQUEST_HEAD_LEN + cargo.len;
-        let has_gap = std::mem::take(&mut listener.has_gap);
-        Some(Sending { to, cargo, has_gap, is_awaited: !listener.is_silent })
+        recipient.unanswered_len += REQUEST_HEAD_LEN + cargo.len;
+        let has_gap = std::mem::take(&mut recipient.has_gap);
+        Some(Sending { to, cargo, has_gap, is_awaited: !recipient.is_silent })
     }
 
-    /// Notes that a request was answered, or that its link has ended.
+    /// Notes that a request has ended. `is_answered` is `false` if it got an error, or its link
+    /// ended first.
     pub fn end(&mut self, Sending { to, cargo, has_gap, .. }: Sending, is_answered: bool) {
-        let Some(listener) = self.0.get_mut(&to) else { return };
-        listener.open_len = listener.open_len.saturating_sub(REQUEST_HEAD_LEN + cargo.len);
-        listener.is_silent = !is_answered;
+        let Some(recipient) = self.0.get_mut(&to) else { return };
+        recipient.unanswered_len =
+            recipient.unanswered_len.saturating_sub(REQUEST_HEAD_LEN + cargo.len);
+        recipient.is_silent = !is_answered;
         let has_gap = has_gap && !mutant!("a gap told only once");
-        listener.has_gap |= !is_answered && (has_gap || cargo.has_messages);
+        recipient.has_gap |= !is_answered && (has_gap || cargo.has_messages);
     }
 
-    /// Notes that a client has waited for a server in vain.
+    /// Notes that a client's wait for this server has timed out.
     pub fn note_late(&mut self, server: ServerId) {
-        self.0.entry(server).and_modify(|listener| listener.is_silent = true);
+        self.0.entry(server).and_modify(|recipient| recipient.is_silent = true);
     }
 
     /// Returns whether a server is expected to answer.
     #[must_use]
     pub fn is_awaited(&self, server: ServerId) -> bool {
-        self.0.get(&server).is_none_or(|listener| !listener.is_silent)
+        self.0.get(&server).is_none_or(|recipient| !recipient.is_silent)
     }
 
     /// Returns the servers that need an empty request: to end their silence, or to learn of a gap.
     pub fn to_probe(&self) -> impl Iterator<Item = ServerId> {
-        let is_due = |it: &Listener| it.open_len == 0 && (it.is_silent || it.has_gap);
+        let is_due = |it: &Recipient| it.unanswered_len == 0 && (it.is_silent || it.has_gap);
         self.0.iter().filter(move |(_, it)| is_due(it)).map(|(id, _)| *id)
     }
 
@@ -126,7 +134,7 @@ mod tests {
         let mut audience = Audience::default();
         let first = audience.begin(TO, MESSAGE).unwrap();
         audience.note_late(TO);
-        let len = OPEN_LEN_MAX - 2 * REQUEST_HEAD_LEN - MESSAGE.len - 1;
+        let len = UNANSWERED_LEN_MAX - 2 * REQUEST_HEAD_LEN - MESSAGE.len - 1;
         let large = audience.begin(TO, Cargo { len, ..MESSAGE }).unwrap();
         let last = audience.begin(TO, MESSAGE).unwrap();
         assert!(first.is_awaited && !large.is_awaited && !last.has_gap);

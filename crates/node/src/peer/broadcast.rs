@@ -1,13 +1,16 @@
-//! Sends clients' messages, questions about them, and hints for blocked clients to all other servers.
+//! Sends requests to all other servers: for example clients' published messages, questions about
+//! subscriptions, and hints. A *hint* names a key for which blocked clients should try again. A
+//! subscriber or a blocked client may be connected to any server.
 //!
 //! ```text
 //! request:  broadcast <1 after a gap, or 0> <word> …    the front end answers the words
 //!           hints     <1 after a gap, or 0> <name> …
 //! ```
 //!
-//! They travel in order on one link to each server. A client waits for the answers, so what it
-//! publishes next comes later everywhere. [`Audience`] decides whom it waits for. The thread
-//! `hints` sends hints, so no writer waits for them, and asks silent servers whether they are back.
+//! Broadcasts travel in order, on one link to each server. A client waits for the answers, so every
+//! server sees its messages in the order of publication. [`Audience`] decides which servers the
+//! client waits for. The thread `hints` sends the hints, so that no writer waits for them. It also
+//! probes silent servers.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,22 +29,24 @@ use crate::request::outcomes::{OperationOutcome, Outcomes, ReplyTo};
 const WORDS: &[u8] = b"broadcast";
 const HINTS: &[u8] = b"hints";
 
-/// How long a client waits for a server that has answered so far: about as long as a failover takes.
+/// How long a client waits for a server that has answered so far: about as long as a failover
+/// takes.
 const ANSWER_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// How often a silent server is asked whether it is back.
 const PROBE_EVERY: Duration = Duration::from_millis(200);
 
-/// Pause after hints, in which further ones for the same names become one.
+/// Pause after sending hints. Further hints for the same name are merged meanwhile.
 const HINT_PAUSE: Duration = Duration::from_millis(1);
 
-/// Most names that wait to be sent as hints. Blocked clients find the others by polling.
+/// Most names that wait to be sent as hints. Further hints are dropped, and their blocked clients
+/// find the change by polling.
 const HINT_COUNT_MAX: usize = 4096;
 
-/// What another server has sent to all.
+/// A broadcast that another server has sent.
 #[derive(Debug)]
 pub struct Broadcast<'r, 'a> {
-    /// Whether messages of that server may have been lost before it.
+    /// Whether earlier messages of that server may have been lost.
     pub has_gap: bool,
     /// Names that clients may be waiting for.
     pub hints: &'r [Arg<'a>],
@@ -50,7 +55,7 @@ pub struct Broadcast<'r, 'a> {
 }
 
 impl<'r, 'a> Broadcast<'r, 'a> {
-    /// Returns what a request of another server says, if it is a broadcast.
+    /// Parses another server's request, if it is a broadcast.
     #[must_use]
     pub fn read(args: &'r [Arg<'a>]) -> Option<Self> {
         let ([name, gap], rest) = args.split_first_chunk()?;
@@ -88,11 +93,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 struct Request<'w> {
     name: &'static [u8],
     words: &'w [&'w [u8]],
-    /// Whether its loss leaves a gap.
+    /// Whether losing the request leaves a gap.
     has_messages: bool,
-    /// Its bytes, written when they are first needed.
+    /// The encoded request, once it has been needed.
     frame: Option<Vec<u8>>,
-    /// Its bytes for a server that must be told of a gap.
+    /// The encoded request for a server that must be told of a gap.
     frame_after_gap: Option<Vec<u8>>,
 }
 
@@ -119,13 +124,14 @@ fn frame_of(head: [&[u8]; 2], words: &[&[u8]]) -> Vec<u8> {
 /// A server's answer.
 struct Answer {
     from: ServerId,
-    /// `None` if it is an error, or if the link has ended.
+    /// `None` if the answer is an error, or if the link has ended.
     reply: Option<Vec<u8>>,
 }
 
 impl Node {
-    /// Sends words to all other servers, and returns the answers that come in time. If they
-    /// `have_messages`, a server that misses them learns of that later (R56).
+    /// Sends words to all other servers, and returns the answers that arrive in time and are not
+    /// errors. If `have_messages` is set, a server that misses the words is told of the gap later
+    /// (R56).
     pub fn broadcast(self: &Arc<Self>, words: &[&[u8]], have_messages: bool) -> Vec<Vec<u8>> {
         let map = self.map();
         let until = Instant::now() + ANSWER_WAIT_MAX;
@@ -151,7 +157,7 @@ impl Node {
         replies
     }
 
-    /// Tells the other servers soon that clients who wait for this name may try again.
+    /// Queues a hint for the other servers: clients that wait for this name may try again.
     pub fn hint(&self, name: &[u8]) {
         if self.others(&self.borrow_map()).next().is_none() {
             return;
@@ -174,6 +180,8 @@ impl Node {
                 recv(probes) -> _ => true,
                 recv(self.peers.broadcasts.woken) -> _ => false,
             };
+            // A probe goes to the servers that are silent or have a gap. Hints go to those that
+            // answer.
             let map = self.map();
             let mut hints = BTreeSet::new();
             let mut audience = lock(&self.peers.broadcasts.audience);

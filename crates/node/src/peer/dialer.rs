@@ -1,5 +1,5 @@
-//! Opens every connection to another server: connects, encrypts, sends the first line with the
-//! secret, and logs a failure. The caller decides when to try again.
+//! Opens connections to other servers. All kinds need the same steps: connect, encrypt, send the
+//! handshake with the secret, and log a failure. The caller decides when to try again.
 
 use std::io;
 use std::sync::Arc;
@@ -12,24 +12,26 @@ use net::{Peer, Refusal, Replies};
 use crate::node::Node;
 use crate::peer::{LIMITS, gossip};
 
-/// Time limit for connecting. It is short, because leases expire meanwhile, probes of gossip do not
-/// wait longer, and another attempt follows.
+/// Time limit for connecting. It is short, because leases expire meanwhile, gossip's probes wait no
+/// longer, and another attempt follows.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// How long a peer may read no records: longer than a slow disk needs for a new data file.
+/// How long a write of records may block: longer than a slow disk needs for a new data file.
 const REPLICATION_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a peer may read no gossip.
+/// How long a write of gossip may block.
 const GOSSIP_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a peer may read no requests. It reads none while a write waits for credit or a slow disk.
+/// How long a write of requests may block. The peer stops reading them while a write waits for
+/// credit or a slow disk.
 const FORWARDING_WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Bytes of records or requests that may wait for a peer. Credit and the clients' input budget limit
-/// them long before this. It must hold everything that is sent again on a new connection.
+/// Bytes of records or requests that may wait for a peer. Credit and the clients' input budget
+/// limit them long before this. It must hold everything that is sent again on a new connection.
 const QUEUE_LEN_MAX: usize = 1 << 30;
 
-/// Beginning of the greeting in the dialect `tum`. It is sent before the server knows that a peer has connected.
+/// Beginning of the greeting that a server of the dialect `tum` sends on every connection, before
+/// it knows whether a client or a peer has connected.
 pub(super) const TUM_GREETING: &[u8] = b"Connection to KVServer established";
 
 /// What a connection carries.
@@ -57,7 +59,7 @@ pub(super) struct Target {
 pub(super) enum DialFailure {
     /// Nothing listens at the address.
     Refused,
-    /// Anything else. It does not show whether the peer runs.
+    /// Any other error. It does not show whether the peer is running.
     Other,
 }
 
@@ -88,8 +90,8 @@ impl Purpose {
 }
 
 impl Node {
-    /// Opens a connection on a thread of its own, and calls one of the two functions. `connected`
-    /// makes the session; what it sends follows the first line.
+    /// Opens a connection on a new thread, and calls `connected` or `failed`. `connected` creates
+    /// the session; whatever it sends follows the handshake.
     pub(super) fn dial<S: net::Session>(
         self: &Arc<Self>,
         target: Target,
@@ -100,6 +102,7 @@ impl Node {
         let Target { purpose, to, address } = &dialer.target;
         let service = Arc::clone(&dialer);
         let of_failure = Arc::clone(&dialer);
+        // Choose the name that TLS verifies, and the address, which may differ from the map's.
         let name = self.map().servers().get(to).and_then(|server| server.names.own.clone());
         let tls = match (&self.tls, &name) {
             (Some(tls), Some(name)) => Some(tls.for_host(&name.host)),
@@ -107,6 +110,7 @@ impl Node {
         };
         let used = self.peers.moved.address_of(*to, address);
         let tried = used.clone();
+        // After a failure, look the server's name up, because it may have moved.
         let fail = move |error| {
             of_failure.fail(&error);
             if let Some(name) = name {
@@ -125,7 +129,8 @@ impl Node {
         }
     }
 
-    /// Opens a connection that the state machine has asked for, and tells it if that fails.
+    /// Opens a connection that the state machine has asked for, and reports a failure to the state
+    /// machine.
     pub(super) fn dial_for_machine<S: net::Session>(
         self: &Arc<Self>,
         purpose: Purpose,
@@ -203,7 +208,7 @@ where
             Purpose::Replication | Purpose::Heartbeats | Purpose::Gossip => {
                 refusal_line(&refusal.to_string())
             }
-            // The other server would take a line for a request.
+            // The other server would mistake the line for a request.
             Purpose::Requests | Purpose::Steps => Vec::new(),
         }
     }

@@ -1,12 +1,13 @@
-//! The links: connections on which this server forwards requests to other servers.
+//! Forwards requests to other servers, so that a client can use any key through any server. The
+//! connections that carry them are called *links*.
 //!
 //! ```text
 //! opened here:  `redis 1 <me> <peer> [<secret>]`, and after the reply `+OK` requests in Redis's protocol
 //! there:        the front end executes them without forwarding them again, and replies in their order
 //! ```
 //!
-//! All clients share a few links to each server. A request holds up those behind it, so each [`Lane`]
-//! has links of its own. If a link ends, the outcome of what it carried is unknown.
+//! All clients share a few links to each server. A slow request holds up those behind it, so each
+//! [`Lane`] has its own links. If a link ends, the outcome of the requests in flight is unknown.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,7 +22,7 @@ use crate::peer::dialer::{Purpose, TUM_GREETING, Target};
 use crate::peer::step_link::{StepTag, read_frame};
 use crate::request::outcomes::{OperationOutcome, ReplyTo};
 
-/// Links to each server for each [`Lane`].
+/// Links to each server for each [`Lane`], except the lanes of broadcasts and steps, which use one.
 const LINKS_PER_LANE: u64 = 2;
 
 /// The kinds of requests that share links.
@@ -29,11 +30,14 @@ const LINKS_PER_LANE: u64 = 2;
 pub(crate) enum Lane {
     Reads,
     Writes,
+    /// Writes to relaxed databases, which must not wait behind a sync (R144).
+    RelaxedWrites,
     /// Writes that may have to wait for credit while small ones pass.
     LargeWrites,
     /// Writes that an older server may answer by closing the link.
     HugeWrites,
-    /// Messages and hints for all servers (`broadcast`). They use one link, which keeps their order.
+    /// Messages and hints for all servers (`broadcast`). They use one link, which keeps their
+    /// order.
     Broadcasts,
     /// Steps of transactions, whose replies come in any order (`step_link`). They have one link.
     Steps,
@@ -42,7 +46,8 @@ pub(crate) enum Lane {
 /// Pause after a connection has ended, in which commands for that server fail at once.
 const REDIAL_PAUSE: Duration = Duration::from_millis(50);
 
-/// The same if the server does not know these connections: it has an older version, and will have it for a while.
+/// The pause after a server has refused the link. The usual cause is that the server has an older
+/// version, which will not change soon.
 const REFUSED_PAUSE: Duration = Duration::from_secs(2);
 
 /// The way that requests take to another server.
@@ -81,10 +86,10 @@ struct LinkName {
     index: u64,
 }
 
-/// A link that was looked up.
+/// The result of [`Links::find_or_add`].
 struct FoundLink {
     link: Arc<Link>,
-    /// Whether the caller must dial it.
+    /// Whether the link was just added, so that the caller must dial it.
     is_new: bool,
 }
 
@@ -92,7 +97,7 @@ struct FoundLink {
 #[derive(Debug)]
 struct Link {
     name: LinkName,
-    /// The run id of the process that it leads to.
+    /// The run id of the process at the other end.
     run_id: u64,
     state: Mutex<LinkState>,
 }
@@ -101,15 +106,16 @@ struct Link {
 struct LinkState {
     /// `None` until the other server has accepted the connection.
     sender: Option<Sender>,
-    /// Requests that wait until it has.
+    /// Requests that wait until the other server has accepted the connection.
     queued: Vec<u8>,
     /// Where the replies go, in the order of the requests.
     waiting: VecDeque<ReplyTo>,
     /// Where the replies to steps go.
     tagged: BTreeMap<StepTag, ReplyTo>,
-    /// Set when the link has ended. No other one is dialled before this time.
+    /// Set when the link has ended. Its replacement is not dialled before this time.
     ended_until: Option<Instant>,
-    /// Whether the process has refused this link or the one before, which is logged only once.
+    /// Whether the other process has refused this link or its predecessor. A refusal is logged only
+    /// once.
     was_refused: bool,
 }
 
@@ -118,7 +124,8 @@ impl Link {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends requests, or queues them until the link is open. Returns `false` if it has ended.
+    /// Sends requests, or queues them until the link is open. If the link has ended, refuses them
+    /// and returns `false`.
     fn send(&self, requests: &[u8], reply_to: ReplyTo, matching: Matching) -> bool {
         let mut state = self.lock();
         if state.ended_until.is_some() {
@@ -143,8 +150,8 @@ impl Link {
         true
     }
 
-    /// Sends what is queued, because the other server has accepted the connection. Returns `false` if
-    /// the link was given up while it was being dialled.
+    /// Sends what is queued, because the other server has accepted the connection. Returns `false`
+    /// if the link was ended while it was being dialled.
     fn open(&self, sender: &Sender) -> bool {
         let mut state = self.lock();
         if state.ended_until.is_some() {
@@ -160,7 +167,8 @@ impl Link {
         true
     }
 
-    /// Closes the link and ends its requests. The next link is dialled after `pause` at the earliest.
+    /// Closes the link and ends its requests: as unknown if the link was open, and otherwise as
+    /// refused, since none was sent. The next link is dialled after `pause` at the earliest.
     fn end(&self, pause: Duration) {
         let mut state = self.lock();
         state.ended_until = state.ended_until.max(Some(Instant::now() + pause));
@@ -168,7 +176,7 @@ impl Link {
         let sender = state.sender.take();
         let waiting = std::mem::take(&mut state.waiting);
         let tagged = std::mem::take(&mut state.tagged);
-        // A batch that is complete may send further requests.
+        // Unlock first: a batch that gets its last outcome may send further requests.
         drop(state);
         let was_open = sender.is_some();
         for reply_to in waiting.into_iter().chain(tagged.into_values()) {
@@ -183,7 +191,7 @@ impl Link {
         }
     }
 
-    /// Gives replies to those who wait for them. Returns `false` if nobody does.
+    /// Delivers replies to the oldest waiting requests. Returns `false` if a reply has no request.
     fn deliver_in_order(&self, replies: Vec<&[u8]>) -> bool {
         let mut replies = replies.into_iter();
         while replies.len() > 0 {
@@ -202,7 +210,8 @@ impl Link {
         true
     }
 
-    /// Gives the replies to steps to those who wait for them. Returns `false` if nobody does.
+    /// Delivers the replies to steps by their tags. Returns `false` if a frame is invalid or has no
+    /// request.
     fn deliver_by_tag(&self, frames: Vec<&[u8]>) -> bool {
         for frame in frames {
             let Some((tag, replies)) = read_frame::<Vec<cluster::Reply>>(frame) else {
@@ -224,7 +233,8 @@ impl Links {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the link to one run of a server. One that has ended is replaced after its pause.
+    /// Returns the link to the server's process with this run id. An ended link is replaced once
+    /// its pause is over.
     fn find_or_add(&self, name: LinkName, run_id: u64) -> FoundLink {
         let mut links = self.lock();
         if let Some(link) = links.get(&name)
@@ -240,7 +250,8 @@ impl Links {
         let old = links.insert(name, Arc::clone(&link));
         drop(links);
         if let Some(old) = old {
-            // A process that hangs keeps its connections open, also when its successor runs elsewhere.
+            // Close the old link from here. A hung process keeps its connections open, even when
+            // its successor runs elsewhere.
             old.end(Duration::ZERO);
         }
         FoundLink { link, is_new: true }
@@ -297,12 +308,12 @@ struct LinkSession {
     link: Arc<Link>,
     /// Whether the greeting may come that a server of the dialect `tum` sends on every connection.
     may_get_greeting: bool,
-    /// The link gets this sender only when the other server has accepted the connection. A server
-    /// without such links would take lines in clients' values for requests.
+    /// The link gets this sender only when the other server has accepted the connection. An older
+    /// server that does not know these links would mistake lines in clients' values for requests.
     withheld_sender: Option<Sender>,
 }
 
-/// What the other server has said to the first line.
+/// The other server's answer to the handshake.
 enum Handshake {
     Accepted,
     Incomplete,
@@ -319,7 +330,7 @@ impl LinkSession {
         }
     }
 
-    /// Takes what is left of the handshake from the front of `input`, and opens the link after it.
+    /// Consumes the rest of the handshake from the front of `input`, and then opens the link.
     fn read_handshake(&mut self, input: &mut &[u8]) -> Handshake {
         if self.may_get_greeting && input.starts_with(TUM_GREETING) {
             let Some(len) = memchr::memchr(b'\n', input) else { return Handshake::Incomplete };
@@ -345,7 +356,7 @@ impl LinkSession {
     }
 }
 
-/// Takes all whole replies from the front of `input`.
+/// Takes all complete replies from the front of `input`.
 fn take_replies<'i>(input: &mut &'i [u8]) -> Result<Vec<&'i [u8]>, resp::Invalid> {
     let mut whole = Vec::new();
     while let Some((_, len)) = read_reply(input)? {

@@ -1,19 +1,22 @@
-//! Gossip with the other servers: the host of [`cluster::gossip::Gossip`].
+//! Runs [`cluster::gossip::Gossip`] with a clock and connections. Gossip spreads maps, loads and
+//! suspicions from server to server, so they travel even while the ECS is down.
 //!
 //! ```text
 //! tick (50 ms) ─▶ gossip  (a lock of its own) ─▶ Send ─▶ a line on the connection to that server, dialled if there is none
 //! lines ─────────▶                             ─▶ Pull ─▶ `pull <version>` ─▶ `push <json>` ─▶ the server's state machine
 //! ```
 //!
-//! A connection is opened with `gossip 1 <me> <to> [<secret>]` and carries lines both ways. Any line may be lost. Lines for a server
-//! that cannot be reached are dropped.
+//! A connection is opened with `gossip 1 <me> <to> [<secret>]` and carries lines both ways. Any
+//! line may be lost. Lines for a server that cannot be reached are dropped.
 //!
-//! Gossip decides nothing. The server's state machine gets the new maps that it brings, and the servers that every peer suspects. The ECS uses
-//! these suspicions when a server asks for another one to be removed (R15: an accuser that every peer suspects is not believed). The
-//! request `members` shows how this server sees the others, also while the ECS is down.
+//! Gossip decides nothing. It gives the server's state machine new maps, and the set of servers
+//! that every peer suspects. The ECS uses these suspicions when a server asks for another one to be
+//! removed (R15: an accuser that every peer suspects is not believed). The request `members` shows
+//! how this server sees the others, also while the ECS is down.
 //!
-//! There is at most one connection with each other server, opened by either side. When [`CONNECTION_COUNT_MAX`]
-//! were opened from here, the least recently used one is closed for the next.
+//! Messages to a server use one connection, opened by either side. If both sides dial at once, each
+//! only receives, and answers pulls, on the other's connection. When [`CONNECTION_COUNT_MAX`] were
+//! opened from here, the least recently used one is closed for the next.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -32,14 +35,14 @@ use crate::clock;
 use crate::node::Node;
 use crate::peer::dialer::{Purpose, TUM_GREETING, Target, refusal_line};
 
-/// Interval of the ticks that the state machine requires.
+/// The interval between ticks that gossip's state machine requires.
 const TICK: Duration = Duration::from_millis(50);
 
 /// Interval between two measurements of this server's load.
 const LOAD_EVERY: Duration = Duration::from_secs(1);
 
-/// Bytes that may wait while a connection is being made: a few messages.
-const WAITING_LEN_MAX: usize = 16 << 10;
+/// Most bytes that may be queued while a connection is being opened: a few messages.
+const QUEUED_LEN_MAX: usize = 16 << 10;
 
 /// Longest line in bytes, for a change of the map.
 pub(super) const LINE_LEN_MAX: usize = DELTA_LEN_MAX + 64;
@@ -58,8 +61,8 @@ struct MemberView {
     told_ms_ago: u64,
 }
 
-/// Most connections that this server opens for gossip. This suffices for all in a small cluster; in a large one they
-/// alternate.
+/// Most connections that this server opens for gossip. That covers every server of a small cluster.
+/// In a large one, the least recently used connection is closed for the next.
 const CONNECTION_COUNT_MAX: usize = 64;
 
 /// A cluster server's gossip state.
@@ -70,14 +73,16 @@ pub(crate) struct GossipState {
 
 #[derive(Debug, Default)]
 struct State {
-    /// `None` until the ECS has numbered this run of the server.
+    /// `None` until the ECS has given this process its incarnation.
     machine: Option<Gossip>,
     connections: BTreeMap<ServerId, Connection>,
+    /// The version of the last map that gossip was given.
     version: Version,
+    /// When the load was last measured.
     load_at: Option<Instant>,
     last_operation_count: u64,
     next_connection_id: u64,
-    /// The servers that every peer suspects, and how often this set has changed.
+    /// How often the set of servers that every peer suspects has changed, and that set.
     unanimous_suspects: (u64, BTreeSet<ServerId>),
     has_ended: bool,
 }
@@ -86,23 +91,26 @@ struct State {
 #[derive(Debug)]
 struct Connection {
     id: u64,
-    /// `None` while it is being made.
+    /// `None` while the connection is being opened.
     sender: Option<net::Sender>,
-    waiting: Vec<u8>,
+    /// The lines that wait until the connection is open.
+    queued: Vec<u8>,
     is_outgoing: bool,
     used_at: Instant,
 }
 
-/// The highest number seen of a kind of news that several threads deliver in any order.
+/// The highest sequence number seen so far. It detects stale updates when several threads deliver
+/// them in any order.
 #[derive(Debug, Default)]
-pub(crate) struct Latest(u64);
+pub(crate) struct HighestSeen(u64);
 
-impl Latest {
-    /// Returns whether `number`, at least 1, is higher than all before, and stores it.
-    fn is_news(&mut self, number: u64) -> bool {
-        let is_news = number > self.0;
+impl HighestSeen {
+    /// Stores `number` if it is higher than all earlier ones, and returns whether it is. Numbers
+    /// start at 1.
+    fn is_newer(&mut self, number: u64) -> bool {
+        let is_newer = number > self.0;
         self.0 = self.0.max(number);
-        is_news
+        is_newer
     }
 }
 
@@ -113,7 +121,7 @@ impl GossipState {
 }
 
 impl State {
-    /// Gives the state machine an event, if it exists.
+    /// Gives gossip's state machine an event. Does nothing before that state machine exists.
     fn step(&mut self, event: GossipEvent<'_>) -> Vec<Action> {
         let mut actions = Vec::new();
         if let Some(machine) = &mut self.machine {
@@ -127,7 +135,8 @@ impl State {
         actions
     }
 
-    /// Adds a connection, and returns its number.
+    /// Registers an open connection, and returns its id. Returns `None` if lines are not to be sent
+    /// on it.
     fn open(&mut self, to: ServerId, sender: net::Sender, is_outgoing: bool) -> Option<u64> {
         if self.has_ended {
             return None;
@@ -136,12 +145,12 @@ impl State {
             Some(connection)
                 if connection.is_outgoing == is_outgoing && connection.sender.is_none() =>
             {
-                sender.queue(|out| out.extend_from_slice(&connection.waiting));
-                connection.waiting = Vec::new();
+                sender.queue(|out| out.extend_from_slice(&connection.queued));
+                connection.queued = Vec::new();
                 connection.sender = Some(sender);
                 Some(connection.id)
             }
-            // One connection is enough. The other side sends on its own.
+            // One connection for sending is enough. This one only receives.
             Some(_) => None,
             None => {
                 self.next_connection_id += 1;
@@ -149,7 +158,7 @@ impl State {
                 let connection = Connection {
                     id: connection_id,
                     sender: Some(sender),
-                    waiting: Vec::new(),
+                    queued: Vec::new(),
                     is_outgoing,
                     used_at: Instant::now(),
                 };
@@ -193,20 +202,22 @@ impl Node {
     }
 
     fn gossip_tick(self: &Arc<Self>) {
+        // Read what gossip needs from the server's state machine.
         let known = self.peers.gossip.lock().version;
         let (incarnation, address, map, operation_count) = self.inspect(|core| {
             let map = core.machine().map();
-            let is_news = map.version() > known;
+            let is_newer = map.version() > known;
             let address = map.servers().get(&self.id).map(|server| server.address.clone());
             let operation_count = core.submitted_count();
             (
                 core.machine().incarnation(),
                 address,
-                is_news.then(|| core.machine().shared_map()),
+                is_newer.then(|| core.machine().shared_map()),
                 operation_count,
             )
         });
         let Some(address) = address.filter(|_| incarnation > Incarnation(0)) else { return };
+        // Step gossip under its own lock, and execute its actions after releasing that.
         let mut actions = Vec::new();
         {
             let mut state = self.peers.gossip.lock();
@@ -229,7 +240,7 @@ impl Node {
         self.run_gossip_actions(actions);
     }
 
-    /// Returns this server's load every [`LOAD_EVERY`].
+    /// Measures this server's load, unless the last measurement is newer than [`LOAD_EVERY`].
     fn load(&self, state: &mut State, operation_count: u64) -> Option<Load> {
         let since = state.load_at.map(|at| at.elapsed());
         if since.is_some_and(|since| since < LOAD_EVERY) {
@@ -260,8 +271,9 @@ impl Node {
                 Action::UnanimousSuspects(_) => {
                     let (number, servers) = self.peers.gossip.lock().unanimous_suspects.clone();
                     self.run(|core| {
-                        // Another thread may have been faster. The state machine gets changes only.
-                        if core.unanimous_suspects.is_news(number) {
+                        // The state machine is given only changes of the set, so their order
+                        // matters, and another thread may already have given it a newer set.
+                        if core.unanimous_suspects.is_newer(number) {
                             core.step(Event::UnanimousSuspects(servers));
                         }
                     });
@@ -276,30 +288,31 @@ impl Node {
     /// Sends a line, and connects first if necessary.
     fn send_gossip(self: &Arc<Self>, to: ServerId, address: &str, line: &GossipLine) {
         let mut state = self.peers.gossip.lock();
-        if let Some(Connection { sender, waiting, used_at, .. }) = state.connections.get_mut(&to) {
+        if let Some(Connection { sender, queued, used_at, .. }) = state.connections.get_mut(&to) {
             *used_at = Instant::now();
             if let Some(sender) = sender {
                 let sender = sender.clone();
                 drop(state);
                 sender.queue(|out| write_gossip(out, line));
                 sender.flush();
-            } else if waiting.len() < WAITING_LEN_MAX {
-                write_gossip(waiting, line);
+            } else if queued.len() < QUEUED_LEN_MAX {
+                write_gossip(queued, line);
             }
             return;
         }
+        // There is no connection. Queue the line on a new one, and dial.
         if address.is_empty() || state.has_ended {
             return;
         }
         state.close_oldest_if_full();
         state.next_connection_id += 1;
         let connection_id = state.next_connection_id;
-        let mut waiting = Vec::new();
-        write_gossip(&mut waiting, line);
+        let mut queued = Vec::new();
+        write_gossip(&mut queued, line);
         let used_at = Instant::now();
         state.connections.insert(
             to,
-            Connection { id: connection_id, sender: None, waiting, is_outgoing: true, used_at },
+            Connection { id: connection_id, sender: None, queued, is_outgoing: true, used_at },
         );
         drop(state);
         self.dial_gossip(to, connection_id, address);
@@ -331,17 +344,17 @@ impl Node {
     pub(crate) fn end_gossip(self: &Arc<Self>) {
         let actions = self.peers.gossip.lock().step(GossipEvent::Leave);
         self.run_gossip_actions(actions);
-        let lines = {
+        let connections = {
             let mut state = self.peers.gossip.lock();
             state.has_ended = true;
             std::mem::take(&mut state.connections)
         };
-        for sender in lines.into_values().filter_map(|line| line.sender) {
+        for sender in connections.into_values().filter_map(|it| it.sender) {
             sender.close();
         }
     }
 
-    /// Returns the servers that gossip takes for dead.
+    /// Returns the servers that gossip considers dead, or that have left.
     pub(crate) fn dead_servers(&self) -> std::collections::BTreeSet<ServerId> {
         let views =
             self.peers.gossip.lock().machine.as_ref().map(|machine| machine.views(clock::now()));
@@ -390,7 +403,8 @@ pub(crate) struct GossipSession {
     /// `None` if lines are sent on another connection.
     connection_id: Option<u64>,
     sender: net::Sender,
-    /// Whether the next line may be the greeting that a server of the dialect `tum` sends on every connection.
+    /// Whether the next line may be the greeting that a server of the dialect `tum` sends on every
+    /// connection.
     may_get_greeting: bool,
 }
 
@@ -418,7 +432,7 @@ impl GossipSession {
         Self { node: Arc::clone(node), peer, connection_id, sender, may_get_greeting: false }
     }
 
-    /// Handles whole lines.
+    /// Handles complete lines.
     pub(crate) fn handle_lines(&mut self, lines: &[u8], replies: &mut Replies) -> Next {
         for line in lines.split_inclusive(|byte| *byte == b'\n') {
             if std::mem::take(&mut self.may_get_greeting) && line.starts_with(TUM_GREETING) {
@@ -464,9 +478,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn news_that_were_overtaken_are_none() {
-        let mut latest = Latest::default();
-        let are_news = [1, 3, 2, 3, 4].map(|number| latest.is_news(number));
-        assert_eq!(are_news, [true, true, false, false, true]);
+    fn a_number_that_was_overtaken_is_not_newer() {
+        let mut highest = HighestSeen::default();
+        let are_newer = [1, 3, 2, 3, 4].map(|number| highest.is_newer(number));
+        assert_eq!(are_newer, [true, true, false, false, true]);
     }
 }

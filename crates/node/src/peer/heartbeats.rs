@@ -1,13 +1,17 @@
-//! Heartbeat connections, and the thread that sends heartbeats on them (R16: they show that a server
-//! is alive, however busy it is).
+//! Shows other servers that this one is alive, however busy it is (R16). Heartbeats have their own
+//! connections and their own thread, so they never wait behind records or for the state machine's
+//! lock.
 //!
 //! ```text
 //! opened here:   `heartbeats 1 <me> <peer> [<secret>]` ─▶ the peer's terms ─▶ own terms, heartbeats, lease renewals
 //! opened there:  that line ─▶ own terms ─▶ the peer's terms ─▶ heartbeats
 //! ```
 //!
-//! An older server answers the first line with an error, and is sent nothing more. The same thread
-//! ends the process if the state machine's lock is never released.
+//! The *terms* are a connection's handshake. An older server answers the first line with an error,
+//! and is sent nothing more.
+//!
+//! The thread that sends heartbeats is also a watchdog: it ends the process if the state machine's
+//! lock is never released.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -24,18 +28,20 @@ use crate::node::Node;
 use crate::peer::LIMITS;
 use crate::peer::dialer::{Purpose, TUM_GREETING};
 
-/// How long the state machine may make no step before the process ends.
+/// The process ends if the state machine makes no step for this long.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
-/// How long the last line may take to reach the log, whose disk may be what hangs.
+/// How long the process waits for its last log line to be written. The log's disk may be the one
+/// that hangs.
 const LAST_LINE_MAX: Duration = Duration::from_secs(1);
 
 /// The state that the threads of heartbeats share with the state machine.
 #[derive(Debug)]
 pub(crate) struct HeartbeatState {
-    /// What this server states on each connection.
+    /// The handshake that this server sends on each connection.
     terms: Terms,
-    every: Duration,
+    /// The time between two heartbeats.
+    interval: Duration,
     state: Mutex<State>,
     /// Wakes the ticker.
     ticker: Sender<()>,
@@ -51,12 +57,13 @@ struct State {
 }
 
 impl HeartbeatState {
-    /// Returns the state without connections, and the channel that tells the ticker of lease renewals.
-    pub(crate) fn new(terms: Terms, every: Duration) -> (Self, Receiver<()>) {
-        let (ticker, calls) = bounded(1);
-        let (heartbeats, senders) = (Heartbeats::new(every), BTreeMap::new());
+    /// Returns the state without connections, and the channel that tells the ticker of lease
+    /// renewals.
+    pub(crate) fn new(terms: Terms, interval: Duration) -> (Self, Receiver<()>) {
+        let (ticker, wakeups) = bounded(1);
+        let (heartbeats, senders) = (Heartbeats::new(interval), BTreeMap::new());
         let state = Mutex::new(State { heartbeats, senders, accepted_count: 0 });
-        (Self { terms, every, state, ticker }, calls)
+        (Self { terms, interval, state, ticker }, wakeups)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -78,12 +85,12 @@ impl HeartbeatState {
         self.lock().heartbeats.mute(is_muted);
     }
 
-    /// Returns a connection for the caller to close, if it is one for heartbeats.
+    /// Returns the sender of `link` for the caller to close, if `link` is a heartbeat connection.
     pub(crate) fn sender_of(&self, link: Link) -> Option<net::Sender> {
         self.lock().senders.get(&link).cloned()
     }
 
-    /// Counts bytes of a large value on a data connection, which show that it makes progress.
+    /// Counts received bytes of a large value, which show that a data connection makes progress.
     pub(super) fn count_received(&self, link: Link, len: u64) {
         self.lock().heartbeats.count_received(link, len);
     }
@@ -93,7 +100,7 @@ impl HeartbeatState {
         std::mem::take(&mut self.lock().senders).into_values().collect()
     }
 
-    /// Has the ticker give the state machine what has arrived.
+    /// Wakes the ticker, which gives the state machine what has arrived.
     fn wake_ticker(&self) {
         // If the ticker was woken already, or has ended, nothing more is needed.
         self.ticker.try_send(()).unwrap_or_default();
@@ -110,9 +117,10 @@ impl State {
 }
 
 impl Node {
-    /// Runs the thread.
+    /// Runs the thread `heartbeats`.
     pub(crate) fn send_heartbeats(&self, stopped: &Receiver<()>) {
-        while stopped.recv_timeout(self.peers.heartbeats.every) == Err(RecvTimeoutError::Timeout) {
+        while stopped.recv_timeout(self.peers.heartbeats.interval) == Err(RecvTimeoutError::Timeout)
+        {
             let mut state = self.peers.heartbeats.lock();
             let vitals = self.vitals();
             let due = state.heartbeats.beat(clock::now(), vitals);
@@ -154,7 +162,7 @@ pub(crate) struct HeartbeatSession {
     node: Arc<Node>,
     link: Link,
     reader: Reader,
-    has_terms: bool,
+    has_handshake: bool,
 }
 
 impl HeartbeatSession {
@@ -164,7 +172,7 @@ impl HeartbeatSession {
         replies.limit_idle(None);
         replies.exempt_input();
         node.peers.heartbeats.lock().senders.insert(link, replies.sender());
-        Self { node: Arc::clone(node), link, reader: Reader::new(LIMITS), has_terms: false }
+        Self { node: Arc::clone(node), link, reader: Reader::new(LIMITS), has_handshake: false }
     }
 
     /// Returns the session of a connection that a peer has opened.
@@ -179,14 +187,14 @@ impl HeartbeatSession {
         Self::new(node, link, replies)
     }
 
-    /// Notes the messages in these lines for the state machine.
+    /// Records the messages in these lines, which the state machine fetches later.
     pub(crate) fn handle_lines(&mut self, lines: &[u8]) -> Next {
         for line in lines.split_inclusive(|byte| *byte == b'\n') {
-            if !self.has_terms && line.starts_with(TUM_GREETING) {
+            if !self.has_handshake && line.starts_with(TUM_GREETING) {
                 continue;
             }
             match self.reader.read(line.strip_suffix(b"\n").unwrap_or(line)) {
-                Ok(Some(Message::Terms(terms))) if !self.has_terms => self.begin(terms),
+                Ok(Some(Message::Terms(terms))) if !self.has_handshake => self.begin(terms),
                 Ok(Some(message @ (Message::Heartbeat(_) | Message::Beacon(_)))) => {
                     let is_lease_renewal = matches!(message, Message::Beacon(_));
                     self.node.peers.heartbeats.lock().heartbeats.receive(
@@ -198,7 +206,8 @@ impl HeartbeatSession {
                         self.node.peers.heartbeats.wake_ticker();
                     }
                 }
-                // The data connection meets the same refusal, and logs it.
+                // A peer that refuses heartbeats refuses the data connection too, and the warning
+                // is logged for that connection.
                 other => {
                     log::debug!("no heartbeats with server {}: {other:?}", self.link.peer());
                     return Next::Close;
@@ -208,9 +217,9 @@ impl HeartbeatSession {
         Next::Continue
     }
 
-    /// Begins to send heartbeats, because the peer has stated its terms.
+    /// Starts sending heartbeats, now that the peer's handshake has arrived.
     fn begin(&mut self, terms: Terms) {
-        self.has_terms = true;
+        self.has_handshake = true;
         let (shared, link) = (&self.node.peers.heartbeats, self.link);
         let mut state = shared.lock();
         if let Link::Out(..) = link {

@@ -8,8 +8,9 @@
 //! | `gossip` | carries suspicions, loads and maps |
 //! | `forwarding` | carries clients' requests to their primaries; a front end serves its other end |
 //! | `step_link` | carries the steps of transactions |
-//! | `moment_links` | carry the pause and the release of a moment |
+//! | `moment_links` | pause and release the primaries, to take all commit points at one instant |
 //! | `broadcast`, `audience` | carry messages and hints to all servers |
+//! | `moved` | finds a server whose IP address has changed |
 //! | `unreachable` | logs which servers cannot be reached |
 //!
 //! **Owns** these connections, what waits on them, and the state machines of heartbeats and gossip.
@@ -55,7 +56,7 @@ pub(crate) struct Peers {
     broadcasts: Broadcasts,
     unreachable: UnreachablePeers,
     moved: moved::MovedPeers,
-    /// The number of the last request with steps.
+    /// The tag of the last request that carried steps.
     last_tag: AtomicU64,
 }
 
@@ -72,7 +73,7 @@ impl Peers {
         }
     }
 
-    /// Closes the links on which requests are forwarded, and ends what waits on them.
+    /// Closes the links on which requests are forwarded, and ends the requests that wait on them.
     pub(crate) fn end_forwarding(&self) {
         self.links.end_all();
     }

@@ -1,7 +1,10 @@
-//! The links on which a server asks all primaries to pause for a moment, and releases them (R128).
+//! The links on which a server takes a *moment*: the commit points of all slots at one instant. The
+//! server asks all primaries to note their commit points and stop committing, and releases them
+//! when all have answered (R128).
 //!
-//! Each is a [link for steps](super::step_link) that is opened for one moment, so that nothing else
-//! waits in it. A request is a frame with a tag that no steps have, and a reply is a line.
+//! Each is a [link for steps](super::step_link) that serves a single moment and nothing else, so
+//! that no other request delays the pause. A request is a frame with a reserved tag, and a reply is
+//! a line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +19,7 @@ use crate::node::Node;
 use crate::peer::dialer::{Purpose, TUM_GREETING, Target};
 use crate::peer::step_link::{MOMENT_TAG, frame_of};
 
-/// How long a moment waits for its links. It is void without one of them.
+/// How long a moment waits for its links to open. The moment is void if one is missing.
 const OPEN_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// The open links of one moment. They are closed when this is dropped.
@@ -24,21 +27,23 @@ const OPEN_WAIT_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct MomentLinks {
     senders: BTreeMap<ServerId, Sender>,
     events: Receiver<TakerEvent>,
-    /// Keeps the channel open, so that a wait lasts its time.
+    /// Keeps the channel open, so that a wait runs until its timeout even when all links have
+    /// ended.
     _events: crossbeam_channel::Sender<TakerEvent>,
 }
 
 /// This server's end of a link.
 struct MomentSession {
     peer: ServerId,
-    /// Takes the link when the peer has accepted it, or `None` if that has failed.
+    /// Receives the link's sender when the peer has accepted it, or `None` if it has not.
     opened: crossbeam_channel::Sender<(ServerId, Option<Sender>)>,
     events: crossbeam_channel::Sender<TakerEvent>,
     is_open: bool,
 }
 
 impl MomentLinks {
-    /// Connects to these servers, and waits until they have accepted.
+    /// Connects to these servers, and waits until each has accepted or failed, at most for
+    /// `OPEN_WAIT_MAX`. The result has only the links that were accepted.
     pub(crate) fn open(node: &Arc<Node>, map: &Map, peers: &BTreeSet<ServerId>) -> Self {
         let (opened, outcomes) = unbounded();
         let (event_sender, events) = unbounded();

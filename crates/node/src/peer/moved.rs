@@ -1,8 +1,8 @@
-//! Where other servers are now, by their host names.
+//! Finds a server whose IP address has changed, by its host name.
 //!
-//! A connection goes to the IP address in the map, so it needs no resolver. After a failure the
-//! server's name is looked up, on the thread that has failed and after the state machine has heard of
-//! that. If the name leads elsewhere, the next connections go there.
+//! A connection goes to the IP address in the map, so it needs no resolver. After a failure, the
+//! dialling thread reports the failure first, and only then looks up the server's name. If the name
+//! no longer resolves to the map's address, the next connections go to the new one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use cluster::{Endpoint, ServerId};
 
-/// The servers whose names lead to other addresses than the map has.
+/// The servers whose names resolve to other addresses than the map has.
 #[derive(Debug, Default)]
 pub(super) struct MovedPeers(Mutex<State>);
 
@@ -18,8 +18,9 @@ pub(super) struct MovedPeers(Mutex<State>);
 struct State {
     /// The address in the map, and the one that is used instead.
     moves: BTreeMap<ServerId, (String, SocketAddr)>,
-    /// A resolver that hangs keeps only one thread for each server.
-    looked_up: BTreeSet<ServerId>,
+    /// The servers whose names are being looked up. A hung resolver thus blocks only one thread per
+    /// server.
+    running_lookups: BTreeSet<ServerId>,
 }
 
 impl MovedPeers {
@@ -35,7 +36,7 @@ impl MovedPeers {
         }
     }
 
-    /// Looks a server's name up, because a connection to `failed` could not be made. It may take long.
+    /// Looks up a server's name after a connection to `failed` has failed. This may block for long.
     pub(super) fn look_up(&self, server: ServerId, listed: &str, failed: &str, name: &Endpoint) {
         self.note_failure(server, listed, failed, || {
             name.to_string().to_socket_addrs().map(Vec::from_iter).unwrap_or_default()
@@ -50,18 +51,19 @@ impl MovedPeers {
         resolve: impl FnOnce() -> Vec<SocketAddr>,
     ) {
         let mut state = self.state();
-        // The two addresses take turns, because the resolver may be the one that is out of date.
+        // The two addresses are tried in turn, because the resolver may be the one that is out of
+        // date.
         if failed != listed {
             state.moves.remove(&server);
             return;
         }
-        if !state.looked_up.insert(server) {
+        if !state.running_lookups.insert(server) {
             return;
         }
         drop(state);
         let found = resolve();
         let mut state = self.state();
-        state.looked_up.remove(&server);
+        state.running_lookups.remove(&server);
         if let Some(first) = found.first()
             && found.iter().all(|address| address.to_string() != listed)
         {

@@ -1,12 +1,14 @@
-//! Data connections with other servers: for each pair one in each direction, opened by the server that is the primary on it.
+//! Carries records from primaries to their replicas, and acknowledgements back. Two servers have
+//! one data connection in each direction, opened by the server that is the primary on it.
 //!
 //! ```text
 //! opened here:   dial ─▶ `peer 1 <me> <peer> [<secret>]` ─▶ Connected(Out) ─▶ the state machine's Hello …
 //! opened there:  the session recognises that line ─▶ its first message is a Hello ─▶ In(peer, session)
 //! ```
 //!
-//! The thread that queues messages for a server also sends them, in one write (`net::Sender`). The state machine gets all lines of one read
-//! under one lock. Messages are numbered and none may be skipped, so an invalid line ends the connection.
+//! The thread that queues messages for a server also sends them, in one write (`net::Sender`). The
+//! state machine gets all lines of one read under one lock. Messages are numbered and none may be
+//! skipped, so an invalid line ends the connection.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +22,7 @@ use crate::node::Node;
 use crate::peer::LIMITS;
 use crate::peer::dialer::{Purpose, TUM_GREETING, refusal_line};
 
-/// Messages for which a connection keeps memory: those of an ordinary read.
+/// Most messages for which a connection keeps its buffer: as many as an ordinary read brings.
 const KEPT_MESSAGE_COUNT_MAX: usize = 512;
 
 /// The open data connections. They are under the state machine's lock, which orders their messages.
@@ -60,7 +62,7 @@ impl ReplicationLinks {
 }
 
 impl Node {
-    /// Tells the state machine that a connection has ended or could not be made.
+    /// Forgets a connection that has ended, and reports that to the state machine.
     fn link_closed(self: &Arc<Self>, link: Link) {
         self.run(|core| {
             core.links.remove(link);
@@ -92,7 +94,8 @@ pub(crate) struct PeerSession {
     reader: Reader,
     /// The messages of one read. The memory is reused.
     messages: Vec<Message>,
-    /// Whether the next line may be the greeting that a server of the dialect `tum` sends on every connection.
+    /// Whether the next line may be the greeting that a server of the dialect `tum` sends on every
+    /// connection.
     may_get_greeting: bool,
 }
 
@@ -111,7 +114,8 @@ impl PeerSession {
     ) -> Self {
         replies.frame_by_session();
         replies.limit_lines(message_len_max(&LIMITS));
-        // Without writes nothing is sent here. The kernel's keepalive finds a peer that is gone.
+        // The connection is silent while clients write nothing, so it has no idle timeout. The
+        // kernel's keepalive finds a peer that is gone.
         replies.limit_idle(None);
         // Other servers' writes depend on these messages, so clients must not delay them.
         replies.exempt_input();
@@ -119,7 +123,7 @@ impl PeerSession {
         Self { node, peer, link, reader, messages: Vec::new(), may_get_greeting: link.is_some() }
     }
 
-    /// Parses what has arrived, and returns how many bytes at its end begin a line.
+    /// Parses `input` into `messages`. Returns the length of the incomplete line at its end.
     fn read(&mut self, mut input: &[u8], messages: &mut Vec<Message>) -> Result<usize, LineError> {
         if self.may_get_greeting {
             let Some(len) = memchr::memchr(b'\n', input) else { return Ok(input.len()) };
@@ -137,10 +141,11 @@ impl PeerSession {
         Ok(input.len() - consumed.len)
     }
 
-    /// Gives the messages that these bytes complete to the state machine.
+    /// Gives the state machine the messages that `input` completes.
     pub(crate) fn handle_input(&mut self, input: &[u8], replies: &mut Replies) -> Next {
         let mut messages = std::mem::take(&mut self.messages);
         let outcome = self.read(input, &mut messages).map(|rest_len| replies.keep_rest(rest_len));
+        // If the peer opened the connection, its first message identifies the link.
         if let Some(Err(why)) = messages.first().map(|first| self.learn_link(first, replies)) {
             replies.buffer().extend_from_slice(&refusal_line(why));
             return Next::Close;
@@ -148,7 +153,7 @@ impl PeerSession {
         if let Some(link) = self.link
             && !messages.is_empty()
         {
-            // Leases depend on lease renewals, so lease renewals do not wait behind writes.
+            // Leases depend on their renewals, so a renewal takes the lock without yielding.
             let has_lease_renewal =
                 messages.iter().any(|message| matches!(message, Message::Beacon(_)));
             let give = |core: &mut Core| {
@@ -160,6 +165,8 @@ impl PeerSession {
                 self.node.run_bulk_work(give);
             }
         }
+        // Keep the buffer. An invalid line closes the connection, after the messages before it were
+        // handled.
         messages.clear();
         messages.shrink_to(KEPT_MESSAGE_COUNT_MAX);
         self.messages = messages;

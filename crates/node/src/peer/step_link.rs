@@ -6,7 +6,8 @@
 //! reply:                 the same with that number, and the steps' replies
 //! ```
 //!
-//! Replies come in any order, because a request for locks may wait for a step that was sent after it.
+//! Replies come in any order, because a request for locks may wait for a step that was sent after
+//! it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -24,14 +25,15 @@ use crate::request::steps::Steps;
 /// The longest request: far more than the changes and keys of a transaction.
 const REQUEST_LEN_MAX: usize = 256 << 20;
 
-/// What a bulk string has beside its bytes: `$`, its length, and two line ends.
+/// The overhead of a bulk string: `$`, its length, and two line ends.
 const FRAMING_LEN_MAX: usize = 16;
 
 /// The number of a request, which its reply repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct StepTag(u64);
 
-/// The tag of the requests for a [moment](super::moment_links), which no counter reaches.
+/// The tag of the requests for a [moment](super::moment_links). The counter of ordinary tags never
+/// reaches this value.
 pub(super) const MOMENT_TAG: StepTag = StepTag(u64::MAX);
 
 pub(super) fn frame_of(tag: StepTag, message: impl Wire) -> Vec<u8> {
@@ -41,7 +43,7 @@ pub(super) fn frame_of(tag: StepTag, message: impl Wire) -> Vec<u8> {
     frame
 }
 
-/// Returns the message in a whole frame.
+/// Returns the tag and the message of a complete frame; `None` if the frame is invalid.
 pub(super) fn read_frame<T: Wire>(frame: &[u8]) -> Option<(StepTag, T)> {
     let Ok(Some((resp::Reply::Bulk(bytes), _))) = read_reply(frame) else { return None };
     let (tag, message) = Wire::from_bytes(bytes)?;
@@ -75,14 +77,14 @@ impl StepSession {
         replies.frame_by_session();
         replies.limit_idle(None);
         replies.limit_lines(REQUEST_LEN_MAX);
-        // Locks are held until these arrive, so clients must not delay them.
+        // Transactions hold their locks until these steps arrive, so clients must not delay them.
         replies.exempt_input();
         let sender = replies.sender();
         sender.queue(|out| out.extend_from_slice(b"+OK\r\n"));
         Self { node: Arc::clone(node), sender }
     }
 
-    /// Executes a frame if it is a request for a moment. Returns whether it is.
+    /// Executes `frame` and returns `true` if it is a request for a moment.
     fn answer_moment(&self, frame: &[u8]) -> bool {
         let Some(mut bytes) = frame.splitn(2, |byte| *byte == b'\n').nth(1) else { return false };
         if u64::take(&mut bytes) != Some(MOMENT_TAG.0) {
@@ -95,7 +97,8 @@ impl StepSession {
         true
     }
 
-    /// Leaves a request in the inbox. The thread that ends its last step sends the reply.
+    /// Queues a request's steps in the state machine's inbox. The thread that finishes the last of
+    /// them sends the reply.
     fn begin(&self, tag: StepTag, steps: &Steps) {
         let batch = Outcomes::unordered(steps.len());
         let sender = self.sender.clone();
@@ -131,7 +134,8 @@ impl net::Session for StepSession {
             self.begin(tag, &steps);
         };
         replies.keep_rest(input.len());
-        // This thread must not sync, because requests for locks would wait behind that.
+        // This thread must not sync the disk, because later requests for locks on this link would
+        // wait behind the sync.
         self.node.serve_inbox_without_sync();
         next
     }

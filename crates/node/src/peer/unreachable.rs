@@ -1,7 +1,8 @@
-//! Logs which servers this one cannot connect to, although it should send them copies.
+//! Logs the servers to which this server should replicate, but cannot connect.
 //!
-//! Short failures are normal, because servers are restarted. A failure that lasts for [`LOG_AFTER`] is logged with the address, and
-//! again every [`REPEAT_AFTER`]. The usual cause is an `--advertise` address that other servers cannot reach.
+//! Short failures are normal, because servers are restarted. A failure that lasts for [`LOG_AFTER`]
+//! is logged with the address, and again every [`REPEAT_AFTER`]. The usual cause is an
+//! `--advertise` address that other servers cannot reach.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -10,13 +11,14 @@ use std::time::{Duration, Instant};
 
 use cluster::ServerId;
 
-/// How long a server must be unreachable before this is logged: longer than a crashed server remains a member.
+/// How long a server must be unreachable before this is logged: longer than a crashed server
+/// remains a member.
 const LOG_AFTER: Duration = Duration::from_secs(5);
 
 /// Pause between two log lines about the same server.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
 
-/// After this time without an attempt, a failure counts as a new problem.
+/// After this time without a failed attempt, the next failure counts as a new outage.
 const FORGET_AFTER: Duration = Duration::from_secs(10);
 
 /// The servers that cannot be reached.
@@ -35,7 +37,7 @@ struct Outage {
 impl UnreachablePeers {
     /// Records that a connection could not be made.
     pub(crate) fn note_failure(&self, to: ServerId, address: &str, error: &impl Display) {
-        if self.is_news(to, Instant::now()) {
+        if self.must_log(to, Instant::now()) {
             log::warn!(
                 "cannot reach server {to} at {address}, so it gets no copies from this one: {error}; check its --advertise address"
             );
@@ -51,7 +53,7 @@ impl UnreachablePeers {
     }
 
     /// Records a failure, and returns whether to log it.
-    fn is_news(&self, to: ServerId, now: Instant) -> bool {
+    fn must_log(&self, to: ServerId, now: Instant) -> bool {
         let mut servers = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
         servers.retain(|_, outage| now.duration_since(outage.failed_at) < FORGET_AFTER);
         let first = Outage { since: now, failed_at: now, logged_at: None };
@@ -76,18 +78,18 @@ mod tests {
     fn who_stays_out_of_reach_is_told_after_a_while_and_again_every_minute() {
         let (peers, start, server) = (UnreachablePeers::default(), Instant::now(), ServerId(1));
         let told: Vec<u64> = (0..=130)
-            .filter(|second| peers.is_news(server, start + Duration::from_secs(*second)))
+            .filter(|second| peers.must_log(server, start + Duration::from_secs(*second)))
             .collect();
         assert_eq!(told, [5, 65, 125]);
         peers.note_connected(server);
-        assert!(!peers.is_news(server, start + Duration::from_secs(131)), "it is counted anew");
+        assert!(!peers.must_log(server, start + Duration::from_secs(131)), "it is counted anew");
     }
 
     #[test]
     fn failures_with_a_long_time_between_them_are_none_to_tell() {
         let (peers, start) = (UnreachablePeers::default(), Instant::now());
         for minute in 0..10 {
-            assert!(!peers.is_news(ServerId(1), start + minute * Duration::from_secs(60)));
+            assert!(!peers.must_log(ServerId(1), start + minute * Duration::from_secs(60)));
         }
     }
 }

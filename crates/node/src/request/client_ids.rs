@@ -1,22 +1,23 @@
-//! The client ids under which writes are numbered, so that a repeated one is executed once (R24).
+//! Lends client ids to connections. A write carries such an id and a request number, by which a
+//! primary recognises a retry and executes the write only once (R24).
 
 use std::sync::{Arc, Mutex, PoisonError};
 
 use cluster::{Event, SlotId};
 
 use crate::node::Node;
-use crate::storage::adapter::{engine_slot, ring_slots};
+use crate::storage::conversions::{engine_slot, ring_slots};
 
 /// Most slots in which one step of the state machine removes a client's entries.
 const FORGET_COUNT_MAX: usize = 64;
 
-/// Client ids that no connection uses now, each with its last number. Later connections use them
-/// again, so that servers need not remember an id for each.
+/// Client ids that no connection uses now, each with its last request number. Later connections
+/// reuse them, so that servers need not remember an id for every connection.
 #[derive(Debug, Default)]
 pub(super) struct FreeIds(Mutex<Vec<(u64, u64)>>);
 
 impl FreeIds {
-    /// Returns an id for a new connection.
+    /// Returns a client id for a new connection, with the last request number used under that id.
     pub(super) fn take(&self) -> (u64, u64) {
         let free = self.0.lock().unwrap_or_else(PoisonError::into_inner).pop();
         free.unwrap_or_else(|| (fastrand::u64(1..), 0))
@@ -31,8 +32,9 @@ impl FreeIds {
 impl Node {
     /// Tells the state machine that a client no longer needs its request ids.
     ///
-    /// Only the slots that remember the client are told, a few at a time, so that the lock is held only briefly.
-    /// Writes that are still under way leave entries, which expire by age.
+    /// Only the slots that remember the client get the event, a few at a time, so that the state
+    /// machine's lock is held only briefly. Writes that are still in flight leave entries behind,
+    /// which expire by age.
     pub fn forget(self: &Arc<Self>, client: u64) {
         let all = ring_slots(self.store.slots_with_requests());
         let knows = |slot: &SlotId| self.store.request(engine_slot(*slot), client).is_some();

@@ -1,8 +1,9 @@
-//! Hosts the [batches](cluster::execution::batch) of this server's clients.
+//! Coordinates the [batches](cluster::execution::batch) of this server's clients. A batch runs
+//! requests as one transaction at the client's server, so they can use keys of any slot.
 //!
-//! A connection's thread steps the batch, has its steps sent (`steps.rs`), waits for their replies,
-//! and runs the requests. When a run waits for a record, the same thread steps the batch further,
-//! from within the run.
+//! A connection's thread drives the batch's state machine: it sends the transaction's steps to the
+//! primaries (`steps.rs`), waits for their replies, and runs the requests. When a run needs a
+//! record that it lacks, the same thread drives the state machine from within the run.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -27,16 +28,17 @@ use crate::request::steps::{
 };
 use crate::{clock, simulation, wall_clock};
 
-/// A run that waits so long for other servers' answers is long, like a script of that time (R88).
+/// A run that waits this long for other servers makes its attempt *long*, as a script does that
+/// computes for that time (R88). A long attempt prolongs its locks (R61).
 const LONG_WAIT: Duration = Duration::from_millis(100);
 
-/// A batch under way, for requests of type `R`.
+/// Drives one batch of requests of type `R` to its outcome.
 pub(super) struct Coordinator<'a, H, R> {
     host: &'a Arc<H>,
     pub(super) batch: Batch<'a, Address>,
     kept_locks: KeptLocks,
     raise_claim: &'a mut dyn FnMut(usize) -> bool,
-    /// What the transaction has not been told yet.
+    /// The events that the transaction has not been given yet.
     events: Vec<TxnEvent>,
     actions: Vec<TxnAction>,
     round: SentRound,
@@ -46,7 +48,7 @@ pub(super) struct Coordinator<'a, H, R> {
     request: PhantomData<R>,
 }
 
-/// Why the transaction is stepped no further for now.
+/// Why the coordinator stops stepping the transaction for now.
 enum Turn {
     Run { now_us: u64 },
     Resume(Option<Supply>),
@@ -96,7 +98,8 @@ impl<'a, H: RequestHost, R: BatchRequest> Coordinator<'a, H, R> {
         }
     }
 
-    /// Gives the transaction an event, and steps it until it is the request's turn.
+    /// Gives the transaction an event, and steps it until a request must run or resume, or the
+    /// transaction ends.
     fn drive(&mut self, event: TxnEvent) -> Turn {
         if self.kept_locks.take_long() {
             self.events.push(TxnEvent::ProvedLong);
@@ -104,7 +107,7 @@ impl<'a, H: RequestHost, R: BatchRequest> Coordinator<'a, H, R> {
         self.events.push(event);
         loop {
             if let Some(turn) = self.step() {
-                // What may still come belongs to an attempt that has ended.
+                // Any reply that is still outstanding belongs to an attempt that has ended.
                 self.round = SentRound::default();
                 return turn;
             }
@@ -130,6 +133,8 @@ impl<'a, H: RequestHost, R: BatchRequest> Coordinator<'a, H, R> {
             self.batch.step(now, event, view, &mut shared, &mut self.actions);
         }
         self.kept_locks.follow(self.batch.transaction(), &self.actions, now);
+        // Sort the actions: steps whose replies are awaited, steps whose replies are not, and what
+        // this thread does itself.
         let is_awaited = |action: &&TxnAction| matches!(action, TxnAction::Send(..));
         let mut awaited = Vec::with_capacity(self.actions.iter().filter(is_awaited).count());
         let mut unawaited = Vec::new();
@@ -143,8 +148,9 @@ impl<'a, H: RequestHost, R: BatchRequest> Coordinator<'a, H, R> {
                 TxnAction::Settle(settlement) => host.settle(settlement),
                 TxnAction::WakeAt(at) => self.wake_at = at,
                 TxnAction::Claim(len) => {
-                    // On a standalone server a claim first queues the leader's held replies, which may wait
-                    // for its client. Nobody else must wait for that.
+                    // On a standalone server, claiming memory first queues the replies that the
+                    // leader's connection holds back, which may wait for the leader's client. The
+                    // group's other connections must not wait for that client.
                     let may_claim = !shared.routing.is_standalone || !self.batch.is_shared();
                     let is_claimed = may_claim && (self.raise_claim)(len);
                     self.events.push(if is_claimed {
@@ -159,11 +165,13 @@ impl<'a, H: RequestHost, R: BatchRequest> Coordinator<'a, H, R> {
                 TxnAction::End(outcome) => return Some(Turn::End(outcome)),
             }
         }
+        // Send the steps, together for each server.
         if !unawaited.is_empty() {
             send_in_background(host, unawaited, &map);
         }
         if !awaited.is_empty() {
-            // This thread may sync for its steps. If that hangs, the locks must end.
+            // This thread may sync the disk for its steps. Stop the ticker's renewals, so that the
+            // locks expire if that sync hangs.
             self.kept_locks.set_busy(None);
             self.round = send_round(host, awaited, &map, &mut self.events);
         }
@@ -171,8 +179,8 @@ impl<'a, H: RequestHost, R: BatchRequest> Coordinator<'a, H, R> {
     }
 }
 
-/// Calls `work` in the middle of a run. It may step the state machine, which executes other
-/// requests, so nothing of the run may stay with the thread.
+/// Calls `work` in the middle of a run. `work` may step the state machine, which executes other
+/// requests on this thread. So the run's thread-local state is set aside meanwhile.
 fn outside_the_run<R: BatchRequest, T>(work: impl FnOnce() -> T) -> T {
     R::suspend_run(|| records::held_time::in_the_present(work))
 }
@@ -182,7 +190,8 @@ impl<H: RequestHost, R: BatchRequest> RunHost for Coordinator<'_, H, R> {
         self.host.borrow_map().slot(slot).is_member(self.host.requests().routing.own)
     }
 
-    /// No sync is awaited: a page counts only with its head's version, which a step reads too.
+    /// Waits for no sync: a page is valid only together with its head's version, and a step reads
+    /// that version too.
     fn read_copy(&mut self, slot: SlotId, read: &Read, check: CopyCheck) -> Option<Answer> {
         if check != CopyCheck::None && !self.has_copy(slot) {
             return None;
@@ -226,7 +235,7 @@ impl Shared<Address> for &RequestState {
     }
 }
 
-/// Returns a batch's plan with what this server adds.
+/// Completes a batch's plan with this server's id and limits.
 pub(super) fn complete_plan(shared: &RequestState, plan: Plan, quota_len: usize) -> Plan {
     Plan {
         small_len_max: Some(LARGE_REPLY_LEN.min(quota_len)),
@@ -237,7 +246,7 @@ pub(super) fn complete_plan(shared: &RequestState, plan: Plan, quota_len: usize)
 }
 
 impl Node {
-    /// Returns what this server has counted of transactions.
+    /// Returns this server's counts of transactions.
     pub fn transaction_counts(&self) -> TransactionCounts {
         self.inspect(|core| core.machine().transaction_counts(clock::now()))
     }

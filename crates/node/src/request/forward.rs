@@ -1,47 +1,52 @@
-//! Forwards tries whose primary is another server, and chooses the lane for them.
+//! Forwards tries whose primary is another server, and chooses their *lane*: the class of links
+//! that they share with similar requests.
 //!
-//! The router has named that server. The front end writes the bytes, `peer/forwarding.rs` carries
-//! them, and the other server executes them in `local.rs`.
+//! The router has chosen the server. The front end encodes the requests, `peer/forwarding.rs`
+//! carries them, and the other server executes them in `local.rs`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use cluster::{Map, ServerId};
+use cluster::{Durability, Map, ServerId};
 
 use crate::node::Node;
 use crate::peer::forwarding::{Lane, Route};
-use crate::request::front_end::{Attempt, RoutedRequest, Tries};
+use crate::request::front_end::{AnyWay, Attempt, Tries};
 use crate::request::outcomes::ReplyTo;
 
 /// Writes to one server count as large from this many bytes on, as they do for credit.
 const LARGE_WRITES_LEN: usize = 64 << 10;
 
-/// They count as huge from this many bytes on: a server of version 0.1.1 may close the connection.
+/// Writes count as huge from this many bytes on. They have their own lane, because a server of
+/// version 0.1.1 may close the link on which they arrive.
 const HUGE_WRITES_LEN: usize = 16 << 20;
 
 impl Node {
     /// Sends one connection's tries to their primary, in one write. It does not wait.
-    pub(super) fn forward_tries(
+    pub(super) fn forward_tries<R: AnyWay>(
         self: &Arc<Self>,
         to: ServerId,
         map: &Map,
-        tries: &Tries<'_, impl RoutedRequest>,
+        tries: &Tries<'_, R>,
     ) {
         let Some((first_index, _, first)) = tries.iter().next() else { return };
         let mut bytes = Vec::new();
-        for (_, request, attempt) in tries.iter() {
-            request.write_forwarded(attempt, &mut bytes);
-        }
+        R::write_round(tries.iter().map(|(_, request, attempt)| (request, attempt)), &mut bytes);
         let count = tries.tries.len();
         self.requests.forwarded_count.fetch_add(count as u64, Ordering::Relaxed);
-        let lane = lane_for(first, bytes.len());
+        let is_relaxed = tries.iter().all(|(_, it, _)| it.durability() != Durability::Synced);
+        let lane = match lane_for(first, bytes.len()) {
+            Lane::Writes if is_relaxed => Lane::RelaxedWrites,
+            lane => lane,
+        };
         let connection_number = tries.outcomes.connection_number();
         let reply_to = ReplyTo::new(tries.outcomes, first_index..first_index + count);
         self.forward(Route { to, map, lane, connection_number }, &bytes, reply_to);
     }
 }
 
-/// Returns the lane for tries of `len` bytes. They stay together, so the first one decides.
+/// Returns the lane for tries of `len` bytes in total. They all take one lane, so the first try
+/// stands for the others.
 fn lane_for(first: Attempt, len: usize) -> Lane {
     if len >= HUGE_WRITES_LEN {
         Lane::HugeWrites

@@ -1,4 +1,5 @@
-//! What a front end implements to have its requests executed anywhere in the cluster.
+//! The traits that keep the path of a request independent of any client protocol. A front end
+//! implements them, and can then have its requests executed anywhere in the cluster.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use cluster::execution::batch::{BatchMember, BatchTime};
 use cluster::execution::read::Unanswered;
 use cluster::router::{Grouping, Route};
 use cluster::txn::Plan;
-use cluster::{Records, Reply, Write, router};
+use cluster::{Durability, Records, Reply, Write, router};
 use net::SMALL_REPLY_LEN;
 
 use crate::node::Node;
@@ -21,33 +22,33 @@ use crate::request::server::ServerView;
 /// How a request is tried.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Attempt {
-    /// Whether it is executed in order with writes. Otherwise it is a read.
+    /// Whether the request is executed in order with writes. Otherwise it is a read.
     pub is_update: bool,
-    /// The client's id and number (R24).
+    /// The client's id and the request's number, by which a retry is executed only once (R24).
     pub request: Option<(u64, u64)>,
     /// Whether an earlier try may have been executed, or may still be.
     pub is_retry: bool,
     /// Whether memory for large values is claimed.
     pub may_be_large: bool,
-    /// Whether it is the first of those that a connection sends to this server together.
+    /// Whether this is the first of the tries that a connection sends to this server together.
     pub is_first: bool,
-    /// The memory that its reply may take.
+    /// The memory that the reply may take.
     pub quota: Quota,
 }
 
-/// How the scripts of a batch of one run.
+/// The settings for the scripts of a request that is the only one in its batch.
 pub struct ScriptSettings {
-    /// All runs of the request draw the same random numbers (R60).
+    /// The seed of random numbers, so that all runs of the request draw the same ones (R60).
     pub seed: u64,
-    /// The processor time of a long script.
+    /// The processor time limit of a long script.
     pub long_limit: Duration,
     /// Whether the request has proved long before this run.
     pub is_long: bool,
-    /// Says that it proves long during the run, so its locks must be prolonged (R61).
+    /// Called when the request proves long during the run, so that its locks are prolonged (R61).
     pub on_long: Rc<dyn Fn()>,
 }
 
-/// A request as this server's reads and short writes need it.
+/// What this server needs from a request to execute it as a read or a short write.
 pub trait LocalRequest {
     /// Returns what the router must know of the request.
     fn route(&self) -> Route;
@@ -66,7 +67,7 @@ pub trait LocalRequest {
         false
     }
 
-    /// Returns whether its reads count as uses of their keys (R94).
+    /// Returns whether the request's reads count as uses of their keys, for eviction (R94).
     fn is_use(&self) -> bool {
         true
     }
@@ -86,35 +87,52 @@ pub trait LocalRequest {
         0
     }
 
+    /// Returns when the request's writes may be answered.
+    fn durability(&self) -> Durability {
+        Durability::Synced
+    }
+
     /// Returns the request as an operation of the state machine.
     fn task(&self, attempt: Attempt) -> Task<'_>;
 
-    /// Returns the reply to the request as a read, by this server's permits.
+    /// Executes the request as a read, by this server's permits, and returns the reply.
     ///
     /// # Errors
-    /// The request must go another way.
+    /// `NotNow` if this server may not answer now, or needs a claim of memory first. `Left` if the
+    /// request needs a batch.
     fn read(&self, node: &Node, attempt: Attempt) -> Result<Vec<u8>, Unanswered>;
 }
 
-/// A request as its connection's router needs it.
+/// What a connection's router needs from a request.
 pub trait RoutedRequest {
     /// Appends the request as another server expects it, in Redis's protocol.
     fn write_forwarded(&self, attempt: Attempt, out: &mut Vec<u8>);
 
+    /// Appends the tries of a round that go to one server. An implementation may write their common
+    /// parts only once.
+    fn write_round<'r>(tries: impl Iterator<Item = (&'r Self, Attempt)>, out: &mut Vec<u8>)
+    where
+        Self: Sized + 'r,
+    {
+        for (request, attempt) in tries {
+            request.write_forwarded(attempt, out);
+        }
+    }
+
     /// Returns what the outcome of a try means for the router.
     fn understand(&self, outcome: OperationOutcome) -> router::TryOutcome;
 
-    /// Tells the request the time, because it has waited.
+    /// Updates the request's time after it has waited.
     fn set_time(&mut self, now_ms: u64);
 
-    /// Names the request's keys anew if a database has changed its form (R106). Returns whether it
-    /// has, so that its route may be another.
+    /// Renames the request's keys if a database has changed its form, pinned or spread (R106).
+    /// Returns whether a form has changed, in which case the route may have changed too.
     fn follow_forms(&mut self, _server: &impl ServerView) -> bool {
         false
     }
 }
 
-/// A request as a batch needs it. The defaults are those of a request that never joins a group.
+/// What a batch needs from a request. The defaults are those of a request that never joins a group.
 pub trait BatchRequest {
     /// Returns the thresholds of a batch that has only this request.
     fn batch_budget(&self) -> Budget {
@@ -137,7 +155,7 @@ pub trait BatchRequest {
         Grouping::Never
     }
 
-    /// Returns whether the request changes a part of a string. It is quicker than `grouping`.
+    /// Returns whether the request changes a part of a string. This is cheaper than `grouping`.
     fn is_edit(&self) -> bool {
         false
     }
@@ -158,7 +176,7 @@ pub trait BatchRequest {
     }
 }
 
-/// A request that can take any way, at any server.
+/// A request that any server can execute in any way: as a read, a short write or a batch.
 pub trait AnyWay: LocalRequest + RoutedRequest + BatchRequest {}
 
 impl<R: LocalRequest + RoutedRequest + BatchRequest> AnyWay for R {}
@@ -175,7 +193,7 @@ pub struct Tries<'t, R> {
 }
 
 impl<'t, R> Tries<'t, R> {
-    /// Returns for each try the position of its outcome, its request, and how it is made.
+    /// Returns each try's position in the outcomes, its request, and its [`Attempt`].
     pub fn iter(&self) -> impl Iterator<Item = (usize, &'t R, Attempt)> + Clone + use<'t, R> {
         let Self { tries, first_index, requests, quota, .. } = *self;
         tries.iter().enumerate().map(move |(position, tried)| {
@@ -184,7 +202,7 @@ impl<'t, R> Tries<'t, R> {
                 is_update,
                 request,
                 is_retry,
-                // Nothing is claimed for a small reply that has only been put off to this round.
+                // A small reply that was only postponed to this round has no claim.
                 may_be_large: claimed_len >= SMALL_REPLY_LEN,
                 is_first: position == 0,
                 quota: Quota { share_len: quota.share_len.saturating_add(claimed_len), ..quota },
@@ -202,7 +220,7 @@ impl Attempt {
         Task::Put(Write { expires_at_ms, ..self.write(key, value) })
     }
 
-    /// Returns the same with a time to live, which counts from when the value is stored.
+    /// Like [`put`](Self::put), with a time to live that counts from when the value is stored.
     #[must_use]
     pub fn timed_put<'a>(self, key: &'a [u8], value: &'a [u8], ttl_ms: u64) -> Task<'a> {
         Task::Timed { write: self.write(key, value), ttl_ms, is_blind: true }
@@ -216,11 +234,11 @@ impl Attempt {
 
 /// The front end of a connection.
 pub trait Client<R> {
-    /// Takes the reply to the next request. `may_repeat` says that it is a refusal after which the
-    /// client may send its whole pipeline again.
+    /// Takes the reply to the next request. If `may_repeat` is set, the reply is a refusal after
+    /// which the client may send its whole pipeline again.
     fn reply(&mut self, request: &R, reply: Reply, may_repeat: bool);
 
-    /// Says that the replies that follow must not be sent before this position is synced.
+    /// Holds the following replies back until this position is synced.
     fn hold(&mut self, position: u64);
 
     /// Returns the bytes that the replies of the next round may have without a claim.
@@ -231,7 +249,8 @@ pub trait Client<R> {
     /// Waits for memory for the next reply. Returns `false` if the client is gone.
     fn claim(&mut self, len: usize) -> bool;
 
-    /// Raises the claim for the next reply to `len`, if that needs no waiting. Returns whether it has.
+    /// Raises the claim for the next reply to `len`, if that needs no waiting. Returns whether the
+    /// claim was raised.
     #[doc(hidden)]
     fn raise_claim(&mut self, _len: usize) -> bool {
         false

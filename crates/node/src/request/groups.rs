@@ -1,5 +1,6 @@
-//! Runs [groups](cluster::execution::batch) for this server's clients. The leader's thread coordinates
-//! the transaction and runs all members, while the other connections' threads wait.
+//! Runs [groups](cluster::execution::batch) for this server's clients: requests that wait for the
+//! same keys, and commit as one transaction. The first connection of a group leads it. Its thread
+//! coordinates the transaction and runs all members, while the other connections' threads wait.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,7 +22,7 @@ use crate::request::server::{RequestHost, RequestState, ServerView};
 use crate::simulation::GroupEnd;
 use crate::{clock, simulation};
 
-/// So many keys of requests need no allocation. The scripts of job queues have about a dozen.
+/// Lists of up to this many keys need no allocation. The scripts of job queues have about a dozen.
 const USUAL_KEY_COUNT: usize = 16;
 
 /// The groups of a server.
@@ -32,7 +33,8 @@ pub(super) struct Groups {
     member_count: AtomicU64,
 }
 
-/// Makes later requests for the same keys wait and form a group, until it is dropped.
+/// A guard that marks keys as in use. Until it is dropped, later requests for these keys wait and
+/// form a group.
 #[derive(Debug)]
 pub(super) struct KeysInUse {
     groups: Arc<Groups>,
@@ -56,15 +58,18 @@ impl Drop for KeysInUse {
     }
 }
 
-/// Returns whether requests may form groups now. On a full disk each must be judged by itself
-/// (R65), and on a standalone server without syncs nobody waits: only edits gain there.
+/// Returns whether requests may form groups now. They may not while this server, or one that shares
+/// slots with it, is full, because each request must then be admitted by itself (R65). On a
+/// standalone server without syncs no request waits, so a group pays only if several of the
+/// requests edit strings.
 pub(super) fn forms_groups(server: &impl ServerView, requests: &[impl AnyWay]) -> bool {
     (!server.requests().waits_for_nobody || requests.iter().filter(|it| it.is_edit()).count() > 1)
         && !server.write_rules().has_full_disk
 }
 
-/// Executes candidates in a group, unless they are quicker without one. In that case it
-/// also returns their keys, which the caller keeps until it has executed them.
+/// Executes the candidates in a group, unless they are quicker without one. In that case nothing is
+/// executed, and the result includes a guard for their keys, which the caller holds until it has
+/// executed the requests itself.
 pub(super) fn execute_in_group<R: AnyWay>(
     host: &Arc<impl RequestHost>,
     connection_number: u64,
@@ -115,7 +120,8 @@ pub(super) fn execute_in_group<R: AnyWay>(
     (result, None)
 }
 
-/// Marks the keys of the requests' footprints as in use, if they go without a group. It copies none.
+/// Marks the keys of the requests' footprints as in use, if the requests can run without a group.
+/// No key is copied.
 fn try_ungrouped(
     shared: &RequestState,
     candidates: &Candidates,
@@ -138,7 +144,7 @@ fn try_ungrouped(
     shared.groups.registry().try_ungrouped(clock::now(), candidates, &keys)
 }
 
-/// Coordinates a group's transactions, and tells all its connections the outcome.
+/// Coordinates a group's transactions, and sends each of its connections the outcome.
 fn lead_group<H: RequestHost, R: AnyWay>(
     host: &Arc<H>,
     batch: Batch<'_, Address>,

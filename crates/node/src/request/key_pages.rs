@@ -1,7 +1,8 @@
-//! Lists and counts keys, from the keydir alone.
+//! Lists and counts keys for `SCAN` and `DBSIZE`, from the keydir alone.
 //!
-//! A [cursor](names::cursors) is a place on the ring. A page has whole slots, and a part of a slot
-//! only if the slot is large. Each slot's keys come from its primary, which knows every acknowledged write.
+//! A [cursor](names::cursors) is a place on the ring. A *page* here is the keys that one call
+//! returns. It covers whole slots, and a part of a slot only if the slot is large. Each slot's keys
+//! come from its primary, which knows every acknowledged write.
 
 use bitcask::reserved::{DATABASE_PREFIX_LEN, is_reserved};
 use bitcask::{KeyCounts, ScanHash};
@@ -11,7 +12,7 @@ use names::cursors::{PAGE_KEY_COUNT_MIN, SLOT_KEY_COUNT_MAX, at_scan_hash, scan_
 use crate::compat::ring_pages::keep_one_page;
 use crate::node::Node;
 use crate::request::listing::Listed;
-use crate::storage::adapter::engine_slot;
+use crate::storage::conversions::engine_slot;
 
 /// Bits of a cursor.
 const CURSOR_BITS: u32 = 52;
@@ -19,12 +20,14 @@ const CURSOR_BITS: u32 = 52;
 /// The cursor after the last key.
 pub const CURSOR_END: u64 = 1 << CURSOR_BITS;
 
-/// After so many empty slots a page finds all the others at once, which costs about as much.
+/// After this many empty slots, a page finds all other empty slots in one look-up, which costs
+/// about as much as visiting this many.
 const EMPTY_COUNT_MAX: usize = 8;
 
 impl Node {
-    /// Returns about `count` keys of a database from a cursor on, as far as this server is their primary, and the
-    /// next cursor, which is zero at the end. `None`: it is not the primary of the first slot.
+    /// Returns about `count` keys of a database from a cursor on, and the next cursor, which is
+    /// zero at the end. The page stops at a slot that cannot be listed here, such as one whose
+    /// primary is another server. Returns `None` if the cursor's own slot cannot be listed.
     pub fn key_page(&self, database: u8, from: u64, count: usize) -> Option<(Vec<Vec<u8>>, u64)> {
         let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
         let mut keys = Vec::new();
@@ -62,8 +65,8 @@ impl Node {
         Some((keys, next))
     }
 
-    /// Returns a small slot's names whole, and one page of a large one's, with the next cursor if the
-    /// slot has more.
+    /// Returns all names of a small slot, or one page of a large slot's names. Also returns the
+    /// next cursor if the slot has more.
     fn slot_page(
         &self,
         database: u8,
@@ -104,7 +107,7 @@ impl Node {
     }
 
     /// Counts the keys of a database in the slots whose primary this server is. It waits for
-    /// nothing, so it may miss the newest.
+    /// nothing, so it may miss the newest writes.
     pub fn own_key_counts(&self, database: u8) -> KeyCounts {
         self.own_key_counts_by_database().get(usize::from(database)).copied().unwrap_or_default()
     }
@@ -121,7 +124,7 @@ impl Node {
         slots
     }
 
-    /// Returns the first cursor from this one on that is in none of these slots.
+    /// Returns the first cursor at or after `cursor` that lies in none of the skipped slots.
     pub fn skip_slots(&self, cursor: u64, skipped: &SlotSet) -> u64 {
         let slot_len = CURSOR_END / u64::from(self.welcome.slot_count);
         let Some(slot) = self.slot_at(cursor) else { return cursor };
@@ -145,7 +148,8 @@ impl Node {
         counts
     }
 
-    /// Does the same for each database, up to the highest that was used.
+    /// Like [`own_key_counts`](Self::own_key_counts), for each database up to the highest that was
+    /// used.
     pub fn own_key_counts_by_database(&self) -> Vec<KeyCounts> {
         let own = self.map().slots_led_by(self.id);
         self.store.key_counts_by_database(own.iter().map(engine_slot))

@@ -1,4 +1,6 @@
-//! Lists or counts the keys of slots when the state machine says that they are complete (R77).
+//! Makes sure that a list or count of keys misses no acknowledged write (R77). Keys are listed
+//! without the state machine's lock, so the state machine is asked before and after whether the
+//! slot's published keys (those that reads see) are complete.
 
 use std::time::Duration;
 
@@ -6,48 +8,52 @@ use cluster::{ListMark, ListState, SlotId, SlotSet, Version};
 
 use crate::host::machine::Core;
 use crate::node::Node;
-use crate::storage::adapter::ring_slots;
+use crate::storage::conversions::ring_slots;
 use crate::{clock, wall_clock};
 
-/// Pause between two checks whether votes and renewals have ended: a fraction of a sync.
+/// Pause between two checks whether open votes, and writes that may extend a key's expiry, have
+/// ended: a fraction of a sync.
 const CHECK_EVERY: Duration = Duration::from_micros(200);
 
 /// What was found in slots whose keys are complete here.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Listed<T> {
-    /// The slots.
+    /// The slots that were listed.
     pub slots: SlotSet,
-    /// The results for those that may have keys.
+    /// The results for the slots that may have keys.
     pub found: Vec<(SlotId, T)>,
 }
 
 impl Node {
-    /// Lists the quiet slots of this primary. It waits for nothing, and calls `list` only for the slots
-    /// that may have keys of the database (R98).
+    /// Lists the quiet slots of this primary. It waits for nothing, and calls `list` only for the
+    /// slots that may have keys of the database (R98).
     pub(super) fn list_quiet_slots<T>(
         &self,
         database: u8,
         list: impl Fn(SlotId) -> T,
     ) -> Listed<T> {
         let version = self.map().version();
-        // This time comes first: no write after the check renews what had expired by then (R76).
+        // Take the time first: no write after the check renews a value that had expired by then
+        // (R76).
         let now_ms = wall_clock::now_ms();
         let mut slots = self.quiet_led_slots(version);
         let occupied = ring_slots(self.store.slots_with_keys(database));
         let found = occupied.filter(|slot| slots.contains(*slot)).map(|slot| (slot, list(slot)));
         let mut found: Vec<_> = wall_clock::as_of(now_ms, || found.collect());
-        // Like any read, the list counts only if role and leases still hold after it (R13).
+        // Like any read, the list is valid only if this server's role and leases still hold after
+        // it (R13).
         slots.intersect(&self.quiet_led_slots(version));
         if !self.is_synced(self.inspect(Core::next_sync_position)) {
-            // A crash of a standalone server could take back what was seen in the other slots.
+            // A crash of a standalone server could undo what was seen in slots that are not synced.
             slots = slots.iter().filter(|slot| self.is_slot_synced(*slot)).collect();
         }
         found.retain(|(slot, _)| slots.contains(*slot));
         Listed { slots, found }
     }
 
-    /// Returns the quiet slots of this primary, or none if another map is in force.
+    /// Returns the quiet slots of this primary, or none if the map's version is no longer
+    /// `version`.
     fn quiet_led_slots(&self, version: Version) -> SlotSet {
         self.inspect(|core| {
             if core.machine().map().version() == version {
@@ -58,8 +64,8 @@ impl Node {
         })
     }
 
-    /// Waits until the published keys of these slots are complete. Returns the marks of those whose
-    /// keys may be listed.
+    /// Waits until the published keys of these slots are complete. Returns a mark for each slot
+    /// that may be listed, with which the list is confirmed afterwards.
     pub fn begin_lists(&self, slots: &[SlotId]) -> Vec<ListMark> {
         let mut waiting: Vec<_> = self.inspect_stored(|machine, storage| {
             let now = clock::now();
@@ -84,7 +90,8 @@ impl Node {
         }
     }
 
-    /// Returns whether what was listed since a mark is complete. The slot may have been lost.
+    /// Returns whether what was listed since a mark is complete. This server may have lost the slot
+    /// meanwhile.
     pub fn confirm_list(&self, mark: &ListMark) -> bool {
         self.inspect(|core| core.machine().list_state(clock::now(), mark) == ListState::Ready)
     }

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! A request of a few bytes can read, return or rewrite a value of megabytes: `GET`, `EXPIRE`,
-//! `APPEND`. A batch of them would fill the memory and hold the lock for long. So each is postponed
-//! until the client's server has claimed memory for it.
+//! `APPEND`. Many of them together would fill the memory and hold the state machine's lock for
+//! long. So each is postponed until the client's server has claimed memory for it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,19 +27,20 @@ use crate::request::operations::{Operation, Task};
 use crate::request::ordered_reads::{KnownOutcomes, WaitingRead};
 use crate::request::outcomes::{OperationOutcome, Outcomes};
 use crate::request::quota::RoundReplies;
-use crate::storage::adapter::engine_slot;
+use crate::storage::conversions::engine_slot;
 
 /// Lists of up to so many requests stay on the stack. It is a usual depth of pipelines.
 const USUAL_COUNT: usize = 16;
 
 impl Node {
-    /// Executes tries. Each has the position of its outcome in `batch`. `is_cut` says whether an update
-    /// was postponed, and is kept from call to call: those behind it must not overtake it.
+    /// Executes tries. Each comes with the position of its outcome in `batch`. `is_halted` is set
+    /// when a try is postponed, so that later tries of its round are refused and do not overtake
+    /// it. The caller keeps the flag from call to call.
     pub fn try_here<'r, R: LocalRequest + 'r>(
         self: &Arc<Self>,
         tries: impl Iterator<Item = (usize, &'r R, Attempt)> + Clone,
         batch: &Arc<Outcomes>,
-        is_cut: &mut bool,
+        is_halted: &mut bool,
     ) {
         let slot = |request: &R| request.route().slot;
         let keys = tries.clone().map(|(_, request, _)| (slot(request), request.key()));
@@ -55,22 +56,25 @@ impl Node {
             if attempt.is_first {
                 // A new round has its own order, and its own quota.
                 replies = RoundReplies::default();
-                *is_cut = false;
+                *is_halted = false;
                 is_leading = true;
             }
+            // While permits have answered all earlier tries, an update that does not write may be
+            // answered by a permit too, without the state machine's lock.
             if is_leading
                 && attempt.is_update
                 && request.route().access != Access::Write
-                && !replies.would_pass(attempt.quota, 0)
+                && !replies.would_exceed(attempt.quota, 0)
                 && let Some(outcome) = self.try_as_read(request, attempt)
             {
-                *is_cut = matches!(outcome, OperationOutcome::Replied(Reply::Refused(_)));
-                is_leading = !*is_cut;
+                *is_halted = matches!(outcome, OperationOutcome::Replied(Reply::Refused(_)));
+                is_leading = !*is_halted;
                 replies.add_outcome(&outcome);
                 ended.push((index, outcome));
                 continue;
             }
-            // Reads at this server's replicas are of other slots, so they have no order with updates.
+            // Reads at this server's replicas are of other slots, so they have no order with
+            // updates.
             is_leading &= !attempt.is_update;
             let task = if attempt.is_update { Some(request.task(attempt)) } else { None };
             let len = match task {
@@ -79,8 +83,9 @@ impl Node {
                 Some(_) => self.fetch_short_values(request),
                 None => self.stored_len(request),
             };
-            if let Some(outcome) = postpone(request, attempt, len, *is_cut, &mut replies) {
-                *is_cut = true;
+            // Postpone the try, refuse it, or add it to the updates or the reads.
+            if let Some(outcome) = postpone(request, attempt, len, *is_halted, &mut replies) {
+                *is_halted = true;
                 is_leading = false;
                 ended.push((index, outcome));
             } else if len.max(task.map_or(0, Task::value_len)) >= LARGE_REPLY_LEN
@@ -91,15 +96,17 @@ impl Node {
                 if len > CACHED_LEN_MAX && request.route().may_run_long {
                     self.fetch_long_values(request, &mut buf);
                 }
-                updates.push(Operation { index, slot: slot(request), task });
+                let durability = request.durability();
+                updates.push(Operation { index, slot: slot(request), task, durability });
             } else {
                 reads.push(WaitingRead { index, request, attempt });
             }
         }
+        // Submit the updates together, and then answer the reads.
         if !updates.is_empty() {
             self.submit(updates.iter().copied(), batch);
         }
-        *is_cut |= self.read_in_order(&reads, &mut ended, batch);
+        *is_halted |= self.read_in_order(&reads, &mut ended, batch);
         if !ended.is_empty() {
             batch.add(ended, None);
         }
@@ -120,8 +127,9 @@ impl Node {
         });
     }
 
-    /// Adds up what `len_of` returns for the keys whose values a request reads. A long string counts
-    /// for nothing if a command needs only its outline. A script may need more than it has so far.
+    /// Adds up `len_of` over the keys whose values a request reads. A long string counts as zero if
+    /// a command needs only its outline. A script's strings count in full, because the script may
+    /// need more than the outlines that it has needed so far.
     fn sum_lens(
         &self,
         request: &impl LocalRequest,
@@ -149,20 +157,22 @@ impl Node {
         })
     }
 
-    /// Reads each long value once. The engine does not keep it, but the operating system does.
+    /// Reads each long value once, so that the operating system caches it. The engine's own cache
+    /// does not keep long values.
     fn fetch_long_values(&self, request: &impl LocalRequest, buf: &mut Vec<u8>) {
         let mut skipped: BTreeSet<_> = request.outline_keys().into_iter().map(Vec::from).collect();
         self.visit_keys(request, |slot, key| {
             if self.record_len(slot, key) > CACHED_LEN_MAX && skipped.insert(key.to_vec()) {
-                // The run decides whether its reads are uses (R94).
+                // Prefetching is no use of the key for eviction. The run decides whether its own
+                // reads are (R94).
                 bitcask::counting_uses(false, || drop(self.store.get(engine_slot(slot), key, buf)));
             }
         });
     }
 }
 
-/// Counts the memory of a command for one string, which reads `stored_len` bytes. Returns whether it
-/// may be executed (R78). Any other request counts its memory as it runs.
+/// Reserves the memory of a command for one string, which reads `stored_len` bytes. Returns whether
+/// the command may be executed (R78). Any other request counts its memory as it runs.
 #[cold]
 fn holds_memory(
     request: &impl LocalRequest,
@@ -181,7 +191,8 @@ fn holds_memory(
         _ => LargeValue::Read(stored_len),
     };
     let Some(held) = SPARE.hold(value) else {
-        // An earlier try may have committed, and only this one can find that out.
+        // A retry is executed even without the memory: an earlier try may have committed, and only
+        // executing the retry can find that out.
         return attempt.is_retry;
     };
     batch.keep(held);
@@ -195,10 +206,11 @@ fn postpone(
     request: &impl LocalRequest,
     attempt: Attempt,
     len: usize,
-    is_cut: bool,
+    is_halted: bool,
     replies: &mut RoundReplies,
 ) -> Option<OperationOutcome> {
-    // What a long request reads says nothing about its reply, which has a share of its own.
+    // What a request that may run long reads says nothing about the length of its reply. That reply
+    // is limited by the request's own share of the quota.
     let (large_len, reply_len) = if request.route().may_run_long {
         (LARGE_REPLY_LEN, 0)
     } else {
@@ -206,9 +218,9 @@ fn postpone(
     };
     if len >= large_len && !attempt.may_be_large {
         Some(OperationOutcome::Large(len))
-    } else if is_cut {
+    } else if is_halted {
         Some(OperationOutcome::refused(Refusal::Stopped))
-    } else if replies.would_pass(attempt.quota, reply_len) {
+    } else if replies.would_exceed(attempt.quota, reply_len) {
         Some(OperationOutcome::Large(reply_len))
     } else {
         replies.add(reply_len);

@@ -1,7 +1,7 @@
-//! Renews the locks of transactions whose own threads are too busy for that (R61).
+//! Keeps a busy transaction from losing its locks, which expire unless they are renewed (R61).
 //!
-//! A coordinator renews its locks whenever it waits for steps. While it runs a script or sorts a
-//! million keys, the ticker does.
+//! A coordinator renews its locks whenever it waits for steps. While its thread runs a script or
+//! sorts a million keys, the server's ticker thread renews them instead.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -13,23 +13,25 @@ use crate::clock;
 use crate::node::Node;
 use crate::request::steps::send_in_background;
 
-/// How long a thread may be busy besides the time of its scripts. After that it probably hangs at
-/// a disk, and its keys must become free.
+/// How long a thread may be busy, besides the time of its scripts. After that it is probably stuck
+/// on a disk, and its keys must be released.
 const BUSY_MAX: Duration = Duration::from_secs(10);
 
-/// The transactions of a server.
+/// The locks of all transactions that this server coordinates.
 #[derive(Debug, Default)]
 pub(super) struct LockKeeper(Mutex<Vec<Weak<Mutex<Locks>>>>);
 
-/// A transaction's part. Its renewals end when the last clone is dropped.
+/// One transaction's entry in the [`LockKeeper`]. Its renewals end when the last clone is dropped.
 #[derive(Clone)]
 pub(super) struct KeptLocks(Arc<Mutex<Locks>>);
 
 #[derive(Debug, Default)]
 struct Locks {
+    /// The step that renews the locks.
     renewal: Option<Step>,
-    /// The renewal of a long attempt, and from when on the present run makes it one.
+    /// The step that renews the locks of a long attempt.
     long_renewal: Option<Step>,
+    /// The time from which the current run makes the attempt long, so that `long_renewal` is sent.
     long_from: Option<Time>,
     slots: Vec<SlotId>,
     renewed_at: Time,
@@ -49,17 +51,18 @@ impl LockKeeper {
 }
 
 impl KeptLocks {
-    /// Says since when the thread has been computing, or that it sends steps and waits for them.
+    /// Sets the time since which the thread has been computing; `None` while it sends steps and
+    /// waits for them.
     pub(super) fn set_busy(&self, since: Option<Time>) {
         lock(&self.0).busy_since = since;
     }
 
-    /// Makes the attempt long at this time, unless it is so earlier.
+    /// Makes the attempt long at `at`, unless a time is set already.
     pub(super) fn set_long_from(&self, at: Time) {
         lock(&self.0).long_from.get_or_insert(at);
     }
 
-    /// Takes that back, unless the time has come.
+    /// Cancels [`set_long_from`](Self::set_long_from), unless its time has come.
     pub(super) fn cancel_long(&self) {
         lock(&self.0).long_from.take_if(|at| *at > clock::now());
     }
@@ -69,8 +72,8 @@ impl KeptLocks {
         lock(&self.0).long_from.take().is_some()
     }
 
-    /// Follows a transaction's locks by its actions. To copy them all would cost too much for a run
-    /// that waits for each key.
+    /// Tracks a transaction's locks by its actions. Copying all locks at each step would cost too
+    /// much for a run that waits for each key.
     pub(super) fn follow(&self, transaction: &Transaction, actions: &[TxnAction], now: Time) {
         let mut locks = lock(&self.0);
         locks.renewal = transaction.renewals().next().map(|(_, step)| step);

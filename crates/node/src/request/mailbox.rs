@@ -9,11 +9,11 @@ use cluster::router::Grouped;
 use crate::request::outcomes::unpark;
 use crate::request::server::{RequestHost, wait_until};
 
-/// What a group tells a connection.
+/// The result that a group's leader sends to one connection.
 #[derive(Debug)]
 pub(super) struct GroupResult {
     pub(super) grouped: Grouped,
-    /// The position that must be synced before the client learns of it.
+    /// The position that must be synced before the client learns of the result.
     pub(super) unsynced: Option<u64>,
 }
 
@@ -24,7 +24,7 @@ struct MailboxState {
     is_closed: bool,
 }
 
-/// The waiting side.
+/// The side on which one connection's thread waits.
 #[derive(Debug)]
 pub(super) struct Mailbox {
     pub(super) connection_number: u64,
@@ -32,7 +32,8 @@ pub(super) struct Mailbox {
     state: Mutex<MailboxState>,
 }
 
-/// The sending side. The wait ends when it is dropped, so also if a leader panics.
+/// The sending side of a mailbox. Dropping it ends the wait for the result, so that wait ends even
+/// if the leader panics.
 #[derive(Debug)]
 pub(super) struct Address(pub(super) Arc<Mailbox>);
 
@@ -46,7 +47,7 @@ impl Mailbox {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for the end of the group before, at most until the deadline.
+    /// Waits until the previous group has ended, at most until the deadline.
     pub(super) fn await_turn(&self, host: &impl RequestHost, deadline: Time) {
         wait_until(host, deadline, || self.lock().has_turn);
     }

@@ -6,6 +6,16 @@
 //!               outcomes   └─▶ coordinator ──▶ steps ──▶ both
 //! ```
 //!
+//! | term | meaning in these files |
+//! |---|---|
+//! | try | one attempt to execute a request |
+//! | round | the tries that a connection's router starts together, and then waits for |
+//! | claim | memory that a connection reserves for a large reply |
+//! | the lock | the lock of the server's state machine |
+//! | permit | the state machine's permission to read a slot without the lock |
+//! | published | visible to reads |
+//! | synced position | a point in a standalone server's writes, for whose sync replies wait |
+//!
 //! | file | what it does |
 //! |---|---|
 //! | `front_end`, `server` | what the path needs from a front end, and from its server |

@@ -29,31 +29,33 @@ use crate::request::server::ServerView;
 use crate::simulation::{self, RunOf};
 use crate::wall_clock;
 
-/// How long the reply to a transaction with an id is kept for a repetition (R47).
+/// How long the reply to a transaction with an id is stored, so that a retry gets the same reply
+/// (R47).
 const REPLY_KEPT_MS: u64 = 120_000;
 
-/// Why the line protocol cannot read a key whose value is a head.
+/// Why the line protocol cannot read a key whose value is the head of a collection.
 pub const COLLECTION_REASON: &str = "the key holds a collection, which only Redis clients can read";
 
-/// Why it cannot read a string of which a page is missing.
+/// Why the line protocol cannot read a string that lacks a page.
 const DAMAGED_REASON: &str = "a page of this key is missing or damaged";
 
-/// The reply to [`MultiKey::Get`] for such a string. No version is so short.
+/// The reply to [`MultiKey::Get`] for a damaged string. No valid reply is this short.
 const DAMAGED_REPLY: &[u8] = b"!";
 
-/// A request of the line protocol for several keys.
+/// A multi-key request of the line protocol.
 #[derive(Debug)]
 pub enum MultiKey<'a> {
     /// `txn`.
     Transaction(Transaction<'a>),
     /// `snapshot`.
     Snapshot(Snapshot<'a>),
-    /// A get that this server cannot answer alone. Its reply is the version and the value, or empty.
+    /// A get that this server cannot answer alone. Its reply is the version and the value, or
+    /// empty.
     #[doc(hidden)]
     Get(Cow<'a, [u8]>),
 }
 
-/// A request on its way.
+/// A [`MultiKey`] request that is being executed.
 #[derive(Debug)]
 pub struct MultiKeyJob<'a> {
     request: MultiKey<'a>,
@@ -64,7 +66,7 @@ pub struct MultiKeyJob<'a> {
     event_classes: Classes,
 }
 
-/// Takes a request's reply, when it is as durable as `--sync` says.
+/// Receives a request's reply, once it is as durable as `--sync` says.
 struct Receiver<'r> {
     node: &'r Node,
     replies: &'r mut Replies,
@@ -73,7 +75,7 @@ struct Receiver<'r> {
 }
 
 impl MultiKey<'_> {
-    /// Returns its keys.
+    /// Returns the request's keys.
     #[must_use]
     pub fn keys(&self) -> Box<dyn Iterator<Item = &[u8]> + '_> {
         match self {
@@ -83,14 +85,14 @@ impl MultiKey<'_> {
         }
     }
 
-    /// Returns whether it would store a value that passes for the head of a collection.
+    /// Returns whether the request would store a value that looks like the head of a collection.
     #[must_use]
     pub fn has_reserved_value(&self) -> bool {
         let Self::Transaction(transaction) = self else { return false };
         transaction.changes.iter().filter_map(|it| it.value.as_deref()).any(names::is_head)
     }
 
-    /// Replaces each of its keys by the name that it has while these databases are pinned.
+    /// Replaces each key by the name that it has while these databases are pinned.
     fn rename(&mut self, pinned: Pinned) {
         let rename = |key: &mut Cow<'_, [u8]>| {
             if pinned.matching(key) != pinned {
@@ -111,7 +113,7 @@ impl MultiKey<'_> {
         matches!(self, Self::Transaction(it) if it.changes.iter().any(|it| it.value.is_some()))
     }
 
-    /// Returns the reply that refuses it.
+    /// Returns the reply that refuses the request.
     fn refusal<'r>(&self, reason: &'r str) -> MultiKeyReply<'r> {
         match self {
             Self::Transaction(_) => MultiKeyReply::TxnError(reason.into()),
@@ -119,7 +121,7 @@ impl MultiKey<'_> {
         }
     }
 
-    /// Executes it, waits for its outcome, and appends its reply.
+    /// Executes the request, waits for its outcome, and appends its reply.
     pub fn answer(mut self, node: &Node, pipeline: &mut Pipeline, replies: &mut Replies) {
         if let Self::Snapshot(Snapshot { keys, .. }) = &mut self {
             // Otherwise a short line could ask for one large value thousands of times.
@@ -178,7 +180,7 @@ impl Node {
     }
 }
 
-/// Returns why a request is refused; `None` if it may succeed soon, or at another server.
+/// Returns the text of a refusal; `None` if the request may succeed soon, or at another server.
 fn reason(refusal: Refusal) -> Option<&'static str> {
     Some(match refusal {
         Refusal::NotResponsible | Refusal::WriteLock | Refusal::Stopped | Refusal::Failed => {
@@ -229,7 +231,7 @@ fn transact(
     }
     let mut announcer = Announcer::new(event_classes, now_ms);
     let mut changed = BTreeSet::new();
-    // Only the last change of a key counts.
+    // Only the last change of each key takes effect.
     for Change { key, value, ttl_ms, .. } in transaction.changes.iter().rev() {
         if !changed.insert(key) {
             continue;
@@ -254,8 +256,8 @@ fn transact(
     Ok(())
 }
 
-/// Gives a key's value to `look`, unless it is a string in pages. That is returned as its version
-/// and its head.
+/// Gives a key's value to `look`, unless it is a string in pages. For such a string it returns the
+/// version and the head instead.
 fn read_unless_paged(
     records: &mut dyn Records,
     key: &[u8],
@@ -271,7 +273,8 @@ fn read_unless_paged(
     Ok(paged)
 }
 
-/// Returns the string of a head, unless it is damaged (R91). The reply has `reply_len` bytes so far.
+/// Reads the string in pages that `head` describes (R91). Returns `None` if it is damaged.
+/// `reply_len` is the length of the reply so far.
 fn read_pages(
     records: &mut dyn Records,
     head: &[u8],
@@ -342,7 +345,7 @@ fn read_item(
     let Some((version, head)) = paged else {
         return Ok(if is_collection { failure(COLLECTION_REASON) } else { None });
     };
-    // The transaction's own limit counts no pages.
+    // The transaction's own limit on bytes read does not count pages, so check it here.
     *values_len += PagedString::parse(&head).map_or(0, |string| string.layout.len);
     if *values_len > READ_LEN_MAX {
         return Ok(reason(Refusal::TooLarge).map(String::from));
@@ -369,13 +372,13 @@ impl<'a> MultiKeyJob<'a> {
         job
     }
 
-    /// Gives the request the names of its keys, and finds the slot of the first.
+    /// Replaces the request's keys by their stored names, and finds the slot of the first.
     fn name_keys(&mut self, server: &impl ServerView) {
         self.request.rename(self.pinned);
         self.slot = server.slot_of(token_of(self.key()));
     }
 
-    /// Executes it, and waits for its outcome. Returns `None` if the client is gone.
+    /// Executes the request, and waits for its outcome. Returns `None` if the client is gone.
     fn execute(
         &mut self,
         node: &Node,

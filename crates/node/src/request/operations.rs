@@ -1,14 +1,15 @@
 //! Operations: what a request asks of the state machine at its primary.
 
 use cluster::txn::Step;
-use cluster::{Compute, SlotId, Update, Write};
+use cluster::{Compute, Durability, SlotId, Update, Write};
 
-/// Most operations that the state machine gets in one step. Each has a bit.
+/// Most operations that the state machine gets in one step. The host tracks them with one bit each.
 pub const BATCH_COUNT_MAX: usize = u128::BITS as usize;
 
 /// An update that still refers to the bytes that a client sent.
 pub trait Program: Compute {
-    /// Returns a copy that can wait. `is_retry` becomes its [`Compute::is_retry`].
+    /// Returns an owned copy, which can wait in a queue. `is_retry` becomes its
+    /// [`Compute::is_retry`].
     fn to_update(&self, is_retry: bool) -> Update;
 }
 
@@ -19,7 +20,8 @@ pub enum Task<'a> {
     Get(&'a [u8]),
     /// Stores or deletes a value without reading it.
     Write(Write<'a>),
-    /// Stores a value without a condition. Its reply may say that it has replaced one when it has not.
+    /// Stores a value without a condition. The reply may report a replaced value even if the key
+    /// had none.
     Put(Write<'a>),
     /// Stores a value whose time to live counts from when it is stored.
     Timed {
@@ -27,16 +29,17 @@ pub enum Task<'a> {
         write: Write<'a>,
         /// The time to live.
         ttl_ms: u64,
-        /// Whether it is a [`Put`](Self::Put) otherwise, and not a [`Write`](Self::Write).
+        /// Whether the task is otherwise like a [`Put`](Self::Put), and not like a
+        /// [`Write`](Self::Write).
         is_blind: bool,
     },
     /// Runs an update.
     Run {
-        /// Its first key.
+        /// The update's first key.
         key: &'a [u8],
         /// The update.
         program: &'a dyn Program,
-        /// The client's id and number (R24).
+        /// The client's id and the request's number, by which a retry is executed only once (R24).
         request: Option<(u64, u64)>,
         /// Whether an earlier try may have been executed.
         is_retry: bool,
@@ -46,7 +49,7 @@ pub enum Task<'a> {
 }
 
 impl Task<'_> {
-    /// Returns about how many bytes of values it brings.
+    /// Returns the approximate size of the task's values in bytes.
     #[inline]
     pub(crate) fn value_len(self) -> usize {
         match self {
@@ -62,25 +65,38 @@ impl Task<'_> {
 /// An operation that refers to the bytes that a client sent. It is copied only if it must wait.
 #[derive(Clone, Copy, Debug)]
 pub struct Operation<'a> {
-    /// The position of its outcome in its batch.
+    /// The position of the operation's outcome in its batch.
     pub index: usize,
-    /// The slot of its key.
+    /// The slot of the operation's key.
     pub slot: SlotId,
-    /// What it does.
+    /// What the operation does.
     pub task: Task<'a>,
+    /// When the operation may be answered, if it writes.
+    pub durability: Durability,
 }
 
-impl Operation<'_> {
-    /// Returns whether it loses no time if it waits for a running sync.
+impl<'a> Operation<'a> {
+    /// Returns an operation whose writes wait for their syncs.
+    #[must_use]
+    #[inline]
+    pub fn new(index: usize, slot: SlotId, task: Task<'a>) -> Self {
+        Self { index, slot, task, durability: Durability::Synced }
+    }
+
+    /// Returns whether the operation needs the next sync anyway, so that waiting for a running sync
+    /// costs it nothing.
     pub(crate) fn needs_sync(&self) -> bool {
         match self.task {
             Task::Get(_) => false,
-            Task::Step(step) => step.is_write(),
-            Task::Write(_) | Task::Put(_) | Task::Timed { .. } | Task::Run { .. } => true,
+            Task::Step(step) => step.needs_sync(),
+            Task::Write(_) | Task::Put(_) | Task::Timed { .. } | Task::Run { .. } => {
+                self.durability == Durability::Synced
+            }
         }
     }
 
-    /// Returns whether it may hold the lock for long: a script, or a command of a collection.
+    /// Returns whether the operation may hold the lock for long: a script, or a command of a
+    /// collection.
     pub(crate) fn may_run_long(&self) -> bool {
         matches!(self.task, Task::Run { program, .. } if program.may_run_long())
     }

@@ -1,26 +1,27 @@
-//! A transaction's optimistic reads by a permit, which need neither the state machine's lock nor
-//! the primary. There is no clock or thread here, so the simulator runs the same code.
+//! Answers a transaction's optimistic reads from this server's copy, by a permit. Such reads need
+//! neither the state machine's lock nor the primary. There is no clock or thread here, so the
+//! simulator runs the same code.
 
 use bitcask::Store;
 use cluster::txn::{Answer, Found, Read};
 use cluster::{Current, Entry, Extent, Lsn, Permits, SlotId, Time, has_just_expired};
 
 use crate::simulation::{self, Delay};
-use crate::storage::adapter::{current, engine_slot};
+use crate::storage::conversions::{current, engine_slot};
 
 /// A record cannot be read.
 #[derive(Clone, Copy, Debug)]
 pub struct Unreadable;
 
-/// The published records of a server. They may change between any two calls.
+/// The published records of a server: those that reads see. They may change between any two calls.
 pub trait Published {
     /// Returns the lsn of a key's newest record, which may be a tombstone.
     fn newest_lsn(&self, slot: SlotId, key: &[u8]) -> Option<Lsn>;
 
-    /// Returns the bytes of that record, or 0 if there is none.
+    /// Returns the length of a key's newest record, or 0 if there is none.
     fn record_len(&self, slot: SlotId, key: &[u8]) -> usize;
 
-    /// Returns whether that record is a value, which may have expired.
+    /// Returns whether a key's newest record is a value, even an expired one.
     fn has_stored_value(&self, slot: SlotId, key: &[u8]) -> bool;
 
     /// Returns the time by which values expire.
@@ -29,7 +30,8 @@ pub trait Published {
     /// Returns whether a key has a value that has not expired.
     fn is_live(&self, slot: SlotId, key: &[u8]) -> Result<bool, Unreadable>;
 
-    /// Returns that value, if its record has at most `len_max` bytes. `buf` is memory for reading it.
+    /// Returns a key's live value. Fails if its record has more than `len_max` bytes, or cannot be
+    /// read. `buf` is memory for reading it.
     fn live_value<'b>(
         &self,
         slot: SlotId,
@@ -38,7 +40,8 @@ pub trait Published {
         buf: &'b mut Vec<u8>,
     ) -> Result<Option<Current<'b>>, Unreadable>;
 
-    /// Does the same, but may return the [outline](names::outlined_len) of a long string.
+    /// Like [`live_value`](Self::live_value), but may return the [outline](names::outlined_len) of
+    /// a long string.
     fn live_outline<'b>(
         &self,
         slot: SlotId,
@@ -76,9 +79,10 @@ pub fn answer_by_permit(
     read.keys.iter().all(|key| forms.admits(key)).then_some(answer)
 }
 
-/// Returns whether a read by a permit, which has found no value, may say so. It may not if a value
-/// has just expired, because only the primary's state machine knows whether a renewal is under way
-/// (R76). Nor may it if the renewal has been published since the read.
+/// Returns whether a read by a permit may report that a key has no value. It may not if the value
+/// expired in the last minute, because only the primary's state machine knows whether a write that
+/// extends the expiry is in flight (R76). Nor may it if the key has a live value by now: such a
+/// write may have been published since the read.
 pub fn may_report_miss(records: &impl Published, slot: SlotId, key: &[u8]) -> bool {
     if !records.has_stored_value(slot, key) || mutant!("an expiry told by a permit") {
         return true;
@@ -88,7 +92,8 @@ pub fn may_report_miss(records: &impl Published, slot: SlotId, key: &[u8]) -> bo
     deadline.is_some_and(|at_ms| at_ms <= now_ms && !has_just_expired(at_ms, now_ms))
 }
 
-/// Answers a read from records that may be old or incomplete, which is enough for a guess (R60).
+/// Answers a read from records that may be old or incomplete. That is enough for a guess, which the
+/// transaction validates when it locks the key (R60).
 pub fn answer_unchecked(records: &impl Published, slot: SlotId, read: &Read) -> Option<Answer> {
     if let Some(len) = read.len_above_limit(|key| records.record_len(slot, key)) {
         return Some(Answer::Large(len));
@@ -98,7 +103,7 @@ pub fn answer_unchecked(records: &impl Published, slot: SlotId, read: &Read) -> 
     Some(Answer::Found(found.collect::<Option<_>>()?, 0))
 }
 
-/// Returns what `read` finds, if the slot's permit stands before and after it.
+/// Returns the result of `read`, if the slot's permit is valid both before and after it.
 pub(super) fn with_permit<T>(
     permits: &Permits,
     slot: SlotId,
@@ -148,7 +153,7 @@ fn find(
         let Current { value, expires_at_ms, version } = found;
         return Some(Found { version, is_live: true, value: Some(value.into()), expires_at_ms });
     } else if records.expires_at_ms(slot, key) > Some(read.now_ms) {
-        // The value was still live at the time of the run. Only the primary returns such a one.
+        // The value was still live at the time of the run. Only the primary can return it.
         return None;
     } else {
         false

@@ -1,4 +1,5 @@
-//! Answers the reads of one round in their order, and gets the permits that they lack.
+//! Answers the reads of one round in their order. A read that lacks a permit must wait for one, and
+//! later reads must not overtake it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,8 @@ use crate::request::operations::{Operation, Task};
 use crate::request::outcomes::{OperationOutcome, Outcomes};
 use crate::request::quota::RoundReplies;
 
-/// How long reads wait for the state machine: far longer than it lets them wait for leases.
+/// How long reads wait for the state machine's replies: far longer than the state machine lets a
+/// read wait for leases.
 const PERMIT_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The outcomes that are known at once, each with its position in its batch.
@@ -39,19 +41,19 @@ impl<R: LocalRequest> WaitingRead<'_, R> {
         !self.request.key().is_empty()
     }
 
-    /// Returns whether it may read several records. It then asks for its permit by itself.
+    /// Returns whether the read may need several records. Such a read asks for its permits itself.
     fn needs_run(&self) -> bool {
         self.request.route().access == Access::Inspect
     }
 
-    /// Returns its outcome, unless this server may not answer it now. A read beyond the round's quota
-    /// is put off, and those behind it are refused.
+    /// Returns the read's outcome, unless this server may not answer it now. A read beyond the
+    /// round's quota is postponed, and those behind it are refused.
     fn answer_within(&self, node: &Arc<Node>, round: &mut ReadRound) -> Option<OperationOutcome> {
         if self.attempt.is_first {
             *round = ReadRound::default();
         }
-        if round.replies.would_pass(self.attempt.quota, 0) {
-            let is_behind = std::mem::replace(&mut round.is_cut, true);
+        if round.replies.would_exceed(self.attempt.quota, 0) {
+            let is_behind = std::mem::replace(&mut round.is_halted, true);
             let put_off = OperationOutcome::Large(0);
             return Some(if is_behind {
                 OperationOutcome::refused(Refusal::Stopped)
@@ -65,8 +67,8 @@ impl<R: LocalRequest> WaitingRead<'_, R> {
         outcome.inspect(|outcome| round.replies.add_outcome(outcome))
     }
 
-    /// Returns the outcome of a read that needs a claim of memory for a string in pages (R91). The
-    /// length of its key's record has not shown that.
+    /// Returns `Large` if the read must first claim memory for a string in pages (R91). The key's
+    /// own record is only the head, so its length does not show the string's size.
     fn postponed(&self, node: &Node) -> Option<OperationOutcome> {
         if self.attempt.may_be_large || !node.has_paged_string(self.slot(), self.request.key()) {
             return None;
@@ -80,6 +82,7 @@ impl<R: LocalRequest> WaitingRead<'_, R> {
             index: self.index,
             slot: self.slot(),
             task: self.request.task(Attempt { quota: self.attempt.quota, ..Attempt::default() }),
+            durability: self.request.durability(),
         }
     }
 }
@@ -88,7 +91,7 @@ impl<R: LocalRequest> WaitingRead<'_, R> {
 #[derive(Default)]
 struct ReadRound {
     replies: RoundReplies,
-    is_cut: bool,
+    is_halted: bool,
 }
 
 /// A key that the state machine reads itself.
@@ -99,15 +102,16 @@ struct Get<'a> {
 }
 
 impl Node {
-    /// Answers reads. From the first one that has no permit on, all wait, so that none overtakes it.
-    /// An outcome goes to `ended` if it is known at once, and otherwise to `batch`. Returns whether
-    /// the last round has passed its quota.
+    /// Answers reads. The first one without a permit makes all later ones wait, so that none
+    /// overtakes it. An outcome goes to `ended` if it is known at once, and otherwise to `batch`.
+    /// Returns whether a read of the last round was postponed because the quota was used up.
     pub(super) fn read_in_order<R: LocalRequest>(
         self: &Arc<Self>,
         mut reads: &[WaitingRead<'_, R>],
         ended: &mut KnownOutcomes,
         batch: &Arc<Outcomes>,
     ) -> bool {
+        // Answer the leading reads that have permits.
         let mut round = ReadRound::default();
         while let [read, rest @ ..] = reads
             && let Some(outcome) = read.answer_within(self, &mut round)
@@ -115,11 +119,14 @@ impl Node {
             ended.push((read.index, outcome));
             reads = rest;
         }
-        let Some(first_slot) = reads.first().map(WaitingRead::slot) else { return round.is_cut };
+        // Ask for the permits of the others, and try again. A primary executes what is left as
+        // updates.
+        let Some(first_slot) = reads.first().map(WaitingRead::slot) else { return round.is_halted };
         let refusals = self.ask_for_permits(reads);
         for (position, (read, refusal)) in reads.iter().zip(refusals).enumerate() {
-            // Once a run has failed, more of them would only cost the state machine's lock.
-            let answer = if read.needs_run() && read.slot() == first_slot && !round.is_cut {
+            // The first of these reads has just failed, so skip the runs in its slot. They would
+            // only take the state machine's lock to ask for the permit again.
+            let answer = if read.needs_run() && read.slot() == first_slot && !round.is_halted {
                 None
             } else {
                 read.answer_within(self, &mut round)
@@ -127,7 +134,9 @@ impl Node {
             if let Some(outcome) = answer.or(refusal) {
                 ended.push((read.index, outcome));
             } else if read.has_key() && self.map().slot(read.slot()).primary_id() == Some(self.id) {
-                // A slot with an open vote has no permit, and in a busy one that may last (R42).
+                // A slot has no permit while it has an open vote (R42), or relaxed writes that are
+                // answered and not yet committed (R141). In a busy slot that may last, so this read
+                // and all later ones run as updates.
                 let mut updates = Vec::new();
                 for read in reads.iter().skip(position) {
                     match read.postponed(self) {
@@ -143,13 +152,15 @@ impl Node {
                 ended.push((read.index, OperationOutcome::refused(Refusal::Stopped)));
             }
         }
-        round.is_cut
+        round.is_halted
     }
 
-    /// Asks the state machine to permit these reads, and returns for each why it does not.
+    /// Asks the state machine for the permits of these reads. Returns each read's refusal, if it
+    /// has one.
     ///
-    /// The state machine reads the key itself at a primary, where it can wait for leases. It also does
-    /// where a read has failed in spite of a permit, so that it replaces a damaged copy (R4).
+    /// At a primary the state machine reads the key itself, because it can wait for leases. It also
+    /// reads the key when a read has failed despite a permit, so that it notices a damaged copy and
+    /// has that copy replaced (R4).
     fn ask_for_permits<R: LocalRequest>(
         self: &Arc<Self>,
         reads: &[WaitingRead<'_, R>],
@@ -159,7 +170,7 @@ impl Node {
         let mut gets = Vec::new();
         let mut wanted = Vec::new();
         for (position, read) in reads.iter().enumerate() {
-            if !read.has_key() || read.needs_run() {
+            if !read.has_key() || read.needs_run() || self.permits.is_withheld(read.slot()) {
                 continue;
             }
             let slot = read.slot();
@@ -167,14 +178,14 @@ impl Node {
             let needs_get = if has_permit {
                 read.request.read(self, Attempt::default()).is_err()
             } else {
-                // A get reads a long string whole, and counts as a use (R94). A command that must do
-                // neither runs as an update if it has to wait.
+                // A get reads all of a long string, and counts as a use for eviction (R94). A
+                // command that must avoid either runs as an update if it has to wait.
                 let may_get = read.request.is_use() && !read.request.needs_only_outline();
                 may_get && map.slot(slot).primary_id() == Some(self.id)
             };
             if needs_get {
                 let task = Task::Get(read.request.key());
-                gets.push(Get { position, operation: Operation { index: gets.len(), slot, task } });
+                gets.push(Get { position, operation: Operation::new(gets.len(), slot, task) });
             } else {
                 wanted.push(Event::PermitWanted(slot));
             }
@@ -189,7 +200,8 @@ impl Node {
         refusals
     }
 
-    /// Has the state machine read keys, and notes the outcomes that are no values in `refusals`.
+    /// Makes the state machine read keys, and stores each outcome that is not a value in
+    /// `refusals`.
     fn execute_gets(
         self: &Arc<Self>,
         gets: &[Get<'_>],

@@ -1,8 +1,10 @@
-//! The outcomes of operations that one connection waits for together.
+//! Collects the outcomes of operations that one connection waits for together. They finish on other
+//! threads, and in any order. The host calls such a collection a *batch*; it is not a
+//! [batch of requests](cluster::execution::batch).
 //!
-//! Any thread adds outcomes: one that steps the state machine, or one that reads another server's
-//! replies. The connection's thread waits for all of them, or leaves a function to the thread that
-//! adds the last one.
+//! Any thread may add outcomes: one that steps the state machine, or one that reads another
+//! server's replies. The connection's thread waits for all of them, or leaves a callback for the
+//! thread that adds the last one.
 
 use std::fmt;
 use std::ops::Range;
@@ -40,7 +42,8 @@ impl OperationOutcome {
         if let Self::Replied(reply) = self { reply } else { Reply::Unknown }
     }
 
-    /// Makes it *unknown*, or a refusal if it wrote nothing, because what it depends on may be lost.
+    /// Withdraws a reply that depends on records which may be lost. The reply becomes *unknown*, or
+    /// a refusal if the operation wrote nothing.
     pub fn give_up(&mut self) {
         if let Self::Replied(reply) = self {
             *reply = std::mem::replace(reply, Reply::Unknown).given_up();
@@ -60,22 +63,24 @@ pub(super) fn unpark(thread: &Thread) {
     simulation::signal(Signal::Unparked);
 }
 
-/// Takes all outcomes, and the position that must be synced before a client learns of them.
+/// A callback that receives all outcomes, and the position that must be synced before a client
+/// learns of them.
 type Then = Box<dyn FnOnce(Vec<OperationOutcome>, Option<u64>) + Send>;
 
 /// The outcomes of some operations, by their positions.
 #[derive(Default)]
 pub struct Outcomes {
     state: Mutex<OutcomesState>,
-    /// Whether one of its updates must run again. Later ones must not overtake it.
-    is_cut: AtomicBool,
-    /// The number of the connection whose order its operations keep.
+    /// Whether one of the updates must run again. Later ones must not overtake it.
+    is_halted: AtomicBool,
+    /// The number of the connection whose order the operations keep.
     connection_number: u64,
 }
 
 #[derive(Default)]
 struct OutcomesState {
     outcomes: Vec<Option<OperationOutcome>>,
+    /// How many outcomes are still missing.
     left_count: usize,
     unsynced: Option<u64>,
     waiter: Option<Thread>,
@@ -98,14 +103,14 @@ impl Outcomes {
         batch
     }
 
-    /// Makes `batch` an empty one for `count` outcomes of one connection. It keeps its
-    /// memory, unless others still hold it.
+    /// Resets `batch` for `count` outcomes of one connection. Its memory is reused, unless another
+    /// thread still holds it.
     pub fn renew(batch: &mut Arc<Self>, count: usize, connection_number: u64) {
         if Arc::get_mut(batch).is_none() {
             *batch = Arc::default();
         }
         let Some(batch) = Arc::get_mut(batch) else { unreachable!("nobody else has it") };
-        *batch.is_cut.get_mut() = false;
+        *batch.is_halted.get_mut() = false;
         batch.connection_number = connection_number;
         let state = batch.state.get_mut().unwrap_or_else(PoisonError::into_inner);
         state.outcomes.clear();
@@ -116,18 +121,18 @@ impl Outcomes {
         state.waiter = None;
     }
 
-    /// Returns the number of the connection whose order its operations keep.
+    /// Returns the number of the connection whose order the operations keep.
     pub(crate) fn connection_number(&self) -> u64 {
         self.connection_number
     }
 
-    /// Notes that one of its updates must run again. It is called under the state machine's lock.
-    pub(crate) fn cut(&self) {
-        self.is_cut.store(true, Ordering::Relaxed);
+    /// Notes that one of the updates must run again. Call this under the state machine's lock.
+    pub(crate) fn halt(&self) {
+        self.is_halted.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn is_cut(&self) -> bool {
-        self.is_cut.load(Ordering::Relaxed)
+    pub(crate) fn is_halted(&self) -> bool {
+        self.is_halted.load(Ordering::Relaxed)
     }
 
     fn lock(&self) -> MutexGuard<'_, OutcomesState> {
@@ -139,7 +144,8 @@ impl Outcomes {
         self.lock().held.push(value);
     }
 
-    /// Adds outcomes, each for another position. No client may learn of them before `unsynced` is synced.
+    /// Adds outcomes. Each position must get only one. No client may learn of them before
+    /// `unsynced` is synced.
     pub fn add(
         &self,
         outcomes: impl IntoIterator<Item = (usize, OperationOutcome)>,
@@ -157,7 +163,7 @@ impl Outcomes {
         Self::finish(state);
     }
 
-    /// Wakes the waiting thread or calls the function, if all outcomes are there.
+    /// Wakes the waiting thread or calls the callback, if all outcomes have arrived.
     fn finish(mut state: MutexGuard<'_, OutcomesState>) {
         if state.left_count > 0 {
             return;
@@ -175,7 +181,8 @@ impl Outcomes {
         }
     }
 
-    /// Waits for all outcomes, for `limit` at most. Returns whether they are there.
+    /// Waits for all outcomes, for `limit` at most. Returns whether they have all arrived. The
+    /// thread may wake early, so `false` does not mean that `limit` has passed.
     pub fn wait(&self, limit: Duration) -> bool {
         let mut state = self.lock();
         if state.left_count > 0 && !limit.is_zero() {
@@ -188,7 +195,8 @@ impl Outcomes {
         state.left_count == 0
     }
 
-    /// Returns whether all outcomes are there. Otherwise the last one unparks this thread.
+    /// Returns whether all outcomes have arrived. If not, the thread that adds the last one will
+    /// unpark this thread.
     pub(super) fn poll(&self) -> bool {
         let mut state = self.lock();
         if state.left_count > 0 {
@@ -203,7 +211,8 @@ impl Outcomes {
         self.lock().unsynced
     }
 
-    /// Gives the outcomes that have come since the last call to `take`, in order, with their positions.
+    /// Passes the outcomes that have arrived since the last call to `take`, in order and with their
+    /// positions.
     pub fn take(&self, mut take: impl FnMut(usize, OperationOutcome)) {
         let mut state = self.lock();
         for (index, place) in state.outcomes.iter_mut().enumerate() {
@@ -213,8 +222,8 @@ impl Outcomes {
         }
     }
 
-    /// Has `then` called with all outcomes and their [position](Self::unsynced), now or by the thread
-    /// that adds the last one.
+    /// Registers a callback for all outcomes and their [position](Self::unsynced). It is called at
+    /// once if they are complete, and otherwise by the thread that adds the last one.
     pub fn then(&self, then: Then) {
         let mut state = self.lock();
         state.then = Some(then);
@@ -227,7 +236,7 @@ impl Outcomes {
 pub struct ReplyTo {
     /// The outcomes of their round.
     pub batch: Arc<Outcomes>,
-    /// Their positions there.
+    /// The requests' positions in `batch`.
     pub indexes: Range<usize>,
 }
 
@@ -236,7 +245,7 @@ impl ReplyTo {
         Self { batch: Arc::clone(batch), indexes }
     }
 
-    /// Ends requests that were not sent, so another try is safe.
+    /// Refuses requests that were not sent, so that another try is safe.
     pub(crate) fn refuse(self) {
         self.batch.add(
             self.indexes.map(|index| (index, OperationOutcome::refused(Refusal::Stopped))),
@@ -244,7 +253,8 @@ impl ReplyTo {
         );
     }
 
-    /// Ends requests that were sent and will get no reply. They may have been executed.
+    /// Gives the outcome *unknown* to requests that were sent and will get no reply. They may have
+    /// been executed.
     pub(crate) fn give_up(self) {
         self.batch.add(
             self.indexes.map(|index| (index, OperationOutcome::Replied(Reply::Unknown))),

@@ -1,4 +1,5 @@
-//! Reads keys without the state machine's lock, in slots for which the state machine has given a permit.
+//! The fast path for reads: reads a key without the state machine's lock. A *permit* says that the
+//! slot may be read while its leases last. It is checked before and after each read.
 
 use bitcask::{CACHED_LEN_MAX, Found, Intent};
 use cluster::{Extent, Forms, SlotId, Time, has_just_expired};
@@ -6,7 +7,8 @@ use cluster::{Extent, Forms, SlotId, Time, has_just_expired};
 use crate::clock;
 use crate::node::Node;
 use crate::request::optimistic_reads::{Published, may_report_miss, with_permit};
-use crate::storage::adapter::{engine_slot, get};
+use crate::storage::conversions::engine_slot;
+use crate::storage::reads::get;
 
 /// A read of one key.
 #[derive(Clone, Copy, Debug)]
@@ -15,17 +17,19 @@ pub struct KeyRead<'a> {
     pub slot: SlotId,
     /// The key.
     pub key: &'a [u8],
-    /// A time after the request arrived. Several reads may share it, because the lease is checked again after each (R13).
+    /// A time after the request arrived. Several reads may share it, because the lease is checked
+    /// again after each (R13).
     pub begun_at: Time,
 }
 
 impl Node {
-    /// Returns the bytes that a read of the key would need now, or 0 if this server has no record of it.
+    /// Returns the bytes that a read of the key would need now, or 0 if this server has no record
+    /// of it.
     pub fn record_len(&self, slot: SlotId, key: &[u8]) -> usize {
         Published::record_len(&self.store, slot, key)
     }
 
-    /// Prepares reads of these keys that follow each other, and returns when they begin.
+    /// Prefetches the keys of consecutive reads, and returns the time at which they begin.
     pub fn begin_reads<'k>(&self, keys: impl ExactSizeIterator<Item = (SlotId, &'k [u8])>) -> Time {
         let now = clock::now();
         if keys.len() > 1 {
@@ -35,9 +39,10 @@ impl Node {
         now
     }
 
-    /// Reads a key without the state machine's lock, and gives the result to `answer`. Returns `false`
-    /// instead if the slot has no permit, the record has more than `len_max` bytes, or the value has
-    /// just expired.
+    /// Reads a key without the state machine's lock, and gives the result to `answer`. Returns
+    /// `false` instead if the slot has no permit, the record has more than `len_max` bytes or
+    /// cannot be read, the value has just expired, the key's database is closed or has another
+    /// form, or a standalone server's sync of the slot fails or takes too long.
     pub fn read_by_permit(
         &self,
         read: KeyRead<'_>,
@@ -48,7 +53,8 @@ impl Node {
         self.read_extent_by_permit(read, Extent::Whole, buf, len_max, answer)
     }
 
-    /// Returns whether a key has a value, if the slot may be read. It does not read the value.
+    /// Returns whether a key has a value, without reading the value. Returns `None` if a permit
+    /// cannot answer, for example because the slot has none or the value has just expired.
     pub fn contains_by_permit(&self, read: KeyRead<'_>) -> Option<bool> {
         self.by_permit(read, || {
             let is_live = self.store.contains(engine_slot(read.slot), read.key).ok()?;
@@ -56,9 +62,9 @@ impl Node {
         })
     }
 
-    /// Returns whether this server is a replica whose value of the key has just expired. Only the
-    /// primary can answer such a read (R76). So it is for a pinned key of which this server has no
-    /// copy, because `keyrange_read` names every server for those (R105).
+    /// Returns whether only the primary can answer a read. That is so at a replica whose value of
+    /// the key has just expired (R76). It is also so for a pinned key of which this server has no
+    /// copy, because `keyrange_read` names every server for pinned keys (R105).
     pub fn must_ask_primary(&self, read: KeyRead<'_>) -> bool {
         let map = self.borrow_map();
         let slot = map.slot(read.slot);
@@ -76,7 +82,7 @@ impl Node {
         may_report_miss(&self.store, read.slot, read.key)
     }
 
-    /// Returns what `read` finds, if the permit stands before and after it.
+    /// Returns the result of `read`, if the slot's permit is valid both before and after it.
     fn by_permit<T>(
         &self,
         KeyRead { slot, key, begun_at }: KeyRead<'_>,
@@ -95,7 +101,8 @@ impl Node {
         self.permits.forms().get()
     }
 
-    /// Does the same as [`read_by_permit`](Self::read_by_permit) for so much of a long string.
+    /// Like [`read_by_permit`](Self::read_by_permit), but reads only the given extent of a long
+    /// string.
     #[inline]
     pub fn read_extent_by_permit(
         &self,
@@ -128,7 +135,7 @@ impl Node {
     /// Returns whether this server's copy of a key is a string in pages (R91). That is a hint,
     /// because the copy may be old.
     pub fn has_paged_string(&self, slot: SlotId, key: &[u8]) -> bool {
-        // Such a head has at most a leaf.
+        // The head of such a string holds at most one leaf of its tree, so it is short.
         let len_max = CACHED_LEN_MAX + key.len();
         let mut buf = Vec::new();
         bitcask::counting_uses(false, || {

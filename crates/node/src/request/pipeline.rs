@@ -1,5 +1,6 @@
-//! Runs one connection's [`Router`]: executes its tries here or forwards them, waits for their
-//! outcomes, and gives its replies to the front end.
+//! Drives one connection's [`Router`], which decides where each request goes and when it is
+//! retried. A [`Pipeline`] executes the router's tries here or forwards them, waits for their
+//! outcomes, and gives the replies to the front end in order.
 
 use std::sync::Arc;
 
@@ -26,7 +27,7 @@ use crate::{clock, wall_clock};
 /// The memory of pipelines that are not running.
 static SPARE: Pool<Box<PipelineMemory>> = Pool::empty();
 
-/// The requests of one connection on their way.
+/// One connection's requests in flight, and the router that orders them.
 #[derive(Debug)]
 pub struct Pipeline<H: RequestHost = Node> {
     host: Arc<H>,
@@ -39,11 +40,12 @@ pub struct Pipeline<H: RequestHost = Node> {
     batch: Arc<Outcomes>,
     /// Whether the client's pipeline has had an effect that the router does not know of.
     has_effect: bool,
-    /// The keys of its last requests that went without a group.
+    /// The guard for the keys of the last requests that ran without a group.
     keys: Option<KeysInUse>,
-    /// Their entry, while it waits for the sync of a standalone server.
+    /// The registry's entry for keys that stay in use until a standalone server has synced the
+    /// writes.
     syncing: Option<GroupId>,
-    /// Whether its last requests were a group by themselves.
+    /// Whether the last requests formed a group by themselves.
     is_grouped: bool,
 }
 
@@ -67,8 +69,8 @@ struct Needs {
     wake_at: Option<Time>,
 }
 
-/// Returns whether this server can hold the reply to a read of `len` bytes, wherever that is executed
-/// (R78). Any other request is judged where it runs.
+/// Returns whether this server can hold the reply to a read of `len` bytes, wherever that is
+/// executed (R78). Any other request is judged where it runs.
 fn has_memory_for_reply(route: Route, len: usize) -> bool {
     route.may_run_long
         || route.access == Access::Write
@@ -94,33 +96,37 @@ impl<H: RequestHost> Pipeline<H> {
         }
     }
 
-    /// Returns whether it refuses all requests until [`end`](Self::end), because their time is over.
+    /// Returns whether the pipeline has timed out. It then refuses all requests until
+    /// [`end`](Self::end).
     #[must_use]
     pub fn is_late(&self) -> bool {
         self.router.is_late()
     }
 
-    /// Returns whether its last requests ran as one group (R68). If more of that pipeline follows, a
-    /// cluster takes it in parts of up to [`cluster::execution::batch::MEMBER_COUNT_MAX`] requests.
+    /// Returns whether the last requests ran as one group, which saves a sync for each change of
+    /// command (R68). If more of that pipeline follows, a cluster takes it in parts of up to
+    /// [`cluster::execution::batch::MEMBER_COUNT_MAX`] requests. Always `false` on a standalone
+    /// server.
     #[doc(hidden)]
     #[must_use]
     pub fn is_grouped(&self) -> bool {
         self.is_grouped && !self.host.requests().routing.is_standalone
     }
 
-    /// Says that the client has had all replies and sent nothing more.
+    /// Reports that the client has had all replies and sent nothing more.
     pub fn end(&mut self) {
         self.has_effect = false;
         self.router.end_pipeline();
     }
 
-    /// Says that something was done besides its requests, so the client must not repeat its
-    /// pipeline (R31).
+    /// Reports an effect outside the pipeline's requests. From then on no refusal invites the
+    /// client to repeat its pipeline, because `TRYAGAIN` means that nothing of it was done (R31).
     pub fn note_effect(&mut self) {
         self.has_effect = true;
     }
 
-    /// Takes requests again if it [is late](Self::is_late), for a client that is willing to wait.
+    /// Accepts requests again after a [timeout](Self::is_late), for a client that is willing to
+    /// wait.
     pub fn resume(&mut self) {
         if self.is_late() {
             self.end();
@@ -206,8 +212,8 @@ impl<H: RequestHost> Pipeline<H> {
         }
     }
 
-    /// Routes the unanswered requests anew if a database has changed its form, because its primary
-    /// would refuse their old names for ever (R106).
+    /// Renames and reroutes the unanswered requests if a database has changed its form, pinned or
+    /// spread. The primaries would refuse the keys' old names for ever (R106).
     #[cold]
     fn follow_forms<R: AnyWay>(&mut self, requests: &mut [R], answered_count: usize) {
         let mut has_changed = false;
@@ -221,20 +227,21 @@ impl<H: RequestHost> Pipeline<H> {
         }
     }
 
-    /// Runs candidates in a group if that is quicker, waits for the outcome, and tells the router.
+    /// Runs candidates in a group if that is quicker, waits for the outcome, and gives it to the
+    /// router.
     fn group<R: AnyWay>(
         &mut self,
         candidates: &Candidates,
         requests: &[R],
         client: &mut impl Client<R>,
     ) -> BorrowedMap {
-        // A connection does not wait for itself.
+        // Release this connection's own keys first, so that it does not wait for itself.
         self.keys = None;
         if let Some(id) = self.syncing.take() {
             self.host.requests().groups.end(id);
         }
-        // The router no longer waits for these. A pause may follow without any try, and must not
-        // find the position of whoever had the batch before.
+        // The router no longer waits for the old tries. Reset the batch too: a pause may follow
+        // without any try, and must not find the sync position of the batch's previous user.
         self.tries.clear();
         Outcomes::renew(&mut self.batch, 0, self.number);
         let requests = requests.get(candidates.indexes.clone()).unwrap_or_default();
@@ -246,7 +253,8 @@ impl<H: RequestHost> Pipeline<H> {
         self.step(clock::now(), [RouterEvent::Grouped(result.grouped)])
     }
 
-    /// Has the client hold its next replies, unless the position that they depend on is synced.
+    /// Makes the client hold its next replies back, unless the position that they depend on is
+    /// synced.
     fn hold_replies<R>(&self, unsynced: Option<u64>, client: &mut impl Client<R>) {
         if let Some(position) = unsynced
             && !self.host.is_synced(position)
@@ -298,7 +306,7 @@ impl<H: RequestHost> Pipeline<H> {
         map
     }
 
-    /// Waits for the outcomes of the round, at most until `wake_at`, and tells the router.
+    /// Waits for the outcomes of the round, at most until `wake_at`, and gives them to the router.
     fn wait<R: AnyWay>(
         &mut self,
         wake_at: Time,
@@ -327,7 +335,7 @@ impl<H: RequestHost> Pipeline<H> {
         map
     }
 
-    /// Dispatches the tries of a round by their way.
+    /// Starts the tries of a round, according to their way of execution.
     fn begin_tries<R: AnyWay>(
         &mut self,
         requests: &mut [R],
@@ -354,8 +362,8 @@ impl<H: RequestHost> Pipeline<H> {
     fn send_tries<R: AnyWay>(&mut self, requests: &[R], map: &Map, quota_len: usize) {
         let own = self.host.requests().routing.own;
         let target = |tried: &Try| other_server(tried, own);
-        // This server comes last, because this thread may sync for it. The sort is stable, so each
-        // server gets its tries in the client's order.
+        // This server comes last, because this thread may sync the disk for the local tries. The
+        // sort is stable, so each server gets its tries in the client's order.
         self.tries.sort_by_key(|tried| std::cmp::Reverse(target(tried)));
         let server_count = self.tries.chunk_by(|a, b| target(a) == target(b)).count();
         let needs_share =

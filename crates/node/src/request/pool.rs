@@ -1,7 +1,8 @@
 //! Memory that connections borrow while they execute requests.
 //!
-//! A connection's own memory would leave the processor's cache while other connections have their
-//! turns. Each processor has a stack here, so a thread gets the memory that was used there last.
+//! Memory that belonged to one connection would drop out of the processor's cache while other
+//! connections run. So each processor has a stack of spare items, and a thread gets the item that
+//! was last used on its processor.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -32,7 +33,7 @@ impl<T: Default> Pool<T> {
         self.stack().pop().unwrap_or_default()
     }
 
-    /// Keeps an item for the next thread, unless there are enough.
+    /// Keeps an item for the next thread, or drops it if this processor's stack is full.
     pub fn put(&self, item: T) {
         let mut stack = self.stack();
         if stack.len() < SPARE_COUNT_MAX {

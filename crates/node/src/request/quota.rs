@@ -1,4 +1,5 @@
-//! Keeps the replies of a round within their connection's quota (R78).
+//! Limits the memory that the replies of a round take (R78). A connection's *quota* is the bytes
+//! that its replies may have without a claim.
 //!
 //! A round has up to 128 requests, and all their replies are in memory until it ends.
 //!
@@ -12,15 +13,16 @@ use net::LARGE_REPLY_LEN;
 
 use crate::request::outcomes::OperationOutcome;
 
-/// The least share of a request. Each connection has that for a full round, whatever its quota.
+/// The smallest share of a request. A connection gets this much for each request of a full round,
+/// whatever its quota.
 const SHARE_LEN_MIN: usize = 512;
 
 /// The bytes that replies may have without a further claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quota {
-    /// For all tries of the round at one server.
+    /// The limit for all tries of the round at one server.
     pub round_len: usize,
-    /// For this try, if it is a script, a transaction or a command of a collection.
+    /// The limit for this try, if it is a script, a transaction or a command of a collection.
     pub share_len: usize,
 }
 
@@ -39,7 +41,7 @@ impl Quota {
         }
     }
 
-    /// Returns the length from which on one value needs a claim.
+    /// Returns the length at which a single value needs a claim.
     #[must_use]
     pub fn large_len(self) -> usize {
         self.round_len.min(LARGE_REPLY_LEN)
@@ -53,8 +55,8 @@ pub(super) struct RoundReplies {
 }
 
 impl RoundReplies {
-    /// Returns whether `more_len` bytes would pass the quota. The first reply never does.
-    pub(super) fn would_pass(&self, quota: Quota, more_len: usize) -> bool {
+    /// Returns whether `more_len` further bytes would exceed the quota. The first reply never does.
+    pub(super) fn would_exceed(&self, quota: Quota, more_len: usize) -> bool {
         self.len > 0 && self.len.saturating_add(more_len) > quota.round_len
     }
 

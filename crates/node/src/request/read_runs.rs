@@ -1,4 +1,6 @@
-//! Hosts the [way of a read](cluster::execution::read), for requests that read several records.
+//! Executes a request that reads several records, without taking the state machine's lock. The [way
+//! of a read](cluster::execution::read) has the logic, and this file gives it the server's store,
+//! permits and clock.
 
 use std::sync::Arc;
 
@@ -78,7 +80,8 @@ impl Node {
     /// Runs a request as a read, with the permits that this server has. `buf` is memory for values.
     ///
     /// # Errors
-    /// The request must go another way.
+    /// `NotNow` if this server may not answer now, or needs a claim of memory first. `Left` if the
+    /// request needs a batch.
     pub fn run_as_read(
         &self,
         request: &(impl LocalRequest + Compute),
@@ -86,7 +89,7 @@ impl Node {
         buf: &mut Vec<u8>,
     ) -> Result<Vec<u8>, Unanswered> {
         let map = self.borrow_map();
-        // Older servers do not say where a round begins, and know no batch for a read that leaves.
+        // Older servers do not say where a round begins, and cannot continue a read as a batch.
         if !map.allows(Feature::Collections) || !self.may_begin_read(request, attempt) {
             return Err(Unanswered::NotNow);
         }
@@ -96,7 +99,8 @@ impl Node {
         } else if request.may_run_long() {
             allowance.memory_len = allowance.memory_len.min(attempt.quota.round_len);
         }
-        // The state machine holds a reply until its sync, so a pipeline waits for only one.
+        // Do not wait for a sync here. A read of an unsynced slot is left to the state machine,
+        // whose replies are held until their sync, so a whole pipeline waits for only one.
         let is_durable = &|slot| self.is_slot_synced(slot);
         let copies =
             &mut PublishedCopies { records: &self.store, now: &clock::now, is_durable, buf };
@@ -107,7 +111,7 @@ impl Node {
     /// Returns whether the declared keys can be read now, and without a further claim of memory.
     fn may_begin_read(&self, request: &impl LocalRequest, attempt: Attempt) -> bool {
         if request.is_plain_command() {
-            // Its first read finds out about the permit and the length.
+            // The command's first read checks the permit and the length.
             return self.is_slot_synced(request.route().slot);
         }
         let now = clock::now();
@@ -118,8 +122,8 @@ impl Node {
         is_ready && (attempt.may_be_large || self.stored_len(request) < LARGE_REPLY_LEN)
     }
 
-    /// Returns the outcome of a try as a read, unless this server may not answer it now. A run first
-    /// asks for the permits that are missing.
+    /// Returns the outcome of a try as a read, unless this server may not answer it now. An update,
+    /// or a request that is more than a plain read, first asks for the permits that it lacks.
     pub(super) fn try_as_read(
         self: &Arc<Self>,
         request: &impl LocalRequest,

@@ -20,12 +20,12 @@ pub use crate::request::outcomes::ReplyTo;
 use crate::request::outcomes::park;
 pub use crate::request::steps::{Delivery, Steps};
 
-/// What a server asks of the writes that arrive now.
+/// The rules for the writes that arrive at a server now.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct WriteRules {
-    /// The events that they must announce.
+    /// The classes of events that writes must announce.
     pub event_classes: Classes,
-    /// The databases that take no more data (R93).
+    /// The databases that refuse writes which add data (R93).
     pub refused: Databases,
     /// Whether this server is full, or one that shares slots with it (R65).
     pub has_full_disk: bool,
@@ -39,7 +39,7 @@ pub trait ServerView {
     /// Returns the map that is in force.
     fn borrow_map(&self) -> BorrowedMap;
 
-    /// Returns the slot of a key.
+    /// Returns the slot of a key's token.
     fn slot_of(&self, token: Token) -> SlotId;
 
     /// Returns what may be read without the lock.
@@ -52,8 +52,8 @@ pub trait ServerView {
     fn well_at(&self) -> Time;
 }
 
-/// What a connection's thread has its server do. Nothing here waits for another server. The
-/// defaults are those of a cluster, where a write is durable before anybody can see it.
+/// What a connection's thread asks its server to do. Nothing here waits for another server. The
+/// defaults are those of a cluster, where no reply is held back for a sync.
 pub trait RequestHost: ServerView {
     /// Parks this thread, at most for `limit`. It may wake early.
     fn park(&self, limit: Duration);
@@ -71,16 +71,17 @@ pub trait RequestHost: ServerView {
         delivery: Delivery,
     );
 
-    /// Has a settlement's rounds executed in the background.
+    /// Starts a settlement: the rounds of steps that end an attempt. They run in the background.
     fn settle(self: &Arc<Self>, settlement: Settlement);
 
     /// Asks the state machine for the permits of these slots.
     fn ask_permits(self: &Arc<Self>, slots: Vec<SlotId>);
 
-    /// Reads this server's own copy, unless that fails the check.
+    /// Reads this server's own copy of a slot. Returns `None` if the copy fails `check`, or cannot
+    /// answer.
     fn read_copy(self: &Arc<Self>, slot: SlotId, read: &Read, check: CopyCheck) -> Option<Answer>;
 
-    /// Returns how many bytes the disk takes before it is full.
+    /// Returns how many more bytes may be written before the disk counts as full.
     fn free_len(&self) -> u64 {
         0
     }
@@ -101,7 +102,8 @@ pub trait RequestHost: ServerView {
     }
 }
 
-/// Returns whether no single primary of a cluster can execute a request that names these keys.
+/// Returns whether no single primary of a cluster can execute a request that names these keys: they
+/// lie in several slots, there are too many, or there are none.
 pub fn spans_slots<'k>(server: &impl ServerView, keys: impl Iterator<Item = &'k [u8]>) -> bool {
     let mut slots = keys.map(|key| server.slot_of(names::token_of(key)));
     let Some(first) = slots.next() else { return true };
@@ -169,8 +171,8 @@ impl RequestHost for Node {
 
     fn send_tries<R: AnyWay>(self: &Arc<Self>, to: ServerId, map: &Map, tries: Tries<'_, R>) {
         if to == self.id {
-            let mut is_cut = false;
-            self.try_here(tries.iter(), tries.outcomes, &mut is_cut);
+            let mut is_halted = false;
+            self.try_here(tries.iter(), tries.outcomes, &mut is_halted);
         } else {
             self.forward_tries(to, map, &tries);
         }

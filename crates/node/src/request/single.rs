@@ -49,7 +49,8 @@ impl<R: AnyWay> BatchMember for Single<'_, R> {
     }
 }
 
-/// Executes a request and waits for it. Its outcome is the only one of `outcomes`.
+/// Executes a request as a batch, and waits for its outcome, which goes to position 0 of
+/// `outcomes`.
 pub(super) fn execute_single<H: RequestHost, R: AnyWay>(
     host: &Arc<H>,
     request: &mut R,

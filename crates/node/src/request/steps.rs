@@ -1,4 +1,4 @@
-//! Brings the steps of transactions to their primaries.
+//! Sends the steps of transactions to their slots' primaries, with one request for each server.
 //!
 //! ```text
 //! a round ─┬─▶ an optimistic read with a permit: answered at once
@@ -6,8 +6,9 @@
 //!          └─▶ this server's state machine
 //! ```
 //!
-//! A coordinator waits for its [`SentRound`]. No thread waits for a settlement: the last reply of one
-//! round begins the next.
+//! A *round* here is the steps that are sent together. A coordinator waits for its [`SentRound`].
+//! No thread waits for a *settlement*, the rounds that end an attempt: the last reply of one round
+//! begins the next.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,9 +22,9 @@ use crate::node::Node;
 use crate::request::operations::{Operation, Task};
 use crate::request::outcomes::{OperationOutcome, Outcomes, ReplyTo};
 use crate::request::server::{RequestHost, wait_until};
-use crate::storage::adapter::get;
+use crate::storage::reads::get;
 
-/// Few rounds have more steps for one server.
+/// A round rarely has more steps for one server than this.
 const USUAL_STEP_COUNT: usize = 32;
 
 /// Steps with their slots.
@@ -38,13 +39,13 @@ pub enum Delivery {
     Background,
 }
 
-/// A step on its way.
+/// A step that is about to be sent.
 pub(super) struct OutgoingStep {
-    /// `None` if its slot has no primary.
+    /// The slot's primary; `None` if it has none.
     pub(super) to: Option<ServerId>,
     pub(super) slot: SlotId,
     pub(super) step: Step,
-    /// Its name, if a coordinator needs its reply.
+    /// The step's id, if a coordinator needs its reply.
     pub(super) id: Option<StepId>,
 }
 
@@ -55,7 +56,8 @@ struct ServerSteps {
 }
 
 impl ServerSteps {
-    /// Has room for a usual share of a round of `step_count` steps.
+    /// Returns empty lists with capacity for one server's usual part of a round of `step_count`
+    /// steps.
     fn of_round(step_count: usize) -> Self {
         let count = step_count.min(USUAL_STEP_COUNT);
         Self { ids: Vec::with_capacity(count), steps: Vec::with_capacity(count) }
@@ -65,7 +67,8 @@ impl ServerSteps {
 /// The steps that a coordinator has sent together.
 #[derive(Default)]
 pub(super) struct SentRound {
-    /// In the order of their outcomes in `batch`. Empty when all have come.
+    /// The steps' ids, in the order of their outcomes in `batch`. Empty when all replies have
+    /// arrived.
     ids: Vec<StepId>,
     batch: Arc<Outcomes>,
 }
@@ -76,8 +79,9 @@ impl SentRound {
         !self.ids.is_empty()
     }
 
-    /// Waits for the replies, at most until `wake_at`, and adds what has happened to `events`. Returns
-    /// the position that must be synced before the client learns of it.
+    /// Waits for the replies, at most until `wake_at`. Adds the replies to `events`, and a tick if
+    /// the wait timed out. Returns the position that must be synced before the client learns of the
+    /// replies.
     pub(super) fn wait(
         &mut self,
         host: &impl RequestHost,
@@ -101,7 +105,8 @@ impl SentRound {
     }
 }
 
-/// Sends a round. The replies that permits give at once are added to `events` instead.
+/// Sends a round. An optimistic read that a permit can answer is not sent: its reply is added to
+/// `events` at once.
 pub(super) fn send_round(
     host: &Arc<impl RequestHost>,
     mut steps: Vec<OutgoingStep>,
@@ -123,7 +128,8 @@ pub(super) fn send_round(
     send_by_server(host, steps.into_iter(), map, Delivery::Awaited)
 }
 
-/// Sends steps to their primaries, and returns their outcomes, which come in any order.
+/// Sends steps to their primaries without waiting. Returns the batch in which their outcomes will
+/// arrive, in any order.
 pub(super) fn send_in_background(
     host: &Arc<impl RequestHost>,
     steps: Steps,
@@ -146,7 +152,7 @@ fn send_by_server(
         SentRound { ids: Vec::with_capacity(step_count), batch: Outcomes::unordered(step_count) };
     let mut shares = BTreeMap::new();
     for OutgoingStep { to, slot, step, id } in steps {
-        // This server comes last, because this thread may sync for it.
+        // This server comes last, because this thread may sync the disk for the local steps.
         let is_own = to == Some(host.requests().routing.own);
         let share = shares.entry((is_own, to)).or_insert_with(|| ServerSteps::of_round(step_count));
         share.ids.extend(id);
@@ -168,7 +174,9 @@ fn send_by_server(
 /// Asks for the permits that this server lacks for its copies of these slots.
 pub(super) fn want_permits(host: &Arc<impl RequestHost>, slots: impl Iterator<Item = SlotId>) {
     let now = clock::now();
-    let lacking = slots.filter(|slot| host.permits().snapshot(*slot, now).is_none());
+    let permits = host.permits();
+    let lacking =
+        slots.filter(|slot| permits.snapshot(*slot, now).is_none() && !permits.is_withheld(*slot));
     let own = host.requests().routing.own;
     let wanted: Vec<_> =
         lacking.filter(|slot| host.borrow_map().slot(*slot).is_member(own)).collect();
@@ -213,13 +221,13 @@ impl Node {
                 continue;
             }
             for key in &read.keys {
-                // Damage shows when the value is needed.
+                // An error is ignored here. It is reported when the value is needed.
                 drop(get(&self.store, extent, slot, key, usize::MAX, &mut buf));
             }
         }
     }
 
-    /// Has a settlement's rounds executed. It does not wait, so any thread may call it.
+    /// Starts a settlement's rounds. This does not wait, so any thread may call it.
     pub(crate) fn settle(self: &Arc<Self>, settlement: Settlement) {
         let batch = send_in_background(self, settlement.steps(), &self.map());
         // The node holds the batch, so a strong reference would keep both alive for ever.
@@ -234,7 +242,8 @@ impl Node {
         }));
     }
 
-    /// Leaves steps in the inbox. Their outcomes go to `batch`, from `first_index` on.
+    /// Queues steps in the state machine's inbox. Their outcomes go to `batch`, from `first_index`
+    /// on.
     pub(crate) fn queue_steps(
         &self,
         steps: &[(SlotId, Step)],
@@ -242,8 +251,9 @@ impl Node {
         first_index: usize,
     ) {
         self.enqueue(operations(steps, first_index), batch);
-        // A write needs the next sync anyway, and nobody waits for a `Forget`.
-        let is_urgent = |step: &Step| !step.is_write() && !matches!(step, Step::Forget(_));
+        // Most steps must not wait in the inbox for a running sync. The exceptions are a synced
+        // write, which needs the next sync anyway, and a `Forget`, for which nobody waits.
+        let is_urgent = |step: &Step| !step.needs_sync() && !matches!(step, Step::Forget(_));
         if steps.iter().any(|(_, step)| is_urgent(step)) {
             self.resume_writes();
         }
@@ -264,9 +274,7 @@ fn operations(
     steps: &[(SlotId, Step)],
     first_index: usize,
 ) -> impl ExactSizeIterator<Item = Operation<'_>> + Clone {
-    steps.iter().enumerate().map(move |(position, (slot, step))| Operation {
-        index: first_index + position,
-        slot: *slot,
-        task: Task::Step(step),
+    steps.iter().enumerate().map(move |(position, (slot, step))| {
+        Operation::new(first_index + position, *slot, Task::Step(step))
     })
 }

@@ -1,4 +1,6 @@
-//! Sends the reports of this server's [`WaitReporter`] to the primaries (R90).
+//! Reports to primaries which keys this server's blocked clients wait for, so that a blocked client
+//! goes before a write that would take its element (R90). The [`WaitReporter`] decides what to
+//! report, and this file sends it.
 
 use std::sync::{Arc, MutexGuard, PoisonError};
 
@@ -22,7 +24,7 @@ impl Drop for ReportedWaits {
 }
 
 impl Node {
-    /// Tells the primaries what a client waits for, until the result is dropped.
+    /// Reports to the primaries what a client waits for. The waits end when the result is dropped.
     #[doc(hidden)]
     pub fn report_waits(self: &Arc<Self>, mut waits: Vec<ClientWait>) -> impl Sized + use<> {
         self.send_reports(|reporter| reporter.begin(&mut waits));

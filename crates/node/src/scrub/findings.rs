@@ -8,19 +8,19 @@ use protocol::escape::{Place, escape_into};
 
 use crate::node::Node;
 
-/// How long slots may wait for their comparison before an operator is told.
+/// How long slots may wait for their comparison before an error is logged.
 const UNVERIFIED_MAX: Duration = Duration::from_secs(30);
 
 /// The most bytes of a key that a line shows.
 const SHOWN_LEN_MAX: usize = 200;
 
-/// What has been logged.
+/// What has been logged about damage, so that only changes are logged.
 #[derive(Debug, Default)]
 pub(super) struct DamageLog {
     repaired_count: u64,
     had_unnamed: bool,
-    /// When to look whether slots still wait for their comparison.
-    complain_at: Option<Instant>,
+    /// When to check whether slots still wait for their comparison.
+    check_at: Option<Instant>,
 }
 
 impl DamageLog {
@@ -49,19 +49,19 @@ impl DamageLog {
                 log::warn!(
                     "nothing says which records were in the damaged bytes, so this server compares its copies with the others"
                 );
-                self.complain_at = Some(Instant::now() + UNVERIFIED_MAX);
+                self.check_at = Some(Instant::now() + UNVERIFIED_MAX);
             }
             (true, false) => log::info!("all copies of this server have been compared"),
-            (true, true) => self.complain_if_stuck(node),
+            (true, true) => self.log_if_stuck(node),
             (false, false) => {}
         }
     }
 
-    fn complain_if_stuck(&mut self, node: &Node) {
-        if self.complain_at.is_none_or(|at| Instant::now() < at) {
+    fn log_if_stuck(&mut self, node: &Node) {
+        if self.check_at.is_none_or(|at| Instant::now() < at) {
             return;
         }
-        self.complain_at = Some(Instant::now() + 10 * UNVERIFIED_MAX);
+        self.check_at = Some(Instant::now() + 10 * UNVERIFIED_MAX);
         let count = node.inspect(|core| core.machine().unverified_primary_count());
         if count > 0 {
             log::error!(
@@ -86,7 +86,7 @@ fn report_finding(store: &Store, finding: &Finding) {
     }
 }
 
-/// Returns the words for the record with a stored name.
+/// Describes the record with a stored name in a user's terms, for the log.
 pub(super) fn describe(store: &Store, slot: SlotId, name: &[u8]) -> String {
     if let Some(key) = describe_key(name) {
         return key;

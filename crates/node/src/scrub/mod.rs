@@ -1,5 +1,5 @@
 //! The scrub: reads all files of a server at a limited rate, so that damage is repaired while other
-//! copies are still whole (R82).
+//! copies are still intact (R82).
 //!
 //! | file | what it does |
 //! |---|---|
@@ -7,8 +7,8 @@
 //! | `passes` | the thread `scrub`, which reads the files |
 //! | `findings` | logs the damage that anybody has met, and its repair |
 //! | `notices` | logs what the state machine finds out about copies |
-//! | `renewals` | asks other servers about their damage, before a damaged copy is given up |
-//! | `report` | what `info` and `cluster verify` are told |
+//! | `renewals` | asks other servers about their damage, before a damaged copy is dropped |
+//! | `report` | the figures for `info` and `cluster verify` |
 //!
 //! **Owns** the file `scrub` in the data folder, and the progress of the running pass.
 //!
@@ -29,7 +29,8 @@ use std::time::Duration;
 /// How often and how fast a server reads all its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScrubSettings {
-    /// The time from the beginning of a pass to that of the next. `None`: only on an operator's command.
+    /// The time between the beginnings of two passes. With `None`, a pass runs only on an
+    /// operator's command.
     pub interval: Option<Duration>,
     /// Bytes that a pass reads in a second.
     pub rate: u64,
@@ -43,16 +44,18 @@ pub(crate) struct Scrub {
     progress: Mutex<Progress>,
 }
 
-/// What other threads know of the scrub.
+/// The scrub's progress, as other threads see it.
 #[derive(Clone, Copy, Debug, Default)]
 struct Progress {
-    /// Whether an operator has asked for a pass from the first file on, and that has not begun.
+    /// Whether an operator has asked for a full pass that has not begun yet.
     is_requested: bool,
     is_running: bool,
-    /// The bytes that the last pass has read, and those that it had to read.
+    /// The bytes that the current or last pass has read.
     done_len: u64,
+    /// The bytes that the pass has to read in all.
     total_len: u64,
-    /// The files that the last pass could not open.
+    /// The files that the current or last pass could not read or rewrite, for a reason other than
+    /// damage.
     failed_count: usize,
     /// The bytes that all passes since the server's start have read.
     scrubbed_len: u64,

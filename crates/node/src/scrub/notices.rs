@@ -4,7 +4,7 @@ use cluster::Notice;
 
 use super::findings::describe;
 use crate::node::Node;
-use crate::storage::adapter::engine_slot;
+use crate::storage::conversions::engine_slot;
 
 impl Node {
     pub(crate) fn log_notice(&self, notice: &Notice) {

@@ -13,8 +13,8 @@ use super::schedule::Schedule;
 use crate::node::Node;
 use crate::wall_clock;
 
-/// The longest time between two looks for damage to log, and for an operator's request.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// The longest time between two checks for damage to log, and for an operator's request.
+const CHECK_EVERY: Duration = Duration::from_millis(200);
 
 /// The progress is stored at most this often, because that takes two syncs.
 const STORE_EVERY: Duration = Duration::from_secs(2);
@@ -24,22 +24,24 @@ struct Scrubber<'a> {
     node: &'a Arc<Node>,
     stopped: &'a Receiver<()>,
     schedule: Schedule,
-    /// The schedule as the folder has it.
+    /// The schedule as it was last stored.
     stored: Schedule,
     stored_at: Instant,
     log: DamageLog,
     renewals: RenewalLog,
     logged_at: Instant,
-    /// Whether an operator has asked for the running pass. The comparison has begun with it then.
+    /// Whether an operator has asked for the running pass. If so, the comparison of copies began
+    /// with the request, and need not follow the pass.
     was_requested: bool,
 }
 
-/// Why a pass is left before its end.
+/// The pass was interrupted, because the server stops or an operator has asked for a new one.
 struct Interrupted;
 
 /// Scrubs when it is due, until the server stops.
 pub(crate) fn run(node: &Arc<Node>, stopped: &Receiver<()>) {
     let started_at = Instant::now();
+    // Restore the stored progress, and inspect the files that were damaged at the last stop.
     let schedule = Schedule::load(&node.scrub.dir);
     node.scrub.progress().ended_at_s = schedule.ended_at_s;
     for id in &schedule.damaged_files {
@@ -59,7 +61,7 @@ pub(crate) fn run(node: &Arc<Node>, stopped: &Receiver<()>) {
         logged_at: started_at,
         was_requested: false,
     };
-    while scrubber.wait(LOOK_EVERY) {
+    while scrubber.wait(CHECK_EVERY) {
         scrubber.begin_if_due(started_at.elapsed());
         if scrubber.schedule.is_running() && scrubber.read_files().is_ok() {
             scrubber.end_pass();
@@ -77,7 +79,7 @@ impl Scrubber<'_> {
     /// Waits, and logs what has happened. Returns `false` if the server stops.
     fn wait(&mut self, time: Duration) -> bool {
         let is_running = self.stopped.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
-        if self.logged_at.elapsed() >= LOOK_EVERY {
+        if self.logged_at.elapsed() >= CHECK_EVERY {
             self.logged_at = Instant::now();
             self.log.report(self.node);
             self.renewals.serve(self.node);
@@ -90,7 +92,7 @@ impl Scrubber<'_> {
 
     fn store_schedule(&mut self) {
         self.stored_at = Instant::now();
-        // A file that waits for its inspection would be taken for whole.
+        // Keep the old list while files await inspection. Otherwise they would count as undamaged.
         if !self.node.store.has_suspect_files() {
             self.schedule.damaged_files.clear();
         }
@@ -98,7 +100,7 @@ impl Scrubber<'_> {
         if self.schedule == self.stored {
             return;
         }
-        // After a failure, a restart only reads some files again.
+        // A failure is not retried. At worst, a restart reads some files again.
         self.stored = self.schedule.clone();
         if let Err(error) = self.schedule.store(&self.node.scrub.dir) {
             log::warn!("cannot store the progress of the scrub: {error}");
@@ -142,21 +144,22 @@ impl Scrubber<'_> {
 
     fn read_file(&mut self, file: FileInfo) -> Result<(), Interrupted> {
         let node = self.node;
-        let mut paid_at = Instant::now();
+        let mut piece_begun_at = Instant::now();
+        // Limit the rate: after each piece, wait out the time that it may take.
         let mut pace = |len: u64| {
             let mut progress = node.scrub.progress();
             progress.done_len = progress.total_len.min(progress.done_len + len);
             progress.scrubbed_len += len;
             drop(progress);
-            let due_at =
-                paid_at + Duration::from_secs_f64(len as f64 / node.scrub.settings.rate as f64);
+            let due_at = piece_begun_at
+                + Duration::from_secs_f64(len as f64 / node.scrub.settings.rate as f64);
             loop {
                 let left = due_at.saturating_duration_since(Instant::now());
-                if !self.wait(left.min(LOOK_EVERY)) || node.scrub.progress().is_requested {
+                if !self.wait(left.min(CHECK_EVERY)) || node.scrub.progress().is_requested {
                     return Err(Error::Closed);
                 }
-                if left <= LOOK_EVERY {
-                    paid_at = Instant::now();
+                if left <= CHECK_EVERY {
+                    piece_begun_at = Instant::now();
                     return Ok(());
                 }
             }
@@ -174,7 +177,8 @@ impl Scrubber<'_> {
         self.node.scrub.progress().failed_count += 1;
     }
 
-    /// Ends a pass with the small files, which only a start would read.
+    /// Ends a pass by checking the manifest and rewriting the other small files, which otherwise
+    /// only a start would read.
     fn end_pass(&mut self) {
         if let Err(error) = self.node.store.scrub_manifest() {
             self.note_failure(&error);
@@ -189,7 +193,8 @@ impl Scrubber<'_> {
         progress.ended_at_s = self.schedule.ended_at_s;
         drop(progress);
         log::info!("the scrub has read all files");
-        // Checksums cannot show a record that is missing, or old (R102).
+        // Checksums cannot show that a record is missing or old. So compare this server's replicas
+        // with their primaries too (R102).
         if !self.was_requested && self.node.map().allows(Feature::CopyMarks) {
             self.node.handle(Event::Verify);
         }

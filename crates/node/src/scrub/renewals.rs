@@ -1,5 +1,6 @@
-//! The host's part in replacing damaged copies below format level 6 (R4): asks other servers for
-//! their `info` when the state machine wants that, and logs what it decides.
+//! The host's part in replacing damaged copies below format level 6 (R4). A server may drop its
+//! damaged copy only if the other members have good ones. So when the state machine has an inquiry,
+//! this module asks those servers for their `info`. It also logs the state machine's decisions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use protocol::AUTH_REQUIRED;
 
 use super::findings::describe;
 use crate::node::Node;
-use crate::storage::adapter::engine_slot;
+use crate::storage::conversions::engine_slot;
 
 /// How long a server may take to accept a connection, and to answer. The scrub waits meanwhile.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
@@ -64,7 +65,8 @@ fn log_decision(node: &Node, slot: SlotId, decision: Renewal) {
     );
 }
 
-/// Returns a server's answer to `info`. It logs in as the ECS does, if the server has users.
+/// Returns a server's answer to `info`. If that server has users, the request logs in with the
+/// cluster's secret, as the ECS does.
 fn ask_info(node: &Node, id: ServerId) -> Option<String> {
     let map = node.map();
     let server = map.servers().get(&id)?;

@@ -1,4 +1,5 @@
-//! What a server tells of its damage and its scrub: in `info`, and to `kvclient cluster verify`.
+//! Reports a server's damage and the progress of its scrub, for `info` and
+//! `kvclient cluster verify`.
 
 use std::sync::Arc;
 
@@ -17,28 +18,28 @@ pub struct VerifyReport {
     pub is_reading: bool,
     /// The bytes that the scrub has read.
     pub read_bytes: u64,
-    /// The bytes that it has to read.
+    /// The bytes that the scrub has to read.
     pub total_bytes: u64,
-    /// The files that it could not read for other reasons than damage.
+    /// The files that the scrub could not read or rewrite, for a reason other than damage.
     pub skipped_files: usize,
     /// The comparison of the server's replicas. `None` below format level 6.
     pub comparison: Option<Verification>,
-    /// The files that have damage now.
+    /// The files that have damage now. At least 1 while `has_unnamed_damage` is set.
     pub damaged_files: usize,
     /// The records that cannot be read now.
     pub damaged_records: usize,
-    /// Whether records may be missing that nobody can name.
+    /// Whether damage may have destroyed records whose keys are unknown.
     #[serde(default)]
     pub has_unnamed_damage: bool,
     /// The damaged files that were found since the server's start.
     pub damage_found: u64,
-    /// The records that were repaired since then.
+    /// The records that were repaired since the server's start.
     pub records_repaired: u64,
 }
 
 impl Node {
     /// Begins a scrub, and a comparison of this server's replicas with their primaries. Returns the
-    /// state before them.
+    /// report as it was before they began.
     pub fn begin_verifying(self: &Arc<Self>) -> VerifyReport {
         let before = self.verify_report();
         self.scrub.progress().is_requested = true;
@@ -48,7 +49,7 @@ impl Node {
         before
     }
 
-    /// Returns how far that is.
+    /// Returns the progress of the scrub and of the comparison.
     pub fn verify_report(&self) -> VerifyReport {
         let progress = *self.scrub.progress();
         let is_reading =

@@ -1,7 +1,9 @@
-//! Decides when a pass of the scrub begins, and which file it reads next.
+//! Decides when a pass of the scrub begins, and which file it reads next. The schedule is stored,
+//! so that a server which restarts often still finishes its passes.
 //!
-//! The file `scrub` in the data folder has one checksummed line: `RCSCRUB1`, and the [`Schedule`] as
-//! JSON. Older versions ignore it. Without a usable one, the scrub begins anew.
+//! The file `scrub` in the data folder has one checksummed line: `RCSCRUB1`, and the [`Schedule`]
+//! as JSON. Older versions ignore it. If the file is missing or damaged, the schedule starts from
+//! scratch.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -19,14 +21,16 @@ const FORMAT: &str = "RCSCRUB1 ";
 /// because a server that has just started is busy with its copies.
 const FIRST_PASS_AFTER: Duration = Duration::from_secs(60 * 60);
 
-/// What a scrub must remember over a restart. Times are seconds since 1970-01-01 UTC.
+/// What the scrub must remember across a restart. Times are seconds since 1970-01-01 UTC.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Schedule {
     began_at_s: Option<u64>,
     pub(super) ended_at_s: Option<u64>,
-    /// The ids of the data files that the running pass has left. Later files were written since.
+    /// The ids of the data files that the running pass has yet to read. Files with higher ids were
+    /// written after it began.
     unread: Option<Unread>,
-    /// The ids of the files with damage that is not repaired yet. A start does not read them.
+    /// The ids of the files with damage that is not repaired yet. A start would not find that
+    /// damage again, so the scrub has these files inspected when its thread begins.
     pub(super) damaged_files: BTreeSet<u32>,
 }
 

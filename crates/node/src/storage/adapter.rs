@@ -6,30 +6,32 @@
 //!              └ reading pending records flushes first, except those of collections
 //! ```
 //!
-//! The state machine appends one record at a time. The records are *staged*, and written with one system call when the lock is about to be
-//! released, or earlier if something must read them. Each record has a position, and so has each commit point that must be stored. A
-//! sync makes durable whatever was flushed before it began.
+//! The state machine appends one record at a time. The records are *staged* (`stage.rs`), and
+//! written with one system call when the lock is about to be released, or earlier if something must
+//! read them. Each record gets a *position* from a counter, and so does each commit point that must
+//! be stored. A written record is *pending* until the state machine *publishes* it, which makes it
+//! visible to readers. A sync makes durable whatever was flushed before it began.
 //!
-//! **Full disk.** When only the reserve is free, the state machine takes no more puts
-//! ([`Storage::is_full`]), except drains. Those, copies for learners, and puts that another server
-//! has in its log are each written up to their share of the reserve. Merges need the rest (R65).
+//! **Full disk.** The *reserve* is free space that is kept for deletes and merges. When only the
+//! reserve is free, the state machine takes no more puts ([`Storage::is_full`]), except *drains*:
+//! requests such as pops, which work off a backlog. Drains, copies for learners, and puts that
+//! another server has in its log may each use a share of the reserve. Merges need the rest (R65).
 //!
 //! **Full memory** looks the same to the state machine, but no append fails for it (R78).
 //!
-//! When the reserve is used up, or no file can be opened, staged records *wait*. The state machine knows them as appended, but not as
-//! durable. The storage takes no more records, and tries again every [`SPACE_RETRY`]. Then it publishes the records, notes commit points
-//! and stores commit points, in this order.
+//! When the reserve is used up, or no file can be opened, staged records *wait*. The state machine
+//! knows them as appended, but not as durable. The storage takes no more records until a retry has
+//! written them.
 //!
-//! **Failed disk.** After any other error the storage takes nothing more (R3: after a failed sync the store refuses writes until a restart
-//! has read everything back), and the host tells the state machine. The same happens if a call fails that must be durable when it returns.
-//! For such calls the engine keeps a last mebibyte free.
+//! **Failed disk.** After any other error the storage takes nothing more (R3: after a failed sync
+//! the store refuses writes until a restart has read everything back), and the host reports the
+//! failure to the state machine. The same happens if a call fails that must be durable when it
+//! returns. For such calls the engine keeps a last mebibyte free.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use bitcask::{Error, Found, KeptRange, MemoryPressure, Op, Prepared, Share, Store, Write};
+use bitcask::{Error, KeptRange, MemoryPressure, Share, Store};
 use cluster::history::{Kept, MomentId};
 use cluster::txn::Urgency;
 use cluster::{
@@ -39,26 +41,20 @@ use cluster::{
 use names::FieldExpiry;
 use smallvec::SmallVec;
 
+use crate::storage::conversions::{
+    commit_write, current, engine_floors, engine_slot, record, write,
+};
 use crate::storage::expiring_fields::field_expiry;
-use crate::storage::immediate_commits::ImmediateCommits;
 use crate::storage::pending_pages::PendingPages;
+use crate::storage::reads::{get, log_unreadable, page};
+use crate::storage::stage::{Stage, Staged, USUAL_GROUP_COUNT};
 use crate::storage::unsynced_replies::UnsyncedReplies;
-use crate::{clock, simulation};
 
 /// Most bytes that are staged before they are written: one large write is as fast as two.
 const STAGED_LEN_MAX: usize = 1 << 20;
 
-/// Pause between two attempts to write records that wait for free space.
-const SPACE_RETRY: Duration = Duration::from_millis(250);
-
-/// Buffer for reading values that is kept.
+/// The largest buffer for reading values that is kept for the next read.
 const READ_LEN_KEPT: usize = 64 * 1024;
-
-/// The records of most atomic batches: a head, and the pages of a few paths.
-const USUAL_GROUP_COUNT: usize = 10;
-
-/// Most records that are read for one page.
-const PAGE_COUNT_MAX: usize = 4096;
 
 /// The store of one server, as its state machine sees it.
 #[derive(Debug)]
@@ -71,7 +67,8 @@ pub struct NodeStorage {
     appended: u64,
     /// Number of records that are committed as soon as they are written.
     committed: u64,
-    /// How soon what was appended needs its sync, until the host takes it (R92).
+    /// How soon the appended records need their sync. Votes and resolutions may wait briefly, to
+    /// share one (R92). The host takes this value when it releases the lock.
     urgency: Option<Urgency>,
     unsynced_replies: Option<Arc<UnsyncedReplies>>,
     pending_pages: PendingPages,
@@ -79,240 +76,9 @@ pub struct NodeStorage {
     buf: Vec<u8>,
 }
 
-/// Staged records, and the errors so far.
-#[derive(Debug, Default)]
-struct Stage {
-    /// Records that are committed as soon as they are written.
-    commits: ImmediateCommits,
-    records: Vec<Staged>,
-    len: usize,
-    /// The memory in which the last records were encoded, for the next ones.
-    spare: Option<Prepared>,
-    /// Number of positions given to staged items.
-    count: u64,
-    /// If records wait for free space, the time of the next attempt.
-    retry_at: Option<cluster::Time>,
-    /// Records that were published while they waited.
-    published: Vec<(SlotId, Lsn, Bytes)>,
-    /// Raised commit points, to be noted after the records.
-    points: BTreeMap<SlotId, Lsn>,
-    /// Slots whose commit points must then be stored durably.
-    points_to_persist: Vec<SlotId>,
-    /// The error, until the host takes it.
-    failure: Option<Error>,
-    has_failed: bool,
-    /// Whether a slot was read whose last write will never be synced, until the host takes it.
-    has_read_lost_write: bool,
-    /// Whether no other server has copies. Then slots need no commit points, and the next start publishes all whole
-    /// records in the log.
-    is_standalone: bool,
-}
-
-/// A staged record.
-#[derive(Debug)]
-struct Staged {
-    slot: SlotId,
-    record: Record,
-    /// Whether it is in one atomic batch with the record before it.
-    is_batched: bool,
-}
-
-/// Returns the engine's number of a slot.
-#[must_use]
-pub fn engine_slot(slot: SlotId) -> bitcask::SlotId {
-    let Some(id) = bitcask::SlotId::new(slot.index()) else {
-        unreachable!("the ring and the engine have the same number of slots")
-    };
-    id
-}
-
-/// Returns the ring's numbers of the engine's slots.
-pub(crate) fn ring_slots(slots: Vec<bitcask::SlotId>) -> impl Iterator<Item = SlotId> {
-    slots.into_iter().filter_map(|slot| SlotId::new(slot.index()))
-}
-
-/// Reads so much of a key's live value, if what must be read has at most `len_max` bytes.
-#[inline]
-pub(crate) fn get<'b>(
-    store: &Store,
-    extent: Extent,
-    slot: SlotId,
-    key: &[u8],
-    len_max: usize,
-    buf: &'b mut Vec<u8>,
-) -> Result<Option<Found<'b>>, Error> {
-    match extent {
-        Extent::Whole => store.get_up_to(engine_slot(slot), key, len_max, buf),
-        Extent::Outline => store.get_outline(engine_slot(slot), key, len_max, buf),
-    }
-}
-
-/// Returns whether an error says that this write cannot be taken, and nothing of the disk's health.
+/// Returns whether an error refuses only this write, and says nothing about the disk's health.
 fn is_refusal(error: &Error) -> bool {
     error.is_passing() || matches!(error, Error::Limit { .. })
-}
-
-/// Converts floors for the engine.
-fn engine_floors(floors: &[(SlotId, Lsn)]) -> Vec<(bitcask::SlotId, Lsn)> {
-    floors.iter().map(|(slot, floor)| (engine_slot(*slot), *floor)).collect()
-}
-
-/// Converts a record of the engine for the state machine.
-pub(crate) fn record(from: bitcask::Record) -> Record {
-    let bitcask::Record { key, lsn, value, expires_at_ms, request } = from;
-    Record { lsn, key: key.into(), value: value.map(Into::into), expires_at_ms, request }
-}
-
-/// Converts a record for the engine.
-fn write(slot: SlotId, record: &Record) -> Write<'_> {
-    let op = match &record.value {
-        Some(value) => Op::Put(value),
-        None if record.is_request_only() => Op::Request,
-        None => Op::Delete,
-    };
-    let Record { lsn, ref key, expires_at_ms, request, .. } = *record;
-    Write { slot: engine_slot(slot), lsn, key, op, expires_at_ms, request }
-}
-
-/// Converts a write that is committed at once for the engine.
-fn commit_write<'a>(
-    slot: SlotId,
-    lsn: Lsn,
-    write: &cluster::Write<'a>,
-    request: Option<cluster::Request>,
-) -> Write<'a> {
-    let cluster::Write { key, value, expires_at_ms, .. } = *write;
-    let op = value.map_or(Op::Delete, Op::Put);
-    Write { slot: engine_slot(slot), lsn, key, op, expires_at_ms, request }
-}
-
-/// Converts what a read found for the state machine.
-#[inline]
-pub(crate) fn current(found: Found<'_>) -> Current<'_> {
-    Current { value: found.value, expires_at_ms: found.expires_at_ms, version: found.lsn }
-}
-
-impl Stage {
-    /// Checks that records may be staged. After a loss of staged commits none may until the turn
-    /// ends, because an update may have computed them from what is lost.
-    fn admit(&self) -> Result<(), Refused> {
-        if self.has_failed {
-            Err(Refused::Failed)
-        } else if self.commits.is_lost() && !mutant!("an update built on a lost write") {
-            Err(Refused::Full)
-        } else {
-            Ok(())
-        }
-    }
-
-    /// Writes the staged records, unless they wait for free space.
-    fn flush(&mut self, store: &Store) {
-        self.flush_commits(store);
-        if !self.records.is_empty() && !self.write(store) {
-            return;
-        }
-        for (slot, lsn, key) in self.published.drain(..) {
-            store.publish_pending(engine_slot(slot), lsn, &key);
-        }
-        if !self.points.is_empty() {
-            // A map that is emptied in this way keeps its first node.
-            let points = std::iter::from_fn(|| self.points.pop_first());
-            let points = points.map(|(slot, lsn)| (engine_slot(slot), lsn));
-            let is_persisted =
-                |(slot, _): &_| !self.is_standalone || store.commit_point(*slot).is_some();
-            let points: SmallVec<[_; USUAL_GROUP_COUNT]> = points.filter(is_persisted).collect();
-            // The commit points may include records that a failed write has lost.
-            if !self.has_failed {
-                store.set_commit_points(&points);
-            }
-        }
-        for slot in self.points_to_persist.drain(..) {
-            if !self.has_failed {
-                store.keep_commit_point(engine_slot(slot));
-            }
-        }
-        self.count = 0;
-    }
-
-    /// Writes records that are thereby committed. If the disk is full, none is written, and those of a later turn may succeed.
-    fn flush_commits(&mut self, store: &Store) {
-        match self.commits.flush(store) {
-            Err(error) if error.is_passing() => log::warn!("no room for writes: {error}"),
-            done => drop(self.check(done)),
-        }
-    }
-
-    /// Writes the records. Returns `false` if they must wait.
-    fn write(&mut self, store: &Store) -> bool {
-        if self.retry_at.is_some_and(|at| clock::now() < at) {
-            return false;
-        }
-        if !self.has_failed {
-            match self.append(store) {
-                Err(error) if error.is_passing() => {
-                    if self.retry_at.is_none() {
-                        log::warn!("writes are waiting for room: {error}");
-                    }
-                    self.retry_at = Some(clock::now() + SPACE_RETRY);
-                    return false;
-                }
-                done => self.check(done),
-            };
-        }
-        if self.retry_at.take().is_some() && !self.has_failed {
-            log::info!("the waiting writes have been written");
-        }
-        self.records.clear();
-        self.len = 0;
-        true
-    }
-
-    /// Appends the records in one piece, from the reserve if need be: they were accepted while there was free space.
-    fn append(&mut self, store: &Store) -> Result<(), Error> {
-        let writes: SmallVec<[Write<'_>; USUAL_GROUP_COUNT]> =
-            self.records.iter().map(|staged| write(staged.slot, &staged.record)).collect();
-        let memory = self.spare.take().unwrap_or_else(Prepared::none);
-        let mut prepared = store.prepare_behind(memory, &writes)?;
-        let mut begin = 0;
-        for batch in self.records.chunk_by(|_, next| next.is_batched) {
-            let range = begin..begin + batch.len();
-            simulation::with(|it| it.note_staged(writes.get(range.clone()).unwrap_or_default()));
-            prepared.group(range);
-            begin += batch.len();
-        }
-        prepared.use_reserve();
-        let appended = store.append_prepared(prepared);
-        simulation::with(|it| it.note_append(appended.as_ref().err()));
-        self.spare = Some(store.keep_pending_and_reuse(appended?));
-        Ok(())
-    }
-
-    /// Returns whether staged records wait for free space.
-    fn is_waiting(&self) -> bool {
-        self.retry_at.is_some()
-    }
-
-    /// Discards staged records of dropped slots, because they must not appear when the server takes the slots again.
-    fn forget(&mut self, slots: &[SlotId]) {
-        self.records.retain(|staged| !slots.contains(&staged.slot));
-        self.published.retain(|(slot, ..)| !slots.contains(slot));
-        self.points.retain(|slot, _| !slots.contains(slot));
-        self.points_to_persist.retain(|slot| !slots.contains(slot));
-    }
-
-    /// Stores a failure. After it, the storage accepts nothing more.
-    fn check<T>(&mut self, done: Result<T, Error>) -> Option<T> {
-        match done {
-            Ok(done) => Some(done),
-            Err(error) => {
-                if !self.has_failed {
-                    self.has_failed = true;
-                    self.failure = Some(error);
-                }
-                None
-            }
-        }
-    }
 }
 
 impl NodeStorage {
@@ -353,7 +119,8 @@ impl NodeStorage {
         self.written().0 + self.committed
     }
 
-    /// Tells [`UnsyncedReplies`] that a write of the slot follows.
+    /// Records the position of the slot's newest write in [`UnsyncedReplies`]. Call this before the
+    /// write becomes visible.
     fn note(&self, slot: SlotId) {
         if let Some(unsynced_replies) = &self.unsynced_replies {
             unsynced_replies.note_write(slot, self.appended + self.committed);
@@ -370,13 +137,14 @@ impl NodeStorage {
         Position(self.appended - self.stage.borrow().count)
     }
 
-    /// Returns the error since the last call, if there was one.
+    /// Returns the error with which the disk failed, once.
     pub fn take_failure(&self) -> Option<Error> {
         self.stage.borrow_mut().failure.take()
     }
 
-    /// Notes that a reply may reveal the state of a slot. After a failure of the disk no reply waits
-    /// for a sync, so it must be given up if the slot's last write is not synced.
+    /// Notes that a reply may reveal the state of a slot. After a failure of the disk no reply
+    /// waits for a sync, so this turn's replies must be withdrawn if the slot's last write is not
+    /// synced.
     pub(crate) fn note_read(&self, slot: SlotId) {
         if let Some(unsynced_replies) = &self.unsynced_replies
             && self.has_failed()
@@ -400,12 +168,13 @@ impl NodeStorage {
         self.stage.borrow().has_failed
     }
 
-    /// Stores that a sync failed.
+    /// Marks the storage as failed, because a sync failed.
     pub fn fail(&self) {
         self.stage.borrow_mut().has_failed = true;
     }
 
-    /// Returns the value of a key, or that it has none, if no file must be read for it.
+    /// Returns a key's value, or `Some(None)` if it has none. Returns `None` if a file must be
+    /// read.
     pub(crate) fn get_from_memory(
         &mut self,
         slot: SlotId,
@@ -415,7 +184,7 @@ impl NodeStorage {
         Some(found.map(|found| (Bytes::from(found.value), found.lsn)))
     }
 
-    /// Writes staged records that are thereby committed, if some belong to the slot.
+    /// Writes the staged immediate commits, if any belong to the slot.
     fn flush_commits_of(&self, slot: bitcask::SlotId) {
         let mut stage = self.stage.borrow_mut();
         if stage.commits.has(slot) {
@@ -423,7 +192,7 @@ impl NodeStorage {
         }
     }
 
-    /// Lets `write` append to the log behind the staged records, for a repair.
+    /// Writes the staged records, and then lets `write` append to the log, for a repair.
     fn write_at_once(
         &mut self,
         write: impl FnOnce(&Store) -> Result<(), Error>,
@@ -500,7 +269,7 @@ impl Storage for NodeStorage {
     }
 
     fn is_empty(&self, slot: SlotId) -> bool {
-        // Other slots' records stay staged, because each slot's first record asks this.
+        // Other slots' records stay staged, because this is called for each slot's first record.
         self.flush_commits_of(engine_slot(slot));
         let is_empty = self.store.slot_stats(engine_slot(slot)).is_none_or(|stats| {
             // Bytes, because reserved keys are not counted as keys.
@@ -523,7 +292,8 @@ impl Storage for NodeStorage {
     }
 
     fn keep_commit_point(&mut self, slot: SlotId) {
-        // It sets no urgency: a slot's first record may be a vote, which waits for others (R92).
+        // This sets no urgency, because a slot's first record may be a vote, which waits to share a
+        // sync (R92).
         let stage = self.stage.get_mut();
         stage.points_to_persist.push(slot);
         stage.count += 1;
@@ -565,15 +335,17 @@ impl Storage for NodeStorage {
 
     fn append_group(&mut self, slot: SlotId, records: &[Record]) -> Result<Position, Refused> {
         let mut stage = self.stage.borrow_mut();
-        // These records may build on staged commits, and would outlast their loss.
+        // These records may build on staged commits, and must not survive if those are lost.
         stage.flush_commits(&self.store);
         stage.admit()?;
-        // The state machine checks for free space before it accepts a put. Records that a primary has in its log are accepted
-        // while there is any.
+        // The state machine checks for free space before it accepts a put. Here a put is refused
+        // only when its share of the reserve is used up, because a primary may already have it in
+        // its log.
         let has_put = records.iter().any(|record| record.value.is_some());
         if stage.is_waiting() || has_put && self.store.left_of(Share::Promised) == 0 {
             return Err(Refused::Full);
         }
+        // Stage the records as one atomic batch.
         for (index, record) in records.iter().enumerate() {
             stage.len += record.byte_len();
             self.pending_pages.keep(slot, record);
@@ -907,32 +679,6 @@ impl Storage for NodeStorage {
 
     fn request_count(&self, slot: SlotId) -> usize {
         self.store.request_count(engine_slot(slot))
-    }
-}
-
-/// Logs a failed read. Damage is logged once with its key, by the scrub's thread, and not for each
-/// read that meets it.
-fn log_unreadable(slot: SlotId, error: &Error) {
-    let is_damage = matches!(error, Error::Corrupt { .. });
-    let level = if is_damage { log::Level::Debug } else { log::Level::Error };
-    log::log!(level, "slot {}: a record cannot be read: {error}", slot.index());
-}
-
-/// Reads a page of a slot's published records without the state machine's lock.
-pub(crate) fn page(store: &Store, slot: SlotId, above: Lsn, len_max: usize) -> Page {
-    match store.page(engine_slot(slot), above, PAGE_COUNT_MAX, len_max) {
-        Ok(page) => {
-            for error in &page.unreadable {
-                log_unreadable(slot, error);
-            }
-            let has_unreadable = !page.unreadable.is_empty();
-            let records = page.records.into_iter().map(record).collect();
-            Page { records, next: page.next, has_unreadable }
-        }
-        Err(error) => {
-            log::error!("slot {} cannot be read: {error}", slot.index());
-            Page { has_unreadable: true, ..Page::default() }
-        }
     }
 }
 

@@ -1,5 +1,6 @@
-//! Keeps a server's files in a folder of their own, before it drops copies that an operator has
-//! marked wrong, or that have lost against another history (R103).
+//! Preserves data that is about to be dropped, so that an operator can still recover it (R103).
+//! This applies to a slot's copy that an operator has discarded as wrong, or that has diverged from
+//! the history which the cluster keeps.
 //!
 //! The folder is `aside-<seconds since 1970>` in the data folder. It is a backup by hard links, so
 //! it takes space only as the store's own files are merged away. The operator deletes it.
@@ -14,8 +15,8 @@ use crate::node::Node;
 use crate::wall_clock::now_ms;
 
 impl Node {
-    /// Sets the files aside in a thread of its own, because that waits for a running merge. Tells the
-    /// state machine the outcome.
+    /// Sets the files aside on a new thread, because linking them waits for a running merge.
+    /// Reports the outcome to the state machine.
     pub(crate) fn set_files_aside(self: &Arc<Self>) {
         let node = Arc::clone(self);
         let started = thread::Builder::new().name("aside".into()).spawn(move || {
@@ -37,7 +38,7 @@ impl Node {
             }
             Err(error) => {
                 log::error!("cannot set the files aside, so the wrong copies stay: {error}");
-                // The next try takes a new folder. The links of this one would only hold space.
+                // The next try uses a new folder. The links in this one would only take up space.
                 std::fs::remove_dir_all(&folder).unwrap_or_default();
                 false
             }

@@ -1,9 +1,10 @@
-//! Gives a backup that a client pulls the records that it cannot read (R80).
+//! Keeps a damaged record from failing a backup that a client pulls (R80).
 //!
-//! A held copy shares its files with the server's store. So the store has the same damage, and gets it
-//! repaired from another member. The copy then takes the good record from the store. That fails only
-//! if no member has the record, or if its key was written since the cut. In the second case the next
-//! backup does not need the record.
+//! Such a backup is read from a *held copy*: sealed files of the server's store, held open. So the
+//! store has the same damage, and has it repaired from another member. The copy then takes the good
+//! record from the store. That fails if no member supplies the record in time, or if its key was
+//! written since the files were sealed. In the second case the next backup does not need the
+//! record.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -13,19 +14,19 @@ use cluster::Storage as _;
 
 use crate::node::Node;
 
-/// How long a backup waits for one repair, or for damaged files to go. A file is read and merged for
-/// that, perhaps behind another merge. The client waits ten minutes for a step.
+/// How long a backup waits for one repair, or for damaged files to be replaced. That takes reading
+/// and merging a file, perhaps after another merge. The client waits ten minutes for a step.
 const WAIT_MAX: Duration = Duration::from_secs(120);
 
 /// How long a backup waits for damaged files if no member seems to have what they lack.
 const LOST_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The pause between two looks at that.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// Pause between two checks whether the repair is done.
+const CHECK_EVERY: Duration = Duration::from_millis(20);
 
 impl Node {
-    /// Looks for damage in the data files without hint files, and waits until it is gone. A copy could
-    /// not tell which records were there.
+    /// Scrubs the data files that have no hint files, and waits until their damage is gone. Without
+    /// a hint file, a copy could not tell which records were damaged.
     pub(super) fn remove_unhinted_damage(&self) {
         for file in self.store.data_files().iter().filter(|file| !file.has_hint) {
             if let Err(error) = self.store.scrub_file(file.id, &mut |_| Ok(())) {
@@ -37,11 +38,12 @@ impl Node {
             if began_at.elapsed() >= LOST_WAIT_MAX && self.has_lost_records() {
                 return;
             }
-            thread::sleep(LOOK_EVERY);
+            thread::sleep(CHECK_EVERY);
         }
     }
 
-    /// Returns whether the store has damage for which no repair is under way.
+    /// Returns whether the store has damage that no member is expected to repair, or unnamed
+    /// damage: it cannot tell which records are affected (R81).
     fn has_lost_records(&self) -> bool {
         self.inspect_stored(|machine, storage| {
             let is_lost = |slot| !machine.awaits_repair(slot, storage);
@@ -49,8 +51,8 @@ impl Node {
         })
     }
 
-    /// Repairs the records that reads of a backup's `copy` have failed on. Returns whether there were
-    /// any, and all are repaired, so that the reads may be repeated.
+    /// Repairs the records that could not be read from a backup's `copy`. Returns `true` if there
+    /// were any and all are repaired, so that the caller may repeat its reads.
     #[doc(hidden)]
     pub fn repair_copy(&self, copy: &Store) -> bool {
         let mut has_repaired = false;
@@ -68,7 +70,8 @@ impl Node {
         has_repaired
     }
 
-    /// Has the store inspect the file that a backup has failed on, so that the next one need not.
+    /// Makes the store inspect the file on which a backup has failed, so that the next backup does
+    /// not fail on it too.
     #[doc(hidden)]
     pub fn note_failed_backup(&self, error: &Error) {
         let (Error::Corrupt { path, .. } | Error::Io { path, .. }) = error else { return };
@@ -77,7 +80,8 @@ impl Node {
         }
     }
 
-    /// Returns a published record, once the store can read it. The failed read starts its repair.
+    /// Returns the record with this lsn and key, once the store can read it. The failed read starts
+    /// its repair. Returns `None` if the record stays unreadable, or is no longer the key's newest.
     fn await_record(&self, slot: SlotId, (lsn, key): &RecordName) -> Option<Record> {
         let id = cluster::SlotId::new(slot.index())?;
         let began_at = Instant::now();
@@ -87,7 +91,7 @@ impl Node {
             if !awaits_repair || began_at.elapsed() >= WAIT_MAX {
                 return self.store.record(slot, key).ok()?.filter(|record| record.lsn == *lsn);
             }
-            thread::sleep(LOOK_EVERY);
+            thread::sleep(CHECK_EVERY);
         }
     }
 }

@@ -1,6 +1,9 @@
-//! Backups of this server: the store's files, and a label that says which slots are complete in them.
+//! Makes backups of a running server. A backup is the store's files, and a label that says which
+//! slots are complete in them.
 //!
-//! A cluster's backup is a [`Cut`], whose steps a client takes at all servers together (R49):
+//! A cluster's backup must not split a transaction. So it is a [`Cut`], whose steps a client takes
+//! at all servers together. A slot counts as complete only if it had no open vote from `mark` to
+//! `check` (R49):
 //!
 //! ```text
 //! prepare ─▶ pause ─▶ mark ─▶ seal ─▶ check ─▶ link, or hold
@@ -8,7 +11,8 @@
 //! a merge      └────── another try ─────┘
 //! ```
 //!
-//! From format level 8 on, a backup that is pulled takes a moment instead (R128):
+//! From format level 8 on, a backup that is pulled uses a *moment* instead: the commit points of
+//! all slots at one instant (R128).
 //!
 //! ```text
 //! pull ─▶ the client takes a moment ─▶ at ─▶ hold
@@ -29,7 +33,7 @@ use cluster::history::{Moment, Reply};
 use cluster::{BackupLabel, Forms, Role, SlotId, Time};
 use crossbeam_channel::{Receiver, Sender, bounded};
 
-use super::adapter::engine_slot;
+use super::conversions::engine_slot;
 use super::held_copy::HeldCopy;
 use crate::clock;
 use crate::node::Node;
@@ -38,16 +42,17 @@ use crate::wall_clock::now_ms;
 /// The longest pause of votes. A request for locks may wait more than twice as long.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// How much of that a server waits for open votes, which usually take two syncs.
+/// How long a server waits for open votes within that pause. A vote usually takes two syncs.
 const RESOLVE_MAX: Duration = Duration::from_secs(1);
 
-/// Pause between two checks whether they are resolved. A check looks at all slots.
+/// Pause between two checks whether the votes are resolved. A check visits all slots.
 const CHECK_EVERY: Duration = Duration::from_millis(5);
 
-/// How long a backup waits for the one before it. One whose client has gone ends only after its step.
+/// How long a backup waits for the previous one. A backup whose client has gone ends only after its
+/// current step.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// Begins the step that names a moment.
+/// The prefix of the step that names a moment.
 const AT_STEP: &[u8] = b"at ";
 
 /// The result of a step of a cut.
@@ -55,7 +60,7 @@ const AT_STEP: &[u8] = b"at ";
 pub enum CutProgress {
     /// The step is done.
     Done,
-    /// The slots, of 4,096, that are whole in the sealed files.
+    /// The slots, of 4,096, of which the sealed files have a complete copy.
     Whole(Vec<u16>),
     /// The backup is made in this folder.
     Linked(PathBuf, BackupReport),
@@ -66,7 +71,8 @@ pub enum CutProgress {
 
 type Answer = Result<CutProgress, String>;
 
-/// This server's part of a cluster's backup. Its pause and its hold on merges end when it is dropped.
+/// This server's part of a cluster's backup. Dropping it ends the pause of votes, and lets merges
+/// run again.
 #[derive(Debug)]
 pub struct Cut {
     steps: Sender<Vec<u8>>,
@@ -134,7 +140,7 @@ impl Cut {
         cut.answer().map(|_| cut)
     }
 
-    /// Takes the step with this name.
+    /// Executes the step with this name.
     ///
     /// # Errors
     /// The cause, in words. The cut has ended then.
@@ -156,8 +162,9 @@ impl Cutter {
         if target.is_none() {
             node.remove_unhinted_damage();
         }
+        // Prepare: wait for a running merge, and keep others from starting.
         let backup = node.store.begin_backup();
-        // Little is left to sync in the pause.
+        // Sync now, so that little is left to sync while votes are paused.
         node.store.sync().map_err(explained)?;
         let generations = self.generations();
         let first_step = self.answer(CutProgress::Done);
@@ -166,6 +173,7 @@ impl Cutter {
         }
         expect(&first_step, &["pause"])?;
         loop {
+            // While votes are paused, mark the slots, seal the files, and check the marks.
             let pause = Pause::begin(node);
             self.next(CutProgress::Done, &["mark"])?;
             let began_at_ms = now_ms();
@@ -182,9 +190,11 @@ impl Cutter {
             });
             drop(pause);
             if node.forms() != forms {
-                // It is unknown which forms the sealed files have. The client tries again.
+                // A database was pinned or unpinned meanwhile, so the sealed files may have either
+                // form. The client tries again.
                 whole.clear();
             }
+            // Report the complete slots. The client then pauses again, or takes the files.
             let slots = self.of_whole_ring(&whole);
             if self.next(CutProgress::Whole(slots.clone()), &[last_step, "pause"])? == "pause" {
                 continue;
@@ -200,7 +210,7 @@ impl Cutter {
     }
 
     /// Seals the files for each moment that the client names, and holds those of the last one.
-    /// `generations` are the slots' from before the first moment.
+    /// `generations` were read before the first moment.
     fn hold_at_moment(
         &self,
         backup: &OpenBackup<'_>,
@@ -234,7 +244,8 @@ impl Cutter {
         }
     }
 
-    /// Returns the generations of all slots, by their numbers.
+    /// Returns each slot's generation, indexed by slot. It changes when the store drops or creates
+    /// the slot.
     fn generations(&self) -> Vec<Option<u64>> {
         bitcask::SlotId::all().map(|slot| self.node.store.generation_of(slot)).collect()
     }
@@ -245,7 +256,8 @@ impl Cutter {
         all.map(SlotId::index).collect()
     }
 
-    /// Answers a step, and waits for the next. That is empty if the client has gone.
+    /// Answers a step, and waits for the next. Returns its name, which is empty if the client has
+    /// gone.
     fn answer(&self, done: CutProgress) -> Vec<u8> {
         self.answers.send(Ok(done)).unwrap_or_default();
         self.steps.recv().unwrap_or_default()
@@ -298,12 +310,14 @@ impl Drop for Pause<'_> {
 }
 
 impl Node {
-    /// Makes a backup of this server alone, which is at `address`.
+    /// Makes a backup of only this server, which is at `address`.
     ///
     /// # Errors
     /// The cause, in words.
     pub fn back_up(&self, folder: &Path, address: String) -> Result<BackupReport, String> {
-        // A member that may read has every acknowledged write (R13, R14), and keeps them while it is a member.
+        // A member that holds the leases to read a slot has all its acknowledged writes (R13, R14),
+        // and keeps them while it is a member. So the label lists the slots that this server may
+        // read before the backup, and is still a member of afterwards.
         let (began_at_ms, mut slots) = (now_ms(), self.slots_where(|status| status.can_read));
         let forms = self.forms();
         let report = self.store.backup(folder).map_err(|error| explain(&error, folder))?;

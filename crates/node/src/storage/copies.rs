@@ -1,4 +1,6 @@
-//! Gives a copy of a store, such as a backup, the state that a server would serve.
+//! Prepares a copy of a store, such as a backup, for reading. A copy holds what a crash would
+//! leave: pending records and open votes. These functions give it the state that a server would
+//! serve.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -9,9 +11,10 @@ use cluster::history::settled_edits;
 use cluster::txn::{Edit, Name, committed_edits};
 use names::PagedString;
 
-use super::adapter::engine_slot;
+use super::conversions::engine_slot;
 
-/// About the most keys that one append deletes, so that it stays short with the longest keys.
+/// About the most keys that one append deletes, so that the append stays small even with the
+/// longest keys.
 const DELETE_COUNT_MAX: usize = 256;
 
 /// Returns the settings for reading a copy.
@@ -27,19 +30,21 @@ pub fn config() -> Config {
     }
 }
 
-/// Publishes a slot's pending records. They may have been acknowledged: a server learns that a little
-/// later. A copy has all of an atomic batch or nothing (R25), so this splits none.
+/// Publishes a slot's pending records, which makes them visible. They may have been acknowledged,
+/// because a server learns of a commit a little after it has happened. A copy has all of an atomic
+/// batch or nothing (R25), so this splits none.
 pub fn publish_pending(store: &Store, slot: SlotId) {
     for pending in store.pending(slot) {
         store.publish_pending(slot, pending.lsn, &pending.key);
     }
 }
 
-/// Publishes a slot's pending records, and applies its open votes that are committed (R69). Returns
-/// the slots that the store lacks, and that would tell the outcome of other votes.
+/// Publishes a slot's pending records, and applies the changes of its open votes whose transactions
+/// have committed (R69). Returns the slots that are missing from the store and hold the outcomes of
+/// the other votes.
 ///
 /// # Errors
-/// A vote or its commit record cannot be read.
+/// A vote or its commit record cannot be read, or the changes cannot be appended.
 pub fn settle(store: &Store, slot: SlotId) -> Result<BTreeSet<SlotId>> {
     let missing = RefCell::new(BTreeSet::new());
     let read = |slot: cluster::SlotId, key: &[u8]| {
@@ -58,7 +63,7 @@ pub fn settle(store: &Store, slot: SlotId) -> Result<BTreeSet<SlotId>> {
 }
 
 /// Applies a slot's open votes whose attempts were `committed` at a moment (R129). The store is
-/// opened at that moment's commit points, and its pending records stay so.
+/// opened at that moment's commit points, and its pending records are not published.
 pub(super) fn settle_at_moment(store: &Store, slot: SlotId, committed: &[Name]) -> Result<()> {
     if !store.has_slot(slot) {
         return Ok(());
@@ -67,7 +72,7 @@ pub(super) fn settle_at_moment(store: &Store, slot: SlotId, committed: &[Name]) 
     apply(store, slot, &settled_edits(committed, read)?)
 }
 
-/// Writes the changes of votes behind all records of a slot.
+/// Appends the changes of votes after all other records of a slot, and publishes them.
 fn apply(store: &Store, slot: SlotId, edits: &[Edit]) -> Result<()> {
     if edits.is_empty() {
         return Ok(());
@@ -82,8 +87,8 @@ fn apply(store: &Store, slot: SlotId, edits: &[Edit]) -> Result<()> {
     Ok(())
 }
 
-/// Deletes the keys that are left over from an earlier form of their databases (R106). A server that
-/// is started on the copy sweeps their pages.
+/// Deletes the keys that are left over from an earlier form of their databases, pinned or spread
+/// (R106). A server that is started on the copy deletes their pages.
 ///
 /// # Errors
 /// The copy cannot be written.
@@ -101,7 +106,8 @@ pub fn delete_left_overs(store: &Store, forms: Forms) -> Result<()> {
                     left_overs.map(|name| Write::delete(slot, lsn, name)).collect();
                 if !writes.is_empty() {
                     store.publish(store.append(&writes)?);
-                    // Otherwise the next opening would find the deletes pending, and the keys live.
+                    // Otherwise the next recovery would find the deletes pending, and the keys
+                    // live.
                     store.set_commit_points(&[(slot, lsn)]);
                 }
             }

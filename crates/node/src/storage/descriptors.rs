@@ -1,9 +1,9 @@
 //! Limits the connections of clients, so that the process keeps enough file descriptors for itself.
 //!
-//! Every connection and every data file needs a descriptor, and so do merges and the connections to other servers and
-//! the ECS. If clients could use them all, the next data file could not be created. So some are reserved, depending
-//! on the limit of open files and the number of files at the start. Further clients are refused with a message, as at
-//! `--max-connections`.
+//! Every connection and every data file needs a descriptor, and so do merges and the connections to
+//! other servers and the ECS. If clients could use them all, the next data file could not be
+//! created. So some are reserved, depending on the limit of open files and the number of files at
+//! the start. Further clients are refused with a message, as at `--max-connections`.
 
 use std::fs;
 use std::path::Path;
@@ -13,24 +13,28 @@ use rustix::process::{Resource, getrlimit};
 /// New data files for which descriptors are reserved until the next start: 32 GiB by default.
 const NEW_FILE_COUNT: u64 = 256;
 
-/// Other files that may be open at the same time: the log, the map, and those of merges and backups.
+/// Other files that may be open at the same time: the log, the map, and those of merges and
+/// backups.
 const OTHER_FILE_COUNT: u64 = 64;
 
-/// Most connections beyond the limit that a standalone server keeps until it knows in which protocol to refuse them.
+/// Most connections beyond the limit that a standalone server keeps until it knows in which
+/// protocol to refuse them.
 const REFUSAL_COUNT_MAX: u64 = 256;
 
-/// Those connections take one in this many descriptors at most.
+/// The connections that wait to be refused take at most one in this many descriptors.
 const REFUSAL_SHARE: u64 = 64;
 
-/// Returns how many connections beyond the limit a standalone server keeps for a moment, to refuse them.
+/// Returns how many connections beyond the limit a standalone server keeps for a moment, to refuse
+/// them.
 #[must_use]
 pub fn refusal_count() -> usize {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     usize::try_from((limit / REFUSAL_SHARE).clamp(1, REFUSAL_COUNT_MAX)).unwrap_or(1)
 }
 
-/// Returns how many connections clients may have: `wanted`, or fewer if the files in `dir` and `peer_count`
-/// connections beyond the limit leave fewer descriptors.
+/// Returns how many connections clients may have: `wanted`, or fewer if descriptors are short. Some
+/// are reserved for the files in `dir`, for new files, and for `peer_count` connections that do not
+/// count against the clients' limit.
 #[must_use]
 pub fn connection_count_max(wanted: usize, dir: &Path, peer_count: usize) -> usize {
     let Some(limit) = getrlimit(Resource::Nofile).current else { return wanted };

@@ -1,9 +1,11 @@
-//! Watches the free space on the disk, and logs when the disk is full and when it has free space again.
+//! Watches the free space on the disk, and logs when the disk is full and when it has free space
+//! again.
 //!
-//! The store itself checks the free space after every mebibyte that it appends. That is too late if another program fills the disk, and
-//! never happens while puts are refused. So a thread checks as well. Its result decides whether puts are accepted, and is
-//! reported to the other servers and the ECS. The same thread logs what merges did, and when the disk is slow or the
-//! clock is wrong.
+//! The store itself checks the free space after every mebibyte that it appends. That is too late if
+//! another program fills the disk, and never happens while puts are refused. So a thread checks as
+//! well. The measured space decides whether puts are accepted, and is reported to the other servers
+//! and the ECS. The same thread logs what merges did, and when the disk is slow or the clock is
+//! wrong.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,7 +19,8 @@ use crate::metrics::merge_report::MergeReport;
 use crate::metrics::sync_times;
 use crate::wall_clock;
 
-/// Pause between two checks. A fast disk can write about 100 MiB in this time, which the reserve covers.
+/// Pause between two checks. A fast disk can write about 100 MiB in this time, which the reserve
+/// covers.
 const PERIOD: Duration = Duration::from_millis(250);
 
 /// Pause between two reports of merges.
@@ -39,12 +42,12 @@ impl DiskWatch {
         let (stop, stopped) = bounded(0);
         let store = store.clone();
         let mut logged = LoggedState::default();
-        logged.look(&store);
+        logged.check_space(&store);
         let (mut merges, mut reported_at) = (MergeReport::default(), Instant::now());
-        let look = move || {
+        let watch = move || {
             while stopped.recv_timeout(PERIOD) == Err(RecvTimeoutError::Timeout) {
-                logged.look_at_times(&dir);
-                logged.look(&store);
+                logged.check_syncs_and_clock(&dir);
+                logged.check_space(&store);
                 if reported_at.elapsed() >= REPORT_EVERY {
                     reported_at = Instant::now();
                     merges.report(&store.stats());
@@ -52,7 +55,7 @@ impl DiskWatch {
             }
             merges.report(&store.stats());
         };
-        let thread = thread::Builder::new().name("room".into()).spawn(look)?;
+        let thread = thread::Builder::new().name("room".into()).spawn(watch)?;
         Ok(Self { stop, thread })
     }
 
@@ -65,7 +68,7 @@ impl DiskWatch {
     }
 }
 
-/// The state that was logged last.
+/// The conditions that were last logged, so that only changes are logged.
 #[derive(Debug, Default)]
 struct LoggedState {
     is_full: bool,
@@ -75,7 +78,7 @@ struct LoggedState {
 }
 
 impl LoggedState {
-    fn look_at_times(&mut self, dir: &Path) {
+    fn check_syncs_and_clock(&mut self, dir: &Path) {
         let (slow, dir) = (sync_times::slow_time(), dir.display());
         match (std::mem::replace(&mut self.is_slow, slow.is_some()), slow) {
             (false, Some(took)) => log::warn!(
@@ -98,7 +101,7 @@ impl LoggedState {
         }
     }
 
-    fn look(&mut self, store: &Store) {
+    fn check_space(&mut self, store: &Store) {
         let free_len = match store.free_len() {
             Ok(free_len) => free_len,
             Err(error) => {

@@ -8,21 +8,21 @@ use cluster::SlotId;
 use names::FieldExpiry;
 
 use crate::node::Node;
-use crate::storage::adapter::engine_slot;
+use crate::storage::conversions::engine_slot;
 
-/// A longer record is no head: its two roots have a few entries each, and none with a long value.
+/// A longer record cannot be a head: a head's two roots have a few entries each, and no long value.
 const HEAD_LEN_MAX: u32 = 1 << 20;
 
 /// Removes the expired fields of hashes.
 #[doc(hidden)]
 pub trait RemoveFields: std::fmt::Debug + Send + Sync {
-    /// Removes up to `count_max` from each of the hashes with these [names]. Returns the names of
-    /// those that have more.
+    /// Removes up to `count_max` expired fields from each of the hashes with these [names]. Returns
+    /// the names of the hashes that have more.
     fn remove(&self, node: &Arc<Node>, names: &[Vec<u8>], count_max: u16) -> Vec<Vec<u8>>;
 }
 
 impl Node {
-    /// Says who removes expired fields. Only the first call counts.
+    /// Sets the remover of expired fields. Later calls have no effect.
     #[doc(hidden)]
     pub fn set_field_remover(&self, remover: impl RemoveFields + 'static) {
         self.disk.field_remover.get_or_init(|| Box::new(remover));
@@ -30,7 +30,7 @@ impl Node {
 }
 
 /// Returns the deadlines of a key's newest record, if it is a hash with expiring fields. Such a
-/// hash has an anchor, so a slot without any needs no read.
+/// hash has an anchor, so no record is read in a slot without anchors.
 pub(crate) fn field_expiry(store: &Store, slot: SlotId, name: &[u8]) -> Option<FieldExpiry> {
     let slot = engine_slot(slot);
     let may_be_head = store.has_anchors(slot)

@@ -1,10 +1,13 @@
-//! Reads the keys of a cut whose files are held open, for a client that pulls a backup (R75).
+//! Reads the keys of a backup that a client pulls. They come only from the files that were sealed
+//! for it (the *cut*) and are held open, so no later write gets in (R75).
 //!
-//! The server's keydir has moved on since the cut, so the copy needs one of its own. To save memory,
-//! it is built for some keys at a time: each *pass* reads the hint files again.
+//! The server's keydir has moved on since the cut, so the copy needs one of its own. To save
+//! memory, it is built for some keys at a time: each *pass* reads the hint files again.
 //!
-//! The name of a page does not tell its key. So a pass over a share of a slot loads no pages, and
-//! postpones the keys whose heads name any. One more pass then loads these keys with their pages.
+//! A slot that is too large for one pass is divided into *shares*, by the hashes of its keys. A
+//! page's name does not show which key owns it; only the key's head does. So a pass over a share
+//! loads no pages, and postpones the keys that have any. One more pass then loads these keys with
+//! their pages.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -23,7 +26,7 @@ const NAME_COUNT_MAX: usize = 1 << 14;
 /// The databases of a client that chooses none.
 const PLAIN_DATABASES: u64 = (1 << DATABASE_COUNT) - 1;
 
-/// A server's data at the moment of a cut. No other cut can begin while it exists.
+/// A server's data at the moment of a cut. No other cut can begin while this copy exists.
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct HeldCopy {
@@ -50,12 +53,12 @@ pub struct Pass {
     /// A store with these keys.
     pub store: Store,
     selection: Selection,
-    /// A bit for each database whose keys it returns.
+    /// A bit for each database whose keys the pass returns.
     databases: u64,
     /// The keys of a share that wait for their pages.
     postponed: PagedKeys,
     unread_slots: BTreeSet<SlotId>,
-    /// The next page of the slot that is being read.
+    /// The next page of names in the slot that is being read.
     next_page: Option<NamePage>,
     /// The names that are left of the last page.
     unread_names: Vec<(SlotId, Vec<u8>)>,
@@ -67,9 +70,9 @@ enum Selection {
     All,
     /// None, because only the servers' own records are read.
     Internal,
-    /// Those of a share of this slot that have no pages.
+    /// The keys without pages in one share of this slot.
     Unpaged(SlotId, Share),
-    /// Those that such a pass has postponed.
+    /// The keys that an `Unpaged` pass has postponed.
     Paged(PagedKeys),
 }
 
@@ -109,7 +112,7 @@ impl HeldCopy {
         self.unplanned = Some((slots, PassMemory { keys_len, headroom_len }));
     }
 
-    /// Begins the next pass, if there is one. The memory of the `finished` one is freed before.
+    /// Begins the next pass, if there is one. The memory of the `finished` one is freed first.
     ///
     /// # Errors
     /// The files are damaged or cannot be read.
@@ -187,6 +190,8 @@ impl Pass {
             Some(true) => selection.needs(name),
             _ => is_internal(name),
         };
+        // Open the slots and settle their votes. Start again if a vote's outcome is in a slot that
+        // is not open.
         let mut opened = slots.clone();
         loop {
             let config = Config { clock: Clock::by_hand(now_ms), ..copies::config() };
@@ -224,7 +229,8 @@ impl Pass {
                     self.postponed.hashes.insert(ScanHash::of(&record.key).0);
                     self.postponed.ids.insert(id);
                 }
-                // It only has the hash of a postponed key, and the pass before has returned it.
+                // This key only shares its hash with a postponed one. The previous pass has
+                // returned it.
                 (Selection::Paged(_), None) => {}
                 _ => return Ok(Some((slot, record))),
             }
@@ -236,7 +242,8 @@ impl Pass {
     fn next_record(&mut self) -> Result<Option<(SlotId, Record)>> {
         loop {
             while let Some((slot, name)) = self.unread_names.pop() {
-                // After a repair, the next call reads this key again.
+                // If the read fails, put the name back, so that the caller can retry after a
+                // repair.
                 let read = self.store.record(slot, &name);
                 if let Some(record) = read.inspect_err(|_| self.unread_names.push((slot, name)))? {
                     return Ok(Some((slot, record)));

@@ -1,8 +1,10 @@
-//! Records that are committed as soon as they are written, because no other server holds their slots.
+//! The fast path for writes to slots that no other server holds. Such a record needs no
+//! acknowledgement, so it is committed as soon as it is written.
 //!
-//! They are collected while a thread has the state machine's lock, and written together before it gives the lock up. Then readers can see
-//! them; until then, look-ups inside the state machine find them here. If they cannot be written, no client has had a reply yet, and the
-//! replies become *unknown*.
+//! The records are collected while a thread holds the state machine's lock, and written together
+//! before it releases the lock. From then on readers see them; until then, look-ups inside the
+//! state machine find them here. If they cannot be written, no client has had a reply yet, and the
+//! replies become *unknown*, or refusals where they report no write.
 
 use bitcask::reserved::is_clearing;
 use bitcask::{EntryInfo, Error, Found, Prepared, SlotId, Store, Write};
@@ -28,6 +30,7 @@ pub(crate) struct ImmediateCommits {
     prepared: Option<Prepared>,
     /// A bit for each slot with staged records.
     slots: Box<[u64; WORD_COUNT]>,
+    /// Whether a flush has failed since the host last asked.
     is_lost: bool,
 }
 
@@ -38,7 +41,8 @@ impl Default for ImmediateCommits {
 }
 
 impl ImmediateCommits {
-    /// Stages a record, the newest of its slot. Returns whether the staged records should be written now.
+    /// Stages a record, the newest of its slot. Returns whether the staged records should be
+    /// written now.
     ///
     /// # Errors
     /// Like [`Store::prepare`]. Nothing was done.
@@ -51,7 +55,8 @@ impl ImmediateCommits {
             *word |= 1 << (index % WORD_LEN);
         }
         let is_enough = prepared.len_max() >= LEN_MAX || prepared.count() >= COUNT_MAX;
-        // Look-ups of other keys would not find a staged clearing (R50).
+        // A clearing deletes all of a database's keys in its slot (R50). Look-ups of those keys
+        // would miss it while it is staged, so it is written at once.
         Ok(is_enough || is_clearing(write.key))
     }
 
@@ -75,12 +80,13 @@ impl ImmediateCommits {
         self.flush(store)
     }
 
-    /// Returns what a staged record leaves a key with; the outer `None`: none is staged.
+    /// Returns a key's value as the staged records leave it. The outer `None` means that none is
+    /// staged for the key.
     pub(crate) fn get(&self, slot: SlotId, key: &[u8]) -> Option<Option<Found<'_>>> {
         self.has(slot).then(|| self.prepared.as_ref()?.get(slot, key))?
     }
 
-    /// Returns about the bytes of the staged records.
+    /// Returns the approximate size of the staged records in bytes.
     pub(crate) fn byte_len(&self) -> usize {
         self.prepared.as_ref().map_or(0, Prepared::len_max)
     }

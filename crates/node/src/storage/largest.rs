@@ -1,16 +1,17 @@
-//! What the sweeper notes of the collections that it visits: their bytes by database, and the largest.
+//! Estimates which databases and collections take the space. A page's name does not show which key
+//! owns it, so the sweeper, which visits every collection, collects these sizes.
 
 use names::STORED_DATABASE_COUNT;
 
-/// So many of each database's largest collections are noted.
+/// How many of each database's largest collections are kept.
 pub const LARGEST_COUNT_MAX: usize = 10;
 
 /// A collection or a large string.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LargeKey {
-    /// Its key, without its database.
+    /// The key, without its database.
     pub key: Vec<u8>,
-    /// About how many bytes its pages have.
+    /// The approximate size of the key's pages in bytes.
     pub len: u64,
 }
 

@@ -1,4 +1,5 @@
-//! The metadata that a server stores besides its records: the cluster's map and number, and how its last run ended.
+//! Stores what a server must know at a restart besides its records: its cluster, the last map, and
+//! whether it may have lost acknowledged writes.
 //!
 //! ```text
 //! <dir>/cluster/about   one line of JSON: the cluster's number and shape, how the last run ended, and unfinished copies
@@ -7,18 +8,22 @@
 //! <dir>/cluster/ecs     one line of JSON: the ECS's generation and nodes. A single ECS that was never rebuilt needs none
 //! ```
 //!
-//! `map` and `log` are a [`journal`], and `about` is replaced as a whole. Each change is synced before it is in force (R9: a server
-//! stores a map before it acts on it). Changes in the log that the map already contains have no effect. A damaged last line is
-//! dropped, because the ECS sends that change again. Any other damage prevents the start.
+//! `map` and `log` are a [`journal`], and `about` is replaced as a whole. Each change is synced
+//! before it is in force (R9: a server stores a map before it acts on it). Changes in the log that
+//! the map already contains have no effect. A damaged last line is dropped, because the ECS sends
+//! that change again. Any other damage prevents the start.
 //!
-//! **Is the server's copy complete?** Yes, if it synced before each reply (`--sync always`), if it was shut down properly, or if the
-//! computer has not been restarted since, because written data survives the end of a process. Linux has an id for each boot. After
-//! a loss, `about` says so until the server has registered and told the ECS.
+//! **Is the server's copy complete?** Yes, if it synced before each reply (`--sync always`), if it
+//! was shut down properly, or if the computer has not been restarted since, because written data
+//! survives the end of a process. Linux has an id for each boot. After a loss, `about` says so
+//! until the server has reported it to the ECS by registering.
 //!
-//! **A full disk** prevents neither a start nor a new map: the store frees some of its reserve ([`with_freed_space`]). If it has none,
-//! the log is rewritten in place, and `about` stays as it is if that is still true.
+//! **A full disk** prevents neither a start nor a new map: the store frees some of its reserve
+//! ([`with_freed_space`]). If it has none, the log is rewritten in place, and a start keeps the old
+//! `about` if its contents are still true.
 //!
-//! The map is not in the storage engine's log, because a backup must not contain another server's map.
+//! The map is not in the storage engine's log, because a backup must not contain another server's
+//! map.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -46,7 +51,7 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 /// Why the metadata is not usable.
 #[derive(Debug, thiserror::Error)]
 pub enum MetadataError {
-    /// It cannot be read or written.
+    /// A file cannot be read or written.
     #[error("cannot use {path}: {cause}")]
     Io {
         /// The file.
@@ -62,7 +67,7 @@ pub enum MetadataError {
         path: PathBuf,
         /// The line, from 1.
         line: usize,
-        /// What is wrong with it.
+        /// What is wrong with the line.
         what: String,
     },
     /// The server's own threads cannot be started.
@@ -96,7 +101,8 @@ impl MetadataError {
     }
 }
 
-/// Runs `action`, and repeats it as long as the disk is full and the store can free space. `action` must be repeatable.
+/// Runs `action`, and repeats it as long as the disk is full and the store can free space. `action`
+/// must be repeatable.
 pub(crate) fn with_freed_space<T>(
     store: &Store,
     mut action: impl FnMut() -> Result<T, MetadataError>,
@@ -119,21 +125,24 @@ pub(super) struct AboutFile {
     pub(super) slot_count: u16,
     /// The configured number of members of a slot.
     pub(super) replica_count: usize,
-    /// The boot id during the last run.
+    /// The computer's boot id when the server last started.
     pub(super) boot: String,
     /// Whether the last run synced each write before its reply.
     pub(super) is_synced: bool,
     /// Whether the last run was shut down properly.
     pub(super) is_clean: bool,
-    /// Whether an earlier run may have lost acknowledged writes, and the ECS has not been told yet. In the file it is `owes`.
+    /// Whether an earlier run may have lost acknowledged writes, and the ECS does not know of it
+    /// yet. In the file it is `owes`.
     #[serde(rename = "owes")]
     pub(super) has_unreported_loss: bool,
-    /// The copies that were unfinished at the last start (R101). Versions before 0.1.15 drop this.
+    /// The slots' copies whose transfer was unfinished at the last start. They have holes, which
+    /// the next map would hide (R101). Versions before 0.1.15 drop this.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     unfinished: Vec<UnfinishedCopy>,
 }
 
-/// Writes the cluster's number as 32 hexadecimal digits, because JSON's numbers are too short.
+/// Writes the cluster's number as 32 hexadecimal digits, because JSON's numbers cannot hold 128
+/// bits.
 mod hex {
     use serde::{Deserialize, Deserializer, Serializer};
 
@@ -157,8 +166,8 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// Returns whether `dir` is the folder of a server that has been in a cluster. Deletes the metadata of a cluster
-    /// that never accepted the server.
+    /// Returns whether `dir` is the folder of a server that has been in a cluster. Deletes the
+    /// metadata of a cluster that never accepted the server.
     ///
     /// # Errors
     /// [`MetadataError`].
@@ -230,7 +239,7 @@ impl Metadata {
         Ok(metadata)
     }
 
-    /// Returns the cluster's number and shape.
+    /// Returns the cluster's number, and its numbers of slots and of copies.
     pub(crate) fn welcome(&self) -> Welcome {
         let AboutFile { cluster, slot_count, replica_count, .. } = self.about;
         Welcome { cluster, slot_count, replica_count }
@@ -253,7 +262,7 @@ impl Metadata {
         !about.has_unreported_loss && (about.is_synced || about.is_clean || is_same_boot)
     }
 
-    /// Records the start of a run, and whether an earlier loss must still be reported.
+    /// Records that the server has started, and whether an earlier loss must still be reported.
     ///
     /// # Errors
     /// `Io`.
@@ -267,7 +276,8 @@ impl Metadata {
         self.about.is_synced = is_synced;
         self.about.is_clean = false;
         match self.write_about() {
-            // The last run recorded a complete copy, and this one syncs before each reply, so the old file stays true.
+            // The last run recorded a complete copy, and this one syncs before each reply, so the
+            // old file stays true.
             Err(error) if error.is_full() && is_synced && is_complete => {
                 log::warn!("{error}");
                 Ok(())
@@ -284,7 +294,7 @@ impl Metadata {
     /// Records the copies that are unfinished at this start.
     ///
     /// # Errors
-    /// `Io`. It may be tried again.
+    /// `Io`. The call may be repeated.
     pub(crate) fn store_unfinished(
         &mut self,
         copies: &[UnfinishedCopy],
@@ -302,7 +312,8 @@ impl Metadata {
         self.write_about()
     }
 
-    /// Records that the disk failed, so acknowledged writes may be lost.
+    /// Records that the disk failed. Acknowledged writes may then be lost, unless each was synced
+    /// before its reply.
     ///
     /// # Errors
     /// `Io`.
@@ -311,7 +322,7 @@ impl Metadata {
         self.write_about()
     }
 
-    /// Records whether this run was shut down properly.
+    /// Records whether the server was shut down properly.
     ///
     /// # Errors
     /// `Io`.
@@ -324,12 +335,12 @@ impl Metadata {
     /// Stores changes of the map durably.
     ///
     /// # Errors
-    /// `Io`. It may be tried again.
+    /// `Io`. The call may be repeated.
     pub(super) fn persist(&mut self, deltas: &[Delta]) -> Result<(), MetadataError> {
         let lines: Vec<_> = deltas.iter().map(|delta| json_of(&Guarded(delta))).collect();
         self.journal.append(&lines)?;
         for delta in deltas {
-            // The state machine refuses a change that does not fit, too.
+            // The state machine also skips a change that does not fit.
             if let Err(error) = self.map.apply(delta) {
                 log::warn!("skipping a change of the map that does not fit: {error:?}");
             }
@@ -343,17 +354,17 @@ impl Metadata {
         Ok(())
     }
 
-    /// Writes the map and what is known of the cluster again from memory, so that their files have no
-    /// damage at the next start.
+    /// Rewrites the map and the file `about` from memory, so that damage in them does not prevent
+    /// the next start.
     ///
     /// # Errors
-    /// `Io`. The old files stay then.
+    /// `Io`. A file that could not be replaced stays as it was.
     pub(super) fn rewrite(&mut self) -> Result<(), MetadataError> {
         self.journal.compact(&snapshot_of(&self.map))?;
         self.write_about()
     }
 
-    /// Reads what is stored of the ECS.
+    /// Reads the ECS's stored generation and nodes.
     ///
     /// # Errors
     /// [`MetadataError`].
@@ -515,7 +526,8 @@ mod tests {
             read(emptied.path(), "log").is_empty() && log.len() > read(old.path(), "log").len()
         );
 
-        // The files before each step of `persist`, and of the new map after a long log, with the expected version.
+        // The files before each step of `persist`, and of the new map after a long log, with the
+        // expected version.
         let mut states = vec![("nothing written", old, 3), ("the line written", appended, 4)];
         for len in [0, 1, map.len() / 2, map.len() - 1, map.len()] {
             let state = copied(states[1].1.path());
@@ -581,7 +593,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_owed_stands_through_incarnations_until_the_coordinator_was_told() {
+    fn a_loss_stays_unreported_across_restarts_until_the_ecs_is_told() {
         let dir = tempfile::tempdir().unwrap();
         let mut metadata = Metadata::create(dir.path(), &WELCOME).unwrap();
         metadata.begin_incarnation(false, false).unwrap();

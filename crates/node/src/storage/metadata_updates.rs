@@ -20,7 +20,7 @@ const KEEP_RETRY: Duration = Duration::from_millis(500);
 const KEEP_COUNT_MAX: usize = 256;
 
 impl Disk {
-    /// Returns whether an earlier run may have lost records, and the ECS has not been told yet.
+    /// Returns whether an earlier run may have lost records, and the ECS does not know of it yet.
     pub(crate) fn has_unreported_loss(&self) -> bool {
         self.metadata.as_ref().is_some_and(|it| lock_metadata(it).about.has_unreported_loss)
     }
@@ -38,8 +38,8 @@ impl Disk {
 }
 
 impl Node {
-    /// Notes that the disk failed. Without `--sync always`, acknowledged writes may then be missing after a power loss, although this
-    /// process can still read them.
+    /// Notes that the disk failed. Without `--sync always`, acknowledged writes may then be missing
+    /// after a power loss, although this process can still read them.
     pub(crate) fn record_disk_failure(&self) {
         if let Some(unsynced_replies) = &self.disk.unsynced_replies {
             unsynced_replies.fail();
@@ -62,7 +62,7 @@ impl Node {
     }
 }
 
-/// Stores maps durably.
+/// Runs the thread `keep`, which stores changes of the map durably.
 pub(crate) fn persist_maps(node: &Arc<Node>, deltas: &Receiver<Delta>, stopped: &Receiver<()>) {
     let Some(metadata) = &node.disk.metadata else { return };
     loop {
@@ -73,6 +73,7 @@ pub(crate) fn persist_maps(node: &Arc<Node>, deltas: &Receiver<Delta>, stopped: 
                 Err(_) => return,
             },
         };
+        // Store all waiting changes with one sync, and retry until that succeeds.
         let mut batch = vec![first];
         batch.extend(deltas.try_iter().take(KEEP_COUNT_MAX));
         let keep = || {
@@ -89,6 +90,7 @@ pub(crate) fn persist_maps(node: &Arc<Node>, deltas: &Receiver<Delta>, stopped: 
                 return;
             }
         }
+        // Only now may the state machine act on them (R9).
         node.run(|core| {
             for delta in batch {
                 core.step(Event::MapPersisted(delta.to));
@@ -97,8 +99,9 @@ pub(crate) fn persist_maps(node: &Arc<Node>, deltas: &Receiver<Delta>, stopped: 
     }
 }
 
-/// Sets the commit points of slots from a standalone server: all their records are committed. Other servers will have
-/// copies from now on, so a start must be able to tell which records are committed.
+/// Gives a commit point to each slot that has none, because a standalone server wrote it. All its
+/// records are committed. Other servers will have copies from now on, so a start must be able to
+/// tell which records are committed.
 fn begin_commit_points(store: &Store) -> Result<(), MetadataError> {
     let is_without = |slot: &SlotId| store.has_slot(*slot) && store.commit_point(*slot).is_none();
     let upto = store.highest_lsn();

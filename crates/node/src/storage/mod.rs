@@ -2,11 +2,13 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `adapter`, `immediate_commits`, `pending_pages` | connect the state machine to the storage engine |
+//! | `adapter`, `conversions` | connect the state machine to the storage engine |
+//! | `stage`, `immediate_commits` | collect records, so that they share one write |
+//! | `reads`, `pending_pages` | read published records, and keep pending pages in memory |
 //! | `sync`, `unsynced_replies` | sync, and hold replies until then |
 //! | `metadata`, `metadata_updates` | store the map, the cluster's number, and how a run ended |
 //! | `backups` | copies the store, by itself or as part of a cluster's backup |
-//! | `aside` | keeps the files of copies that are discarded, or lose against another history |
+//! | `aside` | keeps the files of discarded or diverged copies for the operator |
 //! | `held_copy`, `copies` | read a backup that a client pulls, and prepare any copy for reading |
 //! | `backup_repairs` | gives such a backup the records that it cannot read |
 //! | `sweeper`, `expiring_fields` | delete the pages of collections that are gone, and expired fields |
@@ -22,6 +24,7 @@ pub(crate) mod adapter;
 mod aside;
 mod backup_repairs;
 pub(crate) mod backups;
+pub(crate) mod conversions;
 pub mod copies;
 pub mod descriptors;
 pub(crate) mod disk_watch;
@@ -33,6 +36,8 @@ pub(crate) mod metadata;
 pub(crate) mod metadata_updates;
 mod pass_plan;
 pub(crate) mod pending_pages;
+pub(crate) mod reads;
+mod stage;
 pub(crate) mod sweeper;
 pub(crate) mod sync;
 pub(crate) mod unsynced_replies;
@@ -47,7 +52,7 @@ use crate::storage::metadata::Metadata;
 use crate::storage::sync::Syncer;
 use crate::storage::unsynced_replies::UnsyncedReplies;
 
-/// What a server keeps about its disk, outside the state machine's lock.
+/// A server's storage state outside the state machine's lock.
 #[derive(Debug)]
 pub(crate) struct Disk {
     /// The data folder.
@@ -59,6 +64,7 @@ pub(crate) struct Disk {
     metadata: Option<Arc<Mutex<Metadata>>>,
     /// Whether the server takes part in a cluster's backup.
     is_cutting: AtomicBool,
+    /// How many pages and anchors the sweeper has deleted.
     swept_count: AtomicU64,
     /// The pages of each database in the slots that this server leads.
     page_sizes: Mutex<PageSizes>,

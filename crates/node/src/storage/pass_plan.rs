@@ -1,4 +1,5 @@
-//! Divides the slots of a held copy among passes, so that the keys of each take little memory (R75).
+//! Limits the memory that a pulled backup needs. Its slots are divided among *passes*, each of
+//! which builds a keydir for only its own keys (R75).
 //!
 //! Small slots share a pass. A slot that is too large for one, such as that of a pinned database,
 //! gets several, each with a *share* of its keys.
@@ -7,23 +8,24 @@ use std::collections::BTreeSet;
 
 use bitcask::{ScanHash, SlotId};
 
-/// A pass may take this part of the memory that the server's own keys take.
+/// A pass may take the memory of the server's own keys, divided by this.
 const MEMORY_PART: u64 = 8;
 
-/// A pass may take this part of the process's headroom. Its tables have spare capacity, and its names
-/// are listed.
+/// A pass may take the process's headroom, divided by this. The rest allows for the spare capacity
+/// of the pass's tables, and for its lists of names.
 const HEADROOM_PART: u64 = 4;
 
-/// A pass may take so many bytes however few keys the server has.
+/// A pass may always take this many bytes, however few keys the server has.
 const PASS_LEN_MIN: u64 = 1 << 20;
 
-/// Each pass reads all hint files again. So passes grow rather than become more than about this.
+/// Each pass reads all hint files again. So passes grow larger instead of exceeding about this
+/// number.
 const PASS_COUNT_MAX: u64 = 32;
 
 /// The memory of a server, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PassMemory {
-    /// What its own keys take.
+    /// The memory that the server's own keys take.
     pub(super) keys_len: u64,
     /// By how much the process may grow before clients notice.
     pub(super) headroom_len: u64,
@@ -50,7 +52,7 @@ impl Share {
     }
 }
 
-/// Returns the passes over slots whose records take so many bytes in a keydir.
+/// Plans the passes. `slot_lens` has the bytes that each slot's records take in a keydir.
 pub(super) fn plan(slot_lens: &[(SlotId, u64)], memory: PassMemory) -> Vec<Planned> {
     let total_len: u64 = slot_lens.iter().map(|(_, len)| len).sum();
     let fitting_len = (memory.keys_len / MEMORY_PART).min(memory.headroom_len / HEADROOM_PART);

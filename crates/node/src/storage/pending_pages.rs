@@ -1,13 +1,15 @@
-//! Keeps the newest pending heads and pages in memory (R55).
+//! Keeps the newest pending heads and pages of collections in memory, so that a busy collection
+//! stays fast (R55).
 //!
-//! The next change of a busy collection reads them. Otherwise it would have to write the staged records
-//! first, and then read a file for each page.
+//! The collection's next change reads them. Without this cache, that change would have to write the
+//! staged records first, and then read a file for each page.
 
 use std::collections::HashMap;
 
 use cluster::{Bytes, Lsn, Record, SlotId};
 
-/// Most bytes that are kept. Then all are forgotten, since those that a learner collects are never read.
+/// Most bytes that are kept. At the limit all records are dropped, because those that a learner
+/// receives are never read, and would stay for ever.
 const LEN_MAX: usize = 32 << 20;
 
 /// Pending records by key.
@@ -36,7 +38,7 @@ impl PendingPages {
         (*of == slot && record.lsn == lsn).then_some(record)
     }
 
-    /// Takes a record out that is no longer pending.
+    /// Removes and returns a record that is no longer pending.
     pub(crate) fn take(&mut self, slot: SlotId, lsn: Lsn, key: &[u8]) -> Option<Record> {
         self.len -= self.get(slot, lsn, key)?.byte_len();
         self.records.remove(key).map(|(_, record)| record)

@@ -1,12 +1,14 @@
-//! Finds the collections that are gone and the cuts of trims, and has their pages deleted (R54, R64).
-//! It also finds the hashes with expired fields, and has those removed (R73).
+//! The garbage collector for pages. Deleting or trimming a large collection only changes its head,
+//! and leaves its pages behind. The sweeper finds those pages and deletes them (R54, R64). It also
+//! finds hashes with expired fields, and has those removed (R73).
 //!
-//! One thread goes round the slots that have anchors and whose primary this server is. It looks without
-//! the state machine's lock. What it sees is only a hint: each [`Sweep`] decides for itself. Whatever
-//! is refused is found again in the next round.
+//! An *anchor* is a record that names the key which owns a set of pages. One thread visits the
+//! slots that have anchors and whose primary this server is. It reads without the state machine's
+//! lock, so what it sees is only a hint: each [`Sweep`] checks again under the lock. Whatever is
+//! refused is found again in the next round.
 //!
-//! It remembers the owner of each live collection, so it reads a head only when that has changed. It
-//! limits its rate by a pause for each piece of work.
+//! The sweeper remembers the owner of each live collection, so it reads a head again only when the
+//! head has changed or expired. It limits its rate by pausing for each piece of work.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,7 +23,7 @@ use names::{Cut, FieldExpiry, PagesId};
 use crate::node::Node;
 use crate::request::operations::{BATCH_COUNT_MAX, Operation, Program, Task};
 use crate::request::outcomes::{OperationOutcome, Outcomes};
-use crate::storage::adapter::{engine_slot, ring_slots};
+use crate::storage::conversions::{engine_slot, ring_slots};
 use crate::storage::largest::PageSizes;
 use crate::{clock, simulation, wall_clock};
 
@@ -40,33 +42,40 @@ const WALK_PAUSE: Duration = Duration::from_micros(500);
 /// The pause for a tombstone: 50,000 a second.
 const TOMBSTONE_PAUSE: Duration = Duration::from_micros(20);
 
-/// The same when half of the disk's reserve is used, so that merges get the rest first (R8). The sweep
-/// does not stop, because its garbage may be all that they can win.
+/// The pause for a tombstone when over half of the disk's reserve is used, so that merges get the
+/// rest first (R8). The sweep does not stop, because its garbage may be all that merges can
+/// reclaim.
 const SCARCE_TOMBSTONE_PAUSE: Duration = Duration::from_millis(2);
 
-/// Shorter pauses are added up.
+/// Shorter pauses are added up until they reach this length.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 
-/// Most pages that one step of the state machine deletes, so that clients do not wait for it.
+/// Most pages that one step of the state machine deletes, so that the step does not hold up
+/// clients.
 const PAGE_COUNT_MAX: usize = 200;
 
-/// Most expired fields that one request removes from a hash, so that its clients hardly wait.
+/// Most expired fields that one request removes from a hash, so that the hash's clients hardly
+/// wait.
 const FIELD_COUNT_MAX: u16 = 256;
 
-/// Most such requests for one hash in a round, so that the others get their turn.
+/// Most requests that remove one hash's fields in a round, so that other hashes get their turn.
 const REMOVAL_COUNT_MAX: usize = 128;
 
 /// A collection that was seen alive.
 struct Live {
+    /// The name of the key that owns the pages.
     owner: Vec<u8>,
+    /// The lsn of the head when it was read.
     version: Lsn,
+    /// When the collection expires.
     until_ms: u64,
-    /// The earliest deadline of its fields.
+    /// The earliest deadline of the collection's fields.
     first_field_ms: Option<u64>,
     page_count: u64,
 }
 
-/// What an anchor seems to stand for.
+/// What an anchor seems to stand for: a live collection, one that is gone, or the subtrees that a
+/// large removal has detached (`Cut`, R64).
 enum Anchored {
     Live(Live),
     Gone,
@@ -85,12 +94,13 @@ struct Garbage {
 struct Sweeper<'a> {
     node: &'a Arc<Node>,
     stopped: &'a Receiver<()>,
-    owed_pause: Duration,
+    /// The sum of the short pauses that have not been slept yet.
+    pending_pause: Duration,
     live: BTreeMap<SlotId, BTreeMap<PagesId, Live>>,
     /// The hashes that seem to have expired fields.
     due_hashes: Vec<Vec<u8>>,
-    /// When it last finished looking at all anchors.
-    looked_at: Time,
+    /// When the last scan of all anchors ended.
+    scanned_at: Time,
 }
 
 impl Program for Sweep {
@@ -110,15 +120,15 @@ pub(crate) fn run(node: &Arc<Node>, stopped: &Receiver<()>) {
     let mut sweeper = Sweeper {
         node,
         stopped,
-        owed_pause: Duration::ZERO,
+        pending_pause: Duration::ZERO,
         live: BTreeMap::new(),
         due_hashes: Vec::new(),
-        looked_at: clock::now(),
+        scanned_at: clock::now(),
     };
     while sweeper.pause(ROUND_PAUSE).and_then(|()| sweeper.round()).is_some() {}
 }
 
-/// Returns how long a sweep pauses after it has written so many tombstones.
+/// Returns how long a sweep pauses after it has written `tombstone_count` tombstones.
 #[doc(hidden)]
 pub fn sweep_pause(store: &Store, tombstone_count: usize) -> Duration {
     let is_scarce = store.is_scarce() && !mutant!("a sweep that takes the whole reserve");
@@ -132,11 +142,11 @@ fn sweep_of(id: PagesId, pages: Vec<Vec<u8>>, is_last: bool) -> Sweep {
 
 impl Sweeper<'_> {
     fn pause(&mut self, time: Duration) -> Option<()> {
-        self.owed_pause += time;
-        if self.owed_pause < PAUSE_MIN {
+        self.pending_pause += time;
+        if self.pending_pause < PAUSE_MIN {
             return Some(());
         }
-        let time = std::mem::take(&mut self.owed_pause);
+        let time = std::mem::take(&mut self.pending_pause);
         if simulation::is_on() {
             clock::sleep(time);
             return Some(());
@@ -152,7 +162,9 @@ impl Sweeper<'_> {
     }
 
     fn round(&mut self) -> Option<()> {
-        for (slot, epoch, Garbage { suspects, cuts }) in self.look_at_anchors()? {
+        // Delete what trims have detached. Then confirm each suspect under the lock, and delete the
+        // pages of those that are gone.
+        for (slot, epoch, Garbage { suspects, cuts }) in self.scan_anchors()? {
             for id in cuts {
                 self.delete_cut(slot, id)?;
             }
@@ -164,9 +176,9 @@ impl Sweeper<'_> {
         Some(())
     }
 
-    /// Looks at the anchors of this primary's slots, and has expired fields removed. Returns the
+    /// Scans the anchors of this primary's slots, and has expired fields removed. Returns the
     /// garbage.
-    fn look_at_anchors(&mut self) -> Option<Vec<(SlotId, Epoch, Garbage)>> {
+    fn scan_anchors(&mut self) -> Option<Vec<(SlotId, Epoch, Garbage)>> {
         let mut known = std::mem::take(&mut self.live);
         let mut all = Vec::new();
         for slot in ring_slots(self.node.store.anchored_slots()) {
@@ -176,15 +188,15 @@ impl Sweeper<'_> {
                 all.push((slot, epoch, garbage));
             }
         }
-        self.post_page_sizes();
+        self.publish_page_sizes();
         self.remove_expired_fields()?;
-        self.looked_at = clock::now();
+        self.scanned_at = clock::now();
         Some(all)
     }
 
-    /// Estimates what the pages of each database take, and notes its largest collections. Only their
-    /// owners tell whose they are, and this thread has read those anyway.
-    fn post_page_sizes(&self) {
+    /// Estimates the size of each database's pages, and notes its largest collections. Only the key
+    /// that owns a page shows its database, and this thread has read the owners anyway.
+    fn publish_page_sizes(&self) {
         let mut sizes = PageSizes::default();
         for (slot, collections) in &self.live {
             let page_len = self.node.store.mean_page_len(engine_slot(*slot));
@@ -195,18 +207,18 @@ impl Sweeper<'_> {
         *self.node.disk.page_sizes() = sizes;
     }
 
-    /// Pauses between two deletions. These can go on for minutes, so expired fields get their turn
+    /// Pauses between two deletions. Deleting can go on for minutes, so expired fields are removed
     /// in between.
     fn pause_deleting(&mut self, time: Duration) -> Option<()> {
         self.pause(time)?;
-        if clock::since(self.looked_at) >= ROUND_PAUSE {
-            // The next round finds that garbage again.
-            self.look_at_anchors()?;
+        if clock::since(self.scanned_at) >= ROUND_PAUSE {
+            // The result is dropped, because the next round finds that garbage again.
+            self.scan_anchors()?;
         }
         Some(())
     }
 
-    /// Has the expired fields of this round's hashes removed, a batch of hashes at a time.
+    /// Removes the expired fields of this round's hashes, a batch of hashes at a time.
     fn remove_expired_fields(&mut self) -> Option<()> {
         let node = self.node;
         let due_hashes = std::mem::take(&mut self.due_hashes);
@@ -235,6 +247,8 @@ impl Sweeper<'_> {
         let store = &self.node.store;
         let mut garbage = Garbage::default();
         for id in store.anchors(engine_slot(slot)).into_iter().map(PagesId) {
+            // Read the anchor and its head only if the head has changed or expired since the last
+            // round.
             let is_unchanged = |live: &Live| {
                 let newest = store.entry(engine_slot(slot), &live.owner);
                 newest.is_some_and(|it| it.lsn == live.version)
@@ -257,7 +271,7 @@ impl Sweeper<'_> {
                     garbage.suspects.push(id);
                     continue;
                 }
-                // Its readers report the damage.
+                // The collection's readers report the damage.
                 Err(_) => {}
             }
             self.pause(pause)?;
@@ -293,7 +307,8 @@ impl Sweeper<'_> {
         })
     }
 
-    /// Deletes the pages of a cut and its anchor, unless an update is refused.
+    /// Deletes the pages that a large removal has detached, and then their anchor (R64), unless an
+    /// update is refused.
     fn delete_cut(&mut self, slot: SlotId, id: PagesId) -> Option<()> {
         let sweep = [CutSweep { id, count_max: PAGE_COUNT_MAX }];
         loop {
@@ -307,8 +322,8 @@ impl Sweeper<'_> {
         }
     }
 
-    /// Deletes the pages of collections whose end is committed, in one walk over the slot, and then
-    /// their anchors. `gone` collects the pages that are listed and not deleted yet.
+    /// Deletes the pages of collections whose deletion is committed, in one walk over the slot, and
+    /// then their anchors. `gone` collects the pages that are listed and not deleted yet.
     fn delete_pages(
         &mut self,
         slot: SlotId,
@@ -332,14 +347,16 @@ impl Sweeper<'_> {
             self.pause_deleting(WALK_PAUSE)?;
         }
         drop(walk);
-        // Otherwise the walk may have been over an incomplete copy.
+        // Delete the anchors only if the epoch is unchanged. Otherwise the walk may have seen an
+        // incomplete copy.
         if self.own_epoch(slot) == Some(epoch) {
             self.execute(slot, gone.into_iter().map(|(id, it)| sweep_of(id, it, true)).collect())?;
         }
         Some(())
     }
 
-    /// Executes updates, a few at a time. Returns the ids of those that were not done.
+    /// Executes sweeps, a few at a time. Returns the ids of those that were not done: they were
+    /// refused, or the pages are not garbage.
     fn execute(&mut self, slot: SlotId, sweeps: Vec<Sweep>) -> Option<BTreeSet<PagesId>> {
         let (mut rest, mut failed) = (&sweeps[..], BTreeSet::new());
         while !rest.is_empty() {
@@ -373,7 +390,7 @@ impl Sweeper<'_> {
         let anchors: Vec<_> = sweeps.iter().map(|sweep| id_of(sweep).anchor()).collect();
         let operations = sweeps.iter().zip(&anchors).enumerate().map(|(index, (program, key))| {
             let task = Task::Run { key, program, request: None, is_retry: false };
-            Operation { index, slot, task }
+            Operation::new(index, slot, task)
         });
         self.node.submit(operations, &batch);
         while !batch.wait(PAUSE_MIN) {

@@ -1,17 +1,24 @@
-//! Decides which thread syncs the disk, on behalf of all that wait: with `--sync always`, or for a forced sync (R20).
+//! Group commit: lets many writes share one sync. This file decides which thread syncs the disk on
+//! behalf of all that wait, with `--sync always` or for a *forced* sync: a learner syncs its
+//! finished copy before it acknowledges it, whatever the policy (R20).
 //!
 //! ```text
 //! a thread has appended ─▶ is a sync running? ─ no ──▶ it syncs, tells the state machine, and continues
 //!                                             └ yes ─▶ it leaves its records to the next sync, which the helper thread does
 //! ```
 //!
-//! So a single client's write does not wake another thread, and under load one sync serves all writes that came during the sync
-//! before it. These writes wait in the inbox. A thread that reads another server's lines may sync too. While the
-//! disk is slow, only the helper thread syncs, so that the others go on reading. The ticker never syncs, because leases depend on it.
+//! A single client's write therefore wakes no other thread. Under load, one sync serves all writes
+//! that arrived during the previous one; they wait in the host's inbox meanwhile, except on a
+//! standalone server. A thread that reads another server's lines may sync too. While the disk is
+//! slow, or any database is relaxed (its writes do not wait for a sync, R144), only the helper
+//! thread syncs, so that the other threads go on reading their connections. The ticker never syncs,
+//! because leases depend on it.
 //!
-//! On a slow disk a sync of votes or resolutions begins a little later, by the helper thread (R92).
+//! On a slow disk, the helper thread delays a sync of votes or resolutions briefly, so that more of
+//! them share it (R92).
 //!
-//! After a failed sync the storage takes no more writes (R3: the kernel may have dropped the data, and would report success next time).
+//! After a failed sync the storage takes no more writes (R3: the kernel may have dropped the data,
+//! and would report success next time).
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -31,7 +38,8 @@ const LONG_SYNC: Duration = Duration::from_millis(20);
 /// Pause before a sync is repeated that failed because the disk was full.
 const SPACE_WAIT: Duration = Duration::from_millis(100);
 
-/// How long a large transaction waits for a sync between two waves. It renews no locks meanwhile.
+/// How long a large transaction waits for a sync between two waves of its steps. It renews no locks
+/// meanwhile.
 const CATCH_UP_MAX: Duration = Duration::from_millis(100);
 
 /// Who syncs, if no sync is running.
@@ -48,22 +56,25 @@ pub(crate) enum SyncBy {
 pub(super) struct Syncer {
     state: Mutex<State>,
     /// Wakes the helper thread.
-    passed: Condvar,
+    helper_wakeup: Condvar,
 }
 
 #[derive(Debug, Default)]
 struct State {
     /// The position up to which threads wait for a sync.
-    wanted: u64,
+    wanted_position: u64,
     /// The position up to which everything is synced.
-    done: u64,
-    /// The position up to which the running sync reaches, or the last.
-    begun: u64,
+    synced_position: u64,
+    /// The position that the running sync covers, or that the last one covered.
+    begun_position: u64,
+    /// Decides how long a sync is delayed for further votes (R92).
     pace: SyncPace,
-    is_led: bool,
-    is_passed: bool,
-    /// Whether the helper must pause first, because the disk is full.
-    is_late: bool,
+    /// Whether some thread is syncing, or is about to.
+    is_syncing: bool,
+    /// Whether the helper thread must begin the next sync.
+    is_helpers_turn: bool,
+    /// Whether the last sync failed for lack of space, so that the helper must pause first.
+    was_disk_full: bool,
     /// Whether the last sync took long.
     was_long: bool,
     has_ended: bool,
@@ -71,8 +82,8 @@ struct State {
 
 impl State {
     fn note_begun(&mut self, upto: u64) {
-        self.begun = upto;
-        if self.wanted <= upto {
+        self.begun_position = upto;
+        if self.wanted_position <= upto {
             self.pace.note_sync_begun();
         }
     }
@@ -80,7 +91,7 @@ impl State {
 
 impl Syncer {
     fn wake_helper(&self) {
-        self.passed.notify_one();
+        self.helper_wakeup.notify_one();
         simulation::signal(Signal::SyncPassed);
     }
 
@@ -94,32 +105,37 @@ impl Node {
     pub(crate) fn sync(self: &Arc<Self>, upto: u64, urgency: Option<Urgency>, by: SyncBy) {
         {
             let mut state = self.disk.syncer.lock();
-            state.wanted = state.wanted.max(upto);
+            state.wanted_position = state.wanted_position.max(upto);
+            // New records decide how long the next sync may be delayed. Wake a waiting helper if
+            // that time has shrunk.
             let mut must_wait = false;
-            if let Some(urgency) = urgency.filter(|_| upto > state.begun) {
+            if let Some(urgency) = urgency.filter(|_| upto > state.begun_position) {
                 let now = clock::now();
                 let old_wait = state.pace.wait(now);
                 state.pace.note_records(now, urgency);
                 let wait = state.pace.wait(now);
                 must_wait = !wait.is_zero();
-                if state.is_passed && wait < old_wait {
+                if state.is_helpers_turn && wait < old_wait {
                     self.disk.syncer.wake_helper();
                 }
             }
-            if state.is_led || state.done >= state.wanted {
+            // If another thread is syncing, that thread arranges the next sync too. Otherwise sync
+            // here, or leave the sync to the helper.
+            if state.is_syncing || state.synced_position >= state.wanted_position {
                 return;
             }
-            state.is_led = true;
-            if by == SyncBy::Helper || state.was_long || must_wait {
-                state.is_passed = true;
+            state.is_syncing = true;
+            if by == SyncBy::Helper || state.was_long || must_wait || self.has_relaxed_databases() {
+                state.is_helpers_turn = true;
                 return self.disk.syncer.wake_helper();
             }
         }
-        self.lead();
+        self.sync_once();
     }
 
-    /// Syncs once, and passes the work on if more syncs are needed by then.
-    fn lead(self: &Arc<Self>) {
+    /// Syncs once. If more records need a sync by then, it leaves those to the helper thread.
+    fn sync_once(self: &Arc<Self>) {
+        // Fix the position that this sync covers. Later writes may wait in the inbox meanwhile.
         let upto = self.inspect(Core::next_sync_position);
         if !self.disk.holds_replies() {
             self.disk.syncer.lock().note_begun(upto);
@@ -131,6 +147,7 @@ impl Node {
         simulation::delay(Delay::AfterSync);
         let sync_time = clock::since(begun_at);
         self.resume_writes();
+        // Report the result to whoever waits for it.
         let is_disk_full = outcome.as_ref().is_err_and(Error::is_passing);
         match outcome {
             Ok(_) => match &self.disk.unsynced_replies {
@@ -146,18 +163,20 @@ impl Node {
                 }
             }
         }
+        // Record the progress, and hand the next sync to the helper.
         let mut state = self.disk.syncer.lock();
         if !is_disk_full {
-            // This also holds after a failure: the state machine gets the error, and nothing waits for another sync.
-            state.done = state.done.max(upto);
+            // This also holds after a failure: the state machine gets the error, and nothing waits
+            // for another sync.
+            state.synced_position = state.synced_position.max(upto);
         }
         state.was_long = sync_time >= LONG_SYNC;
         state.pace.note_sync_time(sync_time);
-        state.is_led = state.wanted > state.done;
-        (state.is_passed, state.is_late) = (state.is_led, is_disk_full);
-        let is_passed = state.is_passed;
+        state.is_syncing = state.wanted_position > state.synced_position;
+        (state.is_helpers_turn, state.was_disk_full) = (state.is_syncing, is_disk_full);
+        let is_helpers_turn = state.is_helpers_turn;
         drop(state);
-        if is_passed {
+        if is_helpers_turn {
             self.disk.syncer.wake_helper();
         }
     }
@@ -167,20 +186,20 @@ impl Node {
         let mut state = self.disk.syncer.lock();
         loop {
             let wait = state.pace.wait(clock::now());
-            if state.is_passed && !wait.is_zero() {
-                let woken = self.disk.syncer.passed.wait_timeout(state, wait);
+            if state.is_helpers_turn && !wait.is_zero() {
+                let woken = self.disk.syncer.helper_wakeup.wait_timeout(state, wait);
                 state = woken.unwrap_or_else(PoisonError::into_inner).0;
                 continue;
             }
-            // If the disk is full, the last sync may be left out.
-            if state.is_passed && !(state.has_ended && state.is_late) {
-                state.is_passed = false;
-                let is_late = std::mem::take(&mut state.is_late);
+            // A server that is stopping does not retry a sync on a full disk.
+            if state.is_helpers_turn && !(state.has_ended && state.was_disk_full) {
+                state.is_helpers_turn = false;
+                let was_disk_full = std::mem::take(&mut state.was_disk_full);
                 drop(state);
-                if is_late {
+                if was_disk_full {
                     clock::sleep(SPACE_WAIT);
                 }
-                self.lead();
+                self.sync_once();
                 state = self.disk.syncer.lock();
             } else if state.has_ended {
                 return;
@@ -189,7 +208,12 @@ impl Node {
                 simulation::with(|it| it.wait(Some(Signal::SyncPassed), Duration::MAX));
                 state = self.disk.syncer.lock();
             } else {
-                state = self.disk.syncer.passed.wait(state).unwrap_or_else(PoisonError::into_inner);
+                state = self
+                    .disk
+                    .syncer
+                    .helper_wakeup
+                    .wait(state)
+                    .unwrap_or_else(PoisonError::into_inner);
             }
         }
     }
@@ -197,7 +221,7 @@ impl Node {
     /// Ends the helper thread.
     pub(crate) fn stop_sync_helper(&self) {
         self.disk.syncer.lock().has_ended = true;
-        self.disk.syncer.passed.notify_all();
+        self.disk.syncer.helper_wakeup.notify_all();
     }
 
     /// Waits until all writes of the slot that a reader may have seen are synced. Returns whether
@@ -217,7 +241,8 @@ impl Node {
         self.disk.unsynced_replies.as_ref().is_none_or(|unsynced| unsynced.is_synced(position))
     }
 
-    /// Calls `then` when everything before `position` is synced, or with `false` when that has failed.
+    /// Calls `then` when everything before `position` is synced, or with `false` when that has
+    /// failed.
     pub fn when_synced(&self, position: Option<u64>, then: impl FnOnce(bool) + Send + 'static) {
         match self.disk.unsynced_replies.as_ref().zip(position) {
             Some((unsynced, position)) if !unsynced.is_synced(position) => {
@@ -235,8 +260,9 @@ impl Node {
         synced.recv() == Ok(true)
     }
 
-    /// Waits a moment until what is written is synced. A standalone server answers steps before
-    /// their sync, so a large transaction would otherwise make everybody's syncs ever longer (R69).
+    /// Waits briefly until the written records are synced. A standalone server answers a
+    /// transaction's steps before their sync, so a large transaction would otherwise make
+    /// everybody's syncs ever longer (R69).
     pub(crate) fn let_syncs_catch_up(&self) {
         let Some(unsynced) = &self.disk.unsynced_replies else { return };
         let position = self.inspect(Core::next_sync_position);
@@ -246,7 +272,8 @@ impl Node {
         ended.recv_timeout(limit).unwrap_or_default();
     }
 
-    /// Waits until all writes that a reader may have seen are synced, or the disk fails.
+    /// Waits until all writes that a reader may have seen are synced, the disk fails, or the wait
+    /// for one slot times out.
     pub fn wait_synced(&self) {
         if let Some(unsynced) = &self.disk.unsynced_replies {
             SlotId::all().take(unsynced.slot_count()).all(|slot| unsynced.wait_for_slot(slot));

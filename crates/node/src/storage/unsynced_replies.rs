@@ -1,14 +1,16 @@
 //! Holds replies back until the disk has synced, on a standalone server with `--sync always`.
 //!
-//! Such a server has the only copy. The state machine treats a write as committed as soon as it is written. But nobody may learn of the
-//! write before it is synced (R3: an acknowledged write survives a power loss):
+//! Such a server has the only copy. The state machine treats a write as committed as soon as it is
+//! written. But nobody may learn of the write before it is synced (R3: an acknowledged write
+//! survives a power loss):
 //!
 //! | reply | waits until |
 //! |---|---|
 //! | to a write, and all other replies of the same step | everything written before it is synced |
 //! | to a read | the last write of the key's slot is synced |
 //!
-//! If a sync fails, waiting writes are answered with *unknown*, and reads of these slots are refused from then on.
+//! If a sync fails, waiting writes are answered with *unknown*, and reads of these slots are
+//! refused from then on.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -25,7 +27,7 @@ const READ_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The waiting replies, ordered by position.
 pub(crate) struct UnsyncedReplies {
-    /// For each slot, the position behind its last write.
+    /// For each slot, the position after its last write.
     written: Vec<AtomicU64>,
     /// Everything before this position is synced.
     synced: AtomicU64,
@@ -34,7 +36,7 @@ pub(crate) struct UnsyncedReplies {
     changed: Condvar,
 }
 
-/// Sends replies. It is told whether the sync has succeeded.
+/// A callback that sends held replies. Its argument says whether the sync has succeeded.
 pub(crate) type Waiting = Box<dyn FnOnce(bool) + Send>;
 
 impl fmt::Debug for UnsyncedReplies {
@@ -44,7 +46,7 @@ impl fmt::Debug for UnsyncedReplies {
 }
 
 impl UnsyncedReplies {
-    /// Returns an empty one for this number of slots.
+    /// Returns the state without waiting replies, for this number of slots.
     pub(crate) fn new(slot_count: u16) -> Self {
         Self {
             written: (0..slot_count).map(|_| AtomicU64::new(0)).collect(),
@@ -60,7 +62,8 @@ impl UnsyncedReplies {
         self.written.len()
     }
 
-    /// Records that a write of the slot ends at this position. Call this before the write becomes visible.
+    /// Records that a write of the slot ends at this position. Call this before the write becomes
+    /// visible.
     pub(crate) fn note_write(&self, slot: SlotId, position: u64) {
         if let Some(written) = self.written.get(usize::from(slot.index())) {
             written.store(position, Ordering::Release);
@@ -98,7 +101,8 @@ impl UnsyncedReplies {
         waiting(false);
     }
 
-    /// Waits until all writes of the slot that a reader may have seen are synced. Returns whether they are.
+    /// Waits until all writes of the slot that a reader may have seen are synced. Returns whether
+    /// they are.
     pub(crate) fn wait_for_slot(&self, slot: SlotId) -> bool {
         if self.is_slot_synced(slot) || mutant!("a read of a write that is not synced") {
             return true;
@@ -118,7 +122,8 @@ impl UnsyncedReplies {
         true
     }
 
-    /// Sends the replies that waited for this position.
+    /// Records that everything before this position is synced, and sends the replies that waited
+    /// for that.
     pub(crate) fn release(&self, position: u64) {
         self.synced.fetch_max(position, Ordering::AcqRel);
         let mut queue = self.lock();
@@ -130,7 +135,7 @@ impl UnsyncedReplies {
         settled.into_iter().for_each(|(_, waiting)| waiting(true));
     }
 
-    /// Gives up all waiting replies.
+    /// Marks the disk as failed, and calls all waiting callbacks with `false`.
     pub(crate) fn fail(&self) {
         self.has_failed.store(true, Ordering::Release);
         let settled = std::mem::take(&mut *self.lock());

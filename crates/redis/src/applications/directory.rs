@@ -14,7 +14,6 @@ use resp::Arg;
 
 use super::local::LocalApplication;
 use crate::call::CallContext;
-use crate::commands::client::disconnect;
 use crate::pubsub::space::OwnChannels;
 use crate::shared::Shared;
 
@@ -212,7 +211,7 @@ impl Shared {
         drop(state);
         directory.first_read.notify_all();
         for ConnectionId(id) in outdated {
-            disconnect(self, id);
+            self.disconnect(id);
         }
     }
 }

@@ -1,14 +1,15 @@
 //! What one server keeps for an application, for as long as that exists.
 
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use applications::Application;
 
 use super::shares::Usage;
+use crate::base::memory_limits::ClientBudget;
 use crate::functions::KnownCatalog;
-use crate::memory_limits::ClientBudget;
 use crate::script::cache::ScriptCache;
 use crate::shared::Shared;
 

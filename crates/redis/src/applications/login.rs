@@ -14,8 +14,9 @@ use protocol::Credentials;
 
 use super::local::LocalApplication;
 use super::shares::Place;
-use crate::call::{Call, Outcome};
-use crate::commands::connection::WRONG_PASSWORD;
+use crate::base::failure::Outcome;
+use crate::call::Call;
+use crate::connection::permissions::WRONG_PASSWORD;
 use crate::connection::session::Session;
 use crate::script::cache::ScriptCache;
 use crate::shared::Shared;
@@ -36,7 +37,7 @@ pub(crate) struct Membership {
 
 impl Membership {
     /// Opens a grant, unless it no longer holds. The connection must have no other membership.
-    pub(super) fn open(
+    pub(crate) fn open(
         shared: &Arc<Shared>,
         connection: ConnectionId,
         grant: Grant,
@@ -67,7 +68,7 @@ impl Session {
         self.application().map_or(&self.shared.scripts, |application| &application.scripts)
     }
 
-    pub(super) fn connection_id(&self) -> ConnectionId {
+    pub(crate) fn connection_id(&self) -> ConnectionId {
         ConnectionId(self.registration.info.id)
     }
 
@@ -109,7 +110,7 @@ impl Session {
     }
 
     /// Makes it a connection of an application. Every way into one passes here.
-    pub(super) fn enter_application(&mut self, grant: Grant) -> Outcome<()> {
+    pub(crate) fn enter_application(&mut self, grant: Grant) -> Outcome<()> {
         let has_password = grant.digest.is_some();
         let connection = self.connection_id();
         let is_inside = self.application().is_some_and(|own| own.name == grant.name);

@@ -10,26 +10,17 @@
 //! | `local` | what this server keeps for one application |
 //! | `login` | lets a connection enter and leave an application |
 //! | `shares` | holds an application to its shares of connections, disk and memory |
-//! | `commands`, `remove`, `addresses`, `reports` | `APP` |
-//! | `confirmation` | waits until all servers go by a change |
 //!
 //! **Owns** this server's copy of the applications, and which connection belongs to which.
 //!
-//! **May call** `cache/` to change the stored settings, `connection/` for the session, `commands/`
-//! to flush and to disconnect, `events/`, `functions/`, `pubsub/` and `script/` for what each
-//! application has of its own, and `peers/` to count. It reaches the server through `host/`.
+//! **May call** `connection/` for the session, `functions/`, `pubsub/` and `script/` for what each
+//! application has of its own, and `base/`.
 
-mod addresses;
-pub(crate) mod commands;
-mod confirmation;
 mod directory;
 mod local;
 mod login;
-mod remove;
-mod reports;
 mod shares;
 
-pub(crate) use commands::set_event_letters;
 pub use directory::Directory;
 pub(crate) use directory::Known;
 pub use local::LocalApplication;

@@ -3,7 +3,8 @@
 //! The crate `applications` has the formula. The space of scripts and the memory of connections
 //! apply it themselves, in `script/cache.rs` and `memory_limits.rs`.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -11,8 +12,8 @@ use applications::{KeyShares, KeySpaces, Share, Shares};
 use eviction::{Holdings, Overrun, Settings};
 
 use super::local::LocalApplication;
+use crate::base::memory_limits::ClientBudget;
 use crate::connection::session::Session;
-use crate::memory_limits::ClientBudget;
 use crate::shared::Shared;
 
 /// Least time between two warnings of a kind about one application. It may stay at its share for days.

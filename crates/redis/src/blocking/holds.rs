@@ -10,32 +10,25 @@
 //! | `g`, a name | a stream with an entry that this consumer group was not given | no entry |
 
 use budget::Exit;
+use collections::Written;
+use collections::collection::{Database, Head, Kind};
+use collections::stream::entries::Stream;
+use collections::stream::id::Id;
 use records::Extent;
 
-use crate::blocking::waiters::Wanted;
-use crate::call::{Call, CallContext, Outcome};
-use crate::execution::change::Written;
+use crate::base::failure::Outcome;
+use crate::call::{Call, CallContext};
 use crate::execution::keyspace::Keyspace;
 use crate::execution::read_cache::ReadCache;
 use crate::execution::request::Request;
 use crate::execution::run_records::RunRecords;
-use crate::types::collection::{Database, Head, Kind};
-use crate::types::stream::entries::Stream;
-use crate::types::stream::id::Id;
+use crate::host::AwaitedKey;
+use crate::waiters::queues::Wanted;
 
 const LIST: u8 = b'l';
 const SORTED_SET: u8 = b'z';
 const STREAM: u8 = b's';
 const GROUP: u8 = b'g';
-
-/// A key on which a client is blocked.
-#[derive(Clone, Debug)]
-pub struct AwaitedKey {
-    /// The key's [name](names).
-    pub name: Vec<u8>,
-    /// What the key must have.
-    pub condition: Vec<u8>,
-}
 
 impl Call<'_> {
     /// Returns what the client of a blocking command waits for.
@@ -110,15 +103,19 @@ fn has_unread_entry(
     records: &mut RunRecords<'_>,
 ) -> Outcome<bool> {
     let mut has_entry = false;
-    Database::with(cx, &mut Keyspace::new(ReadCache::new(records.reborrow()), 0), |database| {
-        let stream = Stream::open(database, key)?;
-        let last_read = match condition {
-            [STREAM, id @ ..] => Some(Id::ending(id)),
-            [GROUP, name @ ..] => stream.group(name).map(|group| group.last_id),
-            _ => None,
-        };
-        has_entry = last_read.is_some_and(|id| !stream.after(id, 1).is_empty());
-        Ok(())
-    })?;
+    Database::with(
+        cx.for_collections(),
+        &mut Keyspace::new(ReadCache::new(records.reborrow()), 0),
+        |database| {
+            let stream = Stream::open(database, key)?;
+            let last_read = match condition {
+                [STREAM, id @ ..] => Some(Id::ending(id)),
+                [GROUP, name @ ..] => stream.group(name).map(|group| group.last_id),
+                _ => None,
+            };
+            has_entry = last_read.is_some_and(|id| !stream.after(id, 1).is_empty());
+            Ok(())
+        },
+    )?;
     Ok(has_entry)
 }

@@ -1,14 +1,12 @@
-//! Blocking commands (R57). `wait` tries a client's command again and again, `tries` makes the
-//! requests for that, and `waiters` decides who is woken. `last_pop` holds up a stop, and
-//! `holds` the writes that would take a blocked client's element.
+//! Blocking commands (R57). `wait` tries a client's command again and again, and `tries` makes
+//! the requests for that. `holds` holds up the writes that would take a blocked client's element.
 //!
-//! **Owns** the queues of this server's blocked clients.
+//! **Owns** the course of one client's wait.
 //!
-//! **May call** `connection/`, `commands/` and `execution/` for each try; `types/` to look at a
-//! key. It reaches the server through `host/`.
+//! **May call** `waiters/` for the queues, `connection/`, `commands/` and `execution/` for each
+//! try, the crate `collections` to look at a key, and `base/`. It reaches the server through
+//! `host/`.
 
 pub(crate) mod holds;
-pub(crate) mod last_pop;
 mod tries;
-pub(crate) mod wait;
-pub(crate) mod waiters;
+mod wait;

@@ -9,15 +9,14 @@ use std::time::Instant;
 
 use resp::{Arg, parse_integer};
 
-use crate::blocking::waiters::{Leaving, Wanted};
-use crate::call::{Call, NOT_EXECUTED, WRONG_TYPE};
+use crate::base::failure::{NOT_EXECUTED, WRONG_TYPE};
+use crate::base::flag::Group;
+use crate::call::Call;
 use crate::commands::keys::EXISTS;
-use crate::commands::transactions::EXEC;
 use crate::connection::session::Session;
-use crate::execution::request::{Multi, MultiStep, Request};
-use crate::flag::Group;
+use crate::execution::request::{EXEC, Multi, MultiStep, Request};
 use crate::host::{Connection, Retries};
-use crate::table;
+use crate::waiters::queues::{Leaving, Wanted};
 
 /// Most keys that a server reads in one round. An unavailable one would fail all later rounds.
 const PROBED_COUNT_MAX: usize = 128;
@@ -152,7 +151,9 @@ impl Session {
         connection: &mut dyn Connection,
     ) -> Tried {
         let name = if pop.command.origin.group == Group::List { "llen" } else { "zcard" };
-        let Some(command) = table::find(name.as_bytes()) else { unreachable!("{name} has a row") };
+        let Some(command) = pop.cx.table.find(name.as_bytes()) else {
+            unreachable!("{name} has a row")
+        };
         let cx = pop.cx;
         let steps = vec![MultiStep::Call(pop), MultiStep::Call(Call::of(command, [from.key], cx))];
         let both = Box::new(Multi { watched: Vec::new(), steps });

@@ -1,5 +1,5 @@
 //! Blocking commands. A client waits at its own server, on its connection's thread, and tries its
-//! command as an ordinary request whenever [`Waiters`] says so (R57).
+//! command as an ordinary request whenever [`Waiters`](crate::waiters::queues::Waiters) says so (R57).
 //!
 //! ```text
 //! join the queues ─▶ is the client there? ─▶ try ─ something ─▶ leave the queues, reply
@@ -7,21 +7,22 @@
 //!                          └─ hint or poll ─ sleep ─ time-out ─▶ leave the queues, reply null
 //! ```
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use resp::Writer;
 
+use crate::base::failure::Outcome;
+use crate::base::memory_limits::Claim;
 use crate::blocking::tries::{Tried, is_transient};
-use crate::blocking::waiters::{End, Leaving, WaitStep, Waiters};
-use crate::call::{Call, Outcome};
+use crate::call::Call;
 use crate::command::Wait;
 use crate::connection::permissions;
 use crate::connection::session::Session;
 use crate::host::{Connection, OnEnd};
-use crate::memory_limits::Claim;
 use crate::shared::Shared;
+use crate::waiters::clients::{Alarm, BlockedClients};
+use crate::waiters::queues::{End, Leaving, WaitStep};
 
 /// What a key takes in the queues, the reports and its primary's waits, besides its name's copies.
 const AWAITED_KEY_LEN: usize = 768;
@@ -29,80 +30,6 @@ const NAME_COPY_COUNT: usize = 6;
 
 /// The input buffer that is part of each connection's allowance.
 const ORDINARY_INPUT_LEN: usize = 16 << 10;
-
-/// The blocked clients of a server.
-#[derive(Debug, Default)]
-pub(crate) struct BlockedClients(Mutex<BlockedState>);
-
-#[derive(Debug, Default)]
-struct BlockedState {
-    waiters: Waiters,
-    alarms: BTreeMap<i64, Arc<Alarm>>,
-    is_stopping: bool,
-}
-
-/// Wakes a blocked client.
-#[derive(Debug, Default)]
-pub struct Alarm {
-    has_rung: Mutex<bool>,
-    bell: Condvar,
-}
-
-impl Alarm {
-    fn has_rung(&self) -> MutexGuard<'_, bool> {
-        self.has_rung.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn ring(&self) {
-        *self.has_rung() = true;
-        self.bell.notify_one();
-    }
-
-    /// Waits until it has rung, at most for `limit`. Returns whether it has.
-    pub fn wait(&self, limit: Duration) -> bool {
-        let mut has_rung = self.has_rung();
-        if !*has_rung && !limit.is_zero() {
-            let woken = self.bell.wait_timeout(has_rung, limit);
-            has_rung = woken.unwrap_or_else(PoisonError::into_inner).0;
-        }
-        *has_rung
-    }
-}
-
-impl BlockedClients {
-    fn lock(&self) -> MutexGuard<'_, BlockedState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Changes the state, and wakes the clients that `change` returns.
-    fn wake(&self, change: impl FnOnce(&mut BlockedState) -> Vec<i64>) -> usize {
-        let mut state = self.lock();
-        let clients = change(&mut state);
-        let alarms: Vec<_> =
-            clients.iter().filter_map(|it| state.alarms.get(it).cloned()).collect();
-        drop(state);
-        alarms.iter().for_each(|alarm| alarm.ring());
-        alarms.len()
-    }
-
-    /// Says that the key of this name may have something.
-    pub(crate) fn hint(&self, name: &[u8]) {
-        self.wake(|state| state.waiters.hint(name));
-    }
-
-    /// Ends a client's wait, after the try that may be under way. Returns whether it waits.
-    pub(crate) fn end(&self, client: i64, end: End) -> bool {
-        self.wake(|state| Vec::from_iter(state.waiters.end(client, end).then_some(client))) > 0
-    }
-
-    pub(crate) fn contains(&self, client: i64) -> bool {
-        self.lock().waiters.is_blocked(client)
-    }
-
-    pub(crate) fn count(&self) -> usize {
-        self.lock().waiters.blocked_count()
-    }
-}
 
 impl Shared {
     /// Closes the connections of all clients that block, now or later, because the server stops.

@@ -4,13 +4,11 @@
 //! |---|---|
 //! | `settings` | reads and changes the cluster's settings |
 //! | `stats` | what the last round has found, for `INFO` |
-//! | `commands` | `CACHE`, which `kvclient cache` sends |
 //!
 //! **Owns** the statistics of eviction.
 //!
-//! **May call** `connection/` for the session. It reaches the server through `host/`.
+//! **May call** `base/`, and `connection/` for the session. It reaches the server through `host/`.
 
-pub(crate) mod commands;
 pub(crate) mod settings;
 mod stats;
 

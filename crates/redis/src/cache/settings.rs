@@ -4,7 +4,8 @@ use std::thread;
 
 use eviction::{LEASE, Settings};
 
-use crate::call::{CallContext, Outcome};
+use crate::base::failure::Outcome;
+use crate::call::CallContext;
 use crate::connection::session::Context;
 use crate::host::{Connection, Servers};
 use crate::system_keys::{self, EVICTION_KEY};

@@ -3,10 +3,12 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::call::{Call, Failure, Outcome, count};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::call::Call;
 use crate::command::Wait;
 
-pub(super) const NOT_POSITIVE: &str = "ERR value is out of range, must be positive";
+pub(crate) const NOT_POSITIVE: &str = "ERR value is out of range, must be positive";
 
 impl Call<'_> {
     /// Returns whether an argument is this word, in letters of any case.
@@ -20,7 +22,7 @@ impl Call<'_> {
     }
 
     /// Returns an argument as a number from `min` on. Anything else gets this error.
-    pub(super) fn at_least(&self, index: usize, min: usize, error: &'static str) -> Outcome<usize> {
+    pub(crate) fn at_least(&self, index: usize, min: usize, error: &'static str) -> Outcome<usize> {
         let number = self.integer(index).ok().and_then(|number| usize::try_from(number).ok());
         number.filter(|number| *number >= min).ok_or(error.into())
     }

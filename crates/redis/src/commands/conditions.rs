@@ -1,14 +1,16 @@
 //! Conditions on the value of a string, and the commands that delete a key if one holds.
 
+use collections::PresentValue;
 use resp::Writer;
 use twox_hash::XxHash3_64;
 
-use crate::call::{Call, Failure, Outcome};
+use crate::base::change::Change;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{AnyType, Conditional, Fast, ReadOnly, Write};
+use crate::base::flag::Group;
+use crate::call::Call;
 use crate::command::Run::One;
 use crate::command::{Command, KeyUse, command};
-use crate::execution::change::{Change, PresentValue};
-use crate::flag::Flag::{AnyType, Conditional, Fast, ReadOnly, Write};
-use crate::flag::Group;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -1,17 +1,19 @@
 //! Commands that give a value of any type another key or database.
 
+use collections::Keys as _;
+use collections::collection::Database;
 use names::is_head;
 use resp::Writer;
 
-use crate::call::{Call, Failure, Outcome, check_name_len};
+use crate::base::change::Change;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{DenyOom, Fast, Write};
+use crate::base::flag::Group;
+use crate::call::{Call, check_name_len};
 use crate::command::Run::Keys;
 use crate::command::{Command, KeyUse, command};
 use crate::events::log::KeyEvents;
-use crate::execution::change::Change;
 use crate::execution::keyspace::Keyspace;
-use crate::flag::Flag::{DenyOom, Fast, Write};
-use crate::flag::Group;
-use crate::types::collection::Database;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -50,7 +52,9 @@ impl Transfer<'_> {
             Change::Same
         })?;
         if is_collection {
-            Database::with(call.cx, keyspace, |database| database.copy(from, to, is_moved))?;
+            Database::with(call.cx.for_collections(), keyspace, |database| {
+                database.copy(from, to, is_moved)
+            })?;
         }
         match (is_collection, is_moved) {
             (false, true) => keyspace.rename(from, to)?,

@@ -1,17 +1,19 @@
 //! `DUMP` and `RESTORE`: a value of any type as a payload in Redis's format.
 
+use collections::Keys as _;
+use collections::collection::{Database, Kind};
+use collections::payload::{self, BAD_FORMAT, Restored};
 use rdb::{Element, PayloadReader};
 use resp::Writer;
 
-use crate::call::{Call, Failure, Outcome};
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{DenyOom, ReadOnly, Write};
+use crate::base::flag::{Flag, Group};
+use crate::call::Call;
 use crate::command::Run::{Collections, Keys};
 use crate::command::{Command, command};
 use crate::execution::keyspace::Keyspace;
-use crate::flag::Flag::{DenyOom, ReadOnly, Write};
-use crate::flag::{Flag, Group};
 use crate::script::check_time;
-use crate::types::collection::{Database, Kind};
-use crate::types::payload::{self, BAD_FORMAT, Restored};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -74,7 +76,7 @@ impl Options {
     }
 }
 
-fn dump(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn dump(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     match payload::dump(db, call.key())? {
         Some(payload) => out.bulk(payload),
         None => out.null(),
@@ -98,7 +100,7 @@ fn restore(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Writer<'_>) -
     // A value that has expired is read all the same: a wrong payload must not delete the old one.
     let is_live = expires_at_ms.is_none_or(|ms| ms > call.cx.now_ms);
     if let Some(kind) = payload::kind_of(reader.kind()) {
-        Database::with(call.cx, keyspace, |db| {
+        Database::with(call.cx.for_collections(), keyspace, |db| {
             let restored = read_collection(call, db, kind, &mut reader)?;
             if is_live { restored.save(db, expires_at_ms) } else { Ok(()) }
         })?;
@@ -126,7 +128,7 @@ fn read_string(call: &Call<'_>, reader: &mut PayloadReader<'_>) -> Outcome<Vec<u
 
 fn read_collection<'d>(
     call: &Call<'_>,
-    db: &'d Database<'_, '_>,
+    db: &'d Database<'_>,
     kind: Kind,
     reader: &mut PayloadReader<'_>,
 ) -> Outcome<Restored<'d>> {

@@ -1,13 +1,15 @@
 //! Commands for times to live.
 
+use collections::PresentValue;
 use resp::{Writer, parse_integer};
 
-use crate::call::{Call, Failure, Outcome};
+use crate::base::change::Change;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{Fast, ReadOnly, Write};
+use crate::base::flag::{Flag, Group};
+use crate::call::Call;
 use crate::command::Run::One;
 use crate::command::{Command, command};
-use crate::execution::change::{Change, PresentValue};
-use crate::flag::Flag::{Fast, ReadOnly, Write};
-use crate::flag::{Flag, Group};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

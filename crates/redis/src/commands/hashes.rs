@@ -1,18 +1,21 @@
 //! Commands for hashes. `members` has the commands that sets have too.
 
+use collections::collection::Database;
+use collections::collection::Kind::Hash;
+use collections::members::ALL;
+use collections::tree::Order;
 use resp::{Writer, parse_integer};
 
-use super::members::{self, counts_one, random, scan::scan};
+use super::members::scan::scan;
+use super::members::{self, counts_one, random};
 use super::numbers::{add_floats, add_integers, parse_float};
-use crate::call::{Call, Failure, Outcome, count};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{DenyOom, Fast, ReadOnly, Write};
+use crate::base::flag::Group;
+use crate::call::Call;
 use crate::command::Run::Collections;
 use crate::command::{Command, command};
-use crate::flag::Flag::{DenyOom, Fast, ReadOnly, Write};
-use crate::flag::Group;
-use crate::types::collection::Database;
-use crate::types::collection::Kind::Hash;
-use crate::types::members::ALL;
-use crate::types::tree::Order;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -35,7 +38,7 @@ pub(super) static COMMANDS: &[Command] = &[
 ];
 
 /// Stores the fields and values among the arguments, and returns how many fields are new.
-fn put_all(call: &Call<'_>, db: &Database<'_, '_>) -> Outcome<usize> {
+fn put_all(call: &Call<'_>, db: &Database<'_>) -> Outcome<usize> {
     let (pairs, []) = call.args_from(2).as_chunks() else { return Err(call.wrong_arity()) };
     let mut hash = db.open(call.key(), Hash)?;
     let new_count = pairs.iter().filter(|[field, value]| hash.put_member(field, value)).count();
@@ -45,27 +48,27 @@ fn put_all(call: &Call<'_>, db: &Database<'_, '_>) -> Outcome<usize> {
     db.save(hash).map(|()| new_count)
 }
 
-fn hset(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hset(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     put_all(call, db).map(|new_count| out.integer(count(new_count)))
 }
 
-fn hmset(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hmset(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     put_all(call, db).map(|_| out.simple("OK"))
 }
 
-fn hsetnx(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hsetnx(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut hash = db.open(call.key(), Hash)?;
     let is_new = hash.value_of(call.arg(2)).is_none() && hash.put_member(call.arg(2), call.arg(3));
     out.integer(is_new.into());
     db.save(hash)
 }
 
-fn hexists(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hexists(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     out.integer(db.open(call.key(), Hash)?.value_of(call.arg(2)).is_some().into());
     Ok(())
 }
 
-fn hstrlen(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hstrlen(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let value = db.open(call.key(), Hash)?.value_of(call.arg(2));
     out.integer(count(value.map_or(0, |value| value.len())));
     Ok(())
@@ -74,7 +77,7 @@ fn hstrlen(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outc
 /// `HGETALL`, `HKEYS` and `HVALS`.
 fn all(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     (has_fields, has_values): (bool, bool),
 ) -> Outcome<()> {
@@ -103,7 +106,7 @@ fn all(
 /// Replaces the number in the field in argument 2, which is 0 if there is none.
 fn update(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     change: impl FnOnce(&[u8]) -> Outcome<String>,
 ) -> Outcome<()> {
     let mut hash = db.open(call.key(), Hash)?;
@@ -112,7 +115,7 @@ fn update(
     db.save(hash)
 }
 
-fn hincrby(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hincrby(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let amount = call.integer(3)?;
     update(call, db, |old| {
         let old = parse_integer(old).ok_or(Failure::from("ERR hash value is not an integer"))?;
@@ -120,7 +123,7 @@ fn hincrby(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outc
     })
 }
 
-fn hincrbyfloat(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hincrbyfloat(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     if parse_float(call.arg(3))?.is_infinite() {
         return Err("ERR value is NaN or Infinity".into());
     }

@@ -1,17 +1,19 @@
 //! `PFADD`, `PFCOUNT` and `PFMERGE`. Unlike Redis's, `PFCOUNT` does not store its result.
 
+use collections::hyperloglog::{HyperLogLog, REGISTER_COUNT, estimate};
+use collections::{Keys as _, PresentValue};
 use resp::Writer;
 
-use crate::call::{Call, Failure, Outcome};
+use crate::base::change::Change;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{DenyOom, Edits, Fast, NeedsRedis74, ReadOnly, Write};
+use crate::base::flag::Group;
+use crate::call::Call;
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, KeyUse, command};
-use crate::connection::hits;
-use crate::execution::change::{Change, PresentValue};
+use crate::counts::hits;
 use crate::execution::keyspace::Keyspace;
 use crate::execution::strings::look_at_whole;
-use crate::flag::Flag::{DenyOom, Edits, Fast, NeedsRedis74, ReadOnly, Write};
-use crate::flag::Group;
-use crate::types::hyperloglog::{HyperLogLog, REGISTER_COUNT, estimate};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -1,16 +1,19 @@
 //! Commands for one key of any type.
 
+use collections::collection::Head;
+use collections::{Keys as _, PresentValue};
 use names::PagedString;
 use resp::{Writer, parse_integer};
 
-use crate::call::{Call, Failure, Outcome, count};
+use crate::base::change::Change;
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{Fast, ReadOnly, Write};
+use crate::base::flag::{Flag, Group};
+use crate::call::Call;
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, command};
-use crate::execution::change::{Change, PresentValue};
 use crate::execution::keyspace::Keyspace;
-use crate::flag::Flag::{Fast, ReadOnly, Write};
-use crate::flag::{Flag, Group};
-use crate::types::collection::Head;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -3,12 +3,14 @@
 use resp::Writer;
 
 use super::strings::look_at_string;
-use crate::call::{Call, Failure, Outcome, count};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::ReadOnly;
+use crate::base::flag::Group;
+use crate::call::Call;
 use crate::command::Run::Keys;
 use crate::command::{Command, command};
 use crate::execution::keyspace::Keyspace;
-use crate::flag::Flag::ReadOnly;
-use crate::flag::Group;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -1,22 +1,17 @@
-//! The commands, by family. Each file has its rows, and a function for each.
+//! The commands on keys, by family. Each file has its rows, and a function for each.
+//! None of them knows a connection: such commands are in `server_commands/`.
 //!
 //! **Owns** the arguments, replies and error texts of commands.
 //!
-//! **May call** `types/` for collections, `execution/` for other keys, and `connection/`,
-//! `applications/`, `blocking/`, `cache/`, `events/`, `functions/`, `peers/`, `pubsub/`, `script/`, `queries/` and
-//! `tracking/` for the commands about them. It reaches the server through `host/`.
+//! **May call** the crate `collections`, `execution/` for other keys, `events/` to name their
+//! changes, `queries/` to read a cursor, `script/` for random numbers and the time limit, `base/`
+//! and `counts/`. A blocking `XREAD` finds its stream's end through `host/`.
 
-pub(crate) mod abort_on_error;
-pub(crate) mod all_keys;
-mod arguments;
+pub(crate) mod arguments;
 mod bits;
-pub(crate) mod client;
-pub(crate) mod cluster;
 mod conditions;
-pub(crate) mod connection;
 mod copies;
 mod dumps;
-mod exec;
 mod expiry;
 mod geo;
 mod hashes;
@@ -27,34 +22,21 @@ mod lists;
 pub(crate) mod members;
 mod multi_key;
 mod numbers;
-mod pubsub;
-pub(crate) mod scripting;
-pub(crate) mod sentinel;
-mod server;
 mod sets;
 mod sort;
 mod sorted_sets;
 mod streams;
 mod strings;
-pub(crate) mod transactions;
 
 use crate::command::Command;
-use crate::{applications, cache, functions, tracking};
 
 /// The rows of all families.
 pub(crate) static FAMILIES: &[&[Command]] = &[
-    all_keys::COMMANDS,
-    applications::commands::COMMANDS,
     bits::COMMANDS,
-    cache::commands::COMMANDS,
-    client::COMMANDS,
-    cluster::COMMANDS,
     conditions::COMMANDS,
-    connection::COMMANDS,
     copies::COMMANDS,
     dumps::COMMANDS,
     expiry::COMMANDS,
-    functions::commands::COMMANDS,
     geo::COMMANDS,
     hashes::COMMANDS,
     hyperloglog::COMMANDS,
@@ -65,18 +47,9 @@ pub(crate) static FAMILIES: &[&[Command]] = &[
     members::timed_fields::COMMANDS,
     multi_key::COMMANDS,
     numbers::COMMANDS,
-    pubsub::COMMANDS,
-    scripting::COMMANDS,
-    sentinel::COMMANDS,
-    server::COMMANDS,
-    server::acl::COMMANDS,
-    server::config::COMMANDS,
-    server::introspection::COMMANDS,
     sets::COMMANDS,
     sorted_sets::COMMANDS,
     sort::COMMANDS,
     streams::COMMANDS,
     strings::COMMANDS,
-    tracking::commands::COMMANDS,
-    transactions::COMMANDS,
 ];

@@ -2,22 +2,26 @@
 
 use std::ops::Range;
 
+use collections::Keys as _;
 use names::is_head;
 use resp::{Arg, Writer};
 
-use super::strings::{Options, Verb};
-use super::{keys, strings};
-use crate::call::{Call, Failure, Outcome, count};
+use super::keys;
+use super::strings::{self, Options, Verb};
+use crate::base::change::Change;
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{DenyOom, Fast, MovableKeys, ReadOnly, Write};
+use crate::base::flag::{Flag, Group};
+use crate::base::memory_limits::REPLY_LEN_MAX;
+use crate::call::Call;
 use crate::command::Run::Keys;
 use crate::command::{Command, Merge, command};
-use crate::connection::hits;
+use crate::counts::hits;
 use crate::events::letters::GENERIC;
 use crate::events::log::KeyEvents;
-use crate::execution::change::Change;
-use crate::execution::keyspace::{Keyspace, MemoryUse, REPLY_LEN_MAX, too_long};
+use crate::execution::keyspace::{Keyspace, MemoryUse, too_long};
 use crate::execution::strings::look_at_whole;
-use crate::flag::Flag::{DenyOom, Fast, MovableKeys, ReadOnly, Write};
-use crate::flag::{Flag, Group};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

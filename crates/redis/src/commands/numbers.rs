@@ -1,14 +1,16 @@
 //! Commands for counters.
 
+use collections::PresentValue;
 use resp::{Writer, parse_integer, push_decimal};
 
 use super::strings::parts;
-use crate::call::{Call, Failure, Outcome};
+use crate::base::change::Change;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{DenyOom, Fast, Write};
+use crate::base::flag::Group;
+use crate::call::Call;
 use crate::command::Run::One;
 use crate::command::{Command, command};
-use crate::execution::change::{Change, PresentValue};
-use crate::flag::Flag::{DenyOom, Fast, Write};
-use crate::flag::Group;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -1,21 +1,24 @@
 //! Commands for sets. `members` has the commands that other types have too.
 
+use collections::collection::Database;
+use collections::collection::Kind::Set;
+use collections::members::ALL;
+use collections::tree::Order;
 use resp::Writer;
 
 use super::members::algebra::Operation::{Difference, Intersection, Union};
 use super::members::algebra::Output::{Count, Reply, Store};
 use super::members::algebra::{of_sets, store_use};
-use super::members::{self, counts_one, random, scan::scan};
-use crate::call::{Call, Outcome, count};
+use super::members::scan::scan;
+use super::members::{self, counts_one, random};
+use crate::base::digits::count;
+use crate::base::failure::Outcome;
+use crate::base::flag::Flag::{DenyOom, Fast, MovableKeys, ReadOnly, Write};
+use crate::base::flag::Group;
+use crate::call::Call;
 use crate::command::Run::Collections;
 use crate::command::{Command, KeyUse, command};
 use crate::events::log::KeyEvents;
-use crate::flag::Flag::{DenyOom, Fast, MovableKeys, ReadOnly, Write};
-use crate::flag::Group;
-use crate::types::collection::Database;
-use crate::types::collection::Kind::Set;
-use crate::types::members::ALL;
-use crate::types::tree::Order;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -38,21 +41,21 @@ pub(super) static COMMANDS: &[Command] = &[
     command("sunionstore", -3, &[Write, DenyOom], (1, -1, 1), Collections(|call, db, out| of_sets(call, db, out, (Union, Store))), Group::Set.since("1.0.0"), "Stores the members that any set has").key_use(store_use).stores(),
 ];
 
-fn sadd(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn sadd(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut set = db.open(call.key(), Set)?;
     let added = call.args_from(2).iter().filter(|member| set.put_member(member, &[]));
     out.integer(count(added.count()));
     db.save(set)
 }
 
-fn smembers(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn smembers(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let set = db.open(call.key(), Set)?;
     out.set(set.len());
     set.each_member(ALL, Order::Ascending, |member, _| out.bulk(member));
     Ok(())
 }
 
-fn smove(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn smove(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (mut source, member) = (db.open(call.arg(1), Set)?, call.arg(3));
     if !source.exists() || call.arg(1) == call.arg(2) {
         out.integer(source.value_of(member).is_some().into());

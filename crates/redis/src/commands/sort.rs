@@ -3,20 +3,22 @@
 use std::cell::Cell;
 use std::cmp::Ordering;
 
+use collections::collection::{Collection, Database, Kind};
+use collections::members::ALL;
+use collections::tree::Order;
 use resp::Writer;
 
-use crate::call::{Call, Failure, Outcome, count};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{DenyOom, MovableKeys, ReadOnly, Write};
+use crate::base::flag::{Flag, Group};
+use crate::base::memory_limits::REPLY_LEN_MAX;
+use crate::call::Call;
 use crate::command::Run::Collections;
 use crate::command::{Command, KeyUse, command};
 use crate::commands::members::score_text;
 use crate::events::letters::{GENERIC, LIST};
 use crate::events::log::KeyEvents;
-use crate::execution::keyspace::REPLY_LEN_MAX;
-use crate::flag::Flag::{DenyOom, MovableKeys, ReadOnly, Write};
-use crate::flag::{Flag, Group};
-use crate::types::collection::{Collection, Database, Kind};
-use crate::types::members::ALL;
-use crate::types::tree::Order;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -78,15 +80,15 @@ fn target(call: &Call<'_>) -> std::ops::Range<usize> {
 }
 
 /// Finds the values that patterns name.
-struct Lookup<'l, 'k, 'r> {
+struct Lookup<'l, 'k> {
     call: &'l Call<'l>,
-    db: &'l Database<'k, 'r>,
+    db: &'l Database<'k>,
     source: &'l Collection<'l>,
     /// Elements times patterns may be many more than there are arguments or records.
     len: Cell<usize>,
 }
 
-impl Lookup<'_, '_, '_> {
+impl Lookup<'_, '_> {
     /// Returns the element for `#`, a string for `key*`, and a hash's field for `key*->field`.
     fn get(&self, pattern: &[u8], element: &[u8]) -> Outcome<Option<Vec<u8>>> {
         let found = match pattern.iter().position(|byte| *byte == b'*') {
@@ -131,7 +133,7 @@ fn parse_weight(text: &[u8]) -> Outcome<f64> {
 fn ordered(
     source: &Collection<'_>,
     options: &Options<'_>,
-    lookup: &Lookup<'_, '_, '_>,
+    lookup: &Lookup<'_, '_>,
 ) -> Outcome<Vec<Vec<u8>>> {
     let (start, count) = (options.skipped_count, options.count_max.unwrap_or(usize::MAX));
     let read = |range, order| {
@@ -177,7 +179,7 @@ fn ordered(
     Ok(all.into_iter().skip(start).take(count).map(|(_, _, element)| element).collect())
 }
 
-fn sort(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn sort(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let options = Options::parse(call)?;
     let source = db.open_any(call.key(), &[Kind::List, Kind::Set, Kind::SortedSet])?;
     let lookup = Lookup { call, db, source: &source, len: Cell::new(0) };

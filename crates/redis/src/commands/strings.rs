@@ -2,21 +2,24 @@
 
 use std::ops::Range;
 
+use collections::PresentValue;
+use collections::string::{Parts, Patch};
 use resp::Writer;
 
 use super::conditions::Comparison;
 use super::expiry::{ExpiryOption, Unit};
-use crate::call::{Call, Failure, Outcome, count};
+use crate::base::change::Change;
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{DenyOom, Edits, Fast, ReadOnly, Write};
+use crate::base::flag::{Flag, Group};
+use crate::call::Call;
 use crate::command::Run::One;
 use crate::command::{Command, KeyUse, PutArgs, command};
 use crate::events::letters::GENERIC;
 use crate::events::log::KeyEvents;
-use crate::execution::change::{Change, PresentValue};
 use crate::execution::keyspace::Keyspace;
 use crate::execution::strings::{look_at_whole, on_record};
-use crate::flag::Flag::{DenyOom, Edits, Fast, ReadOnly, Write};
-use crate::flag::{Flag, Group};
-use crate::types::string::{Parts, Patch};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -2,7 +2,8 @@
 
 use resp::Arg;
 
-use crate::call::{CallContext, Outcome};
+use crate::base::failure::Outcome;
+use crate::call::CallContext;
 use crate::execution::request::Request;
 use crate::shared::Shared;
 

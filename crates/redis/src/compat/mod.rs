@@ -2,10 +2,11 @@
 //!
 //! **Owns** nothing.
 //!
-//! **May call** `blocking/`, `cache/`, `connection/`, `execution/`, `host/`, `peers/` and `pubsub/`.
+//! **May call** `base/`, `cache/`, `connection/`, `entry/`, `execution/`, `host/`, `peers/`,
+//! `pubsub/`, `requests/` and `waiters/`.
 
 mod forwarded;
 pub(crate) mod records;
 pub(crate) mod server;
 
-pub use crate::execution::change::PresentValue as Current;
+pub use collections::PresentValue as Current;

@@ -2,16 +2,16 @@
 
 use bitcask::Lsn;
 use budget::Exit;
+use collections::Written;
 use hashring::SlotId;
 use records::{Entry, NewState, Refusal};
 use resp::Writer;
 
 use super::Current;
-use crate::call::{Failure, Outcome};
-use crate::execution::change::Written;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::run_time::RunTime;
 use crate::execution::request::Request;
 use crate::execution::run_records::{RunSettings, Version};
-use crate::execution::run_time::RunTime;
 use crate::pubsub::envelope::Notices;
 
 /// The stored records, which nobody else changes while a request runs. Any error ends the run.

@@ -6,19 +6,20 @@ use std::time::{Duration, Instant};
 
 use resp::Arg;
 
-use crate::blocking::wait::Alarm;
+use crate::base::failure::Outcome;
+use crate::base::run_time::RunTime;
 use crate::cache::HotKey;
-use crate::call::Outcome;
-use crate::connection::session::{Accepted, Session};
+use crate::connection::session::Session;
+use crate::entry::receive::Accepted;
 use crate::execution::request::Request;
-use crate::execution::run_time::RunTime;
 use crate::host::{
     AwaitedKey, Caches, Connection, Facts, HostPort, KeyPage, Member, MemoryUsage, ProcessorTimes,
-    Retries, Servers, Status,
+    Retries, ServerSettings, Servers, Status,
 };
+use crate::peers::exchange::Exchange;
 use crate::peers::key_counts::counts_of;
-use crate::pubsub::exchange::Exchange;
 use crate::pubsub::subscriptions::Outlet;
+use crate::waiters::clients::Alarm;
 
 /// The server, as one connection sees it.
 pub trait Server {
@@ -215,8 +216,8 @@ impl Status for Adapter<'_> {
         true
     }
 
-    fn settings(&self) -> crate::ServerSettings {
-        crate::ServerSettings::default()
+    fn settings(&self) -> ServerSettings {
+        ServerSettings::default()
     }
 
     fn recent_key_counts(&self) -> Vec<bitcask::KeyCounts> {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::{Duration, UNIX_EPOCH};
 
 use crate::command::Command;
-use crate::table;
+use crate::table::Table;
 
 /// The last command of a connection. Each field is 0 while it has no value.
 #[derive(Debug, Default)]
@@ -26,8 +26,8 @@ impl Activity {
     }
 
     /// Notes a command that differs from the one before.
-    pub(crate) fn note_command(&self, command: &Command) {
-        let position = table::position_of(command);
+    pub(crate) fn note_command(&self, command: &Command, table: &Table) {
+        let position = table.position_of(command);
         self.command_number.store(position.map_or(0, |position| position + 1), Relaxed);
     }
 
@@ -47,9 +47,9 @@ impl Activity {
     }
 
     /// Returns the name of the last command, if there was one.
-    pub(crate) fn command_name(&self) -> Option<&'static str> {
+    pub(crate) fn command_name(&self, table: &Table) -> Option<&'static str> {
         let position = self.command_number.load(Relaxed).checked_sub(1)?;
-        table::all().get(position).map(|command| command.name)
+        table.all().get(position).map(|command| command.name)
     }
 
     /// Returns how many commands wait for `EXEC`, if a transaction is open.

@@ -9,10 +9,11 @@ use std::time::Instant;
 
 use names::Numbering;
 
-use crate::blocking::last_pop::LastPop;
-use crate::call::count;
+use crate::base::digits::count;
 use crate::connection::activity::Activity;
 use crate::connection::reach::Reach;
+use crate::table::Table;
+use crate::waiters::last_pop::LastPop;
 
 /// The two ends of a connection.
 #[derive(Clone)]
@@ -55,6 +56,8 @@ pub(crate) struct ClientInfo {
     pub(crate) is_no_touch: bool,
     pub(crate) last_pop: LastPop,
     pub(crate) activity: Arc<Activity>,
+    /// The commands that it can give, by which its activity numbers them.
+    pub(crate) table: &'static Table,
 }
 
 impl ClientInfo {
@@ -85,7 +88,7 @@ impl ClientInfo {
         out.extend_from_slice(name);
         let idle = self.activity.idle_time().map_or(age, |time| time.as_secs());
         let multi = queued_count.map_or(-1, count);
-        let command = self.activity.command_name().unwrap_or("NULL");
+        let command = self.activity.command_name(self.table).unwrap_or("NULL");
         let more = format!(
             " age={age} idle={idle} flags={flags} db={database} sub={sub} psub={psub} ssub={ssub} multi={multi} cmd={command} user={user} resp={protocol_number}"
         );
@@ -169,7 +172,12 @@ pub(crate) struct Registration {
 
 impl Registration {
     /// Adds a connection, and gives it a number above `id_base`.
-    pub(crate) fn new(clients: &Arc<Clients>, id_base: i64, endpoints: Endpoints) -> Self {
+    pub(crate) fn new(
+        clients: &Arc<Clients>,
+        id_base: i64,
+        endpoints: Endpoints,
+        table: &'static Table,
+    ) -> Self {
         let id = id_base + clients.opened_count.fetch_add(1, Ordering::Relaxed) + 1;
         let (begun_at, user) = (Instant::now(), access::DEFAULT_USER.to_owned());
         let (name, library) = Default::default();
@@ -190,6 +198,7 @@ impl Registration {
             is_no_touch: false,
             last_pop: LastPop::default(),
             activity: Arc::default(),
+            table,
         };
         clients.lock().insert(info.id, info.clone());
         Self { clients: Arc::clone(clients), info }

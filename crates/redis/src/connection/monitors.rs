@@ -8,17 +8,19 @@
 //! falls behind is disconnected, like a subscriber.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
 use access::{Login, Need};
 use names::Numbering;
 
-use crate::call::{Call, Outcome};
+use crate::base::failure::Outcome;
+use crate::base::flag::Flag;
+use crate::call::Call;
 use crate::connection::clients::ClientInfo;
 use crate::connection::reach::Reach;
-use crate::flag::Flag;
 use crate::pubsub::subscriptions::Outlet;
 
 /// Most bytes of a command's words that are shown. Escapes take up to four times as much, and one

@@ -5,12 +5,17 @@
 
 use access::{Denial, Login, Need};
 
-use crate::call::{Call, Failure, Outcome};
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag;
+use crate::call::Call;
 use crate::command::{Command, KeyUse, Run};
-use crate::flag::Flag;
 
 /// The error for a connection that must log in first.
 pub const NO_LOGIN: &str = "NOAUTH Authentication required.";
+
+/// The error for a failed login.
+pub(crate) const WRONG_PASSWORD: &str =
+    "WRONGPASS invalid username-password pair or user is disabled.";
 
 /// The flags of the commands that reach beyond one user's keys. An application may give only those
 /// that are marked as confined, so a new one is no leak (R122).
@@ -88,7 +93,7 @@ pub(crate) fn check_database(login: &Login, database: u8) -> Outcome<()> {
 /// Returns whether a user is denied a command that a script could give at another server.
 pub(crate) fn has_denials_for(login: &Login, script: &Call<'_>) -> bool {
     let mut denied =
-        login.denied_commands().iter().filter_map(|name| (script.cx.find)(name.as_bytes()));
+        login.denied_commands().iter().filter_map(|name| script.cx.table.find(name.as_bytes()));
     denied.any(|command| match command.run {
         Run::Session(_) => command.is(Flag::Selects),
         _ => !command.is(Flag::NoScript),

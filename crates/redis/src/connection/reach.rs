@@ -6,6 +6,8 @@ use resp::{Arg, parse_integer};
 
 use crate::connection::clients::ClientInfo;
 use crate::connection::session::Session;
+use crate::script::owner::Owner;
+use crate::script::{kill_all_long_runs, kill_long_runs_of};
 
 /// The request to another server that wraps a second one, and limits it to a reach.
 pub(crate) const WITHIN: &[u8] = b"within";
@@ -48,6 +50,16 @@ impl Reach {
                 client.numbering.home().is_none()
                     && (databases.has(client.database) || client.user == *user)
             }
+        }
+    }
+
+    /// Kills the long scripts within it, and returns how many there are. Plain clients are one
+    /// owner, so a user with `db=` reaches the scripts of all of them.
+    pub(crate) fn kill_long_runs(&self) -> usize {
+        match self {
+            Self::All => kill_all_long_runs(),
+            Self::Application(home) => Owner::of_home(*home).map_or(0, kill_long_runs_of),
+            Self::Databases { .. } => kill_long_runs_of(Owner::PLAIN),
         }
     }
 

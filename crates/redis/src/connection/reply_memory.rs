@@ -7,11 +7,12 @@
 //!
 //! After `EXEC` a command cannot be repeated, so its reply is `OOM`.
 
-use crate::call::{Call, Outcome};
+use crate::base::failure::Outcome;
+use crate::base::flag::Flag;
+use crate::base::memory_limits::{NO_MEMORY, check_request};
+use crate::call::Call;
 use crate::connection::session::{Context, Session};
-use crate::flag::Flag;
 use crate::host::Connection;
-use crate::memory_limits::{NO_MEMORY, check_request};
 
 /// Replies of so many bytes together need no claim: each connection has that memory.
 const UNCLAIMED_LEN_MAX: usize = 32 << 10;
@@ -47,7 +48,7 @@ impl Context<'_> {
 
 impl Session {
     /// Appends the reply to a command that is no function of keys, and waits for its memory.
-    pub(super) fn answer_within_memory(
+    pub(crate) fn answer_within_memory(
         &mut self,
         call: &Call<'_>,
         connection: &mut dyn Connection,

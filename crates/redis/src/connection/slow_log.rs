@@ -18,12 +18,14 @@ use std::time::Duration;
 use names::STORED_DATABASE_COUNT;
 use resp::{Writer, parse_integer};
 
-use crate::call::{Call, Failure, Outcome, count};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag;
+use crate::call::Call;
 use crate::command::Command;
 use crate::connection::clients::ClientInfo;
 use crate::connection::reach::Reach;
 use crate::connection::session::Context;
-use crate::flag::Flag;
 
 /// The time from which a command is slow. It is Redis's default.
 pub(crate) const SLOW: Duration = Duration::from_millis(10);

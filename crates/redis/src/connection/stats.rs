@@ -6,19 +6,20 @@
 //! log has one of them for all.
 
 use std::ptr;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::call::Call;
 use crate::command::Command;
-use crate::connection::database_counts::{Counted, DatabaseCounts};
-use crate::connection::error_counts::ErrorCounts;
-use crate::connection::hits;
-use crate::connection::rate::{Rate, SAMPLE_EVERY};
 use crate::connection::slow_log::{self, SLOW, SlowEntry, SlowLog};
+use crate::counts::database_counts::{Counted, DatabaseCounts};
+use crate::counts::error_counts::ErrorCounts;
+use crate::counts::hits;
+use crate::counts::rate::{Rate, SAMPLE_EVERY};
 use crate::shared::Shared;
-use crate::table;
+use crate::table::{ROW_COUNT_MAX, Table};
 
 /// The counts of one command: calls, nanoseconds, rejected calls and failed calls.
 type Counts = [u64; 4];
@@ -42,7 +43,7 @@ pub(crate) struct Stats {
 
 impl Default for Stats {
     fn default() -> Self {
-        let counts = table::all().iter().map(|_| Default::default()).collect();
+        let counts = (0..ROW_COUNT_MAX).map(|_| Default::default()).collect();
         Self {
             counts,
             slow_log: SlowLog::default(),
@@ -96,7 +97,7 @@ impl Stats {
     }
 
     /// Returns the lines of `INFO commandstats`.
-    pub(crate) fn lines(&self) -> Vec<(String, String)> {
+    pub(crate) fn lines(&self, table: &Table) -> Vec<(String, String)> {
         let line = |(command, counts): (&&Command, &[AtomicU64; 4])| {
             let [calls, nanos, rejected, failed] =
                 counts.each_ref().map(|count| count.load(Relaxed));
@@ -106,7 +107,7 @@ impl Stats {
             );
             (calls + rejected > 0).then(|| (format!("cmdstat_{}", command.name), text))
         };
-        table::all().iter().zip(&self.counts).filter_map(line).collect()
+        table.all().iter().zip(&self.counts).filter_map(line).collect()
     }
 }
 
@@ -135,6 +136,7 @@ impl Shared {
 #[derive(Debug)]
 pub struct Meter {
     shared: Arc<Shared>,
+    table: &'static Table,
     client: i64,
     since: Instant,
     /// When it next offers a sample for the server's rates.
@@ -158,9 +160,16 @@ fn nanos_of(time: Duration) -> u64 {
 }
 
 impl Meter {
-    pub(crate) fn new(shared: &Arc<Shared>, client: i64) -> Self {
+    pub(crate) fn new(shared: &Arc<Shared>, table: &'static Table, client: i64) -> Self {
         let now = Instant::now();
-        Self { shared: Arc::clone(shared), client, since: now, sample_at: now, noted: Vec::new() }
+        Self {
+            shared: Arc::clone(shared),
+            table,
+            client,
+            since: now,
+            sample_at: now,
+            noted: Vec::new(),
+        }
     }
 
     /// Begins to measure, because commands have arrived.
@@ -211,7 +220,7 @@ impl Meter {
         let is_same = |it: &&mut Noted| ptr::eq(it.command, command) && it.database == database;
         match self.noted.iter_mut().rfind(is_same) {
             Some(noted) => noted.counts.iter_mut().zip(counts).for_each(|(sum, more)| *sum += more),
-            None => self.noted.extend(table::position_of(command).map(|position| Noted {
+            None => self.noted.extend(self.table.position_of(command).map(|position| Noted {
                 command,
                 database,
                 position,

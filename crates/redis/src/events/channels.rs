@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 use super::KeyEvent;
 use super::letters::{KEYEVENT, KEYSPACE};
 use crate::applications::Known;
-use crate::glob;
+use crate::base::glob;
 use crate::pubsub::space::ChannelSpace;
 use crate::pubsub::subscriptions::{Admission, Kind, Message, Subscribers, queue};
 use crate::shared::Shared;

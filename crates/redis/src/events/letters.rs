@@ -1,6 +1,6 @@
 //! The letters of `notify-keyspace-events`: classes of events, and the two kinds of channels.
 
-use crate::flag::Group;
+use crate::base::flag::Group;
 
 pub(crate) const GENERIC: u8 = b'g';
 pub(crate) const HASH: u8 = b'h';

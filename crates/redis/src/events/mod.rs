@@ -8,8 +8,8 @@
 //!
 //! **Owns** the names of events and of their channels.
 //!
-//! **May call** `pubsub/` to reach subscribers, `applications/` for their letters and numbers,
-//! and `execution/` to hand events to the records.
+//! **May call** `base/`, `pubsub/` to reach subscribers, `applications/` for their letters and
+//! numbers, and `execution/` to hand events to the records.
 
 pub(crate) mod channels;
 pub(crate) mod letters;

@@ -1,14 +1,17 @@
 //! Executes one command on a keyspace, by the kind of function that its row has.
 
+use collections::collection::Database;
+use collections::{Keys as _, PresentValue};
 use resp::Writer;
 
-use crate::call::{Call, Failure, Outcome};
+use crate::base::change::Change;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag;
+use crate::base::memory_limits::REPLY_LEN_MAX;
+use crate::call::Call;
 use crate::command::Run;
-use crate::execution::change::{Change, PresentValue};
-use crate::execution::keyspace::{Keyspace, REPLY_LEN_MAX, too_long};
+use crate::execution::keyspace::{Keyspace, too_long};
 use crate::execution::strings::execute_on_pages;
-use crate::flag::Flag;
-use crate::types::collection::Database;
 
 /// Executes a command whose lengths have been checked: appends the reply, and changes the keyspace.
 pub(crate) fn execute(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Vec<u8>) {
@@ -18,7 +21,7 @@ pub(crate) fn execute(call: &Call<'_>, keyspace: &mut Keyspace<'_>, out: &mut Ve
     let done = checked.and_then(|()| match call.command.run {
         Run::One(_) => execute_one(call, keyspace, out),
         Run::Keys(run) => run(call, keyspace, &mut Writer::new(out, call.cx.protocol)),
-        Run::Collections(run) => Database::with(call.collection_cx(), keyspace, |database| {
+        Run::Collections(run) => Database::with(call.for_collections(), keyspace, |database| {
             run(call, database, &mut Writer::new(out, call.cx.protocol))
         }),
         Run::Plain(run) => run(call, &mut Writer::new(out, call.cx.protocol)),

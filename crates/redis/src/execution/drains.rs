@@ -10,8 +10,8 @@
 
 use std::cell::Cell;
 
+use crate::base::flag::Flag;
 use crate::call::Call;
-use crate::flag::Flag;
 
 /// The longest value that is taken for a lock, if it expires. It is enough for a UUID and a number.
 const LOCK_LEN_MAX: usize = 64;

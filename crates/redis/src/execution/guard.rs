@@ -2,10 +2,11 @@
 
 use access::Login;
 
-use crate::call::{Call, Failure, Outcome};
+use crate::base::failure::{NOT_ONE_SLOT, Outcome};
+use crate::base::flag::Flag;
+use crate::call::Call;
 use crate::connection::permissions::{self, check_key, check_restrictions};
 use crate::execution::drains::DrainCheck;
-use crate::flag::Flag;
 use crate::script;
 
 const NO_KEYS: &str = "ERR in a cluster, a script can only use a key that it declares";
@@ -24,12 +25,12 @@ pub(crate) enum Scope {
 #[derive(Default)]
 pub(crate) struct Guard<'r> {
     /// The request's keys, sorted, if it may use only these.
-    pub(super) declared: Option<Vec<&'r [u8]>>,
+    pub(crate) declared: Option<Vec<&'r [u8]>>,
     /// The user, if the request may use any keys and there are users.
-    pub(super) login: Option<&'r Login>,
+    pub(crate) login: Option<&'r Login>,
     pub(crate) active: ActiveChecks<'r>,
     /// Whether a script has met a check that only its client's own server can make.
-    pub(super) has_strayed: bool,
+    pub(crate) has_strayed: bool,
     pub(crate) drains: DrainCheck,
 }
 
@@ -37,7 +38,7 @@ pub(crate) struct Guard<'r> {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct ActiveChecks<'r> {
     /// The command, if it may use any keys: a script, or `SORT` with a pattern.
-    pub(super) call: Option<&'r Call<'r>>,
+    pub(crate) call: Option<&'r Call<'r>>,
     /// Whether a script has given the command, so that each access checks the script's time.
     pub(crate) is_timed: bool,
 }
@@ -67,7 +68,7 @@ impl<'r> Guard<'r> {
             // Pages are reached only through their key.
             (Some(_), _) if names::is_page(name) => Ok(()),
             (Some(keys), _) if keys.is_empty() => Err(NO_KEYS.into()),
-            (Some(keys), _) => keys.binary_search(&name).map(drop).or(Err(Failure::NOT_ONE_SLOT)),
+            (Some(keys), _) => keys.binary_search(&name).map(drop).or(Err(NOT_ONE_SLOT)),
             (None, Some(login)) => {
                 names::key_in(name).map_or(Ok(()), |(_, key)| check_key(login, call, 0, key))
             }
@@ -84,7 +85,7 @@ impl<'r> Guard<'r> {
         let has_other_database = || given.named_databases().any(|it| it != script.cx.database);
         let checked = match self.login {
             Some(login) => check_restrictions(login, given),
-            None if self.declared.is_some() && has_other_database() => Err(Failure::NOT_ONE_SLOT),
+            None if self.declared.is_some() && has_other_database() => Err(NOT_ONE_SLOT),
             None => Ok(()),
         };
         self.note(checked)
@@ -93,7 +94,7 @@ impl<'r> Guard<'r> {
     /// Returns whether the running script's user may have it give a command.
     pub(crate) fn is_allowed(&mut self, given: &Call<'_>) -> Outcome<bool> {
         if self.declared.is_some() {
-            self.note(Err(Failure::NOT_ONE_SLOT))?;
+            self.note(Err(NOT_ONE_SLOT))?;
         }
         // A forwarded script does not say whether its user is an administrator.
         let is_for_scripts =

@@ -7,30 +7,26 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use budget::Exit;
+use collections::{Keys, PresentValue, Saved, Written};
 use foldhash::fast::FixedState;
 use hashring::SlotId;
 use names::{Name, PagesId, is_page};
 use records::Extent;
 use resp::Writer;
 
-use crate::call::{Call, CallContext, Failure, Outcome};
+use crate::base::change::{Change, ValueEdit};
+use crate::base::failure::{Failure, Outcome, TOO_MANY_BYTES_IN_SLOT, is_missing_level};
+use crate::base::memory_limits::{NO_MEMORY, REPLY_LEN_MAX};
+use crate::call::{Call, CallContext};
 use crate::events::letters::NEW;
 use crate::events::log::{ChangedKey, EventLog};
-use crate::execution::change::{Change, PresentValue, ValueEdit, Written};
 use crate::execution::guard::Guard;
 use crate::execution::memory::RunMemory;
 use crate::execution::read_cache::ReadCache;
-use crate::memory_limits::NO_MEMORY;
 use crate::peers::receivers::ReceiverCounts;
 use crate::pubsub::envelope::Notice;
 use crate::pubsub::subscriptions::Message;
 use crate::queries::{Asker, Inquiry, ListedChange, RunView};
-
-/// Longest reply to a request: about this long, since it may end with a large value.
-pub const REPLY_LEN_MAX: usize = 512 << 20;
-
-/// Most bytes that a request collects as changes.
-pub(crate) const CHANGES_LEN_MAX: usize = 512 << 20;
 
 /// What a request needs memory for, besides its changes.
 #[derive(Clone, Copy, Debug)]
@@ -61,15 +57,15 @@ const NO_SERVERS: &str = "ERR there are no servers to ask";
 
 /// Keys that a command can read and change, by their [names].
 pub(crate) struct Keyspace<'a> {
-    pub(super) source: ReadCache<'a>,
-    pub(super) changes: BTreeMap<Name, Written>,
+    pub(crate) source: ReadCache<'a>,
+    pub(crate) changes: BTreeMap<Name, Written>,
     /// Bytes of the changes, and the most that they may have.
     pub(super) len: usize,
     pub(super) len_max: usize,
     /// Beyond these bytes, a script or a command of several records asks to leave its way.
     changes_len_max: usize,
     /// Most bytes of one slot's changes that are not staged.
-    pub(super) slot_len_max: usize,
+    pub(crate) slot_len_max: usize,
     /// Bytes of the changes in each slot, without pages. It is made when a slot may have too many.
     slot_lens: Option<BTreeMap<SlotId, usize>>,
     /// The ids of pages that this request has made.
@@ -79,14 +75,14 @@ pub(crate) struct Keyspace<'a> {
     memory: RunMemory,
     notices: Vec<Notice>,
     /// The events so far, if notifications are on, and the time by which a key counts as new.
-    pub(super) event_log: Option<Box<EventLog>>,
-    pub(super) now_ms: u64,
+    pub(crate) event_log: Option<Box<EventLog>>,
+    pub(crate) now_ms: u64,
     savepoint: Option<Savepoint>,
     /// Why none of the changes may be written.
     pub(crate) refusal: Option<Failure>,
     /// What the running script may use.
     pub(crate) guard: Guard<'a>,
-    pub(super) asker: Option<Asker<'a>>,
+    pub(crate) asker: Option<Asker<'a>>,
     receiver_counts: Option<Box<ReceiverCounts>>,
     /// The run's view of all keys once it has listed some, and the changed keys that the view lacks.
     view: Option<Box<RunView<'a>>>,
@@ -153,7 +149,7 @@ impl<'a> Keyspace<'a> {
     }
 
     /// Gives the changes and their events to the records, and returns the notices.
-    pub(super) fn write(&mut self, cx: CallContext) -> Outcome<Vec<Notice>> {
+    pub(crate) fn write(&mut self, cx: CallContext) -> Outcome<Vec<Notice>> {
         // Copying a collection to fit a limit is nothing that others must hear of.
         let notices = std::mem::take(&mut self.notices);
         let event_log = self.event_log.take();
@@ -169,7 +165,7 @@ impl<'a> Keyspace<'a> {
 
     /// Returns the bytes of the messages that the run has published.
     #[inline]
-    pub(super) fn messages_len(&self) -> usize {
+    pub(crate) fn messages_len(&self) -> usize {
         let len_of = |notice: &Notice| match notice {
             Notice::Ready(_) => 0,
             Notice::Message { channel, payload, .. } => channel.len() + payload.len(),
@@ -248,7 +244,7 @@ impl<'a> Keyspace<'a> {
         let Some(lens) = self.slot_lens.as_ref().filter(|_| !is_page(key)) else { return Ok(()) };
         let len = lens.get(&self.source.records.stored.slot_of(key)).copied().unwrap_or(0);
         if len > self.slot_len_max && len > self.len_of(key) {
-            return self.or_refuse(Err(Failure::TOO_MANY_BYTES_IN_SLOT));
+            return self.or_refuse(Err(TOO_MANY_BYTES_IN_SLOT));
         }
         Ok(())
     }
@@ -390,37 +386,23 @@ impl Keyspace<'_> {
         key: &[u8],
         look: &mut dyn FnMut(Option<PresentValue<'_>>),
     ) -> Outcome<()> {
+        self.read_extent(key, Extent::Outline, look)
+    }
+
+    #[inline]
+    fn read_extent(
+        &mut self,
+        key: &[u8],
+        extent: Extent,
+        look: &mut dyn FnMut(Option<PresentValue<'_>>),
+    ) -> Outcome<()> {
         self.guard.check_key(key)?;
         if let Some(written) = self.changes.get(key) {
             look(PresentValue::of(written));
             return Ok(());
         }
-        let read = self.source.read(key, Extent::Outline, look);
+        let read = self.source.read(key, extent, look);
         self.or_refuse(read)
-    }
-
-    /// Gives a page's bytes to `look`, if there is such a page.
-    pub(crate) fn read_page(&mut self, name: &[u8], look: &mut dyn FnMut(&[u8])) -> Outcome<()> {
-        self.guard.check_key(name)?;
-        let mut look = |page: Option<PresentValue<'_>>| page.map_or((), |page| look(page.value));
-        if let Some(written) = self.changes.get(name) {
-            look(PresentValue::of(written));
-            return Ok(());
-        }
-        let read = self.source.records.read(Extent::Whole, name, look);
-        self.or_refuse(read)
-    }
-
-    /// Returns whether a key has a value, without reading it.
-    pub(crate) fn has_value(&mut self, key: &[u8], now_ms: u64) -> Outcome<bool> {
-        self.guard.check_key(key)?;
-        self.is_live(key, now_ms)
-    }
-
-    /// Replaces or deletes a key's value, without reading it.
-    pub(crate) fn put(&mut self, key: &[u8], written: Written) -> Outcome<()> {
-        self.guard.check_key(key)?;
-        self.store(key, written)
     }
 
     /// Moves the value of `from`, with its expiry, to another key.
@@ -446,34 +428,6 @@ impl Keyspace<'_> {
             undo.replaced = Some(old.clone());
         }
         self.replace(to, old.unwrap_or(stored))
-    }
-
-    /// Returns an id for pages of the collection `owner`, which no record has yet.
-    pub(crate) fn new_pages_id(&mut self, owner: &[u8]) -> PagesId {
-        let id = PagesId::new(owner, fastrand::u128(..) | 1);
-        self.new_ids.insert(id);
-        id
-    }
-
-    /// Says that these pages will probably be read next, in this order.
-    pub(crate) fn read_ahead(&mut self, id: PagesId, numbers: &[u64]) {
-        if !self.new_ids.contains(&id) {
-            self.source.records.stored.read_ahead(id, numbers);
-        }
-    }
-
-    /// Says that `len` bytes of a string in pages are about to be read or written. They count like
-    /// pages that are read, zeros too, so it fails if the run must leave its way (R53).
-    pub(crate) fn expect_string(&mut self, len: usize) -> Outcome<()> {
-        self.strings_len += len;
-        let records = &mut self.source.records;
-        if self.strings_len > records.stored.allowance().pages_len
-            && records.stored.exit(Exit::Size)
-        {
-            // This only ends the run, which counts for nothing.
-            return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
-        }
-        Ok(())
     }
 
     /// Says how much memory a part of the request needs now. It fails if the request is refused as
@@ -504,11 +458,6 @@ impl Keyspace<'_> {
         self.event_log.as_deref_mut()
     }
 
-    /// Adds a notice. It is undone like a change.
-    pub(crate) fn emit(&mut self, notice: Notice) {
-        self.notices.push(notice);
-    }
-
     /// Adds the notice of a message. The reply has its number of receivers at `count_offset`.
     pub(crate) fn publish(
         &mut self,
@@ -521,7 +470,7 @@ impl Keyspace<'_> {
         let Message { space, channel, payload } = message;
         self.recount(0, CHANGE_HEAD_LEN + channel.len() + payload.len())?;
         let (channel, payload) = (channel.to_vec(), payload.to_vec());
-        self.emit(Notice::Message { space, channel, payload, count_offset });
+        self.notices.push(Notice::Message { space, channel, payload, count_offset });
         Ok(())
     }
 
@@ -573,7 +522,7 @@ impl Keyspace<'_> {
 
     /// Takes a command's error. Some refuse the whole request, even if a script catches them.
     pub(crate) fn note_failure(&mut self, failure: &Failure) {
-        if failure.is_missing_level() {
+        if is_missing_level(failure) {
             self.refusal = Some(failure.clone());
         }
     }
@@ -616,6 +565,72 @@ impl Keyspace<'_> {
                 edits.iter().rev().for_each(|edit| edit.apply(written));
             }
             self.changes.insert(key.into(), written);
+        }
+    }
+}
+
+impl Keys for Keyspace<'_> {
+    fn read(&mut self, key: &[u8], look: &mut dyn FnMut(Option<PresentValue<'_>>)) -> Outcome<()> {
+        self.read_extent(key, Extent::Whole, look)
+    }
+
+    fn read_page(&mut self, name: &[u8], look: &mut dyn FnMut(&[u8])) -> Outcome<()> {
+        self.guard.check_key(name)?;
+        let mut look = |page: Option<PresentValue<'_>>| page.map_or((), |page| look(page.value));
+        if let Some(written) = self.changes.get(name) {
+            look(PresentValue::of(written));
+            return Ok(());
+        }
+        let read = self.source.records.read(Extent::Whole, name, look);
+        self.or_refuse(read)
+    }
+
+    fn read_ahead(&mut self, id: PagesId, numbers: &[u64]) {
+        if !self.new_ids.contains(&id) {
+            self.source.records.stored.read_ahead(id, numbers);
+        }
+    }
+
+    fn has_value(&mut self, key: &[u8], now_ms: u64) -> Outcome<bool> {
+        self.guard.check_key(key)?;
+        self.is_live(key, now_ms)
+    }
+
+    fn put(&mut self, key: &[u8], written: Written) -> Outcome<()> {
+        self.guard.check_key(key)?;
+        self.store(key, written)
+    }
+
+    fn new_pages_id(&mut self, owner: &[u8]) -> PagesId {
+        let id = PagesId::new(owner, fastrand::u128(..) | 1);
+        self.new_ids.insert(id);
+        id
+    }
+
+    /// The bytes count like pages that are read, zeros too, so the run may have to leave (R53).
+    fn expect_string(&mut self, len: usize) -> Outcome<()> {
+        self.strings_len += len;
+        let records = &mut self.source.records;
+        if self.strings_len > records.stored.allowance().pages_len
+            && records.stored.exit(Exit::Size)
+        {
+            // This only ends the run, which counts for nothing.
+            return self.or_refuse(Err(Failure::TOO_MANY_BYTES));
+        }
+        Ok(())
+    }
+
+    fn reserve_for_command(&mut self, len: usize) -> Outcome<()> {
+        self.reserve(MemoryUse::Command, len)
+    }
+
+    fn note_saved(&mut self, saved: Saved) {
+        if let Some(key) = self.event_log().and_then(EventLog::last_change) {
+            key.side_event = saved.side_event;
+            key.has_expired_fields = saved.has_expired_fields;
+        }
+        if saved.is_ready {
+            self.notices.push(Notice::Ready(saved.name));
         }
     }
 }

@@ -2,10 +2,10 @@
 
 use records::Records;
 
-use crate::call::Outcome;
+use crate::base::failure::Outcome;
+use crate::base::memory_limits::{check_request, lone_request_len_max};
+use crate::base::refusals::failure;
 use crate::execution::keyspace::MemoryUse;
-use crate::execution::refusals::failure;
-use crate::memory_limits::{check_request, lone_request_len_max};
 use crate::script;
 
 /// The bytes of each [`MemoryUse`], and the highest sum so far.

@@ -12,12 +12,13 @@
 
 use std::collections::BTreeMap;
 
+use collections::Written;
+use collections::collection::{DELETED_COUNT_MAX, Database, put_cuts};
 use names::{Cut, PagesId, Subtree};
 
-use crate::call::{CallContext, Failure, Outcome};
-use crate::execution::change::Written;
+use crate::base::failure::{Failure, Outcome, TOO_MANY_BYTES_IN_SLOT};
+use crate::call::CallContext;
 use crate::execution::keyspace::{Keyspace, change_len};
-use crate::types::collection::{DELETED_COUNT_MAX, Database, put_cuts};
 
 /// A page takes at most so many bytes in cuts, and the last cut so many more.
 const CUT_PAGE_LEN: usize = 11;
@@ -126,11 +127,13 @@ impl Keyspace<'_> {
         // A head that has just expired is written too, and a slower clock needs its pages.
         let cx = CallContext { now_ms: 0, ..cx };
         self.len_max += changed.len;
-        let copied = Database::with(cx, self, |database| database.copy(owner, owner, false));
+        let copied = Database::with(cx.for_collections(), self, |database| {
+            database.copy(owner, owner, false)
+        });
         self.len_max -= changed.len;
         changed.names.iter().for_each(|name| self.forget(name));
         if copied == Err(Failure::TOO_MANY_BYTES) {
-            return Err(Failure::TOO_MANY_BYTES_IN_SLOT);
+            return Err(TOO_MANY_BYTES_IN_SLOT);
         }
         copied
     }

@@ -4,11 +4,11 @@
 //! A value is kept when it is read for the second time, so `MGET` of many keys keeps nothing.
 //! Pages do not come this way, because two scans would keep a whole collection.
 
+use collections::PresentValue;
 use foldhash::HashMap;
 use records::Extent;
 
-use crate::call::Outcome;
-use crate::execution::change::PresentValue;
+use crate::base::failure::Outcome;
 use crate::execution::run_records::RunRecords;
 
 /// Shorter values are read as fast as a command runs.
@@ -51,12 +51,12 @@ impl<'a> ReadCache<'a> {
     }
 
     /// Returns whether any key has turned out to have a large value.
-    pub(super) fn has_large_values(&self) -> bool {
+    pub(crate) fn has_large_values(&self) -> bool {
         !self.values.is_empty()
     }
 
     /// Returns how much the commands have needed of a key's value, if they have met a large one.
-    pub(super) fn wanted_of(&self, key: &[u8]) -> Option<Extent> {
+    pub(crate) fn wanted_of(&self, key: &[u8]) -> Option<Extent> {
         Some(if self.values.get(key)?.was_needed { Extent::Whole } else { Extent::Outline })
     }
 

@@ -5,22 +5,38 @@
 use std::borrow::Cow;
 use std::hash::{BuildHasher as _, Hash as _, Hasher as _};
 
+use collections::PresentValue;
 use foldhash::quality::FixedState;
 use names::{PagedString, Pinned};
 use resp::{Arg, parse_integer};
 
-use crate::call::{Call, CallContext, Failure, Outcome};
-use crate::command::{Command, Merge, Run};
-use crate::connection::hits;
+use crate::base::change::Change;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::{Flag, Origin};
+use crate::call::{Call, CallContext};
+use crate::command::{Command, Merge, Run, command};
 use crate::connection::permissions::{check_database, check_key, has_denials_for};
-use crate::execution::change::{Change, PresentValue};
-pub(crate) use crate::execution::guard::Scope;
-use crate::execution::watch::NO_VERSION;
-use crate::flag::Flag;
+use crate::counts::hits;
 use crate::queries::CachedAnswers;
+
+pub(crate) use crate::execution::guard::Scope;
 
 /// Most keys of a request in a cluster.
 pub(crate) const KEY_COUNT_MAX: usize = 1024;
+
+/// A version that no key has.
+pub(crate) const NO_VERSION: &[u8] = b"none";
+
+/// Stands for the `EXEC` of a transaction that no client of this server has queued.
+pub(crate) static EXEC: Command = command(
+    "exec",
+    1,
+    &[],
+    (0, 0, 0),
+    Run::Session(|_, _, _| Err(Failure::SYNTAX)),
+    Origin::INTERNAL,
+    "",
+);
 
 /// A command, a transaction or a script.
 #[derive(Clone, Debug)]
@@ -28,18 +44,20 @@ pub struct Request<'a> {
     /// The command; for a transaction, its `EXEC`.
     pub(crate) call: Call<'a>,
     pub(crate) transaction: Option<Box<Multi<'a>>>,
-    pub(super) scope: Scope,
+    pub(crate) scope: Scope,
     /// The [names] of its keys, if any is not in a spread database 0. Otherwise they are the keys themselves.
     names: Box<[Vec<u8>]>,
     /// As [`Call::only_key_index`].
     only_key_index: Option<u8>,
-    pub(super) answers: CachedAnswers,
+    /// Whether it waits for its syncs even in a relaxed database, as the deletes of a flush do (R138).
+    pub must_be_synced: bool,
+    pub(crate) answers: CachedAnswers,
 }
 
 /// What `EXEC` executes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Multi<'a> {
-    /// Names of keys with the versions that they must still have, in the form of [`watch`](super::watch).
+    /// Names of keys with the versions that they must still have, in the form of [`watch`](crate::requests::watch).
     pub(crate) watched: Vec<(Vec<u8>, Vec<u8>)>,
     pub(crate) steps: Vec<MultiStep<'a>>,
 }
@@ -79,7 +97,15 @@ impl<'a> Request<'a> {
         let only_key_index = call.only_key_index();
         let names = Box::default();
         let answers = CachedAnswers::default();
-        let mut request = Self { call, transaction, scope, names, only_key_index, answers };
+        let mut request = Self {
+            call,
+            transaction,
+            scope,
+            names,
+            only_key_index,
+            must_be_synced: false,
+            answers,
+        };
         // An empty argument is rare, and quicker to find than the keys.
         let may_have_names = |call: &Call<'_>| {
             call.cx.has_prefixed_names() || call.args.iter().any(|arg| arg.is_empty())
@@ -128,11 +154,11 @@ impl<'a> Request<'a> {
     }
 
     #[inline]
-    pub(super) fn steps(&self) -> std::slice::Iter<'_, MultiStep<'a>> {
+    pub(crate) fn steps(&self) -> std::slice::Iter<'_, MultiStep<'a>> {
         self.transaction.as_ref().map_or(&[][..], |transaction| &transaction.steps).iter()
     }
 
-    pub(super) fn watched(&self) -> &[(Vec<u8>, Vec<u8>)] {
+    pub(crate) fn watched(&self) -> &[(Vec<u8>, Vec<u8>)] {
         self.transaction.as_ref().map_or(&[], |transaction| &transaction.watched)
     }
 
@@ -318,16 +344,25 @@ impl<'a> Request<'a> {
         hasher.finish()
     }
 
-    /// Returns about how many bytes it takes, and adds to values.
+    /// Returns about how many bytes it takes, and adds to values. It shares
+    /// [further bytes](Self::shared_len) with the requests of the same shape.
     #[must_use]
     #[inline]
     pub fn byte_len(&self) -> usize {
         let call = &self.call;
         let offset = call.command.grows_to.map_or(0, |len| len(call));
         match self.transaction {
-            None => call.byte_len() + offset.min(call.cx.value_len_max),
+            None => call.unshared_len() + offset.min(call.cx.value_len_max),
             Some(_) => self.calls().map(Call::byte_len).sum(),
         }
+    }
+
+    /// Returns the bytes of its script or library. The requests of one [shape](Self::shape) need
+    /// them only once, in memory and on their way to a primary (R147).
+    #[must_use]
+    #[inline]
+    pub fn shared_len(&self) -> usize {
+        self.call.script.as_ref().map_or(0, |script| script.source.len())
     }
 
     /// Returns the reply if an earlier try has executed it, and only its change is known.
@@ -379,6 +414,7 @@ impl<'a> Request<'a> {
             call: self.call.to_owned(),
             transaction,
             scope,
+            must_be_synced: self.must_be_synced,
             names,
             only_key_index: self.only_key_index,
             answers: self.answers.clone(),

@@ -3,14 +3,14 @@
 use std::time::Instant;
 
 use budget::Exit;
+use collections::{PresentValue, Written};
 use eviction::Databases;
 use hashring::SlotId;
 use records::{Announcer, Classes, Entry, Extent, KeyEvent, NewState, Records, Refusal, held_time};
 
-use super::change::{PresentValue, Written};
-use super::refusals::failure;
-use super::run_time::RunTime;
-use crate::call::Outcome;
+use crate::base::failure::Outcome;
+use crate::base::refusals::failure;
+use crate::base::run_time::RunTime;
 use crate::host::Servers;
 
 /// What a server tells one run of a request, besides the records.
@@ -68,7 +68,7 @@ pub struct Version {
 pub(crate) struct RunNotes {
     /// Whether the run has seen a value that may expire. Otherwise it depends on no deadline.
     may_have_deadline: bool,
-    pub(super) announcer: Announcer,
+    pub(crate) announcer: Announcer,
 }
 
 impl RunNotes {

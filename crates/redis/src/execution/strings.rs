@@ -14,16 +14,18 @@ use std::cell::Cell;
 use std::ops::Range;
 
 use bitcask::reserved::PREFIX;
+use collections::PresentValue;
+use collections::collection::Database;
+use collections::string::{Parts, Patch, within};
 use names::{is_head, is_paged_string};
 use resp::Writer;
 
-use crate::call::{Call, CallContext, Failure, Outcome};
+use crate::base::change::Change;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag;
+use crate::call::{Call, CallContext};
 use crate::command::OnParts;
-use crate::execution::change::{Change, PresentValue};
 use crate::execution::keyspace::Keyspace;
-use crate::flag::Flag;
-use crate::types::collection::Database;
-use crate::types::string::{Parts, Patch, within};
 
 /// A string of which only the length is known. It counts the bytes that it is asked for.
 struct Unread {
@@ -103,7 +105,9 @@ pub(super) fn execute_on_pages(
 ) -> Outcome<()> {
     if let Some(run) = call.command.on_parts {
         let out = &mut Writer::new(out, call.cx.protocol);
-        return Database::with(call.collection_cx(), keyspace, |db| edit_pages(call, run, db, out));
+        return Database::with(call.for_collections(), keyspace, |db| {
+            edit_pages(call, run, db, out)
+        });
     }
     let mut change = Change::Same;
     look_at_pages(&call.cx, keyspace, call.key(), &mut |whole| change = call.change(whole, out))?;
@@ -118,7 +122,7 @@ pub(super) fn execute_on_pages(
 fn edit_pages(
     call: &Call<'_>,
     run: OnParts,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let mut string = db.open_string(call.key())?;
@@ -159,7 +163,7 @@ fn look_at_pages(
     key: &[u8],
     look: &mut dyn FnMut(Option<PresentValue<'_>>),
 ) -> Outcome<()> {
-    Database::with(*cx, keyspace, |db| {
+    Database::with(cx.for_collections(), keyspace, |db| {
         let string = db.open_string(key)?;
         look(Some(PresentValue {
             value: &string.read_all()?,

@@ -3,23 +3,25 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::sync::mpsc;
+use std::sync::{LazyLock, mpsc};
 use std::thread;
 use std::time::Duration;
 
+use collections::{PresentValue, Written};
 use resp::Writer;
 
-use crate::call::{Call, CallContext, Outcome};
+use crate::base::change::Change;
+use crate::base::failure::Outcome;
+use crate::base::flag::Flag::ReadOnly;
+use crate::base::flag::Origin;
+use crate::base::memory_limits::REPLY_LEN_MAX;
+use crate::call::{Call, CallContext};
 use crate::command::{Command, Run, command};
-use crate::commands::transactions::Queue;
 use crate::compat::records::keyspace_on;
-use crate::execution::change::{Change, PresentValue, Written};
+use crate::connection::queue::Queue;
 use crate::execution::dispatch::execute;
-use crate::execution::keyspace::REPLY_LEN_MAX;
 use crate::execution::request::{Multi, MultiStep, Request, Scope};
-use crate::flag::Flag::ReadOnly;
-use crate::flag::Origin;
-use crate::table;
+use crate::table::Table;
 use crate::{Records, Version};
 
 const VALUE_LEN: usize = 1 << 20;
@@ -51,6 +53,11 @@ thread_local! {
 static PROBE: Command =
     command("probe", 2, &[ReadOnly], (1, 1, 1), Run::One(probe), Origin::INTERNAL, "");
 
+static TABLE: LazyLock<Table> = LazyLock::new(|| {
+    let shipped = CallContext::new(protocol::Limits::default()).table;
+    Table::new([shipped.all(), &[&PROBE]].concat())
+});
+
 fn probe(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) -> Outcome<Change> {
     let (value, (address, len)) = (current.unwrap().value, SEEN.get());
     SEEN.set((value.as_ptr(), len + if value.as_ptr() == address { 0 } else { value.len() }));
@@ -59,17 +66,16 @@ fn probe(_: &Call<'_>, current: Option<PresentValue<'_>>, out: &mut Writer<'_>) 
 }
 
 fn call_of<'a>(words: impl IntoIterator<Item = &'a str>) -> Call<'static> {
-    let find = |name: &[u8]| if name == b"probe" { Some(&PROBE) } else { table::find(name) };
     let (key_len_max, value_len_max) = (9, 2 * VALUE_LEN);
     let cx = CallContext {
         now_ms: 1,
-        find,
+        table: &TABLE,
         has_paged_strings: false,
         ..CallContext::new(protocol::Limits { key_len_max, value_len_max })
     };
     let args: Vec<resp::Arg<'_>> =
         words.into_iter().map(|word| word.as_bytes().to_vec().into()).collect();
-    Call { command: find(&args[0]).unwrap(), args, cx, script: None }
+    Call { command: TABLE.find(&args[0]).unwrap(), args, cx, script: None }
 }
 
 /// Returns a script that gives these commands.

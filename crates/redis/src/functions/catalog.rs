@@ -11,14 +11,15 @@ use std::sync::Arc;
 
 use resp::{Protocol, Reply, Writer, read_reply};
 
-use super::library::{Function, Library};
-use crate::call::Outcome;
+use super::library::Library;
+use crate::base::failure::Outcome;
+use crate::script::Function;
 
 /// All libraries.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Catalog {
+pub(crate) struct Catalog {
     /// The value of the version's key; `None` if nothing was ever loaded.
-    pub(super) version: Option<Vec<u8>>,
+    pub(crate) version: Option<Vec<u8>>,
     libraries: BTreeMap<Vec<u8>, Arc<Library>>,
     /// Each function's library and its place there, by its name in small letters.
     functions: BTreeMap<Vec<u8>, (Arc<Library>, usize)>,
@@ -29,22 +30,22 @@ fn text(name: &[u8]) -> String {
 }
 
 impl Catalog {
-    pub(super) fn libraries(&self) -> impl Iterator<Item = &Library> {
+    pub(crate) fn libraries(&self) -> impl Iterator<Item = &Library> {
         self.libraries.values().map(|library| &**library)
     }
 
-    pub(super) fn function_count(&self) -> usize {
+    pub(crate) fn function_count(&self) -> usize {
         self.functions.len()
     }
 
     /// Returns a function with its library. As in Redis, the case of its letters does not matter.
-    pub(super) fn find(&self, name: &[u8]) -> Option<(&Library, &Function)> {
+    pub(crate) fn find(&self, name: &[u8]) -> Option<(&Library, &Function)> {
         let (library, index) = self.functions.get(&name.to_ascii_lowercase())?;
         Some((library, library.functions.get(*index)?))
     }
 
     /// Adds a library whose name and functions are all new.
-    pub(super) fn add(&mut self, library: &Arc<Library>) -> Outcome<()> {
+    pub(crate) fn add(&mut self, library: &Arc<Library>) -> Outcome<()> {
         if self.libraries.contains_key(&library.name) {
             return Err(format!("ERR Library '{}' already exists", text(&library.name)).into());
         }
@@ -59,7 +60,7 @@ impl Catalog {
     }
 
     /// Removes a library, and returns whether there was one.
-    pub(super) fn remove(&mut self, name: &[u8]) -> bool {
+    pub(crate) fn remove(&mut self, name: &[u8]) -> bool {
         let Some(library) = self.libraries.remove(name) else { return false };
         for function in &library.functions {
             self.functions.remove(&function.name.to_ascii_lowercase());
@@ -67,7 +68,7 @@ impl Catalog {
         true
     }
 
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.libraries.clear();
         self.functions.clear();
     }

@@ -2,33 +2,17 @@
 
 use std::sync::Arc;
 
-use crate::call::{KnownScript, Outcome};
+use crate::base::failure::Outcome;
+use crate::script::cache::KnownScript;
 use crate::script::owner::Owner;
-use crate::script::{register_functions, sha1_hex};
-
-/// The flag of a function that only reads.
-pub(crate) const NO_WRITES: &str = "no-writes";
-
-/// A function that a library has registered.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Function {
-    pub(crate) name: Vec<u8>,
-    pub(crate) description: Option<Vec<u8>>,
-    pub(crate) flags: Vec<String>,
-}
-
-impl Function {
-    pub(super) fn is_read_only(&self) -> bool {
-        self.flags.iter().any(|flag| flag == NO_WRITES)
-    }
-}
+use crate::script::{Function, register_functions, sha1_hex};
 
 /// A library.
 #[derive(Debug)]
-pub(super) struct Library {
-    pub(super) name: Vec<u8>,
-    pub(super) script: Arc<KnownScript>,
-    pub(super) functions: Vec<Function>,
+pub(crate) struct Library {
+    pub(crate) name: Vec<u8>,
+    pub(crate) script: Arc<KnownScript>,
+    pub(crate) functions: Vec<Function>,
 }
 
 impl Library {
@@ -38,7 +22,7 @@ impl Library {
     }
 
     /// Runs a source, and returns the library that it makes.
-    pub(super) fn load(source: &[u8], owner: Owner) -> Outcome<Self> {
+    pub(crate) fn load(source: &[u8], owner: Owner) -> Outcome<Self> {
         let name = name_in(source)?;
         let functions = register_functions(source, owner)?;
         if functions.is_empty() {

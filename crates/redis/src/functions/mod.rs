@@ -10,18 +10,15 @@
 //! | `library` | one library: its first line, and the functions that it registers |
 //! | `catalog` | all libraries, and their stored form |
 //! | `store` | reads and changes the cluster's catalog |
-//! | `commands` | the commands |
 //!
 //! **Owns** this server's copy of the catalog.
 //!
-//! **May call** `script/` to run a library, `connection/` for the session, `commands/` for what
-//! scripts share with functions, and `peers/` to end long ones. It reaches the server through
-//! `host/`.
+//! **May call** `script/` to load a library, `eval/` to call a function, `connection/` for the
+//! session, and `base/`. It reaches the server through `host/`.
 
-mod catalog;
-pub(crate) mod commands;
+pub(crate) mod catalog;
 pub(crate) mod library;
-mod store;
+pub(crate) mod store;
 
 pub use catalog::{sources_in, sources_of};
 pub(crate) use store::{CheckedCatalog, KnownCatalog, Size, copy_shared, delete};

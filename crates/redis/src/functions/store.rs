@@ -3,12 +3,14 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::catalog::Catalog;
-use super::commands::FCALL_OF_READ;
-use crate::call::{Call, Outcome};
+use crate::base::failure::Outcome;
+use crate::base::flag::{Flag, Group, Origin};
+use crate::base::memory_limits::MemoryTurn;
+use crate::call::Call;
+use crate::command::{Command, Run, command};
 use crate::connection::session::{Context, Session};
-use crate::flag::Flag;
+use crate::eval::eval;
 use crate::host::Connection;
-use crate::memory_limits::MemoryTurn;
 use crate::system_keys::{self, LibraryKeys};
 
 /// Most bytes of all libraries. Each server has them in memory, and each change writes them all.
@@ -16,6 +18,17 @@ const LEN_MAX: usize = 8 << 20;
 
 /// The same for each application, of which there can be dozens.
 const APPLICATION_LEN_MAX: usize = 1 << 20;
+
+/// The origin of the commands about functions.
+pub(crate) const ORIGIN: Origin = Group::Scripting.since("7.0.0");
+
+/// The flags of the commands that call a function.
+pub(crate) const CALLS: &[Flag] = &[Flag::Script, Flag::AnyKeys, Flag::Function, Flag::Newer];
+
+/// `FCALL` of a function with the flag `no-writes`, which any copy may answer.
+static FCALL_OF_READ: Command =
+    command("fcall", -3, &[Flag::ReadOnly, Flag::NoScript], (0, 0, 0), Run::Keys(eval), ORIGIN, "")
+        .with_all(CALLS);
 
 /// The catalog that this server has read last.
 #[derive(Debug, Default)]
@@ -73,7 +86,7 @@ impl Session {
     }
 
     /// Returns the cluster's present catalog.
-    pub(super) fn read_catalog(
+    pub(crate) fn read_catalog(
         &mut self,
         connection: &mut dyn Connection,
     ) -> Outcome<Arc<Catalog>> {
@@ -127,7 +140,7 @@ impl Session {
 }
 
 /// Changes the cluster's catalog, unless `change` fails.
-pub(super) fn change(
+pub(crate) fn change(
     cx: &mut Context<'_>,
     change: impl Fn(&mut Catalog) -> Outcome<()>,
 ) -> Outcome<()> {

@@ -59,6 +59,8 @@ pub struct ConnectionRoom {
 pub struct ServerSettings {
     /// When writes are synced, if that is known.
     pub sync: Option<bitcask::SyncPolicy>,
+    /// The stored databases whose writes are answered before their syncs all the same (R137).
+    pub relaxed: eviction::Databases,
     /// After what time an idle client is disconnected, if it is.
     pub idle_timeout: Option<Duration>,
     /// The id of the server's cluster, unless the server is standalone.
@@ -115,4 +117,13 @@ pub enum Report<'a> {
     SlowCommands(&'a str),
     /// Its largest collections.
     Largest(&'a str),
+}
+
+/// A key on which a client is blocked.
+#[derive(Clone, Debug)]
+pub struct AwaitedKey {
+    /// The key's [name](names).
+    pub name: Vec<u8>,
+    /// What the key must have.
+    pub condition: Vec<u8>,
 }

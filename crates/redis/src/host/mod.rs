@@ -12,7 +12,8 @@
 //!
 //! **Owns** nothing.
 //!
-//! **May call** `blocking/`, `cache/`, `execution/`, `peers/` and `pubsub/` for their types.
+//! **May call** `base/`, `cache/`, `execution/`, `peers/`, `pubsub/`, `sentinel/` and `waiters/`
+//! for their types.
 
 mod facts;
 
@@ -20,20 +21,21 @@ use std::any::Any;
 use std::fmt;
 use std::time::{Duration, Instant};
 
+use crate::base::failure::Outcome;
+use crate::base::run_time::RunTime;
+use crate::cache::HotKey;
+use crate::execution::request::Request;
+use crate::peers::exchange::Exchange;
+use crate::pubsub::subscriptions::Outlet;
+use crate::waiters::clients::Alarm;
+
 pub use facts::{
-    CURSOR_END, ConnectionRoom, Facts, KeyPage, Member, MemoryUsage, ProcessorTimes, Report,
-    ServerSettings, Traffic, Unconfirmed,
+    AwaitedKey, CURSOR_END, ConnectionRoom, Facts, KeyPage, Member, MemoryUsage, ProcessorTimes,
+    Report, ServerSettings, Traffic, Unconfirmed,
 };
 
-pub use crate::blocking::holds::AwaitedKey;
-use crate::blocking::wait::Alarm;
-use crate::cache::HotKey;
-use crate::call::Outcome;
-use crate::execution::request::Request;
-use crate::execution::run_time::RunTime;
-pub use crate::peers::address::{HostPort, SentinelAddresses};
-use crate::pubsub::exchange::Exchange;
-use crate::pubsub::subscriptions::Outlet;
+pub use crate::sentinel::address::HostPort;
+pub use crate::sentinel::address::SentinelAddresses;
 
 /// How long a refused request is tried again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -234,6 +236,12 @@ pub trait Caches {
     /// Returns whether all servers know that a database can have its own channels (R48).
     fn allows_own_channels(&self) -> bool {
         false
+    }
+
+    /// Waits until all copies have synced this connection's writes to relaxed databases, at most for
+    /// `limit` if there is one. Returns whether they have, and none of these writes was lost (R145).
+    fn await_relaxed_writes(&self, _limit: Option<Duration>) -> bool {
+        true
     }
 
     /// Returns once all changes of keys are announced for clients' caches (R95).

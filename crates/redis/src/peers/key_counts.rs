@@ -7,7 +7,7 @@ use bitcask::KeyCounts;
 use resp::Arg;
 
 use super::requests::KEY_COUNTS;
-use crate::pubsub::exchange::Exchange;
+use crate::peers::exchange::Exchange;
 use crate::shared::Shared;
 
 /// Each other server's last counts of the keys that it is the primary of, by database.
@@ -31,7 +31,7 @@ impl ReportedCounts {
     }
 
     /// Keeps a report. Returns `None` if it is invalid.
-    pub(super) fn take_report(&self, words: &[Arg<'_>]) -> Option<()> {
+    pub(crate) fn take_report(&self, words: &[Arg<'_>]) -> Option<()> {
         let (server, numbers) = words.split_first()?;
         let counts = numbers
             .as_chunks()

@@ -11,9 +11,9 @@ use eviction::Databases;
 use resp::{Arg, Reply, Writer};
 
 use super::requests::{RECEIVERS, SUBSCRIPTIONS};
-use crate::call::count;
-use crate::glob;
-use crate::pubsub::exchange::{Exchange, add_up, items_of};
+use crate::base::digits::count;
+use crate::base::glob;
+use crate::peers::exchange::{Exchange, add_up, items_of};
 use crate::pubsub::space::ChannelSpace;
 use crate::pubsub::subscriptions::{Kind, Registry};
 
@@ -78,7 +78,7 @@ pub(crate) struct SubscriptionList {
 
 impl SubscriptionList {
     /// Lists a server's subscriptions. Patterns come first, because each covers many channels.
-    pub(super) fn of(registry: &Registry, databases: Databases) -> Self {
+    pub(crate) fn of(registry: &Registry, databases: Databases) -> Self {
         let names = registry.read();
         let all = [Kind::Pattern, Kind::Channel, Kind::Shard].into_iter().flat_map(|kind| {
             names.get(kind).iter().filter_map(move |(name, all)| {
@@ -91,7 +91,7 @@ impl SubscriptionList {
         Self { databases, counts: all.take(LISTED_COUNT_MAX).collect() }
     }
 
-    pub(super) fn write(&self, out: &mut Writer<'_>) {
+    pub(crate) fn write(&self, out: &mut Writer<'_>) {
         out.array(3 * self.counts.len());
         for ((kind, name), subscriber_count) in &self.counts {
             out.bulk(kind.prefix());

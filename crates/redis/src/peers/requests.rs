@@ -2,7 +2,7 @@
 //!
 //! | request | answer: an array of |
 //! |---|---|
-//! | `candidate` | the server as a [candidate](super::master::Candidate), once it takes clients |
+//! | `candidate` | the server as a [candidate](crate::sentinel::master::Candidate), once it takes clients |
 //! | `key-counts <server> { <keys> <expiring keys> } …` | nothing |
 //! | `receivers { <kind> <channel> } …` | how many subscribers a message would reach, for each channel |
 //! | `subscriptions` | the kind, the name and the number of subscribers, for each name |
@@ -10,24 +10,17 @@
 //! | `client-kill <filter> …`, `client-unblock <id> [reason]`, `script-kill` | how many it has ended |
 //! | `addresses` | from format level 8 on: one text with where clients reach the server |
 //! | `password-counts <digest> …` | from format level 8 on: how many connections each password has |
-//! | `within <reach> <request>` | from format level 8 on: the answer about the clients within that [`Reach`] |
+//! | `within <reach> <request>` | from format level 8 on: the answer about the clients within that [`Reach`](crate::connection::reach::Reach) |
 
-use resp::{Arg, Reply, Writer};
+use resp::{Arg, Reply};
 
-use super::receivers::SubscriptionList;
-use crate::call::count;
-use crate::commands::client;
-use crate::connection::reach::{Reach, WITHIN};
-use crate::pubsub::exchange::{Exchange, add_up, items_of};
-use crate::pubsub::space::ChannelSpace;
-use crate::script::kill_long_runs;
-use crate::shared::Shared;
+use crate::peers::exchange::{Exchange, add_up, items_of};
 
 pub(crate) const ADDRESSES: &[u8] = b"addresses";
-pub(super) const CANDIDATE: &[u8] = b"candidate";
-pub(super) const KEY_COUNTS: &[u8] = b"key-counts";
-pub(super) const RECEIVERS: &[u8] = b"receivers";
-pub(super) const SUBSCRIPTIONS: &[u8] = b"subscriptions";
+pub(crate) const CANDIDATE: &[u8] = b"candidate";
+pub(crate) const KEY_COUNTS: &[u8] = b"key-counts";
+pub(crate) const RECEIVERS: &[u8] = b"receivers";
+pub(crate) const SUBSCRIPTIONS: &[u8] = b"subscriptions";
 pub(crate) const CLIENT_LIST: &[u8] = b"client-list";
 pub(crate) const CLIENT_KILL: &[u8] = b"client-kill";
 pub(crate) const CLIENT_UNBLOCK: &[u8] = b"client-unblock";
@@ -59,59 +52,5 @@ impl Exchange {
             _ => None,
         };
         self.ask_peers(name, args).iter().filter_map(text_of).collect()
-    }
-}
-
-impl Shared {
-    /// Writes the answer to a request. Writes nothing and returns `None` if it has none.
-    pub(crate) fn answer_peer(
-        &self,
-        name: &[u8],
-        args: &[Arg<'_>],
-        out: &mut Writer<'_>,
-    ) -> Option<()> {
-        let (reach, name, args) = match (name, args) {
-            (WITHIN, [reach, name, args @ ..]) => (Reach::of_word(reach)?, &**name, args),
-            _ => (Reach::All, name, args),
-        };
-        match name {
-            CANDIDATE => write_text(&self.candidate()?.to_text(), out),
-            ADDRESSES => write_text(&self.addresses_text()?, out),
-            KEY_COUNTS => {
-                self.key_counts.take_report(args)?;
-                out.array(0);
-            }
-            RECEIVERS => {
-                let counts = args.as_chunks().0.iter().map(|[space, channel]| {
-                    Some(self.subscriptions.receiver_count(ChannelSpace::of_word(space)?, channel))
-                });
-                write_counts(&counts.collect::<Option<Vec<_>>>()?, out);
-            }
-            SUBSCRIPTIONS => {
-                let space = ChannelSpace::of_word(args.first().map_or(b"", |word| word))?;
-                SubscriptionList::of(&self.subscriptions, space.databases).write(out);
-            }
-            CLIENT_LIST => write_text(&client::list_here(self, &reach, args).ok()?, out),
-            CLIENT_KILL => write_counts(&[client::kill_for_peer(self, &reach, args).ok()?], out),
-            CLIENT_UNBLOCK => {
-                write_counts(&[client::unblock_here(self, &reach, args).ok()?.into()], out)
-            }
-            PASSWORD_COUNTS => write_counts(&self.applications.password_counts(args), out),
-            SCRIPT_KILL => write_counts(&[kill_long_runs(&reach)], out),
-            _ => return None,
-        }
-        Some(())
-    }
-}
-
-fn write_text(text: &str, out: &mut Writer<'_>) {
-    out.array(1);
-    out.bulk(text);
-}
-
-fn write_counts(counts: &[usize], out: &mut Writer<'_>) {
-    out.array(counts.len());
-    for number in counts {
-        out.integer(count(*number));
     }
 }

@@ -7,25 +7,24 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use applications::Stage;
 use eviction::Databases;
 
-use super::address::{HostPort, SentinelAddresses};
-use super::application_master::{Homes, Interest, NamedServers, choose_for};
-use super::master::{Candidate, Named, Readiness, choose, choose_with_room};
 use super::requests::CANDIDATE;
-use crate::glob;
-use crate::pubsub::exchange::Exchange;
+use crate::base::glob;
+use crate::peers::exchange::Exchange;
 use crate::pubsub::space::ChannelSpace;
 use crate::pubsub::subscriptions::{Kind, Message, Registry};
+use crate::sentinel::address::{HostPort, SentinelAddresses};
+use crate::sentinel::application_master::{Homes, Interest, NamedServers, choose_for};
+use crate::sentinel::channels::{CHANNELS, is_for_sentinels};
+use crate::sentinel::master::{Candidate, Named, Readiness, choose, choose_with_room};
 use crate::shared::Shared;
-
-/// The channels on which a change of the master is announced, in that order.
-const CHANNELS: [&[u8]; 3] = [b"+sdown", b"+odown", b"+switch-master"];
 
 /// The subscriptions of plain clients and of applications.
 const ALL_CHANNELS: ChannelSpace = ChannelSpace { kind: Kind::Channel, databases: Databases::ALL };
@@ -33,23 +32,6 @@ const ALL_CHANNELS: ChannelSpace = ChannelSpace { kind: Kind::Channel, databases
 /// New clients are sent elsewhere while no more than this part of the connections is free,
 /// or of their application's share.
 const SPARE_PART: usize = 10;
-
-/// What go-redis and node-redis subscribe to besides. No such event happens here.
-const OTHER_NAMES: [&[u8]; 8] = [
-    b"+replica-reconf-done",
-    b"+slave-reconf-done",
-    b"+sentinel",
-    b"+slave",
-    b"switch-master",
-    b"[-+]sdown",
-    b"[-+]odown",
-    b"-sdown",
-];
-
-/// Returns whether Sentinel clients subscribe to a channel or a pattern. Any user may.
-pub(crate) fn is_for_sentinels(name: &[u8]) -> bool {
-    CHANNELS.contains(&name) || OTHER_NAMES.contains(&name)
-}
 
 /// Returns whether a subscription hears of changes of the master.
 pub(crate) fn hears_of_changes(kind: Kind, name: &[u8]) -> bool {
@@ -210,7 +192,7 @@ impl Shared {
     }
 
     /// Returns this server's answer to a look-up.
-    pub(super) fn candidate(&self) -> Option<Candidate> {
+    pub(crate) fn candidate(&self) -> Option<Candidate> {
         self.sentinel.is_used.store(true, Relaxed);
         let room = self.connection_room(None);
         let mut crowded = Databases::default();

@@ -12,7 +12,7 @@ use names::Name;
 use resp::{Protocol, Writer, parse_integer};
 use smallvec::SmallVec;
 
-use crate::call::count;
+use crate::base::digits::count;
 use crate::pubsub::space::ChannelSpace;
 use crate::pubsub::subscriptions::Message;
 

@@ -13,7 +13,6 @@ use eviction::{Databases, Settings};
 use names::DATABASE_COUNT;
 use resp::parse_integer;
 
-use crate::call::CallContext;
 use crate::pubsub::subscriptions::Kind;
 
 /// The subscriptions of one kind that were made in some databases.
@@ -86,7 +85,7 @@ impl OwnChannels {
     }
 
     /// Returns the plain databases that a message from this one reaches.
-    fn reached_from(&self, database: u8) -> Databases {
+    pub(crate) fn reached_from(&self, database: u8) -> Databases {
         if *self == Self::NONE {
             return Databases::PLAIN;
         }
@@ -99,22 +98,5 @@ impl OwnChannels {
 impl Default for OwnChannels {
     fn default() -> Self {
         Self::NONE
-    }
-}
-
-impl CallContext {
-    /// Returns the subscriptions of a kind that its messages reach.
-    #[inline]
-    pub(crate) fn channel_space(&self, kind: Kind) -> ChannelSpace {
-        let databases = match self.numbering.home() {
-            Some(_) => Databases(self.numbering.mask()),
-            None => self.own_channels.reached_from(self.database),
-        };
-        ChannelSpace { kind, databases }
-    }
-
-    /// Returns the database that its subscriptions belong to.
-    pub(crate) fn subscribing_database(&self) -> u8 {
-        self.numbering.home().unwrap_or(self.database)
     }
 }

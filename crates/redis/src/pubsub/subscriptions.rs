@@ -11,11 +11,11 @@ use access::{Login, Need};
 use eviction::Databases;
 use resp::{Protocol, Writer};
 
-use crate::call::count;
-use crate::glob;
-use crate::memory_limits::Claim;
-use crate::peers::sentinel::is_for_sentinels;
+use crate::base::digits::count;
+use crate::base::glob;
+use crate::base::memory_limits::Claim;
 use crate::pubsub::space::{ChannelSpace, OwnChannels};
+use crate::sentinel::channels::is_for_sentinels;
 
 /// More than the bytes around a word of a message.
 const WORD_HEAD_LEN: usize = 16;

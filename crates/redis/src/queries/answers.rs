@@ -10,10 +10,11 @@ use resp::{Protocol, Writer};
 
 use super::inquiry::{Describe, Inquiry};
 use super::listing::{Filter, Listing};
-use crate::call::{Call, Outcome};
-use crate::commands::all_keys::{PAGE_COUNT, walk};
+use crate::base::failure::Outcome;
+use crate::base::memory_limits::check_request;
+use crate::call::Call;
 use crate::execution::keyspace::Keyspace;
-use crate::memory_limits::check_request;
+use crate::queries::keys::{PAGE_COUNT, walk};
 
 /// Most bytes of the answers for one request: as much as a script's own memory.
 const LEN_MAX: usize = 256 << 20;

@@ -3,7 +3,8 @@
 use access::Login;
 use resp::Writer;
 
-use crate::call::{Call, Outcome};
+use crate::base::failure::Outcome;
+use crate::call::Call;
 use crate::connection::permissions::check_database;
 use crate::connection::session::Context;
 use crate::host::{Caches, Servers, Status};

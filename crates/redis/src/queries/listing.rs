@@ -12,10 +12,11 @@ use names::cursors::{
 
 use super::answers::{AnswerCost, ITEM_HEAD_LEN};
 use super::inquiry::Inquiry;
-use crate::call::{Call, CallContext, Outcome};
-use crate::commands::all_keys::{PAGE_COUNT, keep_type};
-use crate::glob;
+use crate::base::failure::Outcome;
+use crate::base::glob;
+use crate::call::{Call, CallContext};
 use crate::host::CURSOR_END;
+use crate::queries::keys::{PAGE_COUNT, keep_type};
 
 /// A scan that passes the end of its listing gets this many times as much. So a scan of a million
 /// keys waits some twenty times, and one that stops early has fetched little more than it used.

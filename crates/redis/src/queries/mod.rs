@@ -8,15 +8,17 @@
 //! |---|---|
 //! | `inquiry` | the servers, as one user may ask them |
 //! | `answers`, `listing` | the answers for one request; the keys of a scan |
+//! | `keys` | what `SCAN` and `KEYS` also do outside a request |
 //! | `view` | one run's replies: the answers with its own changes on top |
 //!
 //! **Owns** the answers for one request.
 //!
-//! **May call** `commands/`, `connection/`, `execution/` and `script/`. It reaches the server
-//! through `host/`.
+//! **May call** `execution/`, `script/` for the time limit, the permissions of `connection/`, and
+//! `base/`. It reaches the server through `host/`.
 
 mod answers;
 mod inquiry;
+pub(crate) mod keys;
 mod listing;
 mod view;
 

@@ -13,13 +13,14 @@ use resp::Writer;
 use super::answers::{Answers, CachedAnswers, Wording};
 use super::inquiry::Describe;
 use super::listing::{Filter, Placed};
-use crate::call::{Call, Failure, Outcome, count};
-use crate::commands::all_keys::{ScanOptions, is_other_type, write_keys};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::call::Call;
 use crate::execution::dispatch::execute;
 use crate::execution::keyspace::Keyspace;
 use crate::host::CURSOR_END;
+use crate::queries::keys::{ScanOptions, is_other_type, write_keys};
 use crate::script::check_time;
-use crate::table;
 
 /// A key that the run has written.
 #[derive(Debug)]
@@ -187,7 +188,7 @@ impl<'a> RunView<'a> {
         }
         let mut found = matching(own.live.range(until(end)), filter)?;
         if let Some(kind) = &filter.kind {
-            let command = table::find(b"type").ok_or(Failure::SYNTAX)?;
+            let command = call.cx.table.find(b"type").ok_or(Failure::SYNTAX)?;
             found.retain(|key| {
                 let mut reply = Vec::new();
                 execute(&Call::of(command, [key.as_slice()], call.cx), keyspace, &mut reply);

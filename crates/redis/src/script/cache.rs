@@ -14,7 +14,8 @@
 //! only its own.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use applications::Share;
@@ -22,8 +23,7 @@ use foldhash::HashMap;
 use foldhash::fast::RandomState;
 use lru::LruCache;
 
-use crate::call::{Call, Failure, KnownScript, Outcome};
-use crate::flag::Flag;
+use crate::base::failure::Failure;
 use crate::script::owner::{ByOwner, Owner};
 use crate::script::sha1_hex;
 
@@ -45,6 +45,21 @@ pub(crate) const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL
 
 /// The number of the plain clients' cache in its space.
 const PLAIN_NUMBER: u64 = 0;
+
+/// A script that the server knows.
+#[derive(Debug)]
+pub(crate) struct KnownScript {
+    pub(crate) sha: String,
+    pub(crate) source: Vec<u8>,
+    /// Whether this server has forwarded it before, so that others may know its hash (R107).
+    pub(crate) was_forwarded: AtomicBool,
+}
+
+impl KnownScript {
+    pub(crate) fn new(sha: String, source: &[u8]) -> Self {
+        Self { sha, source: source.into(), was_forwarded: false.into() }
+    }
+}
 
 /// Known scripts, by their hashes. They go when this is dropped.
 #[derive(Debug)]
@@ -230,17 +245,6 @@ impl ScriptCache {
         caches.evaluated_len += ENTRY_LEN + source.len();
         caches.evict(self.space.evaluated_len_max, self.number);
         script
-    }
-
-    /// Gives a call its script, if it runs one.
-    pub(crate) fn attach(&self, call: &mut Call<'_>) -> Outcome<()> {
-        let unknown = || Failure::from(NO_SCRIPT);
-        if call.command.is(Flag::Hashed) {
-            call.script = Some(self.get(call.arg(1)).ok_or_else(unknown)?);
-        } else if call.runs_script() {
-            call.script = Some(self.add_evaluated(call.arg(1)));
-        }
-        Ok(())
     }
 
     /// Returns a script. This counts as a use.

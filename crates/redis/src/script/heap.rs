@@ -15,7 +15,7 @@ use std::cell::Cell;
 use spare::{Pool, SPARE};
 
 use super::turns::LONG_COUNT_MAX;
-use crate::memory_limits::lone_request_len_max;
+use crate::base::memory_limits::lone_request_len_max;
 
 /// Most memory of a script, in bytes: a few of the largest values.
 const LEN_MAX: usize = 256 << 20;

@@ -12,7 +12,7 @@ use super::errors::error_at_caller;
 use super::json_settings::{Choice, Settings};
 use super::limits::{self, Held, WORK_LEN_MAX};
 use super::tables::{Items, Key, items_of};
-use crate::digits::format_digits;
+use crate::base::digits::format_digits;
 
 /// A table that has begun.
 struct Open {

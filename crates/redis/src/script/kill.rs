@@ -4,10 +4,10 @@
 //! example after a wrong guess of a key, so its thread remembers that it was killed.
 
 use std::cell::Cell;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 
 use super::owner::{ByOwner, Owner};
-use crate::connection::reach::Reach;
 
 /// Clients know the reply to a killed script by its beginning.
 pub(crate) const KILLED: &str =
@@ -76,12 +76,12 @@ impl Runs {
     }
 }
 
-/// Kills the long runs that have begun within a reach, and returns how many there are. Plain clients
-/// are one owner, so a user with `db=` reaches the scripts of all of them.
-pub(crate) fn kill_long_runs(reach: &Reach) -> usize {
-    match reach {
-        Reach::All => RUNS.0.iter().map(Runs::kill).sum(),
-        Reach::Application(home) => Owner::of_home(*home).map_or(0, |it| RUNS.get(it).kill()),
-        Reach::Databases { .. } => RUNS.get(Owner::PLAIN).kill(),
-    }
+/// Kills the long runs that have begun, and returns how many there are.
+pub(crate) fn kill_all_long_runs() -> usize {
+    RUNS.0.iter().map(Runs::kill).sum()
+}
+
+/// Kills the long runs that one owner has begun, and returns how many there are.
+pub(crate) fn kill_long_runs_of(owner: Owner) -> usize {
+    RUNS.get(owner).kill()
 }

@@ -15,8 +15,7 @@ use std::cell::Cell;
 use mlua::{HookTriggers, Lua, VmState};
 
 use super::{deadline, heap};
-use crate::call::Outcome;
-use crate::execution::keyspace::{Keyspace, MemoryUse};
+use crate::base::failure::Outcome;
 
 /// The limit of memory that `mlua` takes for none.
 const NO_LIMIT: usize = 0;
@@ -144,10 +143,14 @@ pub(super) fn is_refused() -> bool {
 
 /// Reserves memory for the script's heap and `len` more bytes. Ends the script if its request is
 /// refused, which then has the refusal as its reply.
-pub(super) fn reserve(lua: &Lua, keyspace: &mut Keyspace<'_>, len: usize) -> mlua::Result<()> {
+pub(super) fn reserve(
+    lua: &Lua,
+    len: usize,
+    reserve: impl FnOnce(usize) -> Outcome<()>,
+) -> mlua::Result<()> {
     // With the base, every script of a job library would need a claim, and wait for large replies.
     let own_len = lua.used_memory().saturating_sub(BASE_LEN.get());
-    if keyspace.reserve(MemoryUse::Script, own_len + len).is_ok() {
+    if reserve(own_len + len).is_ok() {
         return Ok(());
     }
     IS_REFUSED.set(true);

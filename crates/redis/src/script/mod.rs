@@ -1,8 +1,8 @@
-//! Lua scripts: `EVAL` and its like.
+//! Runs Lua scripts. It knows no command: `eval/` gives it a script, and executes what that calls.
 //!
 //! ```text
-//! source ─▶ a state of the pool compiles it once ─▶ runs on a Keyspace, which can undo its changes
-//!                                                    └─ redis.call ─▶ the same functions as for commands of clients
+//! source ─▶ a state of the pool compiles it once ─▶ runs it ─▶ its reply
+//!                                                    └─ redis.call ─▶ Commands
 //! ```
 //!
 //! Scripts are Lua 5.1 with its libraries `string`, `table` and `math`, and Redis's `cjson`,
@@ -12,7 +12,7 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `source`, `shebang`, `run` | a script with its arguments; its flags; running it on a keyspace |
+//! | `source`, `run` | a script with its arguments; running it |
 //! | `pool`, `vm`, `prelude.lua` | the Lua states and their stacks; one state; its globals |
 //! | `owner`, `turns`, `overruns` | whose script it is; which scripts run at the same time; how long they may hold others up |
 //! | `deadline`, `heap`, `limits`, `kill` | the time of scripts; their memory; how a script is held to its limits; `SCRIPT KILL` |
@@ -24,8 +24,7 @@
 //!
 //! **Owns** the Lua states and the cache of scripts.
 //!
-//! **May call** the keyspace of `execution/`, commands by their rows, `connection/` for what a
-//! user may call or kill, and `functions/` for what a library registers.
+//! **May call** `base/`, and the [`Commands`] that it is given.
 
 mod arguments;
 mod bit;
@@ -46,7 +45,6 @@ mod pool;
 mod random;
 mod redis_library;
 mod run;
-mod shebang;
 mod source;
 mod string_library;
 mod structs;
@@ -58,7 +56,7 @@ mod vm;
 pub use deadline::TIME_MAX as SHORT_RUN_MAX;
 pub(crate) use deadline::{passed_short_limit, used_time, with_extension};
 pub(crate) use heap::note_crowded;
-pub(crate) use kill::kill_long_runs;
+pub(crate) use kill::{kill_all_long_runs, kill_long_runs_of};
 pub(crate) use limits::check_time;
 pub(crate) use overruns::with_time;
 #[cfg(feature = "mutants")]
@@ -66,6 +64,8 @@ pub use pool::skip_turns;
 pub use pool::suspend_scripts;
 pub(crate) use pool::{take_turn_for, try_turn};
 pub(crate) use random::{index_below as random_index, seed as seed_random};
+pub(crate) use redis_library::Commands;
 pub use run::script_start_count;
-pub(crate) use run::{check, register_functions};
-pub(crate) use source::{Script, sha1_hex};
+pub(crate) use run::{check_syntax, register_functions};
+pub(crate) use source::{Function, Script, sha1_hex, split_shebang};
+pub(crate) use vm::Stop;

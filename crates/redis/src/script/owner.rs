@@ -1,8 +1,6 @@
 //! Whose script it is: an application's, or a plain client's.
 
-use names::STORED_DATABASE_COUNT;
-
-use crate::call::CallContext;
+use names::{Numbering, STORED_DATABASE_COUNT};
 
 /// An application, by its stored database 0, or all plain clients together. A forwarded request
 /// has the same owner as at its client's server.
@@ -17,9 +15,9 @@ impl Owner {
     pub(crate) const PLAIN: Self = Self(STORED_DATABASE_COUNT);
     pub(crate) const COUNT: usize = STORED_DATABASE_COUNT as usize + 1;
 
-    /// Returns the owner of a call.
-    pub(crate) fn of(cx: &CallContext) -> Self {
-        cx.numbering.home().and_then(Self::of_home).unwrap_or(Self::PLAIN)
+    /// Returns the owner of the calls with this numbering.
+    pub(crate) fn of(numbering: Numbering) -> Self {
+        numbering.home().and_then(Self::of_home).unwrap_or(Self::PLAIN)
     }
 
     /// Returns the application with this stored database 0, if there can be one.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use mlua::{BorrowedBytes, Function, LightUserData, Lua, LuaString, MultiValue, Table, Value};
-use resp::{Arg, Protocol, Reply, Writer, read_reply};
+use resp::{Arg, Protocol, Reply, read_reply};
 use scoped_tls_hkt::scoped_thread_local;
 use sha1::{Digest, Sha1};
 use smallvec::SmallVec;
@@ -12,22 +12,36 @@ use smallvec::SmallVec;
 use super::arguments::{Arguments, function};
 use super::errors::error_reply;
 use super::limits::{self, WORK_LEN_MAX};
-use super::source::{Script, hex_of};
+use super::source::hex_of;
 use super::values;
-use crate::call::{Call, CallContext, Failure};
-use crate::connection::hits;
-use crate::execution::dispatch;
-use crate::execution::keyspace::Keyspace;
-use crate::flag::{Flag, Group};
+use crate::base::digits::Digits;
+use crate::base::failure::{Failure, Outcome};
 
-/// Bytes of most replies to a script's commands.
-const USUAL_REPLY_LEN: usize = 64;
+const NO_WORD: &str = "ERR Lua redis lib command arguments must be strings or integers";
 
 /// Most commands have fewer arguments.
 const USUAL_ARG_COUNT: usize = 8;
 
 /// The first argument with which `redis.pcall` calls `redis.call`. No script can get this value.
 pub(super) const PROTECTED: LightUserData = LightUserData(std::ptr::dangling_mut());
+
+/// The server, as a running script sees it.
+pub(crate) trait Commands {
+    /// Executes a command, and returns its reply.
+    fn execute(&mut self, args: Vec<Arg<'_>>, protocol: Protocol) -> Vec<u8>;
+
+    /// Returns whether the script's user may have it give a command.
+    fn is_allowed(&mut self, args: Vec<Arg<'_>>) -> Outcome<bool>;
+
+    /// Says that the script now needs `len` bytes of memory. Fails if its request is refused.
+    fn reserve(&mut self, len: usize) -> Outcome<()>;
+
+    /// Returns the bytes of memory that are claimed for the script's request alone.
+    fn claimed_len(&self) -> usize;
+
+    /// Ends the run, if the request can run again with a claim of `len` bytes.
+    fn exit_for_claim(&mut self, len: usize);
+}
 
 /// Executes or checks a command of the running script, and returns the result.
 type Execute<'e> = dyn FnMut(&Lua, &Arguments<'_>, Purpose) -> mlua::Result<Value> + 'e;
@@ -163,15 +177,15 @@ pub(super) fn sha1_in_time(lua: &Lua, text: &[u8]) -> mlua::Result<String> {
     Ok(hex_of(hash))
 }
 
-/// Calls `run`, in which `redis.call` gives the commands of `script` to `keyspace`.
-pub(super) fn with_keyspace<T>(
-    script: &Script<'_>,
-    keyspace: &mut Keyspace<'_>,
+/// Calls `run`, in which `redis.call` goes to `commands`. Numbers among its arguments get `digits`.
+pub(super) fn with_commands<T>(
+    commands: &mut impl Commands,
+    digits: Digits,
     run: impl FnOnce() -> T,
 ) -> T {
     let mut execute = |lua: &Lua, args: &Arguments<'_>, purpose| match purpose {
-        Purpose::Call(protocol, on_error) => call(lua, args, script, protocol, keyspace, on_error),
-        Purpose::CheckPermissions => is_allowed(lua, args, script, keyspace).map(Value::Boolean),
+        Purpose::Call(protocol, on_error) => call(lua, args, digits, protocol, commands, on_error),
+        Purpose::CheckPermissions => is_allowed(lua, args, digits, commands).map(Value::Boolean),
     };
     EXECUTE.set(&mut execute, run)
 }
@@ -202,34 +216,34 @@ fn in_script(lua: &Lua, args: &Arguments<'_>, purpose: Purpose) -> mlua::Result<
 fn is_allowed(
     lua: &Lua,
     args: &Arguments<'_>,
-    script: &Script<'_>,
-    keyspace: &mut Keyspace<'_>,
+    digits: Digits,
+    commands: &mut impl Commands,
 ) -> mlua::Result<bool> {
     let texts: Vec<_> =
         args.all().iter().map(|it| it.as_string().map(LuaString::as_bytes)).collect();
     limits::check_memory(lua, texts.iter().flatten().map(|text| text.len()).sum())?;
-    let cx = CallContext { database: script.database.get(), is_in_script: true, ..script.cx };
-    let call = call_of(args.all(), &texts, cx).map_err(|text| error_reply(lua, text))?;
-    keyspace.guard.is_allowed(&call).map_err(|Failure(text)| error_reply(lua, text.as_bytes()))
+    let words = words_of(args.all(), &texts, digits).ok_or_else(|| error_reply(lua, NO_WORD))?;
+    commands.is_allowed(words).map_err(|Failure(text)| error_reply(lua, text.as_bytes()))
 }
 
 fn call(
     lua: &Lua,
     args: &Arguments<'_>,
-    script: &Script<'_>,
+    digits: Digits,
     protocol: Protocol,
-    keyspace: &mut Keyspace<'_>,
+    commands: &mut impl Commands,
     on_error: OnError,
 ) -> mlua::Result<Value> {
     // One long text can be thousands of arguments, and one large value the value of as many keys.
     let mut texts = SmallVec::<[_; USUAL_ARG_COUNT]>::new();
     texts.extend(args.all().iter().map(|it| it.as_string().map(LuaString::as_bytes)));
     limits::check_memory(lua, texts.iter().flatten().map(|text| text.len()).sum())?;
-    keyspace.guard.active.is_timed = true;
-    let reply = execute(script, protocol, args.all(), &texts, keyspace);
-    keyspace.guard.active.is_timed = false;
+    let reply = match words_of(args.all(), &texts, digits) {
+        Some(words) => commands.execute(words, protocol),
+        None => format!("-{NO_WORD}\r\n").into_bytes(),
+    };
     limits::check_len(lua, reply.len())?;
-    limits::reserve(lua, keyspace, reply.len())?;
+    limits::reserve(lua, reply.len(), |len| commands.reserve(len))?;
     match read_reply(&reply) {
         Ok(Some((Reply::Error(text), _))) if on_error == OnError::Raise => {
             Err(error_reply(lua, text))
@@ -246,83 +260,22 @@ fn call(
     }
 }
 
-/// Executes a command of a script, and returns its reply.
-fn execute(
-    script: &Script<'_>,
-    protocol: Protocol,
-    args: &MultiValue,
-    texts: &[Option<BorrowedBytes>],
-    keyspace: &mut Keyspace<'_>,
-) -> Vec<u8> {
-    let mut reply = Vec::with_capacity(USUAL_REPLY_LEN);
-    let cx =
-        CallContext { protocol, database: script.database.get(), is_in_script: true, ..script.cx };
-    let call = call_of(args, texts, cx);
-    let admitted = match &call {
-        Ok(call) => keyspace.guard.admit(call).map(|()| call),
-        Err(text) => Err(Failure::from(*text)),
-    };
-    let is_old = !cx.has_redis_74_replies;
-    let refused: &str = match admitted {
-        Err(Failure(ref text)) => text,
-        Ok(call)
-            if call.command.is(Flag::NoScript)
-                || is_old && call.command.is(Flag::NoScriptInRedis70) =>
-        {
-            "ERR This Redis command is not allowed from script"
-        }
-        Ok(call)
-            if script.is_read_only
-                && (call.command.is(Flag::Write) || call.as_message().is_some()) =>
-        {
-            "ERR Write commands are not allowed from read-only scripts."
-        }
-        Ok(call)
-            if is_old
-                && call.command.origin.group == Group::Stream
-                && matches!(call.wait(), Ok(Some(_))) =>
-        {
-            let name = call.arg(0).escape_ascii();
-            &format!("ERR {name} command is not allowed with BLOCK option from scripts")
-        }
-        Ok(call) if call.command.is(Flag::Selects) => {
-            hits::note_scripted();
-            let mut out = Writer::new(&mut reply, protocol);
-            let chosen = call.database(1).inspect_err(|failure| keyspace.note_failure(failure));
-            match chosen.map(|database| script.database.set(database)) {
-                Ok(()) => out.simple("OK"),
-                Err(Failure(text)) => out.error(text.as_bytes()),
-            }
-            return reply;
-        }
-        Ok(call) => {
-            hits::note_scripted();
-            match call.check_lengths().inspect_err(|failure| keyspace.note_failure(failure)) {
-                Ok(()) => dispatch::execute(call, keyspace, &mut reply),
-                Err(Failure(text)) => Writer::new(&mut reply, protocol).error(text.as_bytes()),
-            }
-            return reply;
-        }
-    };
-    Writer::new(&mut reply, protocol).error(refused);
-    reply
-}
-
-/// Returns a script's arguments as a command. `texts` has the bytes of those that are texts.
-fn call_of<'t>(
+/// Returns the words of a script's command, if all are texts or numbers. `texts` has the bytes of
+/// those that are texts.
+fn words_of<'t>(
     args: &MultiValue,
     texts: &'t [Option<BorrowedBytes>],
-    cx: CallContext,
-) -> Result<Call<'t>, &'static str> {
+    digits: Digits,
+) -> Option<Vec<Arg<'t>>> {
     let mut words: Vec<Arg<'t>> = Vec::with_capacity(args.len());
     for (arg, text) in args.iter().zip(texts) {
         words.push(match (arg, text) {
             (_, Some(text)) => Arg::from(&**text),
             #[allow(clippy::cast_precision_loss, reason = "it was a float")]
-            (Value::Integer(number), _) => cx.digits().format(*number as f64).into_bytes().into(),
-            (Value::Number(number), _) => cx.digits().format(*number).into_bytes().into(),
-            _ => return Err("ERR Lua redis lib command arguments must be strings or integers"),
+            (Value::Integer(number), _) => digits.format(*number as f64).into_bytes().into(),
+            (Value::Number(number), _) => digits.format(*number).into_bytes().into(),
+            _ => return None,
         });
     }
-    Call::parse(words, cx)
+    Some(words)
 }

@@ -1,26 +1,25 @@
-//! A script with its arguments, and its name.
+//! A script with its arguments, its name, and the functions that a library registers.
 
-use std::cell::Cell;
-
-use resp::Arg;
+use resp::{Arg, Protocol};
 use sha1::{Digest, Sha1};
 
-use crate::call::CallContext;
+use crate::base::digits::Digits;
 
 /// A script with its arguments.
 #[derive(Debug)]
 pub(crate) struct Script<'a> {
-    pub(super) source: &'a [u8],
+    pub(crate) source: &'a [u8],
     /// The hash of the source, if it is known.
-    pub(super) sha: Option<&'a str>,
+    pub(crate) sha: Option<&'a str>,
     /// The function to call, if the source is a library.
-    pub(super) function: Option<&'a [u8]>,
-    pub(super) keys: &'a [Arg<'a>],
-    pub(super) args: &'a [Arg<'a>],
-    pub(super) is_read_only: bool,
-    /// The database that it has selected last.
-    pub(super) database: Cell<u8>,
-    pub(super) cx: CallContext,
+    pub(crate) function: Option<&'a [u8]>,
+    pub(crate) keys: &'a [Arg<'a>],
+    pub(crate) args: &'a [Arg<'a>],
+    /// The protocol of its reply.
+    pub(crate) protocol: Protocol,
+    pub(crate) digits: Digits,
+    /// What `redis.REDIS_VERSION` shows.
+    pub(crate) redis_version: &'static str,
 }
 
 /// Returns the SHA-1 of a text as hexadecimal digits.
@@ -32,4 +31,31 @@ pub(crate) fn sha1_hex(text: &[u8]) -> String {
 pub(super) fn hex_of(hash: Sha1) -> String {
     let digits = hash.finalize().into_iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
     digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
+}
+
+/// The flag of a function that only reads.
+const NO_WRITES: &str = "no-writes";
+
+/// A function that a library has registered.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Function {
+    pub(crate) name: Vec<u8>,
+    pub(crate) description: Option<Vec<u8>>,
+    pub(crate) flags: Vec<String>,
+}
+
+impl Function {
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.flags.iter().any(|flag| flag == NO_WRITES)
+    }
+}
+
+/// Returns the first line if it begins with `#!`, and the Lua code. That begins with the line's
+/// end, so that its lines keep their numbers.
+pub(crate) fn split_shebang(source: &[u8]) -> (Option<&[u8]>, &[u8]) {
+    if !source.starts_with(b"#!") {
+        return (None, source);
+    }
+    let (line, code) = source.split_at(memchr::memchr(b'\n', source).unwrap_or(source.len()));
+    (Some(line), code)
 }

@@ -13,9 +13,8 @@ use mlua::{Lua, Table, Value};
 use resp::{Protocol, Reply, Writer};
 
 use super::limits;
-use crate::digits::Digits;
-use crate::execution::keyspace::REPLY_LEN_MAX;
-use crate::memory_limits::fits_request;
+use crate::base::digits::Digits;
+use crate::base::memory_limits::{REPLY_LEN_MAX, fits_request};
 
 /// How deeply tables may contain each other in a reply.
 const DEPTH_MAX: usize = 32;

@@ -12,12 +12,10 @@ use super::errors::{self, Caught, NO_MEMORY};
 use super::json_settings::Shared;
 use super::kill::KILLED;
 use super::limits::{self, TOO_LONG};
-use super::redis_library::{self, ScriptProtocol};
-use super::source::Script;
-use super::{bit, deadline, json, msgpack, random, shebang, string_library, structs, values};
-use crate::execution::keyspace::Keyspace;
-use crate::functions::library;
-use crate::memory_limits::lone_request_len_max;
+use super::redis_library::{self, Commands, ScriptProtocol};
+use super::source::{self, Script};
+use super::{bit, deadline, json, msgpack, random, string_library, structs, values};
+use crate::base::memory_limits::lone_request_len_max;
 
 /// Most compiled scripts of a state, and most bytes of their sources. The least recently used ones
 /// are compiled again when they are needed. A larger heap would slow all scripts down.
@@ -38,10 +36,10 @@ const TEXT_HEAD_LEN: usize = 48;
 
 /// Why a script ended.
 #[derive(Debug)]
-pub(super) struct Stop {
-    pub(super) text: Vec<u8>,
+pub(crate) struct Stop {
+    pub(crate) text: Vec<u8>,
     /// Whether nothing of it counts.
-    pub(super) is_undone: bool,
+    pub(crate) is_undone: bool,
 }
 
 impl Stop {
@@ -216,7 +214,7 @@ impl Vm {
         if let Some((key, _)) = self.functions.get(&*sha) {
             return Ok((self.lua.registry_value(key)?, sha));
         }
-        let (_, code) = shebang::split(source);
+        let (_, code) = source::split_shebang(source);
         let name = format!("@{}", origin.name());
         let function = match self.compile.call((self.lua.create_string(code)?, name))? {
             (Some(function), _) => function,
@@ -238,11 +236,11 @@ impl Vm {
     pub(super) fn run(
         &mut self,
         script: &Script<'_>,
-        keyspace: &mut Keyspace<'_>,
+        commands: &mut impl Commands,
         out: &mut Vec<u8>,
     ) -> Result<(), Stop> {
         let (function, sha) = self.compiled(script.source, script.sha, Origin::of(script))?;
-        let version = script.cx.redis_version();
+        let version = script.redis_version;
         if version != self.redis_version {
             redis_library::set_version(&self.redis, version)?;
             self.redis_version = version;
@@ -251,7 +249,7 @@ impl Vm {
         limits::start_again(&self.lua)?;
         random::seed_script(None);
         let (is_done, value): (bool, Value) =
-            redis_library::with_keyspace(script, keyspace, || {
+            redis_library::with_commands(commands, script.digits, || {
                 let Some(name) = script.function else {
                     return self.run.call((function, keys, arguments));
                 };
@@ -262,14 +260,13 @@ impl Vm {
             let name = script.function.map_or(sha, String::from_utf8_lossy);
             return Err(self.failure(value, &name, Origin::of(script), out.len())?);
         }
-        let mut writer = Writer::new(out, script.cx.protocol);
-        let style =
-            values::Style { script_protocol: self.protocol.get(), digits: script.cx.digits() };
+        let mut writer = Writer::new(out, script.protocol);
+        let style = values::Style { script_protocol: self.protocol.get(), digits: script.digits };
         Ok(values::write(&self.lua, &value, style, &mut writer, 0)?)
     }
 
     /// Runs the source of a library, and returns the functions that it registers.
-    pub(super) fn registered(&mut self, source: &[u8]) -> Result<Vec<library::Function>, Stop> {
+    pub(super) fn registered(&mut self, source: &[u8]) -> Result<Vec<source::Function>, Stop> {
         let (chunk, _) = self.compiled(source, None, Origin::Library)?;
         limits::start(&self.lua)?;
         random::seed_script(None);
@@ -287,7 +284,7 @@ impl Vm {
         let bytes = |text: LuaString| text.as_bytes().to_vec();
         let functions = list.sequence_values::<Table>().map(|function| {
             let function = function?;
-            Ok(library::Function {
+            Ok(source::Function {
                 name: bytes(function.raw_get("name")?),
                 description: function.raw_get::<Option<_>>("description")?.map(bytes),
                 flags: function.raw_get("flags")?,

@@ -8,20 +8,20 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `commands`, `options` | `CLIENT TRACKING`, `CACHING`, `GETREDIR` and `TRACKINGINFO` |
+//! | `options` | the arguments of `CLIENT TRACKING` |
 //! | `session` | notes the keys that a connection reads |
 //! | `registry` | who tracks which keys and prefixes at this server |
 //! | `tracker` | sends one client's invalidations, behind the replies that they outdate |
 //!
 //! **Owns** the tracked keys and prefixes.
 //!
-//! **May call** `connection/` and `applications/` for clients, `pubsub/` for the way to them, and `events/` and
-//! `execution/` for the keys that have changed. It reaches the server through `host/`.
+//! **May call** `base/`, `connection/` and `applications/` for clients, `pubsub/` for the way to
+//! them, and `events/` and `execution/` for the keys that have changed. It reaches the server
+//! through `host/`.
 
-pub(crate) mod commands;
-mod options;
+pub(crate) mod options;
 pub(crate) mod registry;
 pub(crate) mod session;
-mod tracker;
+pub(crate) mod tracker;
 
 pub(crate) use tracker::CHANNEL as INVALIDATIONS_CHANNEL;

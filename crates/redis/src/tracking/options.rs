@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use resp::{Arg, parse_integer};
 
-use crate::call::{Failure, Outcome};
+use crate::base::failure::{Failure, Outcome};
 
 /// Which keys a client hears of.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Mode {
+pub(crate) enum Mode {
     /// Those that it has read.
     #[default]
     AllReads,
@@ -22,28 +22,28 @@ pub(super) enum Mode {
 
 /// How a client tracks keys.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Options {
-    pub(super) mode: Mode,
+pub(crate) struct Options {
+    pub(crate) mode: Mode,
     /// Whether it hears nothing of its own writes.
-    pub(super) is_noloop: bool,
+    pub(crate) is_noloop: bool,
     /// The connection that gets its invalidations.
-    pub(super) redirect: Option<i64>,
-    pub(super) prefixes: BTreeSet<Vec<u8>>,
+    pub(crate) redirect: Option<i64>,
+    pub(crate) prefixes: BTreeSet<Vec<u8>>,
 }
 
 /// The words of a command, before they are checked against each other.
 #[derive(Debug, Default)]
-pub(super) struct Given {
+pub(crate) struct Given {
     is_broadcast: bool,
     is_opt_in: bool,
     is_opt_out: bool,
     is_noloop: bool,
-    pub(super) redirect: Option<i64>,
+    pub(crate) redirect: Option<i64>,
     prefixes: Vec<Vec<u8>>,
 }
 
 impl Given {
-    pub(super) fn parse(words: &[Arg<'_>]) -> Outcome<Self> {
+    pub(crate) fn parse(words: &[Arg<'_>]) -> Outcome<Self> {
         let mut given = Self::default();
         let mut words = words.iter();
         while let Some(word) = words.next() {
@@ -69,7 +69,7 @@ impl Given {
     }
 
     /// Returns the options of a client that has had the `old` ones, if any. Prefixes add up.
-    pub(super) fn after(self, old: Option<&Options>) -> Outcome<Options> {
+    pub(crate) fn after(self, old: Option<&Options>) -> Outcome<Options> {
         let mode = self.mode(old.map(|old| old.mode))?;
         let mut prefixes = old.map(|old| old.prefixes.clone()).unwrap_or_default();
         for prefix in &self.prefixes {

@@ -15,9 +15,9 @@ use resp::parse_integer;
 
 use super::tracker::{Invalidation, Tracker};
 use crate::applications::Known;
+use crate::base::flag::Flag;
 use crate::events::KeyEvent;
 use crate::execution::request::Request;
-use crate::flag::Flag;
 use crate::shared::Shared;
 
 /// Most memory of tracked keys: about Redis's million. Beyond it the oldest are invalidated.

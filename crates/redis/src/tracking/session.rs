@@ -7,13 +7,13 @@ use eviction::Databases;
 use super::options::{Mode, Options};
 use super::registry::Registry;
 use super::tracker::{Client, Tracker};
-use crate::call::Outcome;
+use crate::base::failure::Outcome;
+use crate::base::flag::Flag;
+use crate::base::memory_limits::Claim;
 use crate::command::Command;
 use crate::connection::session::{Context, Session};
 use crate::execution::request::Request;
-use crate::flag::Flag;
 use crate::host::Connection;
-use crate::memory_limits::Claim;
 use crate::pubsub::subscriptions::subscription_len;
 
 /// The tracking of one connection. It ends with this value.
@@ -21,10 +21,10 @@ use crate::pubsub::subscriptions::subscription_len;
 pub(crate) struct Tracking {
     registry: Arc<Registry>,
     id: i64,
-    pub(super) tracker: Arc<Tracker>,
-    pub(super) options: Options,
+    pub(crate) tracker: Arc<Tracker>,
+    pub(crate) options: Options,
     /// Whether `CLIENT CACHING` holds for the next command, or for the open transaction.
-    pub(super) is_caching_given: bool,
+    pub(crate) is_caching_given: bool,
     /// Whether invalidations are held for the replies to reads.
     is_holding: bool,
     /// The memory of the prefixes.
@@ -44,7 +44,7 @@ impl Session {
     }
 
     /// Tracks keys with these options from now on.
-    pub(super) fn track_with(
+    pub(crate) fn track_with(
         &mut self,
         options: Options,
         connection: &mut dyn Connection,

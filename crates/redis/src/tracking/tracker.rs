@@ -23,7 +23,7 @@ pub(super) type Invalidation = Option<Vec<Vec<u8>>>;
 
 /// A client that tracks keys.
 #[derive(Debug)]
-pub(super) struct Tracker {
+pub(crate) struct Tracker {
     outlet: Box<dyn Outlet>,
     state: Mutex<State>,
 }
@@ -33,8 +33,8 @@ pub(super) struct Tracker {
 pub(super) struct Client {
     pub(super) protocol: Protocol,
     pub(super) login: Login,
-    pub(super) is_noloop: bool,
-    pub(super) redirect: Option<i64>,
+    pub(crate) is_noloop: bool,
+    pub(crate) redirect: Option<i64>,
 }
 
 #[derive(Debug)]
@@ -83,11 +83,11 @@ impl Tracker {
         state.client = client;
     }
 
-    pub(super) fn is_noloop(&self) -> bool {
+    pub(crate) fn is_noloop(&self) -> bool {
         self.state().client.is_noloop
     }
 
-    pub(super) fn is_redirect_broken(&self) -> bool {
+    pub(crate) fn is_redirect_broken(&self) -> bool {
         self.state().is_redirect_broken
     }
 
@@ -128,7 +128,7 @@ impl Tracker {
     }
 
     /// Queues an invalidation, or holds it. [`flush`](Self::flush) must follow.
-    pub(super) fn invalidate(&self, invalidation: Invalidation, shared: &Shared) {
+    pub(crate) fn invalidate(&self, invalidation: Invalidation, shared: &Shared) {
         let mut state = self.state();
         let State { held: Some(held), held_len, .. } = &mut *state else {
             return self.send(&invalidation, &mut state, shared);
@@ -204,6 +204,6 @@ impl Tracker {
 }
 
 /// Returns the connection with this number, if it has subscribed to invalidations.
-pub(super) fn subscriber_of(id: i64, shared: &Shared) -> Option<Arc<Subscriber>> {
+pub(crate) fn subscriber_of(id: i64, shared: &Shared) -> Option<Arc<Subscriber>> {
     shared.subscriptions.read().get(Kind::Channel).get(CHANNEL)?.get(id).cloned()
 }

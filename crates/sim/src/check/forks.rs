@@ -81,6 +81,11 @@ impl Forks {
         self.by_slot.contains_key(&slot)
     }
 
+    /// Returns whether a copy of a slot has changed unnoticed.
+    pub fn is_forged(&self, slot: SlotId) -> bool {
+        self.by_slot.get(&slot).is_some_and(|fork| fork.is_forged)
+    }
+
     /// Returns whether any slot has forked.
     pub fn is_any_forked(&self) -> bool {
         !self.by_slot.is_empty()

@@ -205,6 +205,22 @@ impl History {
         keys
     }
 
+    /// Takes back the outcome of the operation that a client had under way at a time. A write's
+    /// becomes unknown, and a read has failed.
+    pub fn retract(&mut self, client: u32, at: u64) {
+        let mut begun = self.operations.iter_mut().filter(|it| it.call <= at);
+        let Some(operation) = begun.rfind(|it| it.client == client) else { return };
+        operation.version = None;
+        if operation.op.is_write() {
+            operation.status = Status::Info;
+            operation.told = Some(Told::Unknown);
+        } else {
+            operation.value = None;
+            operation.status = Status::Fail;
+            operation.told = Some(Told::Refused);
+        }
+    }
+
     /// Removes all operations of some keys.
     pub fn forget_keys(&mut self, is_forgotten: impl Fn(&[u8]) -> bool) {
         self.operations.retain(|operation| !is_forgotten(&operation.key));

@@ -16,6 +16,7 @@
 //! | nobody can read in an older epoch while a newer one's primary takes writes without it (R21) | the same, and all the time in an ambush |
 //!
 //! A record counts as *committed* from the moment at which a server that is primary by its own map publishes it.
+//! `early_replies` follows the records of relaxed databases that are answered before that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -135,7 +136,7 @@ impl SlotTruth {
         name.unwrap_or_else(|| (record.lsn, record.key.clone()))
     }
 
-    fn is_committed(&self, record: &Record) -> bool {
+    pub(super) fn is_committed(&self, record: &Record) -> bool {
         self.committed.contains(&self.name_of(record))
     }
 
@@ -572,13 +573,19 @@ impl World {
         let attempt = &self.attempts[attempt];
         let (slot, key) = (attempt.slot, &attempt.key);
         let truth = &self.truth[at(slot)];
-        let is_known = |lsn: &Lsn| truth.committed.contains(&(*lsn, key.clone()));
-        let floor = attempt.floor;
+        let promises = self.promises(slot);
+        let is_known =
+            |lsn: &Lsn| truth.committed.contains(&(*lsn, key.clone())) || promises.has(*lsn, key);
+        let floor = match attempt.floor {
+            Some(floor) if promises.is_lost(floor) => truth.newest_upto(key, floor),
+            floor => floor,
+        };
         let wrong = match (reply, &attempt.ask) {
             (Reply::Value(Some((_, lsn))), Ask::Get) => Some(*lsn) < floor || !is_known(lsn),
             (Reply::Value(None), Ask::Get) => floor.is_some_and(|floor| {
                 let since = truth.lsns(key).flat_map(|lsns| lsns.range(floor..));
                 !since.into_iter().any(|lsn| truth.record(*lsn, key).is_over(self.now / MS))
+                    && !promises.has_end(key, floor, self.now / MS)
             }),
             (Reply::Stored(lsn) | Reply::Replaced(lsn), Ask::Put { .. } | Ask::TimedPut { .. }) => {
                 !is_known(lsn)

@@ -15,8 +15,11 @@
 //!
 //! **Owns** the clients' histories, and what is known to be committed.
 //!
-//! **May call** `hosts/` and `workloads/`, to read their state.
+//! **May call** `hosts/` and `workloads/`, to read their state and to take back replies; `faults/`,
+//! to tell it of an early reply.
 
+#[cfg(feature = "simulator")]
+pub mod early_replies;
 #[cfg(feature = "simulator")]
 pub mod forks;
 pub mod history;

@@ -218,9 +218,13 @@ impl World {
             let count = self.faults.rng.usize(0..=count_max.min(lsns.len()));
             let Some(first) = lsns.into_iter().rev().take(count).next_back() else { continue };
             let lost = disk.records(slot, Lsn(first.0 - 1), Lsn(u64::MAX));
-            for record in lost.into_iter().cloned().collect::<Vec<_>>() {
-                disk.hide(slot, &record);
+            let lost: Vec<_> = lost.into_iter().cloned().collect();
+            for record in &lost {
+                disk.hide(slot, record);
                 disk.has_damaged_end = true;
+            }
+            for record in lost {
+                self.note_destroyed(node, slot, record.lsn);
             }
         }
         self.forks.has_lost_records = true;

@@ -128,6 +128,8 @@ impl World {
 
     /// Returns how long a server's syncs take at least.
     pub fn least_sync(&self, node: usize) -> Nanos {
+        let node =
+            if self.plan.has_relaxed && !self.plan.strain.is_load_alone { node % 3 } else { node };
         self.plan.strain.syncs.get(node).copied().filter(|_| !self.faults.is_over).unwrap_or(0)
     }
 

@@ -8,6 +8,7 @@
 //! | `restarts`, `zones` | stops in good order; servers that change their zones |
 //! | `rot` | bits that flip in several copies |
 //! | `images` | old images of disks, cut files and forged copies |
+//! | `relaxed` | relaxed databases, and crashes between a reply and its sync |
 //! | `operator` | restarts servers and changes the ring |
 //!
 //! **Owns** the faults that are in force.
@@ -19,6 +20,7 @@ pub mod hang;
 pub mod images;
 pub mod load;
 pub mod operator;
+pub mod relaxed;
 pub mod restarts;
 pub mod rot;
 pub mod schedule;

@@ -60,6 +60,8 @@ pub struct Faults {
     pub ambush: Option<Ambush>,
     /// What a disk that stands still is watched for.
     pub watch: Option<Watch>,
+    /// When a fault last followed an early reply.
+    pub struck_at: Nanos,
     /// Whether faults have ended for good.
     pub is_over: bool,
 }
@@ -80,6 +82,7 @@ impl Faults {
             leaving: BTreeSet::new(),
             ambush: None,
             watch: None,
+            struck_at: 0,
             is_over: false,
         }
     }

@@ -4,7 +4,8 @@
 //! is held, dropped, or answered into nothing; the client then learns at some moment that its
 //! connection is gone, while the request may still arrive.
 
-use cluster::{Ask, Bytes, Lsn, OpId, Reply, SlotId};
+use cluster::txn::Step;
+use cluster::{Ask, Bytes, Durability, Lsn, OpId, Reply, SlotId};
 
 use crate::queue::{MS, Nanos, What};
 use crate::tell;
@@ -54,9 +55,11 @@ pub struct Attempt {
     pub key: Bytes,
     /// What for.
     pub ask: Ask,
+    /// The mark that its client's server has given it (R137).
+    pub durability: Durability,
     /// When it was sent.
     pub sent_at: Nanos,
-    /// The newest committed lsn of the key when the request arrived.
+    /// The newest acknowledged lsn of the key when the request arrived.
     pub floor: Option<Lsn>,
     /// It does not arrive before this time.
     pub held_until: Nanos,
@@ -68,6 +71,31 @@ pub struct Attempt {
     is_answered: bool,
     is_done: bool,
     is_losing: bool,
+}
+
+impl Attempt {
+    /// Returns the id of its request, if it is a write that has one.
+    pub fn request(&self) -> Option<(u64, u64)> {
+        match &self.ask {
+            Ask::Put { request, .. }
+            | Ask::TimedPut { request, .. }
+            | Ask::Delete { request }
+            | Ask::Update { request, .. } => *request,
+            Ask::Step(step) => match bare(step) {
+                Step::Commit(commit) | Step::RelaxedCommit(.., commit) => commit.request,
+                _ => None,
+            },
+            Ask::Get => None,
+        }
+    }
+}
+
+/// Returns a step without its purpose and its time.
+pub fn bare(step: &Step) -> &Step {
+    match step {
+        Step::Drain(inner) | Step::Timed(_, _, inner) => bare(inner),
+        _ => step,
+    }
 }
 
 /// Least time between two maps told to a client.
@@ -128,6 +156,7 @@ impl World {
     ) {
         let attempt = self.attempts.len();
         let sent_at = self.now;
+        let durability = self.durability_of(owner, &key);
         self.attempts.push(Attempt {
             owner,
             number,
@@ -135,6 +164,7 @@ impl World {
             slot,
             key,
             ask,
+            durability,
             sent_at,
             floor: None,
             held_until: 0,
@@ -219,9 +249,11 @@ impl World {
         {
             return self.lose_attempt(attempt, MS);
         }
+        let floor =
+            self.newest_acknowledged(self.attempts[attempt].slot, &self.attempts[attempt].key);
         let a = &mut self.attempts[attempt];
         assert!(!std::mem::replace(&mut a.is_arrived, true));
-        a.floor = self.truth[usize::from(a.slot.index())].newest(&a.key);
+        a.floor = floor;
         let is_get = matches!(a.ask, Ask::Get);
         if self.trace.is_on {
             let a = &self.attempts[attempt];
@@ -241,7 +273,10 @@ impl World {
     pub fn ask_machine(&mut self, node: usize, attempt: usize) {
         let a = &self.attempts[attempt];
         let (slot, key, ask) = (a.slot, a.key.clone(), a.ask.clone());
-        self.step(node, cluster::Event::Client { op: OpId(attempt as u64), slot, key, ask });
+        self.step(
+            node,
+            cluster::Event::of_client(OpId(attempt as u64), slot, key, ask, a.durability),
+        );
     }
 
     /// A server answers.
@@ -261,6 +296,7 @@ impl World {
         );
         self.check_reply(node, attempt, &reply);
         self.check_outcome(attempt, &reply);
+        self.note_early_reply(attempt, &reply);
         self.attempts[attempt].reply = Some(reply);
         // A link's thread answers one read before it begins the next.
         if self.attempts[attempt].ask == Ask::Get {

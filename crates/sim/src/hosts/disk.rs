@@ -6,7 +6,7 @@
 //! commit:  as told ▲ kept: surely on disk           what a crash leaves lies between them, and never ahead of the sync
 //! ```
 //!
-//! A *kill* of the process leaves all that was appended (the page cache survives); a *power* loss cuts a random
+//! A *kill* of the process leaves all that was written (the page cache survives), and drops what was only staged; a *power* loss cuts a random
 //! piece off what was not really synced. Records that a newer, durable one of their key replaced may be
 //! merged away at any moment, tombstones below the floor too, so that a wrong floor or a commit point that runs ahead shows.
 //! The last record of a client's request is never merged away. A crash brings back each key's first tombstone that has gone.
@@ -16,10 +16,12 @@
 
 mod damage;
 mod expiry;
+mod moments;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bitcask::{MemoryPressure, ScanHash};
+use bitcask::{MemoryPressure, ScanHash, Store};
+use cluster::history::{Kept, MomentId};
 use cluster::{
     Bytes, Entry, Lsn, Page, PendingInfo, Position, Record, RecordName, Refused, RequestEntry,
     SlotId, Storage, Write,
@@ -29,6 +31,7 @@ use fastrand::Rng;
 use super::reserve::Reserve;
 use damage::Damage;
 pub use expiry::Renewals;
+use moments::KeptSlot;
 
 /// What a key takes in memory besides its bytes, as in the engine.
 const KEY_HEAD_LEN: u64 = 33;
@@ -71,6 +74,10 @@ pub trait Disk: Storage + std::fmt::Debug {
     fn model_mut(&mut self) -> Option<&mut SimStorage> {
         None
     }
+    /// Returns the engine, if it is that and not the model.
+    fn engine(&self) -> Option<&Store> {
+        None
+    }
     /// Sets whether puts are refused.
     fn set_full(&mut self, full: bool);
     /// Sets how tight the memory for keys is (R78).
@@ -87,6 +94,13 @@ pub trait Disk: Storage + std::fmt::Debug {
     fn fail(&mut self);
     /// Returns whether a write or sync failed.
     fn is_failed(&self) -> bool;
+    /// Everything before `position` is given to the kernel. From the first call on, a model stages
+    /// what is appended until the next call.
+    fn write(&mut self, _: Position) {}
+    /// Returns whether a record is appended and not written, so that a kill would drop it.
+    fn is_staged(&self, _: SlotId, _: &Record) -> bool {
+        false
+    }
     /// Everything before `position` reaches the platter.
     fn synced(&mut self, position: Position);
     /// Everything before `position` is told durable.
@@ -185,6 +199,8 @@ struct Slot {
     damage: Damage,
     /// The first tombstone of each key that has gone in this life.
     gone: BTreeMap<Bytes, Record>,
+    /// Its records at the moment of a recorder.
+    moment: Option<KeptSlot>,
 }
 
 /// What is in force and not durable yet, and how to take it back.
@@ -203,6 +219,8 @@ pub struct SimStorage {
     slots: Vec<Option<Box<Slot>>>,
     rng: Rng,
     appended: u64,
+    /// Given to the kernel. `None`: all that is appended.
+    written: Option<u64>,
     /// Really on the platter.
     synced: u64,
     /// Told durable under the policy.
@@ -233,6 +251,7 @@ impl SimStorage {
             slots: (0..slot_count).map(|_| None).collect(),
             rng,
             appended: 0,
+            written: None,
             synced: 0,
             told: 0,
             full: false,
@@ -356,6 +375,15 @@ impl Disk for SimStorage {
         self.failed
     }
 
+    fn write(&mut self, position: Position) {
+        self.written = Some(position.0);
+    }
+
+    fn is_staged(&self, slot: SlotId, record: &Record) -> bool {
+        let held = self.get(slot).and_then(|s| s.held.get(&name(record)));
+        held.zip(self.written).is_some_and(|(held, written)| held.position > written)
+    }
+
     fn synced(&mut self, position: Position) {
         self.synced = self.synced.max(position.0);
     }
@@ -417,10 +445,11 @@ impl Disk for SimStorage {
     }
 
     fn crash(&mut self, crash: Crash) {
+        let written = self.written.take().unwrap_or(self.appended);
         let cut = match crash {
-            Crash::Kill => self.appended,
+            Crash::Kill => written,
             Crash::Power if self.rng.bool() => self.synced,
-            Crash::Power => self.rng.u64(self.synced..=self.appended),
+            Crash::Power => self.rng.u64(self.synced..=written),
         };
         self.take_back();
         for s in self.slots.iter_mut().flatten() {
@@ -554,6 +583,7 @@ impl Slot {
         let gone = std::mem::take(&mut self.gone).into_values();
         self.held.extend(gone.map(|record| (name(&record), Held { position: 0, record })));
         self.damage.restart();
+        self.moment = None;
         self.index(rng);
     }
 
@@ -834,6 +864,18 @@ impl Storage for SimStorage {
 
     fn has_unnamed_damage(&self) -> bool {
         self.has_unnamed_damage
+    }
+
+    fn begin_moment(&mut self, id: MomentId, slots: &[Kept], len_max: usize) {
+        self.keep_moment(id, slots, len_max);
+    }
+
+    fn end_moment(&mut self) {
+        self.keep_moment(MomentId(0), &[], 0);
+    }
+
+    fn tombstones_len(&self) -> u64 {
+        self.len_of_tombstones()
     }
 
     fn note_compared(&mut self) {

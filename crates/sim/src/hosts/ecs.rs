@@ -260,6 +260,7 @@ impl World {
         self.ecs.has_recovered |= entry.why.starts_with("operator: recover");
         self.check_decision(&entry);
         self.check_marks(&entry);
+        self.check_new_members(&entry);
         self.check_form_change(&entry);
         self.ecs.map.apply(&entry.delta).expect("the log has a gap");
         if entry.delta.ring.is_some() {

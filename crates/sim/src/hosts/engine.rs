@@ -288,6 +288,10 @@ impl Disk for EngineStorage {
         false
     }
 
+    fn engine(&self) -> Option<&Store> {
+        Some(self.store())
+    }
+
     fn set_full(&mut self, full: bool) {
         self.full = full;
     }

@@ -49,11 +49,18 @@ impl World {
 /// Returns whether a host gives it to the machine together with others.
 fn can_be_gathered(event: &Event) -> bool {
     let of_slots = |message: &Message| {
-        matches!(message, Message::Slot { .. } | Message::Commits(_) | Message::Ack { .. })
+        matches!(
+            message,
+            Message::Slot { .. }
+                | Message::Commits(_)
+                | Message::Ack { .. }
+                | Message::AskWritten
+                | Message::Written { .. }
+        )
     };
     match event {
         Event::Received(_, message) => of_slots(message),
-        Event::Client { .. } => true,
+        Event::Client { .. } | Event::RelaxedClient { .. } => true,
         _ => false,
     }
 }

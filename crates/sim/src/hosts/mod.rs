@@ -2,7 +2,7 @@
 //!
 //! | file | stands in for |
 //! |---|---|
-//! | `node`, `gather`, `reads` | a server's process and its threads |
+//! | `node`, `gather`, `reads`, `write_calls` | a server's process and its threads |
 //! | `disk`, `engine`, `watch` | its storage: a model, or the shipped engine; a check of what permits cover |
 //! | `published` | that storage, for reads without the lock |
 //! | `reserve` | what the model still takes when it is full |
@@ -35,3 +35,4 @@ pub mod published;
 pub mod reads;
 mod reserve;
 pub mod watch;
+mod write_calls;

@@ -93,6 +93,9 @@ pub struct Host {
     pages: Vec<Option<PageTicket>>,
     /// Attempts not answered yet.
     pub ops: BTreeSet<usize>,
+    /// The position up to which its records are written, and whether a write call is under way.
+    pub(super) written_upto: u64,
+    pub(super) is_writing: bool,
     is_syncing: bool,
     sync_begun: u64,
     /// The last position for which the state machine has forced a sync.
@@ -164,6 +167,8 @@ impl Host {
             reads: Reads::default(),
             pages: Vec::new(),
             ops: BTreeSet::new(),
+            written_upto: 0,
+            is_writing: false,
             is_syncing: false,
             sync_begun: 0,
             forced_upto: 0,
@@ -265,6 +270,9 @@ impl World {
         host.was_unverifiable |= !can_verify;
         host.is_complete = !host.owes;
         host.disk.set_full(host.full > 0);
+        if self.plan.has_relaxed {
+            host.disk.write(Position(0));
+        }
         host.memory = host.memory.as_ref().map(Memory::restarted);
         let identity = host.identity();
         let mut machine = Server::new(config, identity, host.map.clone(), &*host.disk);
@@ -293,6 +301,7 @@ impl World {
         // After a failed sync the page cache is worth nothing.
         let crash = if host.disk.is_failed() { Crash::Power } else { crash };
         tell!(self, "s{} ends: {crash:?}", node + 1);
+        self.note_end_for_chains(node);
         let host = &mut self.servers[node];
         if !host.is_complete && machine.incarnation().0 > 0 {
             host.owes = false;
@@ -313,12 +322,19 @@ impl World {
         host.pages.clear();
         (host.is_syncing, host.sync_begun, host.writes_back) = (false, 0, false);
         host.forced_upto = 0;
+        host.written_upto = 0;
+        host.is_writing = false;
         (host.dying, host.fails_sync) = (None, false);
         host.stop = None;
         host.held.clear();
         host.gathered.clear();
         host.talk = Talk::default();
-        host.disk.crash(crash);
+        let written = self.written_records(node);
+        self.servers[node].disk.crash(crash);
+        if crash == Crash::Power {
+            self.note_power_cut(node, &written);
+        }
+        let host = &mut self.servers[node];
         let ops = std::mem::take(&mut host.ops);
         let (boot, is_silent) = (host.boot, crash == Crash::Power);
         for attempt in ops {
@@ -363,16 +379,29 @@ impl World {
     /// Steps a server's machine and carries out what it says.
     pub fn give(&mut self, node: usize, events: impl IntoIterator<Item = Event>) {
         let host = &mut self.servers[node];
+        let grace = host.stated_grace.take_if(|_| host.machine.is_some());
+        let grace = grace.map(|it| Event::FromEcs(FromEcs::RejoinGrace(it)));
+        self.run_machine(node, |machine, now, storage, actions| {
+            machine.step_all(now, grace.into_iter().chain(events), storage, actions);
+        });
+    }
+
+    /// Calls a server's machine, checks what it has done, and executes its actions.
+    pub fn run_machine(
+        &mut self,
+        node: usize,
+        call: impl FnOnce(&mut Server, Time, &mut Watch<'_>, &mut Vec<Action>),
+    ) {
+        self.servers[node].disk.set_clock(self.now / MS);
+        let had_many_tombstones = self.has_many_tombstones(node);
+        let host = &mut self.servers[node];
         let now = host.local(self.now);
-        host.disk.set_clock(self.now / MS);
         let Some(machine) = host.machine.as_mut() else { return };
         let mut actions = std::mem::take(&mut self.actions);
         assert!(actions.is_empty());
         let slots = self.ecs.map.slots().map(|(slot, _)| slot);
         let mut watch = Watch::new(&mut *host.disk, machine, now, slots);
-        let grace = host.stated_grace.take().map(|it| Event::FromEcs(FromEcs::RejoinGrace(it)));
-        let events = grace.into_iter().chain(events);
-        machine.step_all(now, events, &mut watch, &mut actions);
+        call(machine, now, &mut watch, &mut actions);
         let wrong = watch.wrong;
         host.disk.end_step();
         self.steps += 1;
@@ -382,7 +411,9 @@ impl World {
             self.fail(format!("slot {slot}: s{server} {what} while it permits reads"));
         }
         self.watch_doubtful_keys(node, &actions);
+        self.watch_floors(node, had_many_tombstones);
         self.check_step(node);
+        self.check_promises_at(node);
         let host = &mut self.servers[node];
         let dying = host.dying.take();
         let count = if dying.is_some() { host.rng.usize(0..=actions.len()) } else { actions.len() };
@@ -396,7 +427,7 @@ impl World {
         if let Some((crash, restart_in)) = dying {
             self.crash(node, crash, restart_in);
         } else if self.is_alive(node, boot) {
-            self.sync(node);
+            self.write_and_sync(node);
         }
     }
 
@@ -566,21 +597,21 @@ impl World {
     }
 
     /// Begins a sync if there is something to sync and none is under way.
-    fn sync(&mut self, node: usize) {
+    pub(super) fn sync(&mut self, node: usize) {
         let (policy, least) = (self.plan.policy, self.least_sync(node));
         let host = &mut self.servers[node];
-        let appended = host.disk.appended().0;
-        if host.is_syncing || appended <= host.sync_begun || host.disk.is_failed() {
+        let written = host.written_upto;
+        if host.is_syncing || written <= host.sync_begun || host.disk.is_failed() {
             return;
         }
         host.is_syncing = true;
         host.is_sync_real = policy == Policy::Always || host.forced_upto > host.sync_begun;
-        host.sync_begun = appended;
+        host.sync_begun = written;
         let boot = host.boot;
         let takes =
             if host.is_sync_real { host.sync_takes(least) } else { host.rng.u64(5_000..=50_000) };
         host.beats.log_sync = Some(self.now..self.now + takes);
-        self.queue.push(self.now + takes, What::SyncDone { node, boot, position: appended });
+        self.queue.push(self.now + takes, What::SyncDone { node, boot, position: written });
         if policy != Policy::Always && !host.writes_back {
             host.writes_back = true;
             let later = match policy {

@@ -100,10 +100,7 @@ fn put_by_line(node: &Arc<Node>, put: &Drawn, output: &mut Output<'_>) {
     let mut reply = Reply::Unknown;
     for _ in 0..PUT_TRY_COUNT {
         Outcomes::renew(&mut outcomes, 1, put.id as u64);
-        node.submit(
-            [Operation { index: 0, slot: *slot, task: Task::Write(write) }].into_iter(),
-            &outcomes,
-        );
+        node.submit([Operation::new(0, *slot, Task::Write(write))].into_iter(), &outcomes);
         while !outcomes.wait(Duration::from_secs(1)) {}
         outcomes.take(|_, outcome| {
             reply =

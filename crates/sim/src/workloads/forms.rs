@@ -4,7 +4,7 @@
 //! get a key. Some go by an old map, and use names of the wrong form. What must hold:
 //!
 //! * No value is committed under a name of the form that its database does not have.
-//! * The form changes only while no committed value is there.
+//! * The form changes only while no committed or acknowledged value is there.
 //! * A read under such a name is refused, if it was sent after the change.
 //! * No database stays closed after the faults.
 
@@ -14,6 +14,7 @@ use cluster::coordinator::{Command, Entry};
 use cluster::{Ask, Bytes, Compute, NewState, Record, Records, Reply, SlotId, Update};
 use names::{Form, Pinned, database_and_form};
 
+use crate::check::early_replies::Promises;
 use crate::hosts::asks::Owner;
 use crate::plan::{Plan, Policy, Under};
 use crate::queue::{MS, Nanos, What};
@@ -215,7 +216,9 @@ impl World {
         }
         self.form_changed_at = self.now;
         self.tally.form_changes += 1;
-        if !self.committed_keys().is_empty() {
+        let is_key = |it: &Record| it.value.is_some() && self.plan.form_of(&it.key).is_some();
+        let has_promised_key = self.promises.iter().flat_map(Promises::records).any(is_key);
+        if has_promised_key || !self.committed_keys().is_empty() {
             self.fail("R106: a database with keys changes its form".to_owned());
         }
     }

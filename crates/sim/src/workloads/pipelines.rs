@@ -127,6 +127,11 @@ impl Pipelines {
         self.connections.iter().flatten().any(|connection| connection.is_busy_at(node))
     }
 
+    /// Takes back the reply to a command, because it built on a write that is lost (R140).
+    pub fn retract(&mut self, id: usize) {
+        self.sent[id].reply = Some(Reply::Unknown);
+    }
+
     /// Draws a pipeline, and returns its commands.
     fn draw(&mut self, client: u64, now: Nanos, slot_count: u16) -> Vec<Route> {
         let (first, mut kind, mut key, mut commands) =

@@ -35,7 +35,7 @@ fn no_value_comes_back_when_deadlines_fall_inside_commits_r76() {
 fn every_planted_defect_of_expiry_is_found() {
     let by_hand = concat!(
         include_str!("../../../cluster/tests/machine/expiry.rs"),
-        include_str!("../../../redis/src/execution/watch_tests.rs"),
+        include_str!("../../../redis/src/requests/watch_tests.rs"),
     );
     for (name, _) in EXPIRY_MUTANTS {
         let Some(&(_, first)) = FOUND_BY.iter().find(|(found, _)| found == name) else {

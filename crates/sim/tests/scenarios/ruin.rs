@@ -7,11 +7,12 @@
 use std::collections::BTreeSet;
 
 use cluster::coordinator::{Answer, Event, SurvivingCopies, Ticket};
-use cluster::{Lsn, SlotId};
+use cluster::{Lsn, Planted, SlotId};
 use sim::hosts::disk::Crash;
 use sim::hosts::node::State;
 use sim::plan::{Plan, Policy};
 use sim::queue::{MS, Nanos, SECOND};
+use sim::recording::RecorderPlan;
 use sim::world::World;
 
 /// When the cluster has formed.
@@ -137,9 +138,17 @@ fn go(world: &mut World, way: Way, rng: &mut fastrand::Rng) {
 }
 
 /// Lives through a seed. Returns how many slots were recovered, and how many of them from copies.
-fn live(seed: u64, way: Way) -> (usize, usize) {
-    let policy = if way == Way::Dark { Policy::Interval } else { Policy::Always };
-    let mut world = World::new(&Plan { policy, ..Plan::ruined(seed) });
+///
+/// # Errors
+/// The first violation.
+fn live(seed: u64, way: Way, recorder: Option<RecorderPlan>) -> Result<(usize, usize), String> {
+    let policy = match way {
+        // The loss must reach back beyond the recorder's last moment.
+        Way::Dark if recorder.is_some() => Policy::Never,
+        Way::Dark => Policy::Interval,
+        Way::Joining | Way::Returning => Policy::Always,
+    };
+    let mut world = World::new(&Plan { policy, recorder, ..Plan::ruined(seed) });
     let mut rng = world.plan.rng(9);
     world.begin();
     world.live_until(FORMED_AT);
@@ -148,14 +157,14 @@ fn live(seed: u64, way: Way) -> (usize, usize) {
     let recovered = recover(&mut world);
     world.stop_clients();
     let begun = world.now;
-    while world.violation.is_none() && world.unfinished().is_some() {
-        assert!(world.now < begun + WHOLE_AFTER, "seed {seed}: {:?}", world.unfinished());
+    while world.violation.is_none()
+        && let Some(missing) = world.unfinished().or_else(|| world.missing_moment())
+    {
+        assert!(world.now < begun + WHOLE_AFTER, "seed {seed}: {missing}");
         world.live_until(world.now + SECOND);
     }
     world.check_end();
-    let violation = world.violation.map(|violation| violation.to_string());
-    assert_eq!(violation, None, "{way:?}, seed {seed}");
-    recovered
+    world.violation.map_or(Ok(recovered), |it| Err(format!("{way:?}, seed {seed}: {it}")))
 }
 
 #[test]
@@ -163,10 +172,23 @@ fn what_any_disk_still_has_is_served_again_after_all_members_were_lost() {
     for way in [Way::Returning, Way::Dark, Way::Joining] {
         let (mut slots, mut found) = (0, 0);
         for seed in 0..SEED_COUNT {
-            let recovered = live(seed, way);
+            let recovered = live(seed, way, None).unwrap();
             slots += recovered.0;
             found += recovered.1;
         }
         assert!(found > 10, "{way:?}: {slots} slots, {found} of them from copies");
+    }
+}
+
+#[test]
+fn a_history_keeps_no_write_that_a_recovered_slot_has_lost_r133() {
+    for (way, defect) in [
+        (Way::Returning, "a chain that goes on after a forced recovery"),
+        (Way::Dark, "a chain that goes on after a loss"),
+    ] {
+        let outcomes = || (0..4).map(|seed| live(seed, way, Some(RecorderPlan::hasty())));
+        assert_eq!(outcomes().find_map(Result::err), None);
+        let _planted = Planted::new(defect);
+        assert!(outcomes().any(|it| it.is_err_and(|text| text.contains("R130"))), "{defect}");
     }
 }

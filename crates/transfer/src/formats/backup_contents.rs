@@ -6,7 +6,7 @@
 use std::fmt;
 
 use applications::{Application, Kind, Stage};
-use eviction::{Policy, Settings};
+use eviction::{Durability, Policy, Settings};
 use names::{DATABASE_COUNT, STORED_DATABASE_COUNT};
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +21,8 @@ pub struct SavedApplication {
     pub len_max: u64,
     pub policy: Policy,
     pub has_cluster_clients: bool,
+    #[serde(default)]
+    pub durability: Durability,
     pub event_letters: String,
     /// The digests of its passwords, the oldest first.
     pub digests: Vec<String>,
@@ -54,6 +56,7 @@ impl SavedApplication {
             len_max: if has_limit { len_max } else { 0 },
             policy: policies.reduce(Policy::safer).unwrap_or_default(),
             has_cluster_clients: entry.has_cluster_clients,
+            durability: entry.durability,
             event_letters: entry.event_letters.clone(),
             digests: entry.passwords.clone(),
             libraries: Vec::new(),

@@ -373,6 +373,7 @@ mod tests {
                 len_max: 9,
                 policy: eviction::Policy::Noeviction,
                 has_cluster_clients: false,
+                durability: eviction::Durability::Relaxed,
                 event_letters: "KEA".to_owned(),
                 digests: vec!["ab".repeat(32)],
                 libraries: vec![b"one".into(), b"two".into()],

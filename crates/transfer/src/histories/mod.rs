@@ -3,6 +3,7 @@
 //! | where | what it does |
 //! |---|---|
 //! | `recording` | the recorder's host: its clock, and a thread for each request |
+//! | `ending` | tells the servers that the recorder was stopped for good |
 //! | `disk_folder` | a history's folder on a disk |
 //! | `times` | times as people type and read them |
 //! | `moment_store` | builds a moment in temporary stores, some slots at a time (R136) |
@@ -14,6 +15,7 @@
 //! **May call** `connections/`, `formats/`, `keys/` and `sources/`.
 
 pub mod disk_folder;
+pub mod ending;
 pub mod moment_source;
 pub mod moment_store;
 pub mod proof;

@@ -38,6 +38,11 @@ pub struct Survey {
 impl Survey {
     /// Reads the files of a moment.
     pub fn of(folder: &dyn Folder, plan: &Plan) -> io::Result<Self> {
+        Self::with_pass_len(folder, plan, PASS_LEN)
+    }
+
+    /// Reads the files of a moment, and plans passes of about `pass_len` bytes.
+    pub fn with_pass_len(folder: &dyn Folder, plan: &Plan, pass_len: u64) -> io::Result<Self> {
         let mut lens: BTreeMap<SlotId, u64> = BTreeMap::new();
         let mut system: BTreeMap<Bytes, Record> = BTreeMap::new();
         let mut key_count_max = 0;
@@ -64,7 +69,7 @@ impl Survey {
             saved_applications::read(None, |keys| Ok(keys.iter().filter_map(value_of).collect()));
         let sources = |it: &Record| redis::functions::sources_in(&it.key, it.value.as_deref()?);
         Ok(Self {
-            passes: passes(lens, PASS_LEN),
+            passes: passes(lens, pass_len),
             key_count_max,
             contents: contents.map_err(io::Error::other)?,
             libraries: system.values().find_map(sources).unwrap_or_default(),

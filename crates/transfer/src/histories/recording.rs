@@ -171,13 +171,15 @@ fn ask(ticket: Ticket, mut link: Coordinator, request: &Request) -> Answered {
             Some(reply) => (Ok(reply), false),
             None => (Err(explain_answer(link.address(), &answer)), answer.starts_with("error")),
         },
-        Err(error) => (Err(explain(&error)), is_turned_away(&error)),
+        Err(error) if is_turned_away(&error) => (Err(explain(&error)), true),
+        // The recorder tries again by itself, so advice for a single command would mislead.
+        Err(error) => (Err(error.to_string()), false),
     };
     Answered { ticket, reply, is_hopeless, left_out: None, link }
 }
 
 /// Explains an answer that is no reply to a recorder.
-fn explain_answer(server: &str, answer: &str) -> String {
+pub(super) fn explain_answer(server: &str, answer: &str) -> String {
     if answer.contains("unknown request") || answer.contains("unknown command") {
         return format!(
             "{server} is too old, or no server: a history needs version 0.1.15 or later"

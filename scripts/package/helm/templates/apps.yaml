@@ -95,6 +95,9 @@ spec:
             {{- with $app.policy }}
             - --policy={{ . }}
             {{- end }}
+            {{- with $app.durability }}
+            - --durability={{ . }}
+            {{- end }}
             {{- with $app.databases }}
             - --databases={{ int . }}
             {{- end }}

@@ -25,6 +25,8 @@ pub struct ApplicationStatus {
     pub databases: Vec<u8>,
     /// Whether its database 0 is pinned.
     pub is_pinned: bool,
+    /// Whether any server answers its writes before their syncs.
+    pub is_relaxed: bool,
     /// Its policy of eviction.
     pub policy: String,
     /// Whether that policy evicts. Such an application lives at its limit.

@@ -25,6 +25,9 @@ pub struct DatabaseStatus {
     pub writes: u64,
     /// Those of them that were batches from the start, which in a spread database need votes.
     pub voted_writes: u64,
+    /// Whether any server answers its writes before their syncs.
+    #[serde(default)]
+    pub is_relaxed: bool,
     /// The application that it belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub application: Option<String>,
@@ -77,11 +80,12 @@ impl Status {
                 sum.connections = sum.connections.saturating_add(share.connections);
                 sum.total.add(&share.total);
                 sum.recent.add(&share.recent);
+                sum.is_relaxed |= share.is_relaxed;
                 sum.policy.clone_from(&share.policy);
                 sum.application = sum.application.or_else(|| share.application.clone());
             }
             self.hints.extend(sum.hint());
-            if is_pinned || sum.keys > 0 {
+            if is_pinned || sum.is_relaxed || sum.keys > 0 {
                 self.databases.push(sum);
             }
         }

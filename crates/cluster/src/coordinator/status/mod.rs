@@ -15,16 +15,21 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** `coordinator/` and `map/`.
+//! **May call** `coordinator/`, `elastic/` and `map/`.
 
 pub(super) mod activity;
 pub(super) mod applications;
+mod copies;
 pub(super) mod databases;
 pub(super) mod group;
 pub(super) mod health;
+mod hints;
+pub(super) mod history;
 pub(super) mod moves;
 pub(super) mod pinned;
+mod plan;
 pub(super) mod waits;
+mod whole_map;
 pub(super) mod zones;
 
 use std::collections::BTreeMap;
@@ -34,22 +39,24 @@ use serde::{Deserialize, Serialize};
 
 use self::activity::ServerUse;
 use self::applications::ApplicationStatus;
+pub use self::copies::{Move, Source};
 use self::databases::DatabaseStatus;
 use self::group::GroupStatus;
+use self::history::HistoryStatus;
 use self::pinned::PinnedStatus;
-use self::waits::{Loss, WaitStatus};
+pub use self::plan::{Plan, PlannedCommand, Share};
+use self::waits::WaitStatus;
+pub use self::whole_map::WholeMap;
 use self::zones::ZoneStatus;
 use super::coordinator_machine::Coordinator;
 use super::differences::Difference;
-use super::elastic::By;
-use super::free_space::{Shortage, Space};
+use super::free_space::Shortage;
 use super::replaced::without_replaced;
 use super::scale::{Decided, Next};
 use super::spawn::Spawned;
 use crate::map::json_ids;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Standing};
-use crate::map::{Delta, Map};
 use crate::types::{Incarnation, ServerId, Time, Version, millis};
 
 /// The state of the cluster.
@@ -124,6 +131,9 @@ pub struct Status {
     /// The applications, by name. The host fills this in, from version 0.1.15 on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub applications: Vec<ApplicationStatus>,
+    /// The history, if a recorder keeps one or has kept one. The host fills this in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<HistoryStatus>,
 }
 
 impl Status {
@@ -212,41 +222,6 @@ pub struct AsideFolder {
     pub bytes: u64,
 }
 
-impl Status {
-    /// Notes that a server has said that its memory is full. The coordinator knows only that it is
-    /// full, and has blamed its disk.
-    #[doc(hidden)]
-    pub fn note_full_memory(&mut self, id: ServerId, has_full_disk: bool) {
-        let Some(server) = self.servers.iter_mut().find(|server| server.id == id) else { return };
-        server.is_memory_full = server.is_full;
-        if !has_full_disk {
-            let wrong_hint = hint_of_full_disk(server);
-            self.hints.retain(|hint| *hint != wrong_hint);
-        }
-    }
-
-    /// Takes back the blame of the disk for the full servers that have named no cause yet. A server
-    /// reports at once that it is full, but the host asks for its figures only now and then.
-    #[doc(hidden)]
-    pub fn note_unknown_causes(&mut self, has_full_disk: impl Fn(ServerId) -> bool) {
-        for server in self.servers.iter_mut().filter(|it| it.is_full && !it.is_memory_full) {
-            server.is_cause_unknown = !has_full_disk(server.id);
-            let hint = hint_of_full_disk(server);
-            if let Some(hint) =
-                self.hints.iter_mut().find(|it| **it == hint && server.is_cause_unknown)
-            {
-                hint.insert_str(0, "the memory or ");
-            }
-        }
-    }
-}
-
-fn hint_of_full_disk(ServerStatus { id, address, .. }: &ServerStatus) -> String {
-    format!(
-        "the disk of {id} ({address}) is full, so it refuses puts: make room, or let one more server join. If the disk stays full and the others have room, they take its copies"
-    )
-}
-
 /// How many slots are in which state. Each slot counts in one of the first five fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlotsStatus {
@@ -270,126 +245,6 @@ pub struct SlotsStatus {
     /// Slots that are not served, because their primary reports that it waits for other copies.
     #[serde(default)]
     pub waiting: usize,
-}
-
-/// A server that does not hold all the slots that the ring gives it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Move {
-    /// The server that gets the copies.
-    #[serde(with = "json_ids::id")]
-    pub to: ServerId,
-    /// Slots of its share, as primary or backup, that it is a member of.
-    pub done: usize,
-    /// Slots of its share that it is not a member of yet.
-    pub to_do: usize,
-    /// Stored bytes of these.
-    pub bytes_to_do: u64,
-    /// Slots that it holds and should become primary of.
-    pub hand_overs: usize,
-    /// The primaries that send the copies.
-    pub from: Vec<Source>,
-}
-
-/// A server that sends copies.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Source {
-    /// The server.
-    #[serde(with = "json_ids::id")]
-    pub server: ServerId,
-    /// How many slots.
-    pub slots: usize,
-    /// Their stored bytes.
-    pub bytes: u64,
-}
-
-/// What a plan is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PlannedCommand {
-    /// No command. Shows what happens if absent servers stay away and are taken off the ring.
-    Nothing,
-    /// The command `join`.
-    Join(ServerId),
-    /// The command `leave`.
-    Leave(ServerId),
-    /// The command `rebalance`.
-    Rebalance(By),
-    /// The command `spread`. The host adds the [refusal](Coordinator::spread_refusal).
-    Spread,
-}
-
-/// The effect of a command.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Plan {
-    /// Why the command would be refused now. The other fields show its effect if it were not.
-    pub refusal: Option<String>,
-    /// Copies that would be made, by the server that gets them.
-    pub moves: Vec<Move>,
-    /// All slots that would be copied.
-    pub slots: usize,
-    /// Their stored bytes.
-    pub bytes: u64,
-    /// How many slots each server would own.
-    pub shares: Vec<Share>,
-    /// The next automatic decision. `None` if these are off, or if the plan is for a command.
-    #[serde(default)]
-    pub next: Option<Next>,
-    /// Processes that the ECS started. The host fills this in.
-    #[serde(default)]
-    pub spawned: Option<Spawned>,
-    /// Hints about slots that cannot be levelled, and about copies without room.
-    #[serde(default)]
-    pub hints: Vec<String>,
-    /// The copies that would wait for room, by server.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub shortages: Vec<Shortage>,
-    /// What a `leave` would lose.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub loss: Option<Loss>,
-}
-
-/// A server's share before and after a plan.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Share {
-    /// The server.
-    #[serde(with = "json_ids::id")]
-    pub server: ServerId,
-    /// Slots that it owns.
-    pub before: usize,
-    /// Slots that it would own.
-    pub after: usize,
-}
-
-/// The whole map, with the other facts that a coordinator needs to start from it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WholeMap {
-    /// The cluster's number, 32 hexadecimal digits.
-    pub cluster: String,
-    /// How many members each slot should have.
-    pub replica_count: usize,
-    /// The map, as a change from the empty map.
-    #[serde(flatten)]
-    pub delta: Delta,
-    /// Whether the server that sends this is connected to the coordinator. If so, the coordinator may have sent
-    /// it a newer map that it has not read yet.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_ecs: bool,
-    /// The newest generation of the ECS that the server knows. Servers before version 0.1.4 know none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub generation: Option<u64>,
-}
-
-impl WholeMap {
-    /// Returns the map in this form.
-    #[must_use]
-    pub fn new(cluster: u128, map: &Map) -> Self {
-        Self {
-            cluster: format!("{cluster:032x}"),
-            replica_count: map.replica_count(),
-            delta: map.since(Version(0)),
-            has_ecs: false,
-            generation: None,
-        }
-    }
 }
 
 impl Coordinator {
@@ -439,91 +294,8 @@ impl Coordinator {
             pinned,
             databases: Vec::new(),
             applications: Vec::new(),
+            history: None,
         }
-    }
-
-    /// Returns the effect of a command.
-    #[must_use]
-    pub fn plan(&self, now: Time, wish: PlannedCommand) -> Plan {
-        self.plan_with_spaces(now, wish, &BTreeMap::new())
-    }
-
-    /// Returns the effect of a command, with the copies that would not fit into these `spaces`.
-    #[must_use]
-    pub fn plan_with_spaces(
-        &self,
-        now: Time,
-        wish: PlannedCommand,
-        spaces: &BTreeMap<ServerId, Space>,
-    ) -> Plan {
-        let (ring, refusal) = self.ring_after_command(now, wish);
-        let (shortages, mut hints) = self.shortages_with(&ring, spaces);
-        hints.extend(self.hot_hints());
-        let loss = match wish {
-            PlannedCommand::Leave(server) => self.loss_by_leave(now, server),
-            _ => None,
-        };
-        let moves = self.copies(&ring);
-        let (before, after) = (owned(self.map.ring()), owned(&ring));
-        let count = |counts: &BTreeMap<ServerId, usize>, server| {
-            counts.get(server).copied().unwrap_or_default()
-        };
-        let servers = self.map.servers().keys();
-        let shares = servers.map(|server| Share {
-            server: *server,
-            before: count(&before, server),
-            after: count(&after, server),
-        });
-        Plan {
-            refusal: refusal.map(str::to_owned),
-            slots: moves.iter().map(|copies| copies.to_do).sum(),
-            bytes: moves.iter().map(|copies| copies.bytes_to_do).sum(),
-            shares: shares.filter(|share| share.before + share.after > 0).collect(),
-            moves,
-            next: if wish == PlannedCommand::Nothing { self.next(now) } else { None },
-            spawned: None,
-            hints,
-            shortages,
-            loss,
-        }
-    }
-
-    /// Returns the ring after a command, and why the command would be refused.
-    fn ring_after_command(&self, now: Time, wish: PlannedCommand) -> (Ring, Option<&'static str>) {
-        let ring = self.map.ring();
-        let is_known = |id| self.map.servers().contains_key(&id);
-        match wish {
-            PlannedCommand::Nothing => (self.without_unseen(now), None),
-            PlannedCommand::Spread => (self.spread_ring(), None),
-            PlannedCommand::Rebalance(by) => (self.levelled_ring(now, by), None),
-            PlannedCommand::Join(id) | PlannedCommand::Leave(id) if !is_known(id) => {
-                (ring.clone(), Some("no such server"))
-            }
-            PlannedCommand::Join(id) => {
-                let refusal = (!self.is_seen(now, id)).then_some("it is not seen");
-                (self.ring_planner.join(ring, id, self.zone_of(id)), refusal)
-            }
-            PlannedCommand::Leave(id) => match self.ring_planner.leave(ring, id) {
-                Some(ring) => (ring, None),
-                None => (ring.clone(), Some("no other server is on the ring")),
-            },
-        }
-    }
-
-    /// Returns the ring as it will be if the servers that are not seen now stay away.
-    fn without_unseen(&self, now: Time) -> Ring {
-        let mut ring = self.map.ring().clone();
-        if !self.is_half_seen(now) {
-            return ring;
-        }
-        for server in self.map.ring().servers() {
-            if !self.is_seen(now, server)
-                && let Some(left) = self.ring_planner.leave(&ring, server)
-            {
-                ring = left;
-            }
-        }
-        ring
     }
 
     fn servers_status(&self, now: Time) -> Vec<ServerStatus> {
@@ -610,30 +382,6 @@ impl Coordinator {
         counts
     }
 
-    /// Returns the copies that are missing until the slots have the members that `ring` asks for.
-    pub(super) fn copies(&self, ring: &Ring) -> Vec<Move> {
-        let mut moves: BTreeMap<ServerId, Copies> = BTreeMap::new();
-        for ((id, slot), load) in self.map.slots().zip(self.ring_planner.loads()) {
-            let ideal = ring.ideal(id, self.map.replica_count());
-            for server in &ideal {
-                let copies = moves.entry(*server).or_default();
-                if slot.is_member(*server) {
-                    copies.done += 1;
-                    let is_owner = ideal.first() == Some(server);
-                    copies.hand_overs +=
-                        usize::from(is_owner && slot.primary_id() != Some(*server));
-                } else if let Some(primary) = slot.primary_id() {
-                    let (slots, bytes) = copies.from.entry(primary).or_default();
-                    *slots += 1;
-                    *bytes = bytes.saturating_add(*load);
-                }
-            }
-        }
-        let is_open =
-            |(_, copies): &(ServerId, Copies)| copies.hand_overs > 0 || !copies.from.is_empty();
-        moves.into_iter().filter(is_open).map(|(to, copies)| copies.into_move(to)).collect()
-    }
-
     /// Returns whether the coordinator has just started, and servers that hold slots have not had time to connect.
     pub(super) fn is_starting(&self, now: Time) -> bool {
         let is_awaited = |(id, server): (&ServerId, &Server)| {
@@ -643,163 +391,6 @@ impl Coordinator {
         let age = now.since(self.started_at.unwrap_or(now));
         age < self.unseen_after() && self.map.servers().iter().any(is_awaited)
     }
-
-    fn hints(&self, now: Time, servers: &[ServerStatus], slots: &SlotsStatus) -> Vec<String> {
-        let is_starting = self.is_starting(now);
-        let (seen_count, count) = self.witness_counts(now);
-        let is_stopped = !self.is_half_seen(now) && !is_starting;
-        let mut hints = Vec::new();
-        if self.map.version() == Version(0) {
-            hints.push("no server has registered yet".to_owned());
-        } else if !self.is_founded() {
-            let (count, wait) = (self.map.replica_count(), millis(self.settings.gather_max));
-            hints.push(format!(
-                "the cluster is new: it begins to serve when {count} servers are connected, or {wait} ms after the first"
-            ));
-        } else if slots.without_primary > 0 {
-            hints.push(self.hint_of_refused(slots.without_primary));
-        }
-        if slots.refusing_writes > 0 {
-            hints.push(format!(
-                "writes to {} slots are refused: fewer than {} servers have a complete copy, as `ecs --min-copies` requires",
-                slots.refusing_writes, self.settings.min_copies
-            ));
-        }
-        if is_starting {
-            hints.push(format!(
-                "the ECS has just started: {seen_count} of {count} servers are connected so far"
-            ));
-        }
-        if is_stopped {
-            hints.push(format!(
-                "only {seen_count} of {count} servers are seen: the ECS changes nothing by itself until half are"
-            ));
-        }
-        let shown = servers.iter().filter(|server| server.is_seen || !is_starting);
-        hints.extend(shown.filter_map(|server| self.hint_about(now, server, servers, is_stopped)));
-        hints.extend(self.hot_hints());
-        let ring_count = self.map.ring().servers().len();
-        if (1..self.map.replica_count()).contains(&ring_count) {
-            let replica_count = self.map.replica_count();
-            hints.push(format!(
-                "each slot should have {replica_count} copies, but the ring has too few servers ({ring_count}): start more"
-            ));
-        }
-        hints
-    }
-
-    fn hint_of_refused(&self, count: usize) -> String {
-        let mut former: BTreeMap<ServerId, usize> = BTreeMap::new();
-        for (_, slot) in self.map.slots().filter(|(_, slot)| slot.primary.is_none()) {
-            for server in &slot.former {
-                *former.entry(*server).or_default() += 1;
-            }
-        }
-        let holders: Vec<_> =
-            former.iter().map(|(server, count)| format!("{server} ({count})")).collect();
-        format!(
-            "{count} slots cannot be read or written: no complete copy is left; last held by {}. Start those again if they still have their disks. Otherwise `kvclient cluster recover` shows what is left, and recovers it if you agree",
-            holders.join(", ")
-        )
-    }
-
-    fn hint_about(
-        &self,
-        now: Time,
-        server: &ServerStatus,
-        servers: &[ServerStatus],
-        is_stopped: bool,
-    ) -> Option<String> {
-        let ServerStatus { id, address, .. } = server;
-        if server.has_failed {
-            return Some(hint_of_failed(server));
-        }
-        if server.is_full && server.is_seen {
-            return Some(hint_of_full_disk(server));
-        }
-        if self.was_removed_when_full(*id) {
-            return Some(format!(
-                "{id} ({address}) is off the ring because its memory or its disk was full; it joins again when it has room for twice its share"
-            ));
-        }
-        let has_its_place = |other: &ServerStatus| {
-            other.address == *address || (server.name.is_some() && other.name == server.name)
-        };
-        let is_replaced = || servers.iter().any(|other| other.is_seen && has_its_place(other));
-        match server.standing {
-            Standing::Serving if server.is_seen && server.is_stopping => {
-                Some(format!("{id} ({address}) is stopping"))
-            }
-            Standing::Serving if !server.is_seen && is_stopped => Some(format!(
-                "{id} ({address}) is not seen: start it, or run `kvclient cluster leave {}` if it will never come back",
-                self.name_for_commands(now, *id)
-            )),
-            Standing::Serving if !server.is_seen => {
-                let after_ms = millis(self.settings.rejoin_grace);
-                Some(format!(
-                    "{id} ({address}) is not seen: after {after_ms} ms it is taken off the ring"
-                ))
-            }
-            Standing::Away if !server.is_seen && server.primary > 0 => Some(format!(
-                "{id} ({address}) is away and holds the only complete copy of {} slots, which wait for it: start it",
-                server.primary
-            )),
-            Standing::Away if !server.is_seen && is_replaced() => Some(format!(
-                "{id} ({address}) is replaced by a new server, and leaves this list when all copies are made"
-            )),
-            Standing::Away if !server.is_seen => Some(format!(
-                "{id} ({address}) is away; it joins again when it is started. If it will never come back, run `kvclient cluster leave {}`",
-                self.name_for_commands(now, *id)
-            )),
-            Standing::Standby if server.is_seen && !self.grows_by_itself() => {
-                Some(format!("{id} ({address}) waits on standby for `join`"))
-            }
-            Standing::Serving | Standing::Away | Standing::Standby | Standing::Leaving => None,
-        }
-    }
-
-    /// Returns a hint for each server that is seen and was given up as a learner since its last promotion. Others may not reach its
-    /// `--advertise` address, although the ECS hears it. The ECS cannot know the cause, but it knows which servers should send the
-    /// copies, and to which address.
-    fn hints_of_unreached(&self, servers: &[ServerStatus], moves: &[Move]) -> Vec<String> {
-        let is_stuck = |server: &&ServerStatus| {
-            server.is_seen && self.peers.get(server.id).is_some_and(|peer| peer.strikes > 0)
-        };
-        let hint = |server: &ServerStatus| {
-            let copies = moves.iter().find(|copies| copies.to == server.id)?;
-            let from: Vec<String> = copies
-                .from
-                .iter()
-                .filter_map(|source| servers.iter().find(|server| server.id == source.server))
-                .map(|source| format!("{} ({})", source.id, source.address))
-                .collect();
-            (!from.is_empty()).then(|| {
-                format!(
-                    "{} does not get its copies in time from {}: check that they can reach its --advertise address {}. Their logs say more",
-                    server.id,
-                    from.join(", "),
-                    server.address
-                )
-            })
-        };
-        servers.iter().filter(is_stuck).filter_map(hint).collect()
-    }
-}
-
-/// Returns advice about a failed disk. It must hold even if several disks fail.
-fn hint_of_failed(server: &ServerStatus) -> String {
-    let ServerStatus { id, address, primary, backup, .. } = server;
-    let then = match primary + backup {
-        0 => "If it fails again, start it with an empty folder on another disk: one server at a time, and keep the old folder \
-             until all slots have all copies"
-            .to_owned(),
-        count => format!(
-            "Do not replace the disk: {count} slots have no other complete copy"
-        ),
-    };
-    format!(
-        "a write to the disk of {id} ({address}) failed: start the server again on the same folder, and it reads its data back. {then}"
-    )
 }
 
 /// What a server holds. Used while counting.
@@ -811,33 +402,6 @@ struct Held {
     bytes: u64,
     /// Operations a minute, as primary.
     rate: u64,
-}
-
-/// The copies that a server gets. Used while counting.
-#[derive(Default)]
-struct Copies {
-    done: usize,
-    hand_overs: usize,
-    /// Slots and bytes, by the server that sends them.
-    from: BTreeMap<ServerId, (usize, u64)>,
-}
-
-impl Copies {
-    fn into_move(self, to: ServerId) -> Move {
-        let from: Vec<_> = self
-            .from
-            .into_iter()
-            .map(|(server, (slots, bytes))| Source { server, slots, bytes })
-            .collect();
-        Move {
-            to,
-            done: self.done,
-            to_do: from.iter().map(|source| source.slots).sum(),
-            bytes_to_do: from.iter().map(|source| source.bytes).sum(),
-            hand_overs: self.hand_overs,
-            from,
-        }
-    }
 }
 
 /// Returns how many slots each server on the ring owns.

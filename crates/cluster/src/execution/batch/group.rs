@@ -23,6 +23,7 @@ use crate::router::{Grouped, Rest, TryOutcome};
 use crate::txn::{Gathered, Plan, Transaction};
 use crate::types::{Bytes, SlotId, Time};
 use crate::update::Records;
+use crate::write::Durability;
 
 /// No member begins when a run has taken this long, because other servers wait for its keys.
 const RUN_MAX: Duration = Duration::from_millis(250);
@@ -123,7 +124,9 @@ impl<C> Group<C> {
         if !mutant!("a member whose blocked client has gone") {
             self.remove_members(Rest::Abandoned, |state| state.member.is_abandoned());
         }
+        let durabilities = self.members().map(|state| state.footprint.durability);
         let mut all = Gathered {
+            durability: durabilities.reduce(Durability::shared_with).unwrap_or_default(),
             connection_count: self.connections.len(),
             has_blocked_client: self.connections.iter().any(|joined| joined.is_blocked),
             ..Gathered::default()

@@ -9,6 +9,7 @@ use crate::router::Rest;
 use crate::txn::Plan;
 use crate::types::{Bytes, SlotId};
 use crate::update::Records;
+use crate::write::Durability;
 
 /// The time of an attempt's runs, in microseconds since 1970.
 #[derive(Clone, Copy, Debug)]
@@ -50,6 +51,7 @@ pub struct Footprint {
     pub(super) outlined: Vec<Bytes>,
     /// Whether it needs no values.
     pub(super) is_blind: bool,
+    pub(super) durability: Durability,
 }
 
 impl Footprint {
@@ -65,6 +67,7 @@ impl Footprint {
             predicted: history.get(kind),
             outlined: plan.outline_keys,
             is_blind: plan.is_blind,
+            durability: plan.durability,
         }
     }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use foldhash::fast::{FixedState, RandomState};
 use hashbrown::HashMap;
+use names::token_of;
 use smallvec::SmallVec;
 
 use super::member::ConnectionMembers;
@@ -20,10 +21,13 @@ use crate::types::{Bytes, Time};
 pub const MEMBER_COUNT_MAX: usize = 512;
 const MEMBERS_LEN_MAX: usize = 1 << 20;
 
+/// With so many members a group is worth a commit, even if nobody joins it.
+const AMPLE_MEMBER_COUNT: usize = 8;
+
 /// Most hot keys that are remembered. The busy ones are back after one group.
 const HOT_COUNT_MAX: usize = 1024;
 
-/// How long a key counts as one that groups lock together with others: many turns of a slow disk.
+/// How long a key counts as one whose groups need votes: many turns of a slow disk.
 const SPANNED_FOR: Duration = Duration::from_secs(1);
 
 /// Names a group, or the requests of a connection that run without a group.
@@ -78,7 +82,7 @@ pub struct Registry<C> {
     /// The keys for which connections have met. Their requests begin a group even if they find
     /// nothing under way, or the first of many clients would have a commit to itself.
     hot: BTreeSet<KeyHash>,
-    /// When each key was last shared in a group that had other keys too.
+    /// When each key was last shared in a group that had keys of several slots.
     spanned_at: BTreeMap<KeyHash, Time>,
 }
 
@@ -145,7 +149,12 @@ impl<C> Registry<C> {
         let (id, lead) = match related.find(|id| self.entries.get(id).is_some_and(has_room)) {
             Some(id) => (id, None),
             None => {
-                let lead = self.begin_group(&keys);
+                let mut lead = self.begin_group(&keys);
+                // A commit without votes frees its locks when it is appended. So a group that
+                // need not wait for members runs while its predecessor is synced (R148).
+                if joined.members.len() >= AMPLE_MEMBER_COUNT && !spans_slots(&keys) {
+                    lead.must_wait = false;
+                }
                 (lead.id, Some(lead))
             }
         };
@@ -204,7 +213,7 @@ impl<C> Registry<C> {
         if self.spanned_at.len() >= HOT_COUNT_MAX {
             self.spanned_at.clear();
         }
-        if keys.first() != keys.last() {
+        if spans_slots(keys.chunk_by(|a, b| a == b).filter_map(|uses| uses.first().copied())) {
             for shared in keys.chunk_by(|a, b| a == b).filter_map(|uses| uses.get(1)) {
                 self.spanned_at.insert(self.hash(shared), now);
             }
@@ -266,6 +275,13 @@ impl<C> Registry<C> {
         let Some(entry) = self.entries.get_mut(&id) else { unreachable!("its keys end with it") };
         entry
     }
+}
+
+/// Returns whether the keys lie in several slots, so that their group needs votes. The keys of a
+/// pinned database or of one tag do not.
+fn spans_slots<'k>(keys: impl IntoIterator<Item = &'k Bytes>) -> bool {
+    let mut slots = keys.into_iter().map(|key| token_of(key).slot());
+    slots.next().is_some_and(|first| slots.any(|slot| slot != first))
 }
 
 /// Returns the key that most connections have: `present` if that is one, and otherwise the lowest. So

@@ -1,10 +1,13 @@
-//! What a server does for a recorder, and for a backup of one moment. [`crate::history`] has the
-//! requests.
+//! Lets a recorder or a backup copy all slots as they were at one *moment*, although each primary
+//! commits by itself. A moment is the commit points of all slots at one instant (R128). A
+//! *recorder* takes one every few seconds, and saves the records since the last. This module is a
+//! server's part. [`crate::history`] has the requests.
 //!
 //! | file | what it does |
 //! |---|---|
-//! | this one | tells the requests apart, and admits reads |
-//! | `pauses` | stops commits for a moment, and reports the slots that have stood still |
+//! | this one | dispatches the requests, and checks whether a read can be served |
+//! | `pauses` | stops commits for a moment, and reports which slots have not changed meanwhile |
+//! | `moves` | lets moves wait until the next try of a moment |
 //! | `recorder` | remembers the recorder's positions, and holds the tombstone floors there |
 //!
 //! **Owns** `History`, which is only in memory.
@@ -12,9 +15,11 @@
 //! **May call** `replication/` for commit points, `requests/` for leases, and `txn/` for the
 //! committed attempts.
 
+mod moves;
 mod pauses;
 mod recorder;
 
+use moves::MovesWait;
 use pauses::Pause;
 use recorder::Recorder;
 
@@ -22,7 +27,7 @@ use super::server_machine::Server;
 use crate::event::Action;
 use crate::history::moment::is_lost;
 use crate::history::{
-    Answer, ChainEnd, Job, Limits, Range, Read, Refusal, Reply, Request, SourceId, Status,
+    Answer, ChainEnd, Job, Limits, MomentId, Range, Read, Refusal, Reply, Request, SourceId, Status,
 };
 use crate::map::feature::Feature;
 use crate::map::slot_set::SlotSet;
@@ -35,19 +40,25 @@ pub(crate) struct History {
     limits: Limits,
     /// The moments that wait for their release.
     pauses: Vec<Pause>,
-    /// Whether one of them stops commits.
+    /// Whether one of `pauses` stops commits now.
     is_paused: bool,
+    /// The last moment that has stopped early replies (R146), and when they resume if the moment is
+    /// not released.
+    hold: Option<(MomentId, Time)>,
     /// The slots that may have something to commit when the pause ends.
     waiting: SlotSet,
+    /// How long this server's moves wait for the next try of a moment.
+    moves_wait: MovesWait,
     /// Since when the storage keeps the records of a moment.
     kept_since: Option<Time>,
     recorder: Option<Recorder>,
+    /// What a recorder has last told this server.
     status: Status,
 }
 
 #[doc(hidden)]
 impl Server {
-    /// Sets the most that this server does for a recorder.
+    /// Sets the limits on what this server keeps for a recorder, and for how long.
     pub fn limit_history(&mut self, limits: Limits) {
         self.history.limits = limits;
     }
@@ -58,8 +69,14 @@ impl Server {
         self.history.status
     }
 
-    /// Returns the name of this server's store, if it can take a moment or take part in one.
-    /// `cluster` is the cluster's id.
+    /// Returns whether a moment keeps this server from committing.
+    #[must_use]
+    pub fn is_paused(&self) -> bool {
+        self.history.is_paused()
+    }
+
+    /// Returns the id by which a recorder recognises this cluster or standalone server, if this
+    /// server can take a moment or take part in one. `cluster` is the cluster's id.
     ///
     /// # Errors
     /// The format level is too low, or the server is starting or has stopped.
@@ -91,6 +108,7 @@ impl Server {
             Request::Pause(take) => {
                 self.pause(now, take, storage).map(|()| Answer::Now(Reply::Done))
             }
+            Request::HoldReplies(id) => Ok(Answer::Now(self.hold_early_replies(now, id))),
             Request::Release(id) => {
                 let report = self.release(now, id).ok_or(Refusal::Void)?;
                 self.step_all(now, [], storage, actions);
@@ -105,13 +123,15 @@ impl Server {
 }
 
 impl Server {
-    /// Ends the pauses and frees the records whose time is over.
+    /// Ends overdue pauses, and frees what is kept for a recorder that is slow or silent.
     pub(super) fn tick_history(&mut self, now: Time, storage: &mut dyn Storage) {
         self.end_overdue_pauses(now);
         self.forget_silent_recorder(now, storage);
     }
 
-    /// Checks that a reader's chain goes on (R133), and finds the ranges that this server lacks.
+    /// Finds the ranges of a read that this server cannot serve. Refuses the read if it is for
+    /// another source, or if a slot may have lost committed records since the reader's position:
+    /// the reader's chain of files cannot be continued then (R133).
     fn admit_read(&self, now: Time, source: SourceId, read: Read) -> Result<Job, Refusal> {
         if read.source != source {
             return Err(Refusal::ChainEnded(ChainEnd::OtherSource));
@@ -121,8 +141,13 @@ impl Server {
             if is_lost(epoch, self.map.slot(slot).marks.lost_in) {
                 return Err(Refusal::ChainEnded(ChainEnd::LostRecords(slot)));
             }
-            // A former primary still has its moment. Only a member vouches for all older records.
-            let has_range = self.replica(slot).is_some_and(|it| it.commit_point() >= upto);
+            // A former primary still has the records that it has kept for a moment. But a base,
+            // which is read without a moment, needs a member that may serve reads.
+            let has_range = self.local_slot(slot).is_some_and(|it| it.commit_point() >= upto);
+            // After a restart with damage, a copy may lack records below its commit point (R81).
+            let has_range = has_range
+                && (!self.is_unverified(slot)
+                    || mutant!("an increment read from an unverified copy"));
             if !has_range || read.moment.is_none() && self.may_read(slot, now).is_err() {
                 unreadable.insert(slot);
             }

@@ -1,14 +1,17 @@
-//! A primary's part of a moment: it notes its commit points, and stops committing until the release
-//! (R128). Appends, replication and syncs go on.
+//! Makes the commit points of all primaries belong to one instant. Each primary notes its commit
+//! points, and stops committing until the moment's release (R128). Appends, replication and syncs
+//! go on.
 //!
-//! The pause only gives progress. What makes a slot count is the check at the release: its epoch and
-//! commit point are still the same, and its leases hold.
+//! Correctness does not depend on the pause, which only lets a moment succeed under load. A slot's
+//! point is valid if it passes the check at the release: its epoch and commit point are unchanged,
+//! no later write was answered early, and its leases hold.
 
 use std::time::Duration;
 
 use super::History;
-use crate::history::{Kept, MomentId, PAUSE_MAX, Refusal, Report, SlotPoint, Take};
-use crate::server::replication::{Phase, Replica};
+use crate::history::moment::HOLD_MAX;
+use crate::history::{Kept, MomentId, PAUSE_MAX, Refusal, Reply, Report, SlotPoint, Take};
+use crate::server::replication::{LocalSlot, Phase};
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
 use crate::types::{SlotId, Time};
@@ -16,7 +19,8 @@ use crate::types::{SlotId, Time};
 /// The interval of ticks. A pause ends at the last tick before its limit.
 const TICK: Duration = Duration::from_millis(10);
 
-/// How long a moment waits for its release after the pause. Its taker waits no longer.
+/// How long a moment waits for its release after the pause. The server that takes the moment has
+/// stopped waiting by then.
 const RELEASE_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The most moments that wait for their release. A further one pushes out the oldest.
@@ -26,7 +30,7 @@ const PAUSE_COUNT_MAX: usize = 4;
 #[derive(Debug)]
 pub(super) struct Pause {
     id: MomentId,
-    /// When commits go on by themselves.
+    /// When commits resume even without a release.
     until: Time,
     report: Report,
 }
@@ -38,6 +42,16 @@ impl History {
         self.is_paused
     }
 
+    /// Returns whether relaxed writes wait for their commit now (R146).
+    pub(crate) fn holds_early_replies(&self, now: Time) -> bool {
+        self.is_paused || self.hold.is_some_and(|(_, until)| now < until)
+    }
+
+    /// Returns whether primaries request no move now, so that the next try of a moment succeeds.
+    pub(crate) fn delays_moves(&self, now: Time) -> bool {
+        self.moves_wait.lasts_at(now)
+    }
+
     /// Notes that a slot's commit waits for the end of the pause.
     pub(crate) fn defer_commit(&mut self, slot: SlotId) {
         self.waiting.insert(slot);
@@ -45,6 +59,20 @@ impl History {
 }
 
 impl Server {
+    /// Stops answering relaxed writes before their commit, until a moment's release or a timeout
+    /// (R146). The reply says whether all writes that were answered early are committed.
+    pub(super) fn hold_early_replies(&mut self, now: Time, id: MomentId) -> Reply {
+        if self.history.hold.is_none_or(|(held, _)| held != id) {
+            // The pause begins within `HOLD_MAX`. The second `HOLD_MAX` allows for the delay of the
+            // request to pause.
+            self.history.hold = Some((id, now + 2 * HOLD_MAX));
+        }
+        match self.early_reply_points().next() {
+            Some(_) => Reply::Uncommitted,
+            None => Reply::Committed,
+        }
+    }
+
     /// Notes the commit points of the slots that this server leads, and stops committing.
     pub(super) fn pause(
         &mut self,
@@ -59,7 +87,7 @@ impl Server {
             self.history.admit_recorder(now, recorder)?;
         }
         let slots: Vec<SlotPoint> =
-            self.replicas.iter().filter_map(|it| self.point_of(it)).collect();
+            self.local_slots.iter().filter_map(|it| self.point_of(it)).collect();
         if let Some(recorder) = take.recorder {
             let kept = slots.iter().map(|point| Kept {
                 slot: point.slot,
@@ -72,8 +100,9 @@ impl Server {
             self.history.kept_since = Some(now);
         }
 
-        // The commits are noted now. At the release, one may be forgotten because of a resolution
-        // that follows the moment (R129).
+        // The committed transactions are noted now, not at the release. By then a primary that was
+        // released earlier may have resolved its vote, and the home slot may have forgotten the
+        // commit (R129).
         let committed = self.committed_attempts();
         let report = Report { version: self.version(), forms: self.map.forms(), slots, committed };
 
@@ -85,25 +114,28 @@ impl Server {
         }
         self.history.pauses.push(Pause { id: take.id, until, report });
         self.history.is_paused |= until > now;
+        self.history.moves_wait.begin(now);
         Ok(())
     }
 
     /// Returns a slot's point, if this server is its primary and has reconciled it.
-    fn point_of(&self, replica: &Replica) -> Option<SlotPoint> {
-        replica.primary().filter(|primary| primary.phase() != Phase::Reconciling)?;
+    fn point_of(&self, local: &LocalSlot) -> Option<SlotPoint> {
+        local.primary().filter(|primary| primary.phase() != Phase::Reconciling)?;
         Some(SlotPoint {
-            slot: replica.slot(),
+            slot: local.slot(),
             primary: self.me(),
-            epoch: replica.epoch(),
-            commit: replica.commit_point(),
-            lost_in: self.map.slot(replica.slot()).marks.lost_in,
-            has_votes: replica.has_votes(),
+            epoch: local.epoch(),
+            commit: local.commit_point(),
+            lost_in: self.map.slot(local.slot()).marks.lost_in,
+            has_votes: local.has_votes(),
             is_exact: true,
         })
     }
 
-    /// Ends a moment's pause, and returns this server's part of it.
+    /// Ends a moment's pause, and returns this server's part of the moment. Returns `None` if the
+    /// moment is unknown or has expired.
     pub(super) fn release(&mut self, now: Time, id: MomentId) -> Option<Report> {
+        self.history.hold.take_if(|(held, _)| *held == id);
         let index = self.history.pauses.iter().position(|pause| pause.id == id)?;
         let mut report = self.history.pauses.remove(index).report;
         if !self.config.is_standalone {
@@ -115,18 +147,21 @@ impl Server {
         Some(report)
     }
 
-    /// Returns whether nobody has committed in a slot since its point was noted. Leases in the same
-    /// epoch prove that no other server has become its primary (R13).
+    /// Returns whether nobody has committed in a slot since its point was noted, and no later write
+    /// was answered early (R146). Leases in the same epoch prove that no other server has become its
+    /// primary (R13).
     fn has_stood_still(&self, point: &SlotPoint, now: Time) -> bool {
-        let Some(replica) = self.replica(point.slot) else { return false };
-        replica.epoch() == point.epoch
-            && (replica.commit_point() == point.commit
+        let Some(local) = self.local_slot(point.slot) else { return false };
+        local.epoch() == point.epoch
+            && (local.commit_point() == point.commit
                 || mutant!("a slot that counts after its pause"))
+            && (!local.has_early_replies() || mutant!("a moment before the reply points"))
             && (self.may_read(point.slot, now).is_ok()
                 || mutant!("a slot that counts without leases"))
     }
 
-    /// Lets commits go on if no pause lasts until the next tick.
+    /// Forgets the moments whose release is overdue, and resumes commits unless a pause lasts until
+    /// the next tick.
     pub(super) fn end_overdue_pauses(&mut self, now: Time) {
         let history = &mut self.history;
         history.pauses.retain(|pause| now < pause.until + RELEASE_WAIT_MAX);

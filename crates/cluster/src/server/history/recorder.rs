@@ -1,4 +1,5 @@
-//! What a server knows of the recorder: who it is, and how far it has each slot on its disk.
+//! Keeps a recorder from missing deletes. For that a server remembers the recorder's *position* in
+//! each slot: the lsn up to which the recorder has the slot on its disk.
 //!
 //! A primary keeps the tombstones above that position, within limits (R132). Replicas hear of the
 //! positions too, so a failover changes nothing.
@@ -12,11 +13,11 @@ use crate::types::{Lsn, SlotId, Time};
 #[derive(Debug)]
 pub(super) struct Recorder {
     id: RecorderId,
-    /// When it has last told its positions.
+    /// When the recorder last reported its positions.
     heard_at: Time,
-    /// Whether the storage lists changes for it.
+    /// Whether the storage lists changes for the recorder.
     is_followed: bool,
-    /// By the slots' numbers.
+    /// The recorder's position in each slot, by the slot's number.
     holds: Vec<Hold>,
 }
 
@@ -43,7 +44,7 @@ impl History {
         self.recorder.as_ref()?.holds.get(usize::from(slot.index())).copied()
     }
 
-    /// Returns a recorder's position in a slot, or zero if it has told none.
+    /// Returns a recorder's position in a slot, or zero if it has reported none.
     pub(super) fn position(&self, id: RecorderId, slot: SlotId) -> Lsn {
         let is_known = self.recorder.as_ref().is_some_and(|recorder| recorder.id == id);
         self.hold(slot).filter(|_| is_known).map_or(Lsn(0), |hold| hold.position)
@@ -77,7 +78,7 @@ impl History {
 }
 
 impl Server {
-    /// Takes a recorder's positions, and ends its moment.
+    /// Notes the positions that a recorder has stored, and frees the records kept for its moment.
     pub(super) fn note_stored(
         &mut self,
         now: Time,
@@ -85,16 +86,19 @@ impl Server {
         storage: &mut dyn Storage,
     ) -> Result<Job, Refusal> {
         self.history.admit_recorder(now, stored.recorder)?;
-        let holds = self.replicas.iter().zip(&stored.positions).map(|(replica, position)| {
-            let is_behind = position.lsn < replica.commit_point();
+        let holds = self.local_slots.iter().zip(&stored.positions).map(|(local, position)| {
+            let is_behind = position.lsn < local.commit_point();
             let is_stuck = |old: &Hold| is_behind && old.position == position.lsn;
             let new = Hold { position: position.lsn, advanced_at: now };
-            self.history.hold(replica.slot()).filter(is_stuck).unwrap_or(new)
+            self.history.hold(local.slot()).filter(is_stuck).unwrap_or(new)
         });
         let holds: Vec<Hold> = holds.collect();
         let positions = holds.iter().map(|hold| hold.position).collect();
         let Stored { recorder: id, restorable_at_ms, chain_ended_at_ms, .. } = *stored;
         self.history.recorder = Some(Recorder { id, heard_at: now, is_followed: true, holds });
+        if restorable_at_ms != self.history.status.restorable_at_ms {
+            self.history.moves_wait.end();
+        }
         self.history.status = Status { restorable_at_ms, chain_ended_at_ms };
         self.history.kept_since = None;
         storage.end_moment();
@@ -112,7 +116,8 @@ impl Server {
         }
         let silent = history.recorder.as_mut().filter(|it| is_over(it.heard_at));
         let was_followed = silent.is_some_and(|it| std::mem::take(&mut it.is_followed));
-        // The reads of an increment begin lists too, also if no position was told.
+        // Reading an increment also starts lists of changes, even if the recorder has never
+        // reported a position.
         if is_moment_over || was_followed {
             storage.stop_following();
         }

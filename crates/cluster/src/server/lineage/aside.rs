@@ -1,14 +1,17 @@
-//! Has the host set the server's files aside, before a copy that has lost is dropped (R103).
+//! Saves a copy before it is dropped because its writes conflict with those that the slot keeps.
+//! The copy may have acknowledged writes, so the host first *sets it aside*: it links all of the
+//! server's files into a new folder, which only an operator deletes (R103).
 //!
 //! ```text
-//! marked wrong ──▶ no role ──▶ files set aside ──▶ copy dropped ──▶ reported ──▶ learner
-//! replaced by another history ──▶ files set aside ──▶ begins anew as a learner, or is surplus
+//! marked wrong by an operator ─▶ leaves the slot ─▶ set aside ─▶ dropped ─▶ the ECS is told
+//! not a member, with writes that the slot has given up ─▶ set aside ─▶ copied anew, or dropped
 //! ```
 //!
 //! The map shows both causes until the copy is gone, so a crash at any step only repeats steps.
 //!
-//! The slots of one incident lose their copies one after another. A folder has all of the server's
-//! files, so it also serves for the later ones, if they have taken no write since it was made.
+//! One failure can cost a server many copies in a row. A folder has all of the server's files, so
+//! it is reused for slots that have taken no write since, for ten minutes or until a restart. A
+//! copy that is marked wrong always gets a new folder.
 
 use std::time::Duration;
 
@@ -16,7 +19,7 @@ use super::notice::Notice;
 use super::standing::CopyStanding;
 use crate::event::Action;
 use crate::map::marks::CopyState;
-use crate::server::replication::Replica;
+use crate::server::replication::LocalSlot;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::types::{Lsn, SlotId, Time};
@@ -24,11 +27,11 @@ use crate::types::{Lsn, SlotId, Time};
 /// How long to wait after the host has failed to set the files aside. Each failure is logged.
 const RETRY_EVERY: Duration = Duration::from_secs(5);
 
-/// How long a folder serves for further slots. The servers of an incident return within minutes.
+/// How long a folder is reused for further slots. The servers of an incident return within minutes.
 /// Later the operator may have deleted the folder.
 const INCIDENT_MAX: Duration = Duration::from_secs(600);
 
-/// The folders that one server has asked for.
+/// One server's requests to set its files aside.
 #[derive(Debug, Default)]
 pub(super) struct Aside {
     /// The folder that the host is making, and the slots that wait for it.
@@ -39,7 +42,7 @@ pub(super) struct Aside {
     retry_at: Time,
 }
 
-/// What a folder aside has.
+/// What a folder of files that were set aside holds of each slot.
 #[derive(Debug)]
 struct Folder {
     requested_at: Time,
@@ -48,36 +51,36 @@ struct Folder {
 }
 
 impl Folder {
-    /// Returns whether the folder has a copy as it is now.
-    fn has(&self, replica: &Replica, storage: &dyn Storage) -> bool {
-        let kept = self.last_records.get(usize::from(replica.slot().index()));
-        kept == Some(&newest_record(replica, storage))
+    /// Returns whether the folder is up to date for this copy: its newest record is unchanged.
+    fn has(&self, local: &LocalSlot, storage: &dyn Storage) -> bool {
+        let kept = self.last_records.get(usize::from(local.slot().index()));
+        kept == Some(&newest_record(local, storage))
     }
 }
 
-fn newest_record(replica: &Replica, storage: &dyn Storage) -> Lsn {
-    if !replica.is_stored() {
+fn newest_record(local: &LocalSlot, storage: &dyn Storage) -> Lsn {
+    if !local.is_stored() {
         return Lsn(0);
     }
-    replica.pending.last().unwrap_or_default().max(storage.highest_published(replica.slot()))
+    local.pending.last().unwrap_or_default().max(storage.highest_published(local.slot()))
 }
 
 impl Server {
-    /// Has these copies set aside, by the folder of their incident or by a new one.
+    /// Sets these copies aside, in the folder of their incident or in a new one.
     pub(super) fn set_aside(&mut self, mut slots: Vec<SlotId>, cx: &mut Context<'_>) {
         self.lineage.aside.newest.take_if(|it| cx.now.since(it.requested_at) >= INCIDENT_MAX);
-        // An operator who discards a copy may have deleted the folder just before.
+        // A copy marked wrong gets a new folder: the operator may just have deleted the last one.
         slots.retain(|slot| self.is_wrong(*slot) || !self.use_newest_folder(*slot, cx.storage));
         if slots.is_empty() {
             return;
         }
         self.watch_waits(cx.now);
-        // The slots that are about to follow can share the folder.
+        // Wait until this server has left the slots that it asked to leave, so they share a folder.
         let is_ready = self.lineage.aside.requested.is_none()
             && !self.membership.has_resignations()
             && cx.now >= self.lineage.aside.retry_at;
         if is_ready {
-            let last_records = self.replicas.iter().map(|it| newest_record(it, cx.storage));
+            let last_records = self.local_slots.iter().map(|it| newest_record(it, cx.storage));
             let folder = Folder { requested_at: cx.now, last_records: last_records.collect() };
             self.lineage.aside.requested = Some((folder, slots));
             cx.actions.push(Action::SetAside);
@@ -95,15 +98,16 @@ impl Server {
         for slot in slots {
             self.use_newest_folder(slot, cx.storage);
         }
-        self.attend_marks(cx);
+        self.execute_verdicts(cx);
     }
 
-    /// Counts a copy as set aside if the newest folder has it. Returns whether it does.
+    /// Marks a copy as set aside if the newest folder is up to date for it. Returns whether the
+    /// folder is.
     fn use_newest_folder(&mut self, slot: SlotId, storage: &dyn Storage) -> bool {
-        let Some(replica) = self.replicas.get_mut(usize::from(slot.index())) else { return false };
-        let is_kept = self.lineage.aside.newest.as_ref().is_some_and(|it| it.has(replica, storage));
-        // An operator's recovery may have made this server a member again.
-        if is_kept && let CopyStanding::Outside { is_set_aside, .. } = &mut replica.standing {
+        let Some(local) = self.local_slots.get_mut(usize::from(slot.index())) else { return false };
+        let is_kept = self.lineage.aside.newest.as_ref().is_some_and(|it| it.has(local, storage));
+        // Mark only a non-member's copy: a recovery may have made this server a member meanwhile.
+        if is_kept && let CopyStanding::Outside { is_set_aside, .. } = &mut local.standing {
             *is_set_aside = true;
             self.lineage.waits.remove(&slot);
         }
@@ -119,14 +123,15 @@ impl Server {
         if slots.is_empty() {
             return;
         }
-        // Creating the slots makes their drop durable, before the ECS hears of it.
+        // `drop_slots` is durable only later, but `create` syncs it. So the ECS never hears of a
+        // drop that a crash can undo (R6).
         cx.storage.drop_slots(slots);
         cx.storage.create(slots);
         cx.actions.push(Action::Notice(Notice::Discarded(slots.len())));
         for slot in slots {
-            if let Some(replica) = self.replica_mut(*slot) {
-                replica.note_dropped();
-                replica.note_created();
+            if let Some(local) = self.local_slot_mut(*slot) {
+                local.note_dropped();
+                local.note_created();
             }
         }
     }

@@ -1,5 +1,6 @@
-//! Remembers the results of comparing replicas with their primaries until the map shows them, and
-//! compares differing replicas again (R102).
+//! Gets a replica that differs from its primary marked in the map, and unmarked when it is equal
+//! again (R102). The result of a comparison is remembered until the map shows it, and differing
+//! replicas are compared again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +26,7 @@ pub(super) struct Comparisons {
 
 #[derive(Clone, Copy, Debug)]
 struct Comparison {
-    /// The primary's term. The result says nothing about another primary.
+    /// The primary's term. The result is valid only in this term.
     term: Epoch,
     is_equal: bool,
 }

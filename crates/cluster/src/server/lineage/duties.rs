@@ -1,4 +1,6 @@
-//! Executes the verdicts on this server's copies, and answers the other mechanisms' questions by them.
+//! Acts on what `verdict` decides about this server's copies: it sends requests to the ECS, sets
+//! copies aside, and drops them. Other modules call this one to find out whether a verdict makes
+//! them wait.
 //!
 //! A slot is *due* when something has happened that may change its verdict. It stays due, and its
 //! request is repeated, until the map shows the result.
@@ -25,24 +27,30 @@ struct Findings {
 
 impl Server {
     /// Takes the next step in all slots that are due.
-    pub(crate) fn attend_marks(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn execute_verdicts(&mut self, cx: &mut Context<'_>) {
         if !self.has_copy_marks() || self.disk.has_failed() {
             return;
         }
         self.compare_differing_copies(cx.now);
+
+        // If one slot shows that a primary's disk is an old image, pending records in the other
+        // slots may be acknowledged writes that it has lost (R101). So find that out first.
         let due: Vec<SlotId> = self.lineage.due.iter().collect();
         let other_slots = if due.iter().any(|slot| self.shows_old_disk(*slot, cx)) {
             OtherSlots::ShowOldDisk
         } else {
             OtherSlots::ShowNothing
         };
+
+        // Request the change that each verdict asks for, and collect the copies to set aside or
+        // drop.
         let mut findings = Findings::default();
         let mut to_set_aside = Vec::new();
         let mut to_drop = Vec::new();
         for slot in due {
-            let Some(replica) = self.replica(slot) else { continue };
-            let epoch = replica.epoch();
-            let verdict = verdict(self.facts(replica, other_slots, cx));
+            let Some(local) = self.local_slot(slot) else { continue };
+            let epoch = local.epoch();
+            let verdict = verdict(self.facts(local, other_slots, cx));
             let change = match verdict {
                 Verdict::Outdated | Verdict::Resign => Change::Resign { slot, epoch },
                 Verdict::GiveWay => Change::GiveWay { slot, epoch },
@@ -55,7 +63,7 @@ impl Server {
                     to_drop.push(slot);
                     continue;
                 }
-                // A primary asks for checks at the end of its reconciliation.
+                // Nothing to request here. `may_begin_term` sends the request for checks.
                 Verdict::AskForChecks
                 | Verdict::Serve
                 | Verdict::Keep
@@ -66,7 +74,8 @@ impl Server {
                     continue;
                 }
             };
-            // The successor waits for no leases, so no replica may still serve reads (R21).
+            // The successor does not wait for leases to expire. So a primary gives way only after
+            // all its replicas have stopped serving reads (R21).
             let is_early = verdict == Verdict::GiveWay
                 && !mutant!("a primary gives way while its replicas read")
                 && !self.stop_all_reads(slot, cx);
@@ -74,6 +83,8 @@ impl Server {
                 findings.count(verdict, self.has_pending_beyond_log(slot));
             }
         }
+
+        // Do the disk work and the logging once for all slots.
         self.drop_wrong_copies(&to_drop, cx);
         self.set_aside(to_set_aside, cx);
         findings.report(cx);
@@ -83,26 +94,27 @@ impl Server {
     /// Returns whether this server's unchecked copy has a committed record that the primary lacks.
     /// A copy that was ahead before a restart says nothing about the disks of today's primaries.
     fn shows_old_disk(&self, slot: SlotId, cx: &Context<'_>) -> bool {
-        let Some(replica) = self.replica(slot) else { return false };
+        let Some(local) = self.local_slot(slot) else { return false };
         self.map.slot(slot).marks.state_of(self.me()) == Some(CopyState::Unchecked)
-            && self.position_outside(replica, cx.storage) == Position::Beyond
+            && self.position_outside(local, cx.storage) == Position::Beyond
     }
 
     /// Returns the verdict on one copy, whatever the other slots show.
     fn verdict_of_copy(&self, slot: SlotId, cx: &Context<'_>) -> Verdict {
-        let Some(replica) = self.replica(slot) else { return Verdict::Keep };
-        verdict(self.facts(replica, OtherSlots::ShowNothing, cx))
+        let Some(local) = self.local_slot(slot) else { return Verdict::Keep };
+        verdict(self.facts(local, OtherSlots::ShowNothing, cx))
     }
 
     /// Returns whether this member lacks a committed record, and must leave the slot to the others.
     #[inline]
     pub(crate) fn is_outdated(&self, slot: SlotId, cx: &Context<'_>) -> bool {
         // Every record of a replica passes here, and a confirmed one is never outdated.
-        self.replica(slot).is_some_and(|it| matches!(it.standing, CopyStanding::Unconfirmed(_)))
+        self.local_slot(slot).is_some_and(|it| matches!(it.standing, CopyStanding::Unconfirmed(_)))
             && self.verdict_of_copy(slot, cx) == Verdict::Outdated
     }
 
-    /// Returns whether a copy that is no member's must stay as it is, until the files are set aside.
+    /// Returns whether a non-member's copy must stay unchanged until the files are set aside. If
+    /// so, the slot becomes due.
     pub(crate) fn awaits_folder_aside(&mut self, slot: SlotId, cx: &Context<'_>) -> bool {
         if !self.map.slot(slot).marks.concern_copies()
             || self.verdict_of_copy(slot, cx) != Verdict::SetAside
@@ -113,27 +125,28 @@ impl Server {
         true
     }
 
-    /// Returns whether this server must not ask for a member's removal yet, because it would be
-    /// left alone with an unconfirmed copy.
+    /// Returns whether this server must not ask for a member's removal yet, because this server
+    /// would be left alone with an unconfirmed copy. The wait ends with the rejoin grace.
     pub(crate) fn awaits_return_of(
         &self,
         slot: SlotId,
         member: ServerId,
         cx: &Context<'_>,
     ) -> bool {
-        let Some(replica) = self.replica(slot) else { return false };
-        if replica.standing.is_confirmed() {
+        let Some(local) = self.local_slot(slot) else { return false };
+        if local.standing.is_confirmed() {
             return false;
         }
         let others = self.others(slot, Some(member), cx.now);
-        self.member_facts(replica, others, cx).wait_for_members().is_some()
+        self.member_facts(local, others, cx).wait_for_members().is_some()
     }
 
-    /// Returns the change by which this primary has a failed replica removed. The ECS forgets a copy
-    /// that the slot can do without, unless it is told that the others may all be old.
+    /// Returns the request with which this primary has a failed replica removed. After `Remove` the
+    /// ECS forgets the replica's copy if the slot can do without it. `Exclude` tells the ECS that
+    /// the remaining copies may all be old, so that it remembers the removed one.
     pub(crate) fn removal_of(&self, slot: SlotId, member: ServerId) -> Change {
         let epoch = self.map.slot(slot).epoch;
-        let is_confirmed = self.replica(slot).is_some_and(|it| it.standing.is_confirmed());
+        let is_confirmed = self.local_slot(slot).is_some_and(|it| it.standing.is_confirmed());
         if self.has_copy_marks() && (!is_confirmed || self.is_unverified(slot)) {
             Change::Exclude { slot, epoch, member }
         } else {
@@ -146,14 +159,14 @@ impl Server {
         if !self.has_copy_marks() {
             return true;
         }
-        let Some(replica) = self.replica_mut(slot) else { return false };
-        let CopyStanding::Unconfirmed(member) = &mut replica.standing else { return true };
+        let Some(local) = self.local_slot_mut(slot) else { return false };
+        let CopyStanding::Unconfirmed(member) = &mut local.standing else { return true };
         member.is_reconciled = true;
         match self.verdict_of_copy(slot, cx) {
             Verdict::Serve => return true,
             Verdict::AskForChecks => {
-                let Some(replica) = self.replica(slot) else { return false };
-                let lsn = self.log_end_for_checks(replica, cx.storage);
+                let Some(local) = self.local_slot(slot) else { return false };
+                let lsn = self.log_end_for_checks(local, cx.storage);
                 self.ask_for_checks(slot, LogEnd { lsn, is_unproven: false }, cx.now);
             }
             Verdict::Wait(_) => {}
@@ -162,7 +175,7 @@ impl Server {
         false
     }
 
-    /// Requests that the copies which a slot has lost are checked against this primary's log.
+    /// Asks the ECS to have the copies of removed members checked against this primary's log.
     pub(super) fn ask_for_checks(&mut self, slot: SlotId, log_end: LogEnd, now: Time) {
         let epoch = self.map.slot(slot).epoch;
         self.ask_once(slot, Change::AskForChecks { slot, epoch, log_end }, now);

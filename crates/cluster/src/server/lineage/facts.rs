@@ -1,4 +1,5 @@
-//! Reduces a copy, its standing and its slot in the map to the facts on which `verdict` decides.
+//! Reduces a copy, its standing and its slot in the map to a few facts. `verdict` decides on these
+//! alone, so tests can try all their combinations.
 
 use std::cmp::Ordering;
 
@@ -7,7 +8,7 @@ use super::verdict::{Contents, Facts, Marked, Member, Others, Outsider, Position
 use crate::map::feature::Feature;
 use crate::map::listed::Standing;
 use crate::map::marks::{CopyState, LogEnd, Mark};
-use crate::server::replication::Replica;
+use crate::server::replication::LocalSlot;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::types::{Epoch, Lsn, ServerId, SlotId, Time};
@@ -16,7 +17,8 @@ use crate::types::{Epoch, Lsn, ServerId, SlotId, Time};
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum OtherSlots {
     ShowNothing,
-    /// Some primary has lost acknowledged writes, so pending records may be more of them.
+    /// Some primary has lost acknowledged writes. Pending records that a primary lacks may then be
+    /// acknowledged writes too.
     ShowOldDisk,
 }
 
@@ -32,17 +34,17 @@ impl Server {
     /// Returns the facts about this server's copy of a slot.
     pub(super) fn facts(
         &self,
-        replica: &Replica,
+        local: &LocalSlot,
         other_slots: OtherSlots,
         cx: &Context<'_>,
     ) -> Facts {
-        let slot = replica.slot();
+        let slot = local.slot();
         if !self.map.slot(slot).is_member(self.me()) {
-            return Facts::Outsider(self.outsider_facts(replica, other_slots, cx.storage));
+            return Facts::Outsider(self.outsider_facts(local, other_slots, cx.storage));
         }
-        let member = self.member_facts(replica, self.others(slot, None, cx.now), cx);
-        if replica.primary().is_some() {
-            Facts::Primary(member, self.primary_facts(replica, cx.storage))
+        let member = self.member_facts(local, self.others(slot, None, cx.now), cx);
+        if local.primary().is_some() {
+            Facts::Primary(member, self.primary_facts(local, cx.storage))
         } else {
             Facts::Replica(member, self.last_comparison(slot))
         }
@@ -51,21 +53,21 @@ impl Server {
     /// Returns the facts about a member's copy, with these facts about the other members.
     pub(super) fn member_facts(
         &self,
-        replica: &Replica,
+        local: &LocalSlot,
         others: Others,
         cx: &Context<'_>,
     ) -> Member {
-        let unconfirmed = match replica.standing {
+        let unconfirmed = match local.standing {
             CopyStanding::Unconfirmed(member) if self.has_copy_marks() => Some(member),
             _ => None,
         };
         let grace = self.lineage.rejoin_grace();
         Member {
-            mark: self.marked(replica.slot()),
+            mark: self.marked(local.slot()),
             is_confirmed: unconfirmed.is_none(),
-            is_unfinished: replica.standing.extent() == Extent::Unfinished,
-            is_unverified: self.is_unverified(replica.slot()),
-            position: position(replica.whole_upto(cx.storage), replica.named_committed),
+            is_unfinished: local.standing.extent() == Extent::Unfinished,
+            is_unverified: self.is_unverified(local.slot()),
+            position: position(local.whole_upto(cx.storage), local.named_committed),
             others,
             has_met_member: unconfirmed.is_some_and(|member| member.has_met_member),
             is_in_rejoin_grace: unconfirmed
@@ -73,7 +75,8 @@ impl Server {
         }
     }
 
-    /// Returns the state of a slot's other members. The `accused` one does not count as heard.
+    /// Returns the state of a slot's other members. `accused`, whose removal the caller is
+    /// considering, is treated as silent.
     pub(super) fn others(&self, slot: SlotId, accused: Option<ServerId>, now: Time) -> Others {
         let is_heard = |id| Some(id) != accused && !self.is_missed(id, now);
         if self.other_members(slot).next().is_none() {
@@ -87,7 +90,8 @@ impl Server {
         }
     }
 
-    /// Returns whether a server is worth waiting for. One that is told to leave may never come back.
+    /// Returns whether a server is worth waiting for. One that is told to leave may never come
+    /// back.
     fn may_return(&self, id: ServerId) -> bool {
         self.map.servers().get(&id).is_some_and(|server| server.standing != Standing::Leaving)
     }
@@ -103,27 +107,28 @@ impl Server {
         }
     }
 
-    fn primary_facts(&self, replica: &Replica, storage: &dyn Storage) -> Primary {
-        let slot = replica.slot();
+    fn primary_facts(&self, local: &LocalSlot, storage: &dyn Storage) -> Primary {
+        let slot = local.slot();
         let listed = self.map.slot(slot);
         let marks = &listed.marks.copies;
         let awaits =
             |state| marks.iter().any(|mark| mark.state == state && self.may_return(mark.server));
         let has_copies_to_check = !marks.is_empty() && {
-            let lsn = self.log_end_for_checks(replica, storage);
+            let lsn = self.log_end_for_checks(local, storage);
             listed.has_copies_to_check(LogEnd { lsn, is_unproven: false })
         };
 
-        // The ECS chooses among the whole copies that are ahead, so each must cover this one.
+        // A *rival* is a copy that is ahead and has no holes. The ECS chooses the successor among
+        // the rivals, so each of them must have all of this primary's writes.
         let rivals = marks.iter().filter(|mark| mark.state == CopyState::Ahead && mark.is_whole());
-        let points = rivals.map(|mark| replica.last_old_write(mark));
+        let points = rivals.map(|mark| local.last_old_write(mark));
         let point = if mutant!("the latest point counts") { points.max() } else { points.min() };
-        let against_rival = point.map(|point| position(replica.last_write(storage), point));
+        let against_rival = point.map(|point| position(local.last_write(storage), point));
 
         let is_answered =
             !self.membership.is_resigning(slot) || mutant!("a term begun while giving way");
         Primary {
-            is_reconciled: matches!(replica.standing, CopyStanding::Unconfirmed(it) if it.is_reconciled),
+            is_reconciled: matches!(local.standing, CopyStanding::Unconfirmed(it) if it.is_reconciled),
             has_copies_to_check,
             awaits_unchecked_copy: awaits(CopyState::Unchecked),
             awaits_copy_ahead: awaits(CopyState::Ahead),
@@ -134,34 +139,37 @@ impl Server {
 
     fn outsider_facts(
         &self,
-        replica: &Replica,
+        local: &LocalSlot,
         other_slots: OtherSlots,
         storage: &dyn Storage,
     ) -> Outsider {
-        let slot = replica.slot();
+        let slot = local.slot();
         let marks = &self.map.slot(slot).marks;
         let mark = marks.of(self.me());
         let is_unverified = self.is_unverified(slot);
         let is_former_member = mark.is_some_and(Mark::is_whole);
-        let contents = if replica.describe_copy(storage).is_none() {
+
+        // Classify the copy by what it holds.
+        let contents = if local.describe_copy(storage).is_none() {
             Contents::Nothing
-        } else if replica.last_committed(storage) == Lsn(0) {
+        } else if local.last_committed(storage) == Lsn(0) {
             Contents::Uncommitted
         } else {
             Contents::Committed
         };
-        // A copy that has taken the slot over was removed once, so it may lack later writes too.
+        // A primary that has taken the slot over as a rival was itself removed once, so its log may
+        // lack later writes too.
         let is_successors_log = mark.is_some_and(|mark| mark.log_end < marks.replaced_in.lsn(0))
             && !mutant!("a successor's log makes pending records leftovers");
         let is_disk_old =
             other_slots == OtherSlots::ShowOldDisk && is_former_member && !is_unverified;
-        let commit = replica.commit_point();
+        let commit = local.commit_point();
         Outsider {
             mark: self.marked(slot),
             contents,
-            has_holes: !is_former_member || replica.standing.extent() == Extent::Unfinished,
+            has_holes: !is_former_member || local.standing.extent() == Extent::Unfinished,
             is_unverified,
-            position: self.position_outside(replica, storage),
+            position: self.position_outside(local, storage),
             has_pending_beyond: self.has_pending_beyond_log(slot),
             is_log_old: marks.has_two_histories() || is_successors_log || is_disk_old,
             is_log_unproven: mark.is_some_and(|mark| mark.is_log_unproven),
@@ -170,45 +178,48 @@ impl Server {
                 && commit < marks.replaced_in.lsn(0)
                 && !storage.is_empty(slot),
             is_set_aside: matches!(
-                replica.standing,
+                local.standing,
                 CopyStanding::Outside { is_set_aside: true, .. }
             ),
         }
     }
 
-    /// Returns where the committed records of a copy that is no member's end, against the log of a
-    /// restarted primary. A learner copies only committed records.
-    pub(super) fn position_outside(&self, replica: &Replica, storage: &dyn Storage) -> Position {
-        let listed = self.map.slot(replica.slot());
+    /// Compares the end of a non-member's committed records with the end of a restarted primary's
+    /// log. Records that were copied to a learner are included, because only committed ones are
+    /// copied.
+    pub(super) fn position_outside(&self, local: &LocalSlot, storage: &dyn Storage) -> Position {
+        let listed = self.map.slot(local.slot());
         if listed.marks.copies.is_empty() {
             return Position::Before;
         }
-        let committed = replica.last_committed(storage);
-        let copied = replica.last_copied(storage);
+        let committed = local.last_committed(storage);
+        let copied = local.last_copied(storage);
         let mark = listed.marks.of(self.me());
         if let Some(mark) = mark.filter(|mark| mark.awaits_report()) {
-            // What it has learned since the check came from the primary.
+            // Whatever the server has received as a learner since the check came from the primary.
             if mark.has_learned_since_check() {
                 return Position::Equal;
             }
             return position(committed.max(copied), mark.log_end);
         }
-        // Nobody asks about this copy, but the other copies' marks say where that log ended.
-        let has_lost_record = mark.is_none() && listed.marks.is_lost(committed)
-            || !replica.has_learned_from(listed.primary) && listed.marks.is_lost(copied);
+        // The ECS awaits no report on this copy, but the marks still say where the primary's log
+        // ended.
+        let is_lost = |lsn| listed.marks.is_lost(lsn, local.commit_point());
+        let has_lost_record = mark.is_none() && is_lost(committed)
+            || !local.has_learned_from(listed.primary) && is_lost(copied);
         if has_lost_record { Position::Beyond } else { Position::Before }
     }
 
     /// Returns whether this server's marked copy has a pending record beyond the primary's log.
     pub(super) fn has_pending_beyond_log(&self, slot: SlotId) -> bool {
         let Some(mark) = self.map.slot(slot).marks.of(self.me()) else { return false };
-        let Some(replica) = self.replica(slot) else { return false };
-        // Records of the checking primary's own term are no part of what it has lost.
-        replica.pending.last_between(mark.log_end, mark.checked_in.lsn(0)).is_some()
+        let Some(local) = self.local_slot(slot) else { return false };
+        // The primary that asked for the check cannot have lost records of its own term.
+        local.pending.last_between(mark.log_end, mark.checked_in.lsn(0)).is_some()
     }
 }
 
-impl Replica {
+impl LocalSlot {
     /// Returns the lsn up to which this member's copy has all records. A learner gets new records
     /// before old ones, so the pending records of a copy that may be unfinished prove nothing.
     pub(super) fn whole_upto(&self, storage: &dyn Storage) -> Lsn {
@@ -218,16 +229,17 @@ impl Replica {
         if may_have_holes { self.last_committed(storage) } else { self.log_end(storage) }
     }
 
-    /// Returns the highest lsn in this primary's copy that is no new write since a rival has parted.
+    /// Returns the boundary between this primary's old and new writes: a record with a higher lsn
+    /// was written after the rival's history diverged from this one.
     fn last_old_write(&self, rival: &Mark) -> Lsn {
         if rival.log_term > Epoch(0) {
-            // A new write is of the term that has named the point, or of a later one.
+            // A new write belongs to the term whose primary reported `log_end`, or to a later one.
             rival.log_term.lsn(0).max(rival.log_end)
         } else if self.standing.extent() == Extent::Unfinished {
             // Below level 8 the map lacks that term. These records came from another primary.
             Lsn(u64::MAX)
         } else {
-            // The point may leave out an unproven last record.
+            // `log_end` may be one too low: see `may_trust_unverified`.
             Lsn(rival.log_end.0 + 1)
         }
     }

@@ -1,6 +1,6 @@
 //! Keeps a copy with an old or a wrong history from replacing a good one (R100 to R103).
 //!
-//! A disk that was restored from an image looks whole, so its server cannot know by itself that it
+//! A disk that was restored from an image looks intact, so its server cannot know by itself that it
 //! lacks acknowledged writes. Only another copy can show that. Nothing here happens below format
 //! level 7.
 //!
@@ -14,7 +14,7 @@
 //! | `facts` | reduces a copy and its slot to booleans and small enums |
 //! | `verdict` | the one function that decides what becomes of a copy |
 //! | `duties` | executes the verdicts |
-//! | `committed` | tells members of each other's committed records, and where a log ends |
+//! | `committed` | finds the newest committed record, and the end of a primary's log |
 //! | `aside` | has the files set aside before a copy is dropped |
 //! | `comparisons` | remembers which replicas differ from their primaries |
 //! | `waits` | lists the copies that wait, for the status and the log |

@@ -1,4 +1,5 @@
-//! What a server has found out about its copies, for the host's log.
+//! The findings about a server's copies that its operator should see. The state machine writes no
+//! log, so it gives these notices to the host.
 
 use std::time::Duration;
 
@@ -10,8 +11,8 @@ use crate::types::{Bytes, SlotId};
 pub enum Notice {
     /// This server lacks committed records in so many slots, and resigns from them (R100).
     Outdated(usize),
-    /// This server serves some slots only when their other servers are back, or after this time
-    /// (R100).
+    /// This server does not serve some slots until their other servers are back, or until this much
+    /// time, the rejoin grace, has passed (R100).
     Waiting(Duration),
     /// This server's folder is from before it had finished copying so many slots. It does not serve
     /// them until their other servers are back, or are told to leave (R101).
@@ -19,7 +20,8 @@ pub enum Notice {
     /// In so many slots this server has committed records that the primary lacks (R101).
     Ahead(usize),
     /// In so many slots this server has pending records that a restarted primary lacks. They are
-    /// overwritten, although that primary's disk may be old (R101).
+    /// overwritten as unacknowledged writes, which they are unless that primary's disk is an old
+    /// image (R101).
     Leftovers(usize),
     /// This server gives so many slots to a server with a better history (R101, R103).
     GivingWay(usize),

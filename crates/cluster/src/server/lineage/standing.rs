@@ -1,4 +1,6 @@
-//! What a server knows of its copy of a slot: whether it may have holes, and who vouches for it.
+//! Tracks whether this server's copy of a slot can be trusted: whether it may have holes, and
+//! whether another copy has vouched for it. After a start the server cannot tell, because its disk
+//! may be an old image.
 //!
 //! ```text
 //!            ┌──the ECS lists a member──▶ Unconfirmed ──is accepted by a serving primary,
@@ -14,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::map::feature::Feature;
 use crate::map::listed::Slot;
 use crate::map::marks::{CopyState, Mark};
-use crate::server::replication::Replica;
+use crate::server::replication::LocalSlot;
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
 use crate::types::{Lsn, SlotId, Time};
@@ -24,10 +26,10 @@ use crate::types::{Lsn, SlotId, Time};
 pub(crate) enum CopyStanding {
     /// The server has not registered yet, so only its folder says anything.
     Started(Extent),
-    /// The server is no member. It may be the learner.
+    /// The server is not a member. It may be the learner.
     Outside {
         extent: Extent,
-        /// Whether a folder aside has the copy as it is now.
+        /// Whether the copy, as it is now, is saved in a folder that was set aside (R103).
         is_set_aside: bool,
     },
     /// The server is a member, and no other copy has vouched for its copy yet.
@@ -36,11 +38,12 @@ pub(crate) enum CopyStanding {
     Confirmed,
 }
 
-/// How far an unconfirmed member is with meeting the others.
+/// An unconfirmed member's progress in reconciling with the other members.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Unconfirmed {
     pub(super) extent: Extent,
-    /// When the server became a member. The rejoin grace begins then.
+    /// When the server became a member. The rejoin grace, the time for which it waits for absent
+    /// members, begins then.
     pub(super) since: Time,
     /// Whether a reconciliation with another member has begun.
     pub(super) has_met_member: bool,
@@ -48,29 +51,32 @@ pub(crate) struct Unconfirmed {
     pub(super) is_reconciled: bool,
 }
 
-/// Whether a copy may have holes. A learner gets new records before old ones, so an image from the
-/// middle of a copy has a log that seems to end where the primary's does.
+/// Whether a copy may have holes. A learner gets new records before old ones, so a disk image that
+/// was taken in the middle of a transfer has a log that seems to end where the primary's does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Extent {
-    /// The map in the folder lists the server as a member.
+    /// The copy has no holes. At a start, this means that the map in the data folder lists the
+    /// server as a member.
     Whole,
-    /// That map does not, but the server may have become a member without hearing of it. Its pending
-    /// records do not prove that it has the ones before them.
+    /// The map in the data folder does not list the server, but the server may have become a member
+    /// without hearing of it. Its pending records do not prove that it has the ones before them.
     Unlisted,
-    /// The copy cannot have been a member's. If the ECS says that it was, the folder is an image.
+    /// The copy is a learner's that cannot have been promoted yet. If the ECS lists the server as a
+    /// member all the same, the data folder is an old image.
     Unfinished,
 }
 
-/// A copy that was unfinished at a start. Finishing it raises its commit point, so the note of that
-/// needs no removal.
+/// A stored note that a copy was unfinished at a start. The note applies only while the copy has
+/// this commit point. Finishing the copy raises that point, so the note need not be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnfinishedCopy {
     slot: u16,
     commit: u64,
 }
 
-impl Replica {
-    /// Returns how this copy is noted if it is unfinished. Without pending records it has no holes.
+impl LocalSlot {
+    /// Returns the note to store if this copy is unfinished. A copy without pending records has no
+    /// holes, and needs no note.
     fn as_unfinished(&self) -> Option<UnfinishedCopy> {
         if self.pending.is_empty() {
             return None;
@@ -98,7 +104,7 @@ impl CopyStanding {
         }
     }
 
-    /// Notes that the copy was dropped, so that nothing of its past counts any more.
+    /// Notes that the copy was dropped, which resets what a non-member knew about it.
     pub(crate) fn note_dropped(&mut self) {
         if let Self::Outside { .. } = self {
             *self = Self::Outside { extent: Extent::Whole, is_set_aside: false };
@@ -122,7 +128,7 @@ impl CopyStanding {
         Self::Unconfirmed(member)
     }
 
-    /// Returns the standing of any other copy in a new epoch, in which it has `mark`.
+    /// Returns the standing of a non-member's copy in a new epoch, in which it has `mark`.
     fn as_outsider(self, mark: Option<CopyState>) -> Self {
         // The map takes a former member's copy for whole, so only this server knows of its holes.
         let is_forgotten = matches!(self, Self::Started(_))
@@ -130,7 +136,8 @@ impl CopyStanding {
             || matches!(self, Self::Unconfirmed(_))
                 && mutant!("a resigned unfinished image counts as whole");
         let extent = if is_forgotten { Extent::Whole } else { self.extent() };
-        // A dispute can last until the folder is deleted, so a marked copy is set aside anew.
+        // An operator may delete the folder during a long dispute, so a marked copy must be set
+        // aside again.
         let is_set_aside = matches!(self, Self::Outside { is_set_aside: true, .. })
             && matches!(mark, None | Some(CopyState::Absent));
         Self::Outside { extent, is_set_aside }
@@ -141,23 +148,24 @@ impl Server {
     /// Gives each copy its first standing, from the map in the folder and the recovered storage.
     pub(crate) fn note_folder(&mut self, storage: &dyn Storage) {
         for slot in self.all_slots() {
-            let Some(replica) = self.replica(slot) else { continue };
-            let extent = self.extent_in_folder(replica, self.map.slot(slot), storage);
-            if let Some(replica) = self.replica_mut(slot) {
-                replica.standing = CopyStanding::Started(extent);
+            let Some(local) = self.local_slot(slot) else { continue };
+            let extent = self.extent_in_folder(local, self.map.slot(slot), storage);
+            if let Some(local) = self.local_slot_mut(slot) {
+                local.standing = CopyStanding::Started(extent);
             }
         }
     }
 
-    fn extent_in_folder(&self, replica: &Replica, listed: &Slot, storage: &dyn Storage) -> Extent {
-        let commit = replica.commit_point();
+    fn extent_in_folder(&self, local: &LocalSlot, listed: &Slot, storage: &dyn Storage) -> Extent {
+        let commit = local.commit_point();
         if listed.is_member(self.me()) {
             return Extent::Whole;
         }
         // From level 8 on, a finished copy's commit point shows that its pending records follow
-        // without a gap: see `keep_proof_of_log`. Damage may have taken that commit point.
+        // without a gap: see `keep_proof_of_log`. That proof is not required after unnamed damage,
+        // which may have destroyed the commit point.
         let needs_proof = self.map.allows(Feature::Verdicts)
-            && !replica.pending.is_empty()
+            && !local.pending.is_empty()
             && !storage.has_unnamed_damage();
         // A learner stores its primary's commit point before it is promoted (R20).
         let promotable_from = if needs_proof && !mutant!("an image of a catch-up counts as whole") {
@@ -173,40 +181,41 @@ impl Server {
         }
     }
 
-    /// Takes the copies that an earlier start has found unfinished, and returns those that are
-    /// unfinished now. The host must store them before the first step, because the next map replaces
-    /// the one that has shown it.
+    /// Applies the notes that an earlier start has stored, and returns the notes for the copies
+    /// that are unfinished now. The host must store these before the first step: only the map in
+    /// the data folder shows that a copy is unfinished, and the next map replaces it.
     pub fn recall_unfinished(&mut self, noted: &[UnfinishedCopy]) -> Vec<UnfinishedCopy> {
         for copy in
             noted.iter().filter(|_| !mutant!("a second restart forgets an unfinished image"))
         {
-            let replica = self.replicas.get_mut(usize::from(copy.slot));
-            if let Some(replica) = replica.filter(|it| it.as_unfinished() == Some(*copy)) {
-                replica.standing = CopyStanding::Started(Extent::Unfinished);
+            let local = self.local_slots.get_mut(usize::from(copy.slot));
+            if let Some(local) = local.filter(|it| it.as_unfinished() == Some(*copy)) {
+                local.standing = CopyStanding::Started(Extent::Unfinished);
             }
         }
         let unfinished =
-            self.replicas.iter().filter(|it| it.standing.extent() == Extent::Unfinished);
-        unfinished.filter_map(Replica::as_unfinished).collect()
+            self.local_slots.iter().filter(|it| it.standing.extent() == Extent::Unfinished);
+        unfinished.filter_map(LocalSlot::as_unfinished).collect()
     }
 
     /// Stores the proof that a finished learner's pending records follow without a gap.
     ///
-    /// No record lies between its commit point and them, so the commit point may rise to the start of their epoch. That
-    /// is one that no unfinished copy has. It is synced with the records, before they are acknowledged.
+    /// No record lies between the learner's commit point and its first pending record. So the
+    /// commit point may rise to the start of that record's epoch, which an unfinished copy's never
+    /// does. The commit point is synced with the records, before they are acknowledged.
     pub(crate) fn keep_proof_of_log(&mut self, slot: SlotId, storage: &mut dyn Storage) {
         if !self.map.allows(Feature::Verdicts) || mutant!("a finished copy looks unfinished") {
             return;
         }
-        let Some(replica) = self.replica_mut(slot) else { return };
-        let Some(first) = replica.pending.iter().next() else { return };
+        let Some(local) = self.local_slot_mut(slot) else { return };
+        let Some(first) = local.pending.iter().next() else { return };
         let epoch_start = Lsn::new(first.info.lsn.epoch(), 0);
-        if epoch_start > replica.commit_point() {
-            replica.skip_to(epoch_start, storage);
+        if epoch_start > local.commit_point() {
+            local.skip_to(epoch_start, storage);
         }
     }
 
-    /// Notes that a slot has a new epoch, whose role this server has taken.
+    /// Updates a copy's standing after this server has taken its role in the slot's new epoch.
     pub(crate) fn note_lineage(&mut self, slot: SlotId, now: Time) {
         let me = self.me();
         let listed = self.map.slot(slot);
@@ -216,14 +225,14 @@ impl Server {
         let is_member = listed.is_member(me);
         let is_primary = listed.primary_id() == Some(me);
         let mark = listed.marks.state_of(me);
-        let Some(replica) = self.replica_mut(slot) else { return };
+        let Some(local) = self.local_slot_mut(slot) else { return };
         if is_member {
-            replica.standing = replica.standing.as_member(is_primary, now);
+            local.standing = local.standing.as_member(is_primary, now);
         } else {
-            replica.standing = replica.standing.as_outsider(mark);
-            replica.named_committed = Lsn(0);
+            local.standing = local.standing.as_outsider(mark);
+            local.named_committed = Lsn(0);
         }
-        if let CopyStanding::Unconfirmed(_) = replica.standing {
+        if let CopyStanding::Unconfirmed(_) = local.standing {
             self.watch_waits(now);
         }
     }
@@ -231,8 +240,8 @@ impl Server {
     /// Notes that a reconciliation with another member begins.
     pub(crate) fn note_reconciliation(&mut self, slot: SlotId, storage: &dyn Storage) {
         let has_copy_marks = self.has_copy_marks();
-        let Some(replica) = self.replica_mut(slot) else { return };
-        let CopyStanding::Unconfirmed(member) = &mut replica.standing else { return };
+        let Some(local) = self.local_slot_mut(slot) else { return };
+        let CopyStanding::Unconfirmed(member) = &mut local.standing else { return };
         member.has_met_member = has_copy_marks;
         if member.extent != Extent::Unfinished {
             return;
@@ -248,18 +257,19 @@ impl Server {
     /// Notes that a copy belongs to the slot's present history: its primary has accepted it, or it
     /// is the primary's and may serve.
     pub(crate) fn confirm_copy(&mut self, slot: SlotId) {
-        let Some(replica) = self.replica_mut(slot) else { return };
-        let was_confirmed = replica.standing.is_confirmed();
-        replica.standing = CopyStanding::Confirmed;
-        // The start of a term replaces this commit point, and damage may have taken its record.
-        if replica.commit_point().counter() > 0 {
-            replica.named_committed = replica.named_committed.max(replica.commit_point());
+        let Some(local) = self.local_slot_mut(slot) else { return };
+        let was_confirmed = local.standing.is_confirmed();
+        local.standing = CopyStanding::Confirmed;
+        // Remember this commit point. The start of a term will replace it, and the record at it may
+        // be lost to damage.
+        if local.commit_point().counter() > 0 {
+            local.named_committed = local.named_committed.max(local.commit_point());
         }
         if was_confirmed {
             return;
         }
         self.lineage.waits.remove(&slot);
-        // A primary that serves although it should give way goes on asking for that.
+        // A primary may serve although it should give way. It must keep asking to give way.
         if !self.map.slot(slot).marks.copies.is_empty() {
             self.lineage.due.insert(slot);
         }

@@ -1,4 +1,5 @@
-//! What a server knows of the histories of its copies, and how it asks the ECS about them.
+//! Keeps the slots whose verdicts are due, and keeps a server from repeating its requests about
+//! them too often.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,24 +15,24 @@ use crate::types::{Epoch, SlotId, Time};
 /// How long to wait before a change that the ECS has not made is requested again.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
-/// The rejoin grace until the ECS has stated its own, which it does at each registration. This is
-/// its default.
+/// The rejoin grace to use until the ECS has sent its own, which it does at each registration. This
+/// is the ECS's default.
 const DEFAULT_REJOIN_GRACE: Duration = Duration::from_secs(10);
 
 /// The state of lineage that belongs to no single copy.
 #[derive(Debug, Default)]
 pub(crate) struct Lineage {
     rejoin_grace: Option<Duration>,
-    /// The slots whose verdicts may ask for a step.
+    /// The slots whose verdicts may call for an action.
     pub(super) due: SlotSet,
     /// The last request about each slot: the epoch that it named, and its time.
     asked: BTreeMap<SlotId, (Epoch, Time)>,
     pub(super) aside: Aside,
     pub(super) comparisons: Comparisons,
-    /// The copies that wait, and when they are listed anew.
+    /// The copies that wait, and when that list is rebuilt.
     pub(super) waits: BTreeMap<SlotId, Wait>,
     pub(super) list_waits_at: Option<Time>,
-    /// When to log whether this server waits for others. It does that once.
+    /// When to log whether this server waits for others. That is logged once.
     pub(super) log_waits_at: Option<Time>,
 }
 
@@ -57,8 +58,8 @@ impl Server {
         self.map.allows(Feature::CopyMarks) && !self.config.is_standalone
     }
 
-    /// Requests a change of a slot from the ECS, unless one was requested just now in this epoch.
-    /// Returns whether this is the first request in the epoch.
+    /// Requests a change of a slot from the ECS, unless one was requested in this epoch within
+    /// `ASK_AGAIN`. Returns whether it has made a request, and that is the epoch's first.
     pub(super) fn ask_once(&mut self, slot: SlotId, change: Change, now: Time) -> bool {
         let epoch = self.map.slot(slot).epoch;
         let last = self.lineage.asked.get(&slot).filter(|(asked_in, _)| *asked_in == epoch);

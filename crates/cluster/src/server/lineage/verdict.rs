@@ -60,35 +60,38 @@ pub(super) enum Facts {
 pub(super) struct Member {
     pub(super) mark: Marked,
     pub(super) is_confirmed: bool,
-    /// Whether the copy is known to be an image from the middle of a copy.
+    /// Whether the copy is known to be an image from the middle of a transfer.
     pub(super) is_unfinished: bool,
     /// Whether damage may have taken records, so that the copy awaits a comparison (R81).
     pub(super) is_unverified: bool,
-    /// The copy's log without holes, against the newest record that any member knows as committed.
+    /// Where the part of the log without holes ends, compared with the newest record that any
+    /// member is known to have committed.
     pub(super) position: Position,
     pub(super) others: Others,
     pub(super) has_met_member: bool,
     pub(super) is_in_rejoin_grace: bool,
 }
 
-/// What a primary knows of the copies that its slot has lost.
+/// The facts about a primary, and about its slot's *lost* copies: those of removed members.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Primary {
-    /// Whether it has the records of all members.
+    /// Whether the primary has the records of all members.
     pub(super) is_reconciled: bool,
-    /// Whether the map lacks the end of its log, against which the lost copies are checked.
+    /// Whether the map lacks the end of the primary's log, against which the lost copies are
+    /// checked.
     pub(super) has_copies_to_check: bool,
     /// Whether a copy is unchecked, and its server was not told to leave.
     pub(super) awaits_unchecked_copy: bool,
     /// Whether a copy is ahead, with or without holes, and its server was not told to leave.
     pub(super) awaits_copy_ahead: bool,
-    /// If a whole copy is ahead: the primary's writes, against the point where the two have parted.
+    /// If a copy without holes is ahead: the primary's newest write, compared with the point at
+    /// which the two histories diverged.
     pub(super) against_rival: Option<Position>,
     /// Whether the ECS has answered a request in this epoch, and has changed nothing.
     pub(super) was_refused: bool,
 }
 
-/// The facts about a copy that is no member's.
+/// The facts about a non-member's copy.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Outsider {
     pub(super) mark: Marked,
@@ -96,13 +99,15 @@ pub(super) struct Outsider {
     /// Whether the copy is unfinished, or was a learner's since its removal.
     pub(super) has_holes: bool,
     pub(super) is_unverified: bool,
-    /// The copy's committed records, against the log of a restarted primary.
+    /// The end of the copy's committed records, compared with the end of a restarted primary's log.
     pub(super) position: Position,
     /// Whether the copy has pending records beyond that log.
     pub(super) has_pending_beyond: bool,
-    /// Whether that log is known to be old, or another slot has shown an old disk to a former member.
+    /// Whether the primary's log is known to be old. For a former member's verified copy, it is
+    /// enough that another slot has shown an old disk.
     pub(super) is_log_old: bool,
-    /// Whether that log may lack records before its end, because all members' files were cut.
+    /// Whether the primary's log may lack records before its end, because all members' files have
+    /// lost their ends (R99).
     pub(super) is_log_unproven: bool,
     /// Whether the copy's commit point is from before another history has replaced the slot's.
     pub(super) is_replaced: bool,
@@ -125,17 +130,17 @@ pub(super) enum Verdict {
     Serve,
     /// The copy stays as it is, and a member goes on with the others.
     Keep,
-    /// The member neither serves nor has its last other member removed.
+    /// The member does not serve, and does not ask for the removal of the last other member.
     Wait(Wait),
     /// The primary has the ECS store where its log ends, because serving moves that point.
     AskForChecks,
-    /// The member lacks committed records. It takes and adopts nothing, and resigns.
+    /// The member lacks committed records. It accepts and adopts no records, and resigns.
     Outdated,
     /// The replica resigns, because an operator has marked it wrong.
     Resign,
     /// The primary gives the slot to another history.
     GiveWay,
-    /// The server tells the ECS this, and keeps the copy as it is.
+    /// The server sends this report to the ECS, and keeps the copy as it is.
     Report(CopyReport),
     /// The server sets its files aside, and keeps the copy as it is until then.
     SetAside,
@@ -158,7 +163,7 @@ pub(super) fn verdict(facts: Facts) -> Verdict {
 }
 
 impl Facts {
-    /// Returns the line that the status has for this copy, if it waits.
+    /// Returns what this copy waits for, if anything. The status shows that.
     pub(super) fn wait(self) -> Option<Wait> {
         match (verdict(self), self) {
             (Verdict::Wait(wait), _) => Some(wait),
@@ -179,8 +184,8 @@ impl Member {
     ///
     /// Every committed record is on all members (R10), so a log that ends before one has lost
     /// acknowledged writes. An unfinished copy has the newest records without the older ones, so
-    /// after a reconciliation both logs would seem whole. An unverified copy gets what it lacks by
-    /// its comparison.
+    /// after a reconciliation both logs would seem complete. An unverified copy gets what it lacks
+    /// by its comparison.
     fn is_outdated(self) -> bool {
         let would_spread_holes = self.is_unfinished
             && self.has_met_member
@@ -197,8 +202,9 @@ impl Member {
         self.is_unverified && self.others != Others::None
     }
 
-    /// Returns why this member does not have the silent others removed, if it does not. The first
-    /// server to start after a power loss must not decide alone what the data is.
+    /// Returns the reason, if any, why this member must not yet ask for the removal of silent
+    /// members. The first server to start after a power loss must not decide alone what the data
+    /// is.
     pub(super) fn wait_for_members(self) -> Option<Wait> {
         let is_waiting = !self.is_confirmed
             && self.is_in_rejoin_grace
@@ -227,7 +233,8 @@ fn of_primary(member: Member, primary: Primary) -> Verdict {
     let is_in_grace =
         member.is_in_rejoin_grace && !mutant!("a restarted only member serves at once");
 
-    // The ECS refuses while no successor runs. A restarted primary then waits as for any lost copy.
+    // The ECS refuses to let a primary give way while no successor is running. A restarted primary
+    // then waits for the successor only as long as for any lost copy.
     let waits_for_successor = primary.awaits_copy_ahead && (is_unfinished || is_in_grace);
     if must_give_way(member, primary)
         && (member.is_confirmed || !primary.was_refused || waits_for_successor)
@@ -243,7 +250,8 @@ fn of_primary(member: Member, primary: Primary) -> Verdict {
     if primary.has_copies_to_check && !mutant!("absent copies not checked") {
         return Verdict::AskForChecks;
     }
-    // Its comparison begins with its term, and only then can an unverified primary give way.
+    // An unverified primary can give way only after its comparison, which begins with its term. So
+    // it must not wait for a copy that is ahead.
     let awaits_copy_ahead = primary.awaits_copy_ahead && !member.awaits_comparison();
     if is_unfinished && (primary.awaits_unchecked_copy || awaits_copy_ahead) {
         return Verdict::Wait(Wait::WholeCopy);
@@ -254,13 +262,14 @@ fn of_primary(member: Member, primary: Primary) -> Verdict {
     Verdict::Serve
 }
 
-/// Returns whether an operator has marked a primary wrong, or a whole copy has all its writes and
-/// more.
+/// Returns whether an operator has marked a primary wrong, or a copy without holes has all its
+/// writes and more.
 fn must_give_way(member: Member, primary: Primary) -> bool {
     let is_covered = primary.against_rival.is_some_and(|position| {
         position != Position::Beyond || mutant!("a copy with new writes gives way")
     });
-    // Until it has met and compared with its members, it may be an image from before their writes.
+    // Until the primary has reconciled and compared with its members, it may be an old image that
+    // lacks their newest writes.
     let knows_its_writes = (member.is_confirmed || primary.is_reconciled)
         && !member.awaits_comparison()
         || mutant!("a restarted primary gives way before it has met its members");
@@ -286,8 +295,9 @@ fn of_outsider(copy: Outsider) -> Verdict {
 
 /// Returns how a marked copy compares with the log of the restarted primary.
 fn report_on(copy: Outsider) -> CopyReport {
-    // Commit points are stored late, so the last acknowledged writes are pending after a crash. But so
-    // are leftovers (R20), and only an old log tells the two apart.
+    // Commit points are stored late, so the last acknowledged writes are pending after a crash. But
+    // so are writes that were never acknowledged, which the primary overwrites (R20). So pending
+    // records put a copy ahead only if the primary's log is known to be old.
     let is_ahead = copy.position == Position::Beyond || copy.has_pending_beyond && copy.is_log_old;
     let may_fill_gap =
         copy.is_log_unproven && !copy.is_unverified && copy.contents == Contents::Committed;

@@ -148,7 +148,8 @@ fn a_copy_with_known_holes_never_takes_over_unasked_r101() {
             Facts::Outsider(copy) if verdict == Verdict::Report(CopyReport::Ahead) => {
                 !copy.has_holes && !copy.is_unverified
             }
-            // It serves only when each other copy has less, or an operator has told its server to leave.
+            // It serves only when each other copy has less, or an operator has told its server to
+            // leave.
             Facts::Primary(member, primary)
                 if verdict == Verdict::Serve && member.is_unfinished && !member.is_confirmed =>
             {
@@ -204,7 +205,8 @@ fn no_copy_waits_without_a_line_in_the_status_r100() {
                     member.wait_for_members().is_some()
                 }
             };
-            // A primary that neither serves nor waits is at work: with its members, or with the ECS.
+            // A primary that neither serves nor waits is at work: with its members, or with the
+            // ECS.
             let is_idle = matches!((facts, verdict), (Facts::Primary(_, it), Verdict::Keep) if it.is_reconciled);
             facts.wait().is_some() == is_held_up && !is_idle
         },

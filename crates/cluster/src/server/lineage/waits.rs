@@ -8,11 +8,12 @@ use super::notice::Notice;
 use super::standing::CopyStanding;
 use crate::event::Action;
 use crate::message::Wait;
-use crate::server::replication::Replica;
+use crate::server::replication::LocalSlot;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{SlotId, Time};
 
-/// How often the list is made anew, while any copy may wait. Verdicts change with time alone.
+/// How often the list is rebuilt while any copy may wait. A verdict can change without an event,
+/// when the rejoin grace ends.
 const LIST_EVERY: Duration = Duration::from_millis(250);
 
 impl Server {
@@ -28,24 +29,25 @@ impl Server {
         self.lineage.list_waits_at.get_or_insert(now + self.config.grace);
     }
 
-    /// Plans to log whether this server waits for others, once it would usually have taken over.
+    /// Schedules the log line about waits for a time by which this server would usually have taken
+    /// over from absent members.
     pub(crate) fn plan_wait_report(&mut self, now: Time) {
         self.lineage.log_waits_at = Some(now + 2 * self.config.grace);
     }
 
-    /// Makes the list anew, and logs it, if these are due.
+    /// Rebuilds the list of waits and logs it, each if its time has come.
     pub(super) fn list_waits(&mut self, cx: &mut Context<'_>) {
         if self.lineage.list_waits_at.take_if(|at| *at <= cx.now).is_some() {
-            let may_wait = |replica: &&Replica| {
-                matches!(replica.standing, CopyStanding::Unconfirmed(_))
-                    || self.lineage.due.contains(replica.slot())
+            let may_wait = |local: &&LocalSlot| {
+                matches!(local.standing, CopyStanding::Unconfirmed(_))
+                    || self.lineage.due.contains(local.slot())
             };
             let mut waits = BTreeMap::new();
             let mut may_any_wait = false;
-            for replica in self.replicas.iter().filter(may_wait) {
+            for local in self.local_slots.iter().filter(may_wait) {
                 may_any_wait = true;
-                if let Some(wait) = self.facts(replica, OtherSlots::ShowNothing, cx).wait() {
-                    waits.insert(replica.slot(), wait);
+                if let Some(wait) = self.facts(local, OtherSlots::ShowNothing, cx).wait() {
+                    waits.insert(local.slot(), wait);
                 }
             }
             self.lineage.waits = waits;

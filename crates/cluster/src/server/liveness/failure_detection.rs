@@ -1,4 +1,6 @@
-//! Accuses servers that are silent, do not hear this one, or are stalled (R15, R16, R21, R27).
+//! Gets a failed server removed from its slots, because their writes wait for every member. To
+//! *accuse* a peer is to ask the ECS for its removal. A server accuses a peer that is silent, does
+//! not hear the server, or is stalled (R15, R16, R21, R27).
 //!
 //! A replica accuses its primary, and a primary its replicas. This is checked many times a second.
 //! To keep that cheap, only some slots are checked:
@@ -6,8 +8,9 @@
 //! | slots | checked |
 //! |---|---|
 //! | this server is primary, and a member is missing, surplus or not connected | always |
-//! | this server is primary, and a follower has not sent an acknowledgement or an answer yet | always |
-//! | all | while a peer is stalled, has been silent, or has not heard this server, for two beacons |
+//! | this server is primary, and a secondary has not sent an acknowledgement or an answer yet | always |
+//! | all | while a peer is stalled or owes an overdue answer, or its data connection has long been broken |
+//! | all | while a peer has been silent, or has not heard this server, for two intervals of lease renewals |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,7 +19,7 @@ use crate::config::Config;
 use crate::event::{Action, Cause};
 use crate::rules::{accusations, membership};
 use crate::server::peer::Peer;
-use crate::server::replication::{Follower, Replica};
+use crate::server::replication::{LocalSlot, Secondary};
 use crate::server::server_machine::{Context, Server};
 use crate::types::{ServerId, SlotId, Time};
 
@@ -37,10 +40,13 @@ impl Server {
         self.touch_unsettled(cx);
         let slots = self.slots_to_check(cx.now);
         self.mark_suspects(&slots, cx.now);
+
+        // A server that cannot work itself accuses nobody.
         if !self.membership.can_request_changes() || !self.can_work(cx.now) || self.is_disk_hung() {
             return;
         }
-        // A stopping server would take the only complete copy with it (R58).
+        // A stopping server that had the others removed would exit with the only complete copy
+        // (R58).
         let may_accuse = !self.is_stopping() || mutant!("a stopping server accuses");
         if may_accuse && let Some(extra_wait) = self.extra_wait(cx.now) {
             let mut accused = self.accuse_primaries(&slots, extra_wait, cx);
@@ -52,8 +58,9 @@ impl Server {
         self.resign(cx.now);
     }
 
-    /// Returns whether a peer that refuses connections may be accused now, and could not at the
-    /// last check. Clients wait for that.
+    /// Returns whether the silence of a peer that refuses connections has outlasted its lease and
+    /// the margin since the last check. The check then comes early, because clients wait for the
+    /// accusation.
     fn has_gone_since_check(&self, now: Time) -> bool {
         let mut refusing = self.peers.iter().filter(|(_, peer)| peer.health.is_refusing);
         refusing.any(|(id, peer)| {
@@ -72,7 +79,7 @@ impl Server {
         let is_calm =
             |id: &ServerId| self.peers.get(id).is_some_and(is_well) && !self.is_missed(*id, now);
         if !self.wanted_peers.iter().all(is_calm) {
-            return self.replicas.iter().map(Replica::slot).collect();
+            return self.local_slots.iter().map(LocalSlot::slot).collect();
         }
         self.slots_with_missing_answers()
     }
@@ -82,8 +89,8 @@ impl Server {
     fn mark_suspects(&mut self, slots: &[SlotId], now: Time) {
         let mut useless = BTreeSet::new();
         for primary in slots.iter().filter_map(|slot| self.primary(*slot)) {
-            for (id, follower) in primary.followers.members() {
-                if self.why_useless(*id, follower, Duration::ZERO, now).is_some() {
+            for (id, secondary) in primary.secondaries.members() {
+                if self.why_useless(*id, secondary, Duration::ZERO, now).is_some() {
                     useless.insert(*id);
                 }
             }
@@ -97,19 +104,19 @@ impl Server {
     fn why_useless(
         &self,
         id: ServerId,
-        follower: &Follower,
+        secondary: &Secondary,
         extra_wait: Duration,
         now: Time,
     ) -> Option<Cause> {
-        let deafness = self.deafness(id, follower.listed_at(), now);
+        let deafness = self.deafness(id, secondary.listed_at(), now);
         if deafness >= self.deaf_max() + extra_wait {
             return Some(Cause::Deaf(deafness));
         }
-        self.unanswered_for(id, follower, extra_wait, now).map(Cause::Unanswered)
+        self.unanswered_for(id, secondary, extra_wait, now).map(Cause::Unanswered)
     }
 
-    /// Returns how long a replica may be deaf before it is removed: a little less than the time
-    /// after which it would accuse this healthy primary (R15).
+    /// Returns how long a replica may fail to hear this server before it is removed: a little less
+    /// than the failure timeout, after which the replica would accuse this healthy primary (R15).
     fn deaf_max(&self) -> Duration {
         let before = self.config.grace.saturating_sub(self.config.beacon_every);
         before.max(self.config.silence_max)
@@ -125,28 +132,31 @@ impl Server {
         let now = cx.now;
         let mut accused = BTreeMap::new();
         for &slot in slots {
-            if let Some(replica) = self.replica(slot)
-                && let Some(role) = replica.as_follower()
+            if let Some(local) = self.local_slot(slot)
+                && let Some(role) = local.as_secondary()
                 && !role.is_learner
                 && self.can_do_without(slot, role.primary, cx)
                 && let Some(cause) =
-                    self.why_replace(role.primary, replica.listed_at(), extra_wait, now)
+                    self.why_replace(role.primary, local.listed_at(), extra_wait, now)
             {
                 accused.insert(role.primary, cause);
-                self.request_new_primary(slot, replica.epoch());
+                self.request_new_primary(slot, local.epoch());
             }
         }
         accused
     }
 
-    /// Returns whether this server may go on without a member. It may not be left alone with a copy
-    /// that is unverified (R81), or that may be an old image (R100).
+    /// Returns whether this server may go on without a member. This server must not be left alone
+    /// with a copy that may have lost records and has yet to be compared with another (R81), or
+    /// that may have been restored from an old disk image (R100).
     fn can_do_without(&self, slot: SlotId, member: ServerId, cx: &Context<'_>) -> bool {
         !self.needs_to_compare_with(slot, member, cx.now)
             && !self.awaits_return_of(slot, member, cx)
     }
 
-    /// Returns why a primary must be replaced, once its leases from this server have ended (R27).
+    /// Returns why a primary must be replaced, or `None` if it must not be accused now. The leases
+    /// that this server has granted to it must have ended first (R27). For a peer without a
+    /// handshake, a silence of the failure timeout is taken as proof of that.
     fn why_replace(
         &self,
         id: ServerId,
@@ -155,15 +165,20 @@ impl Server {
         now: Time,
     ) -> Option<Cause> {
         let peer = self.peers.get(&id);
-        if peer.is_some_and(|peer| peer.health.accused.is_some()) || !self.can_work_for(id, now) {
+        if peer.is_some_and(|peer| peer.health.accusation.is_some()) || !self.can_work_for(id, now)
+        {
             return None;
         }
+
+        // A primary that was silent for the failure timeout is replaced.
         let is_lease_over = peer.is_none_or(|peer| peer.lease.is_primary_over(now));
         let silence = self.silence(id, listed_at, now);
         if silence >= accusations::grace(&self.config) + extra_wait {
             let is_over = is_lease_over || !self.has_terms(id);
             return is_over.then_some(Cause::Silent(silence));
         }
+
+        // A primary that refuses connections or is stalled need not be silent for so long.
         let health = &peer?.health;
         let lease = accusations::awaited_lease(health.terms?.lease, self.config.lease);
         let is_gone = health.is_refusing && accusations::is_gone(silence, lease, extra_wait);
@@ -182,14 +197,14 @@ impl Server {
         let now = cx.now;
         let mut accused = BTreeMap::new();
         for &slot in slots {
-            let Some(replica) = self.replica(slot) else { continue };
-            let Some(primary) = replica.primary() else { continue };
+            let Some(local) = self.local_slot(slot) else { continue };
+            let Some(primary) = local.primary() else { continue };
             // A slot's members change one at a time.
             if primary.moves.awaits_outcome() {
                 continue;
             }
-            let failed = primary.followers.members().find_map(|(id, follower)| {
-                let cause = self.why_remove(*id, follower, extra_wait, now)?;
+            let failed = primary.secondaries.members().find_map(|(id, secondary)| {
+                let cause = self.why_remove(*id, secondary, extra_wait, now)?;
                 self.can_do_without(slot, *id, cx).then_some((*id, cause))
             });
             if let Some((member, cause)) = failed {
@@ -204,11 +219,11 @@ impl Server {
     fn why_remove(
         &self,
         id: ServerId,
-        follower: &Follower,
+        secondary: &Secondary,
         extra_wait: Duration,
         now: Time,
     ) -> Option<Cause> {
-        let cause = self.why_failed(id, follower, extra_wait, now)?;
+        let cause = self.why_failed(id, secondary, extra_wait, now)?;
         let peer = self.peers.get(&id);
         let margin = match (cause, peer.and_then(|peer| peer.health.terms)) {
             (Cause::Gone(_), Some(terms)) => {
@@ -220,7 +235,7 @@ impl Server {
         let is_read_over = membership::are_reads_over(peer.is_none_or(is_over));
         // A replica may still have a read lease from the previous primary. This server does not
         // know that lease, but it has ended after a full failure timeout (R21).
-        let listed_for = now.since(follower.listed_at());
+        let listed_for = now.since(secondary.listed_at());
         let is_old_grant_over = membership::are_old_reads_over(listed_for, self.config.grace);
         (is_read_over && is_old_grant_over && self.can_work_for(id, now)).then_some(cause)
     }
@@ -229,33 +244,40 @@ impl Server {
     fn why_failed(
         &self,
         id: ServerId,
-        follower: &Follower,
+        secondary: &Secondary,
         extra_wait: Duration,
         now: Time,
     ) -> Option<Cause> {
-        let silence = self.silence(id, follower.listed_at(), now);
+        // A replica whose process has ended refuses connections.
+        let silence = self.silence(id, secondary.listed_at(), now);
         let peer = self.peers.get(&id);
         let refusing = peer.map(|peer| &peer.health).filter(|health| health.is_refusing);
         let terms = refusing.and_then(|health| health.terms);
         if terms.is_some_and(|terms| accusations::is_gone(silence, terms.read_lease, extra_wait)) {
             return Some(Cause::Gone(silence));
         }
-        let is_soon = self.was_heard_since(id, follower.listed_at()) && extra_wait.is_zero();
+
+        // A replica that was heard since the map listed it gets the shorter timeout, unless this
+        // server seems to be cut off itself.
+        let is_soon = self.was_heard_since(id, secondary.listed_at()) && extra_wait.is_zero();
         let silence_max = if is_soon { self.config.silence_max } else { self.config.grace };
         if silence >= silence_max + extra_wait {
             return Some(Cause::Silent(silence));
         }
+
+        // The replica is heard, but it may be stalled, or may not hear this server.
         let health = &peer?.health;
         if health.is_suspect && !health.is_stalled() {
-            return self.why_useless(id, follower, extra_wait, now);
+            return self.why_useless(id, secondary, extra_wait, now);
         }
         health.stall
     }
 
-    /// Records that a peer is accused in the next request. It gets no more leases (R15).
+    /// Records that a peer is accused in the next request. The peer gets no leases until the
+    /// outcome is known (R15).
     fn note_accusation(&mut self, id: ServerId, cause: Cause, cx: &mut Context<'_>) {
         let peer = self.peers.entry(id).or_default();
-        peer.health.accused = Some(self.membership.next_request_number());
+        peer.health.accusation = Some(self.membership.next_request_number());
         if cause.is_stall() && peer.health.terms.is_some() {
             peer.health.begin_quarantine(cx.now);
         }
@@ -266,8 +288,8 @@ impl Server {
     /// Grants leases again to accused peers, once the outcome of the accusation is known (R15).
     pub(crate) fn forget_settled_accusations(&mut self) {
         for peer in self.peers.values_mut() {
-            if peer.health.accused.is_some_and(|number| self.membership.knows_outcome(number)) {
-                peer.health.accused = None;
+            if peer.health.accusation.is_some_and(|number| self.membership.knows_outcome(number)) {
+                peer.health.accusation = None;
             }
         }
     }
@@ -276,9 +298,11 @@ impl Server {
     /// it must not accuse now.
     ///
     /// A server that hears none of several others, or is heard by none, is probably cut off itself.
-    /// It gives them more time (R15). If the ECS did not believe it, it waits before it asks again.
+    /// So it gives the others more time (R15). After an accusation, such a server makes no other
+    /// until a new map arrives or the failure timeout has passed.
     fn extra_wait(&self, now: Time) -> Option<Duration> {
-        // The others may have fallen silent at slightly different times, within a few beacons.
+        // The others may have fallen silent at slightly different times, within a few lease
+        // renewals.
         let is_silent =
             |id: &ServerId| !self.was_heard_within(*id, self.config.silence_max / 2, now);
         let is_deaf = |id: &ServerId| self.deafness(*id, Time(0), now) >= self.config.silence_max;

@@ -1,11 +1,12 @@
-//! Heartbeat connections, and what arrives on them (R16, R29).
+//! Gives heartbeats and lease renewals a connection of their own, so that a backlog of records does
+//! not make a busy server look dead (R16, R29).
 //!
-//! A server opens one to each peer, beside its data connection. Both sides state their terms and
-//! then send heartbeats. The opener also sends its beacons there, so that leases do not wait behind
-//! records.
+//! A server opens such a connection to each peer, beside the data connection. Both sides begin with
+//! a handshake, their [`Terms`], and then send heartbeats. The opener also sends its lease renewals
+//! there.
 //!
-//! A server of version 0.1.1 or older refuses this connection. It gets beacons on the data
-//! connection, and is judged by its beacons alone.
+//! A server of version 0.1.1 or older refuses this connection. It gets lease renewals on the data
+//! connection, and only its own renewals show that it is alive.
 
 use super::peer_health::HeartbeatLink;
 use crate::capabilities::Capabilities;
@@ -16,7 +17,7 @@ use crate::server::server_machine::{Context, Server};
 use crate::types::{ServerId, Session, Time};
 
 impl Server {
-    /// Returns what this server states on its heartbeat connections.
+    /// Returns the handshake that this server sends on its heartbeat connections.
     #[must_use]
     pub fn terms(&self) -> Terms {
         let lease = self.config.lease;
@@ -24,8 +25,8 @@ impl Server {
         Terms { life: self.identity.life, lease, read_lease, capabilities: Capabilities::OWN }
     }
 
-    /// Returns whether a peer's present life has stated terms. Only such a peer sends heartbeats
-    /// and reads unescaped values.
+    /// Returns whether a peer's running process has sent its handshake. Only such a peer sends
+    /// heartbeats and reads unescaped values.
     #[must_use]
     pub fn has_terms(&self, id: ServerId) -> bool {
         self.peers.get(&id).is_some_and(|peer| peer.health.terms.is_some())
@@ -38,19 +39,23 @@ impl Server {
         for id in &self.wanted_peers {
             let Some(server) = self.map.servers().get(id) else { continue };
             let peer = self.peers.entry(*id).or_default();
+
+            // Close a connection on which nothing has arrived for the failure timeout.
             let is_quiet = |own: &mut HeartbeatLink| {
                 self.liveness.pauses.awake(own.heard_at, cx.now) >= self.config.grace
             };
             if let Some(quiet) = peer.health.link.take_if(is_quiet) {
                 cx.actions.push(Action::Close(quiet.link));
-                // If the network was cut, TCP would resume the data connection only after long
-                // pauses.
+                // Close the data connection too. After a network outage, TCP's backoff would resume
+                // it only after a long delay.
                 if quiet.is_connected
                     && let Some(session) = peer.sessions.outward_session()
                 {
                     cut.push(Link::Out(*id, session));
                 }
             }
+
+            // Open a new one, unless the last has just ended.
             if peer.health.link.is_none() && peer.health.connect_at <= cx.now {
                 let link = Link::Out(*id, Session { incarnation, number: self.serials.draw() });
                 peer.health.link =
@@ -67,14 +72,14 @@ impl Server {
     /// Forgets what was heard from peers that have restarted or left, according to the map.
     pub(crate) fn forget_old_heartbeats(&mut self, cx: &mut Context<'_>) {
         for (id, peer) in &mut self.peers {
-            let life = self.map.servers().get(id).map(|server| server.life);
-            let has_ended = peer.health.life.is_some() && peer.health.life != life;
-            peer.health.life = life;
+            let run_id = self.map.servers().get(id).map(|server| server.life);
+            let has_ended = peer.health.run_id.is_some() && peer.health.run_id != run_id;
+            peer.health.run_id = run_id;
             if has_ended {
                 if let Some(old) = peer.health.link.take() {
                     cx.actions.push(Action::Close(old.link));
                 }
-                peer.health.forget_life(cx.now);
+                peer.health.forget_process(cx.now);
             }
         }
     }
@@ -95,13 +100,15 @@ impl Server {
     pub(crate) fn note_heartbeats_closed(&mut self, link: Link, now: Time) {
         let Some(peer) = self.peers.get_mut(&link.peer()) else { return };
         let Some(closed) = peer.health.link.take_if(|own| own.link == link) else { return };
-        // A peer that has never stated terms probably has an older version.
+        // A peer that has refused this connection and never sent a handshake probably has an older
+        // version, so the next try waits longer.
         let is_known = closed.is_connected || peer.health.terms.is_some();
         let pause = if is_known { self.config.retry_every } else { self.config.grace };
         peer.health.connect_at = now + pause;
     }
 
-    /// Handles a message from a heartbeat connection, if it is of the life that the map lists (R9).
+    /// Handles a message from a heartbeat connection, if the sender has the run id that the map
+    /// lists (R9).
     pub(crate) fn handle_heard(
         &mut self,
         link: Link,
@@ -110,14 +117,17 @@ impl Server {
         message: Message,
         cx: &mut Context<'_>,
     ) {
+        // Ignore a process that has been replaced, or is not registered yet.
         let id = link.peer();
         let listed = self.map.servers().get(&id).filter(|server| server.life == terms.life);
         let Some(incarnation) = listed.map(|server| server.incarnation) else { return };
+
+        // Any message shows that the connection works, and that the peer's process runs.
         if let Some(own) = self.heartbeat_link(link) {
             own.heard_at = arrived_at;
         }
         let peer = self.peers.entry(id).or_default();
-        peer.health.life = Some(terms.life);
+        peer.health.run_id = Some(terms.life);
         peer.health.terms = Some(terms);
         peer.health.is_refusing = false;
         match message {
@@ -126,8 +136,8 @@ impl Server {
                 self.liveness.clocks.note_peer(id, arrived_at, heartbeat.wall_ms);
                 self.agree_on_time(cx);
             }
-            Message::Beacon(beacon) if self.membership.is_registered() => {
-                self.handle_beacon(id, incarnation, beacon, arrived_at, cx);
+            Message::Beacon(renewal) if self.membership.is_registered() => {
+                self.handle_lease_renewal(id, incarnation, renewal, arrived_at, cx);
             }
             _ => {}
         }
@@ -146,7 +156,8 @@ impl Server {
         }
     }
 
-    /// Tells the host by which time values expire, if that has changed (R29).
+    /// Gives the host the time of day by which values expire, if that has changed. The median of
+    /// the known clocks decides it (R29).
     fn agree_on_time(&mut self, cx: &mut Context<'_>) {
         let is_only = self.map.servers().len() == 1 || self.map.replica_count() == 1;
         let is_alone = self.membership.is_registered() && is_only;
@@ -155,8 +166,9 @@ impl Server {
         }
     }
 
-    /// Returns whether this server is about to hear the first clock beside its own. A new primary
-    /// waits for that, because with a wrong clock it would take live values for expired ones (R29).
+    /// Returns whether this server knows no peer's clock yet, and has a heartbeat connection to
+    /// `id` open or opening. A new primary waits for a peer's clock, because its own may be wrong
+    /// and make live values look expired (R29).
     pub(crate) fn awaits_clock(&self, id: ServerId) -> bool {
         agreed_time::waits_for_other_clock(self.liveness.clocks.is_unchecked())
             && self.peers.get(&id).is_some_and(|peer| peer.health.link.is_some())

@@ -1,20 +1,23 @@
-//! Leases between two servers: what each has granted the other, and when it ends (R13 to R15, R21).
+//! Makes sure that a lease ends for its holder before its grantor regards it as ended. Otherwise a
+//! replaced server could still answer reads (R13 to R15, R21). This file keeps both sides of the
+//! leases between two servers.
 //!
 //! ```text
 //!        holder                              grantor
-//!  t ──── beacon sent t ───────────────▶ r   heard_at = r
-//!    ◀─── beacon, echo t, grant, v ─────     promised until r + L (or r + L') and a margin
+//!  t ──── renewal sent t ──────────────▶ r   heard_at = r
+//!    ◀─── renewal, echo t, grant, v ────     promised until r + L (or r + L') and a margin
 //!  holds until t + L (or t + L')
 //! ```
 //!
-//! The holder counts from when it **sent** the beacon that was echoed, and the grantor from when it
-//! **received** it. So the holder's lease always ends first, whatever the delays. The two clocks
-//! may differ, but must run at about the same rate.
+//! A *primary lease* (length L) lets its holder read as a primary, and a *read lease* (L') as a
+//! replica. The holder counts from when it **sent** the renewal that was echoed, and the grantor
+//! from when it **received** it. So the holder's lease always ends first, whatever the delays. The
+//! two clocks may differ, but must run at about the same rate.
 //!
 //! A lease is granted to a server, not for a slot, and carries the version of the grantor's map. It
-//! counts for a slot only if both servers know the slot's newest change (R9): the grant is at least
-//! as new as that change, **and not newer than the holder's map**. Without the second condition a
-//! replaced primary could count leases from its former replicas that they granted after they had
+//! is valid for a slot only if both servers know the slot's newest change (R9): the grant is at
+//! least as new as that change, **and not newer than the holder's map**. Without the second
+//! condition a replaced primary could use leases that its former replicas granted after they had
 //! learned of its successor.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -24,16 +27,15 @@ use crate::rules::lease_terms::counts_for_slot;
 use crate::types::{Incarnation, ServerId, Time, Version};
 
 /// How many grants of one peer are remembered. A newer grant may belong to a map that has not
-/// arrived yet, or may grant less, so older ones are kept until they end. With a beacon every 100
-/// ms and a lease of 400 ms there are only a few. Changes of the map cause more beacons, every 20
-/// ms at most. If there are too many, the newest one that counts for the current map is always
-/// kept.
+/// arrived yet, or may grant less, so older ones are kept until they end. With a renewal every 100
+/// ms and a lease of 400 ms there are only a few. Changes of the map cause more renewals, every 25
+/// ms at most. If there are too many grants, the newest whose map has arrived is always kept.
 const GRANT_COUNT_MAX: usize = 24;
 
 /// A grant that a peer has sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Grant {
-    /// When this server sent the beacon that the grant answers.
+    /// When this server sent the renewal that the grant answers.
     pub(super) sent_at: Time,
     /// The version of the grantor's map.
     pub(super) version: Version,
@@ -47,35 +49,36 @@ pub(super) struct Grant {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lease {
     grants: VecDeque<Grant>,
-    /// The newest beacon of the peer.
-    heard: Option<HeardBeacon>,
-    /// When this server sent the newest beacon that the peer has heard, as its echoes show.
+    /// The newest renewal of the peer.
+    heard: Option<HeardRenewal>,
+    /// When this server sent the newest renewal that the peer has heard, as its echoes show.
     echoed_at: Option<Time>,
     /// When the last read lease that was granted to the peer ends, without a margin.
     read_granted_until: Option<Time>,
     /// When the last primary lease that was granted to the peer has certainly ended.
     granted_until: Time,
-    /// When the peer was last sent a beacon.
-    pub(super) beacon_at: Option<Time>,
-    /// Whether the next beacon is sent early, because the old leases no longer count.
-    pub(super) is_beacon_urgent: bool,
+    /// When the peer was last sent a renewal.
+    pub(super) renewal_sent_at: Option<Time>,
+    /// Whether the next renewal is sent early, because a new map or a clock pause may have
+    /// invalidated the old leases.
+    pub(super) is_renewal_urgent: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct HeardBeacon {
+struct HeardRenewal {
     incarnation: Incarnation,
-    /// By the peer's clock.
+    /// When the renewal was sent, by the peer's clock.
     sent_at: Time,
     arrived_at: Time,
 }
 
 impl Lease {
-    pub(super) fn note_beacon(&mut self, now: Time, incarnation: Incarnation, sent_at: Time) {
+    pub(super) fn note_renewal(&mut self, now: Time, incarnation: Incarnation, sent_at: Time) {
         let is_older = self
             .heard
             .is_some_and(|newest| (newest.incarnation, newest.sent_at) > (incarnation, sent_at));
         if !is_older {
-            self.heard = Some(HeardBeacon { incarnation, sent_at, arrived_at: now });
+            self.heard = Some(HeardRenewal { incarnation, sent_at, arrived_at: now });
         }
     }
 
@@ -98,23 +101,24 @@ impl Lease {
         self.grants.clear();
     }
 
-    /// Returns when this server sent the newest beacon that the peer has heard.
+    /// Returns when this server sent the newest renewal that the peer has heard.
     pub(super) fn echoed_at(&self) -> Option<Time> {
         self.echoed_at
     }
 
-    /// Returns the echo for the next beacon: the peer's incarnation, and when it sent its newest
-    /// beacon.
+    /// Returns the echo for the next renewal: the peer's incarnation, and when it sent its newest
+    /// renewal.
     pub(super) fn echo(&self) -> Option<(Incarnation, Time)> {
-        self.heard.map(|beacon| (beacon.incarnation, beacon.sent_at))
+        self.heard.map(|renewal| (renewal.incarnation, renewal.sent_at))
     }
 
-    /// Returns when the peer's newest beacon arrived.
+    /// Returns when the peer's newest renewal arrived.
     pub(super) fn heard_at(&self) -> Option<Time> {
-        self.heard.map(|beacon| beacon.arrived_at)
+        self.heard.map(|renewal| renewal.arrived_at)
     }
 
-    /// Records that a primary lease is granted with the next beacon, which `binds_for` so long.
+    /// Records that a primary lease is granted with the next renewal. This server must not accuse
+    /// the peer until `binds_for` after the arrival of the echoed renewal.
     pub(super) fn note_grant(&mut self, binds_for: Duration) {
         let until = self.heard_at().map(|at| at + binds_for);
         self.granted_until = self.granted_until.max(until.unwrap_or_default());
@@ -125,7 +129,7 @@ impl Lease {
         self.granted_until <= now
     }
 
-    /// Records that a read lease of this length is granted with the next beacon.
+    /// Records that a read lease of this length is granted with the next renewal.
     pub(super) fn note_read_grant(&mut self, read_lease: Duration) {
         let until = self.heard_at().map(|at| at + read_lease);
         self.read_granted_until = self.read_granted_until.max(until);
@@ -136,7 +140,8 @@ impl Lease {
         self.read_granted_until.is_none_or(|until| until + margin <= now)
     }
 
-    /// Returns the map version of the newest primary lease that has not ended.
+    /// Returns the highest map version, up to the current map `at`, among the primary leases that
+    /// have not ended.
     pub(super) fn primary_version(
         &self,
         now: Time,
@@ -148,8 +153,8 @@ impl Lease {
         lasting.map(|grant| grant.version).filter(|version| *version <= at).max()
     }
 
-    /// Returns when the last primary lease that counts for a slot ends. `changed` is the slot's
-    /// newest change, and `at` the current map.
+    /// Returns when the last primary lease that is valid for a slot ends. `changed` is the map
+    /// version of the slot's newest change, and `at` that of the current map.
     pub(super) fn primary_until(
         &self,
         lease: Duration,
@@ -161,8 +166,8 @@ impl Lease {
         Some(self.latest_sent_at(that_count)? + lease)
     }
 
-    /// Returns when the last read lease that counts for a slot with these `backups` ends. Its
-    /// primary must have held primary leases from all of them (R14).
+    /// Returns when the last read lease that is valid for a slot ends. When the primary granted it,
+    /// the primary must have held leases from all of `backups`, the slot's replicas (R14).
     pub(super) fn read_until(
         &self,
         read_lease: Duration,
@@ -179,8 +184,8 @@ impl Lease {
         Some(self.latest_sent_at(that_count)? + read_lease)
     }
 
-    /// Returns the latest `sent_at` of the grants that count. The newest grant usually does, and
-    /// then no other is examined.
+    /// Returns the latest `sent_at` of the grants that `counts` accepts. That is usually the newest
+    /// grant, and then no other is examined.
     fn latest_sent_at(&self, counts: impl Fn(&Grant) -> bool) -> Option<Time> {
         let mut latest = None;
         for grant in self.grants.iter().rev() {
@@ -213,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_counts_from_when_the_echoed_beacon_was_sent_r13() {
+    fn a_lease_counts_from_when_the_echoed_renewal_was_sent_r13() {
         let mut lease = Lease::default();
         lease.add_grant(grant(ms(1000), 5), Version(5), ms(0), LEASE);
         assert!(is_primary(&lease, ms(1399), 5, 5));
@@ -292,17 +297,17 @@ mod tests {
         let mut lease = Lease::default();
         let margin = Duration::from_millis(200);
         assert!(lease.is_read_over(ms(0), margin), "none was given");
-        lease.note_beacon(ms(1000), Incarnation(1), ms(77));
+        lease.note_renewal(ms(1000), Incarnation(1), ms(77));
         lease.note_read_grant(LEASE);
         assert!(!lease.is_read_over(ms(1599), margin));
         assert!(lease.is_read_over(ms(1600), margin));
     }
 
     #[test]
-    fn an_older_life_is_not_echoed() {
+    fn an_older_incarnation_is_not_echoed() {
         let mut lease = Lease::default();
-        lease.note_beacon(ms(1000), Incarnation(2), ms(5));
-        lease.note_beacon(ms(1001), Incarnation(1), ms(900));
+        lease.note_renewal(ms(1000), Incarnation(2), ms(5));
+        lease.note_renewal(ms(1001), Incarnation(1), ms(900));
         assert_eq!(lease.echo(), Some((Incarnation(2), ms(5))));
         assert_eq!(lease.heard_at(), Some(ms(1000)));
     }

@@ -1,7 +1,9 @@
-//! Grants and receives leases (R13 to R15, R27).
+//! Keeps leases from running out while peers are healthy, and stops granting them to a peer that is
+//! about to be replaced (R13 to R15, R27).
 //!
-//! Servers that share slots exchange lease renewals, called *beacons* on the wire. Each echoes the
-//! newest one of the receiver, and says which leases it grants from then on.
+//! Servers that share slots exchange lease renewals, which are [`Beacon`] messages. Each echoes the
+//! send time of the newest renewal that came from its receiver, and says which leases the sender
+//! grants from that time on.
 
 use std::collections::BTreeMap;
 
@@ -15,95 +17,101 @@ use crate::server::peer::Peer;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Incarnation, ServerId, Time, Version};
 
-/// After a change of the map, the next beacon waits only this part of the usual interval. Changes
-/// in a row share one.
+/// After a change of the map, the usual interval until the next renewal is divided by this number.
+/// Several changes in a row share one renewal.
 const URGENT_PART: u32 = 4;
 
-/// The leases that a beacon grants.
+/// The leases that a renewal grants.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Granted {
     Nothing,
     /// The peer may read as a primary (R13).
     PrimaryLease,
-    /// It may also read as a replica (R14).
+    /// The peer may also read as a replica (R14).
     BothLeases,
 }
 
 impl Server {
-    /// Takes the leases that a peer's beacon grants, and answers it.
-    pub(crate) fn handle_beacon(
+    /// Takes the leases that a peer's renewal grants, and answers it.
+    pub(crate) fn handle_lease_renewal(
         &mut self,
         id: ServerId,
         incarnation: Incarnation,
-        beacon: Beacon,
+        renewal: Beacon,
         arrived_at: Time,
         cx: &mut Context<'_>,
     ) {
+        // Note the renewal for the next echo, with what it says of the peer's clock and disk.
         let own_incarnation = self.incarnation();
-        self.watch_clock(id, incarnation, beacon.sent_at, arrived_at);
+        self.watch_clock(id, incarnation, renewal.sent_at, arrived_at);
         let Some(peer) = self.peers.get_mut(&id) else { return };
-        peer.lease.note_beacon(arrived_at, incarnation, beacon.sent_at);
-        peer.health.is_full = beacon.is_full;
-        peer.health.drain_len = beacon.drain_len;
-        // A time from before a restart or a pause says nothing about this server's clock.
-        if let Some((echoed_incarnation, sent_at)) = beacon.echo
+        peer.lease.note_renewal(arrived_at, incarnation, renewal.sent_at);
+        peer.health.is_full = renewal.is_full;
+        peer.health.drain_len = renewal.drain_len;
+        // Store the grant. Its leases run from the echoed time, which is meaningless if it is from
+        // before a restart or a pause of this server's clock.
+        if let Some((echoed_incarnation, sent_at)) = renewal.echo
             && echoed_incarnation == own_incarnation
-            && self.liveness.standstill.is_trusted(sent_at)
+            && self.liveness.clock_pauses.is_trusted(sent_at)
         {
             let grant = Grant {
                 sent_at: lease_terms::began_at(sent_at, cx.now),
-                version: beacon.version,
-                is_primary: beacon.is_grant,
-                is_read: beacon.is_read_grant,
-                leases: beacon.leases,
+                version: renewal.version,
+                is_primary: renewal.is_grant,
+                is_read: renewal.is_read_grant,
+                leases: renewal.leases,
             };
             let lasting = lease_terms::remembered_for(&self.config);
             peer.lease.add_grant(grant, self.map.version(), cx.now, lasting);
             self.requests.note_new_lease();
         }
-        self.pull_if_behind(id, beacon.version, cx);
-        self.answer_beacon(id, cx);
+
+        // A grant is valid only when this server has the grantor's map too (R9).
+        self.pull_if_behind(id, renewal.version, cx);
+        self.answer_lease_renewal(id, cx);
     }
 
-    /// Answers a beacon at once, unless one was sent very recently. This renews leases in time on
-    /// busy machines. It does not happen while ticks are missing, because the beacons would then
+    /// Answers a renewal at once, unless one was sent very recently. This renews leases in time on
+    /// busy computers. No answer is sent while ticks are missing, because the answers would then
     /// hide that this server hangs (R16).
-    fn answer_beacon(&mut self, id: ServerId, cx: &mut Context<'_>) {
+    fn answer_lease_renewal(&mut self, id: ServerId, cx: &mut Context<'_>) {
         let every = self.config.beacon_every;
         let is_ticking = self.ticked_at.is_some_and(|at| cx.now.since(at) < every * 2);
-        let last = self.peers.get(&id).and_then(|peer| peer.lease.beacon_at);
+        let last = self.peers.get(&id).and_then(|peer| peer.lease.renewal_sent_at);
         if is_ticking && last.is_some_and(|at| cx.now.since(at) >= every / 2) {
-            self.send_beacon(id, cx);
+            self.send_lease_renewal(id, cx);
         }
     }
 
-    /// Sends the beacons that are due.
-    pub(crate) fn send_beacons(&mut self, cx: &mut Context<'_>) {
+    /// Sends the renewals that are due.
+    pub(crate) fn send_lease_renewals(&mut self, cx: &mut Context<'_>) {
         let every = self.config.beacon_every;
         let is_due = |peer: &Peer| {
-            let wait = if peer.lease.is_beacon_urgent { every / URGENT_PART } else { every };
-            peer.lease.beacon_at.is_none_or(|at| cx.now.since(at) >= wait)
+            let wait = if peer.lease.is_renewal_urgent { every / URGENT_PART } else { every };
+            peer.lease.renewal_sent_at.is_none_or(|at| cx.now.since(at) >= wait)
         };
         let due: Vec<ServerId> =
             self.peers.iter().filter(|(_, peer)| is_due(peer)).map(|(id, _)| *id).collect();
         for id in due {
-            self.send_beacon(id, cx);
+            self.send_lease_renewal(id, cx);
         }
     }
 
-    /// Sends a beacon at once because the map has changed, unless one was sent very recently.
-    pub(crate) fn send_urgent_beacon(&mut self, id: ServerId, cx: &mut Context<'_>) {
+    /// Sends a renewal at once because the map has changed. If one was sent very recently,
+    /// schedules an early renewal instead.
+    pub(crate) fn send_urgent_lease_renewal(&mut self, id: ServerId, cx: &mut Context<'_>) {
         let wait = self.config.beacon_every / URGENT_PART;
         let Some(peer) = self.peers.get_mut(&id) else { return };
-        if peer.lease.beacon_at.is_some_and(|at| cx.now.since(at) < wait) {
-            peer.lease.is_beacon_urgent = true;
+        if peer.lease.renewal_sent_at.is_some_and(|at| cx.now.since(at) < wait) {
+            peer.lease.is_renewal_urgent = true;
         } else {
-            self.send_beacon(id, cx);
+            self.send_lease_renewal(id, cx);
         }
     }
 
-    /// Sends a peer a beacon with the leases that it may have, if a connection is open.
-    pub(crate) fn send_beacon(&mut self, id: ServerId, cx: &mut Context<'_>) {
+    /// Sends a peer a renewal with the leases that it may have, if a connection is open and this
+    /// server can work (R16).
+    pub(crate) fn send_lease_renewal(&mut self, id: ServerId, cx: &mut Context<'_>) {
         if !self.can_work_for(id, cx.now) {
             return;
         }
@@ -114,7 +122,7 @@ impl Server {
         }
         let granted = self.leases_to_grant(id, peer, cx.now);
         let is_full = cx.storage.is_full();
-        let beacon = Beacon {
+        let renewal = Beacon {
             sent_at: cx.now,
             echo: peer.lease.echo(),
             is_grant: granted != Granted::Nothing,
@@ -124,37 +132,38 @@ impl Server {
             is_full,
             drain_len: if is_full { self.drain_len_to_grant(cx.storage) } else { None },
         };
-        self.note_grants(id, &beacon);
+        self.note_grants(id, &renewal);
         if let Some(HeartbeatLink { link, .. }) = heartbeat_link {
-            cx.actions.push(Action::SendBeacon(link, beacon));
+            cx.actions.push(Action::SendBeacon(link, renewal));
         } else {
-            self.send(id, Message::Beacon(beacon), cx);
+            self.send(id, Message::Beacon(renewal), cx);
         }
     }
 
-    /// Returns the peers whose primary leases this server holds, each with the version of its map.
+    /// Returns the peers that have granted this server a primary lease which still lasts, each with
+    /// the map version of the grant.
     fn held_leases(&self, now: Time) -> BTreeMap<ServerId, Version> {
         let held = |peer: &Peer| peer.lease.primary_version(now, self.config.lease, self.version());
         self.peers.iter().filter_map(|(id, peer)| Some((*id, held(peer)?))).collect()
     }
 
-    /// Records until when a beacon's leases bind this server. It does not accuse the peer before
-    /// they end (R27).
-    fn note_grants(&mut self, id: ServerId, beacon: &Beacon) {
+    /// Records when the leases that a renewal grants will end. This server does not accuse the peer
+    /// before then (R27).
+    fn note_grants(&mut self, id: ServerId, renewal: &Beacon) {
         let Some(peer) = self.peers.get_mut(&id) else { return };
-        peer.lease.beacon_at = Some(beacon.sent_at);
-        peer.lease.is_beacon_urgent = false;
-        // The terms are those of the incarnation in the map. Another one relies on the failure
-        // timeout.
+        peer.lease.renewal_sent_at = Some(renewal.sent_at);
+        peer.lease.is_renewal_urgent = false;
+        // The handshake states the lease lengths of the incarnation in the map. Those of another
+        // incarnation are not known, so its primary lease is taken to last the failure timeout.
         let listed = self.map.servers().get(&id).map(|server| server.incarnation);
-        let echoed = beacon.echo.map(|(incarnation, _)| incarnation);
+        let echoed = renewal.echo.map(|(incarnation, _)| incarnation);
         let terms = if echoed == listed { peer.health.terms } else { None };
-        if beacon.is_grant {
+        if renewal.is_grant {
             let awaited =
                 terms.map(|terms| accusations::awaited_lease(terms.lease, self.config.lease));
             peer.lease.note_grant(awaited.map_or(self.config.grace, Config::with_margin));
         }
-        if beacon.is_read_grant {
+        if renewal.is_read_grant {
             let read_lease = terms.map_or(self.config.read_lease, |terms| terms.read_lease);
             peer.lease.note_read_grant(read_lease);
         }
@@ -163,7 +172,7 @@ impl Server {
     /// Decides which leases a peer gets. One that is stalled or accused gets none (R15, R27).
     fn leases_to_grant(&self, id: ServerId, peer: &Peer, now: Time) -> Granted {
         let is_withheld = lease_terms::is_withheld(peer.health.is_stalled());
-        if is_withheld || !lease_terms::may_grant(peer.health.accused.is_some()) {
+        if is_withheld || !lease_terms::may_grant(peer.health.accusation.is_some()) {
             Granted::Nothing
         } else if peer.health.is_suspect || self.lacks_joiners_lease(id, now) {
             Granted::PrimaryLease
@@ -172,29 +181,30 @@ impl Server {
         }
     }
 
-    /// Compares the clocks when a beacon arrives. Forgets all leases if this machine was paused.
+    /// Compares the clocks when a renewal arrives. If this computer was paused, forgets all leases
+    /// that this server holds.
     fn watch_clock(&mut self, id: ServerId, incarnation: Incarnation, sent_at: Time, now: Time) {
-        if !self.liveness.standstill.note(
+        if !self.liveness.clock_pauses.note(
             id,
             incarnation,
             sent_at,
             now,
-            lease_terms::standstill_min(),
+            lease_terms::clock_pause_min(),
         ) {
             return;
         }
         self.permits.withdraw_all();
         for peer in self.peers.values_mut() {
             peer.lease.forget_grants();
-            // The next beacon brings new leases.
-            peer.lease.is_beacon_urgent = true;
+            // The next renewal brings new leases.
+            peer.lease.is_renewal_urgent = true;
         }
     }
 
-    /// Returns how often peers' beacons showed that this machine was paused without its clock
+    /// Returns how often peers' renewals showed that this computer was paused without its clock
     /// noticing.
     #[must_use]
     pub fn standstill_count(&self) -> u64 {
-        self.liveness.standstill.count
+        self.liveness.clock_pauses.count
     }
 }

@@ -1,21 +1,24 @@
-//! Leases, and the detection of servers that are silent or stalled.
+//! Lets a server read without asking its peers, and has failed peers replaced. Leases make both
+//! safe: a server reads only while it holds leases, and is replaced only after they have ended (R13
+//! to R15).
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `lease_grants` | grants leases to peers, and receives theirs |
 //! | `lease_checks` | until when those leases let this server read a slot |
 //! | `lease` | the leases between this server and one peer |
-//! | `standstill` | detects that this machine's clock was paused |
-//! | `heartbeat_links` | connections for heartbeats, and the clocks that these show |
+//! | `clock_pauses` | detects that this computer's clock was paused |
+//! | `heartbeat_links` | connections for heartbeats, which also carry the peers' time of day |
 //! | `silence`, `stalls` | finds peers that are not heard, or make no progress |
-//! | `failure_detection` | accuses them, once their leases have ended |
+//! | `failure_detection` | asks the ECS to remove such peers, once their leases have ended |
 //! | `state`, `peer_health` | what is known of this server, and of each peer |
 //!
 //! **Owns** `Liveness`, and each peer's `Lease` and `Health`.
 //!
-//! **May call** `replication/` for sessions and what followers owe; `membership/` to request
-//! changes; `requests/` to say that a lease has come.
+//! **May call** `replication/` for sessions and the answers that they wait for; `membership/` to
+//! request changes; `requests/` to say that a lease has come.
 
+mod clock_pauses;
 mod failure_detection;
 mod heartbeat_links;
 mod lease;
@@ -24,7 +27,6 @@ mod lease_grants;
 mod peer_health;
 mod silence;
 mod stalls;
-mod standstill;
 mod state;
 
 pub(super) use lease::Lease;

@@ -1,4 +1,6 @@
-//! What a server knows about the health of one peer (R16, R27, R28).
+//! Collects the evidence on whether one peer works: its heartbeats, its answers, and its refused
+//! connections. `stalls` and `failure_detection` use this evidence to decide whether the peer is
+//! slow, stalled or gone (R16, R27, R28).
 
 use std::time::Duration;
 
@@ -8,53 +10,60 @@ use crate::message::{Heartbeat, SyncTimes, Terms};
 use crate::rules::progress;
 use crate::types::{Number, Time};
 
-/// How long a server that stalled may not become a member, the first time.
+/// The first *quarantine*: how long this primary does not promote a peer that it has accused of a
+/// stall (R28).
 const QUARANTINE_MIN: Duration = Duration::from_secs(10);
-/// The longest such time. A server that then works for this long starts again from the shortest.
+/// The longest quarantine. After this long without one, a peer's next quarantine is the shortest
+/// again.
 const QUARANTINE_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]
 pub(crate) struct Health {
-    /// The life of the peer that the heartbeats belong to.
-    pub(super) life: Option<u64>,
+    /// The run id of the peer's process to which this state belongs.
+    pub(super) run_id: Option<u64>,
     /// The heartbeat connection that this server opened.
     pub(super) link: Option<HeartbeatLink>,
-    /// No new one is opened before this time.
+    /// No new heartbeat connection is opened before this time.
     pub(super) connect_at: Time,
-    /// The terms of the peer's present life. A peer that has stated none sends no heartbeats.
+    /// The handshake of the peer's running process. A peer that has sent none sends no heartbeats.
     pub(super) terms: Option<Terms>,
-    /// Its newest heartbeat, and when that arrived.
+    /// The peer's newest heartbeat, and when it arrived.
     newest: Option<(Heartbeat, Time)>,
     /// When this server sent the newest heartbeat that the peer has heard.
     pub(super) echoed_at: Option<Time>,
     /// Since when the two servers share a slot.
     pub(super) wanted_at: Time,
-    /// When a heartbeat last showed that it works on something long.
+    /// When a heartbeat last showed progress in work that delays the peer's answers: receiving a
+    /// large value, or waiting for syncs.
     pub(super) advanced_at: Time,
-    /// When it last answered on the data connection.
+    /// When the peer last answered on the data connection.
     pub(super) answered_at: Time,
-    /// When a data connection first ended after its last answer, or since when it owed one when
-    /// the connection ended or its answer became overdue.
+    /// Since when the data connection is taken as broken, because it has ended or an answer is
+    /// overdue. This is when the oldest unanswered message was sent, or else when the connection
+    /// ended. The peer's next answer clears this.
     pub(super) broken_at: Option<Time>,
     /// Whether the latest attempt to connect was refused, and the peer has not been heard since.
     pub(super) is_refusing: bool,
-    /// Why it counts as stalled, if it does. It is then granted no leases (R27).
+    /// Why the peer counts as stalled, if it does. It is then granted no leases (R27).
     pub(super) stall: Option<Cause>,
-    /// Whether it was heard and made progress at the last check.
+    /// Whether the peer was heard and made progress at the last check.
     pub(super) is_well: bool,
-    /// Whether it then had owed an answer for so long that writes do not wait for it as a learner.
+    /// Whether an answer was late by a third of its limit at the last check. Writes then do not
+    /// wait for the peer where it is a learner.
     pub(super) is_lagging: bool,
-    /// The last time in which it could not become a member.
+    /// The last period in which the peer could not become a member.
     quarantine: Option<Quarantine>,
-    /// The request for its removal, while the outcome is not known. Until then it is granted no
-    /// leases (R15).
-    pub(super) accused: Option<Number>,
-    /// Whether it has left records unacknowledged for too long. Then it is granted no read lease
-    /// (R16, R21).
+    /// The number of the request for the peer's removal, while its outcome is not known. Until then
+    /// the peer is granted no leases (R15).
+    pub(super) accusation: Option<Number>,
+    /// Whether the peer has left records unacknowledged, or has not heard this server, for too
+    /// long. It is then granted no read lease (R16, R21).
     pub(super) is_suspect: bool,
-    /// Whether its newest beacon says that its disk is full.
+    /// Whether the peer's newest lease renewal says that its disk is full.
     pub(super) is_full: bool,
-    /// What is left of the bytes of drains that its last beacon has allowed (R65).
+    /// How many more bytes of drains this server may send to the peer's full disk: what the peer's
+    /// last lease renewal allowed, less what was charged since. A drain is a request that may use a
+    /// full disk's reserve, such as a pop (R65).
     pub(super) drain_len: Option<u64>,
 }
 
@@ -68,7 +77,7 @@ struct Quarantine {
 pub(super) struct HeartbeatLink {
     pub(super) link: Link,
     pub(super) is_connected: bool,
-    /// When it was opened, or last brought something.
+    /// When the connection was opened, or last brought a message.
     pub(super) heard_at: Time,
 }
 
@@ -88,27 +97,28 @@ impl Health {
         self.newest = Some((heartbeat, arrived_at));
     }
 
-    /// Returns when its newest heartbeat arrived.
+    /// Returns when the peer's newest heartbeat arrived.
     pub(super) fn heard_at(&self) -> Option<Time> {
-        if !progress::is_sign_of_life() {
+        if !progress::are_heartbeats_heard() {
             return None;
         }
         self.newest.map(|(_, arrived_at)| arrived_at)
     }
 
-    /// Returns how long its disk takes, as its newest heartbeat says.
+    /// Returns how long the peer's syncs take, as its newest heartbeat says.
     pub(crate) fn syncs(&self) -> SyncTimes {
         self.newest.map(|(heartbeat, _)| heartbeat.syncs).unwrap_or_default()
     }
 
-    /// Forgets what belonged to an earlier life of the peer.
-    pub(super) fn forget_life(&mut self, now: Time) {
+    /// Forgets what was known of the peer's earlier process, because the peer has restarted or
+    /// left.
+    pub(super) fn forget_process(&mut self, now: Time) {
         // An accusation stands until the ECS has answered it, also if the peer restarts.
-        let Self { life, link, accused, is_suspect, is_full, drain_len, .. } = *self;
+        let Self { run_id, link, accusation, is_suspect, is_full, drain_len, .. } = *self;
         *self = Self {
-            life,
+            run_id,
             link,
-            accused,
+            accusation,
             is_suspect,
             is_full,
             drain_len,
@@ -117,7 +127,8 @@ impl Health {
         };
     }
 
-    /// Keeps it from becoming a member for a while, twice as long as the last time.
+    /// Keeps the peer from becoming a member for a while, unless a quarantine is running. Each is
+    /// twice as long as the last, within `QUARANTINE_MIN` and `QUARANTINE_MAX`.
     pub(super) fn begin_quarantine(&mut self, now: Time) {
         if self.is_quarantined(now) {
             return;
@@ -139,7 +150,7 @@ impl Health {
         self.stall.is_some()
     }
 
-    /// Returns whether it was heard and answered in good time at the last check.
+    /// Returns whether the peer was heard and answered in good time at the last check.
     pub(crate) fn keeps_up(&self) -> bool {
         self.is_well && !self.is_lagging
     }
@@ -152,32 +163,33 @@ impl Health {
         self.drain_len
     }
 
-    /// Counts a drain that is sent to its full disk.
+    /// Subtracts a drain of `len` bytes from what the peer's full disk still accepts.
     pub(crate) fn charge_drain(&mut self, len: u64) {
         self.drain_len = self.drain_len.map(|left_len| left_len.saturating_sub(len));
     }
 
-    /// Returns what its present life has stated that it can do.
+    /// Returns the capabilities that the peer's running process has stated in its handshake.
     pub(crate) fn capabilities(&self) -> Capabilities {
         self.terms.map(|terms| terms.capabilities).unwrap_or_default()
     }
 
-    /// Records that the two servers begin to share a slot. It owed no beacons before.
+    /// Records that the two servers begin to share a slot. No lease renewals were expected from the
+    /// peer before.
     pub(crate) fn note_wanted(&mut self, now: Time) {
         self.wanted_at = now;
     }
 
-    /// Records that it has accepted a connection.
+    /// Records that the peer has accepted a connection.
     pub(crate) fn note_connected(&mut self) {
         self.is_refusing = false;
     }
 
-    /// Records that it has refused a data connection.
+    /// Records that the peer has refused a data connection.
     pub(crate) fn note_refused(&mut self) {
         self.is_refusing = true;
     }
 
-    /// Returns when it last answered on the data connection.
+    /// Returns when the peer last answered on the data connection.
     pub(crate) fn answered_at(&self) -> Time {
         self.answered_at
     }
@@ -188,8 +200,8 @@ impl Health {
         self.broken_at = None;
     }
 
-    /// Records that the data connection has not worked `since` then. An earlier time stays, until
-    /// the peer answers.
+    /// Records that the data connection has not worked since the given time. An earlier time stays,
+    /// until the peer answers.
     pub(crate) fn note_broken(&mut self, since: Time) {
         self.broken_at.get_or_insert(since);
     }

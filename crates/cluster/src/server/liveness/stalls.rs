@@ -1,21 +1,22 @@
-//! Finds peers that send heartbeats and make no progress (R16), and tells them from slow ones
-//! (R28).
+//! Finds *stalled* peers, which block writes without being silent: they send heartbeats, but make
+//! no progress (R16). A peer that is only slow must not count as stalled (R28).
 //!
 //! | a peer is stalled if | for | it loses |
 //! |---|---|---|
 //! | one of its syncs runs | the limit | all its slots |
-//! | it sends no beacon | the limit and eight of its slowest syncs | all its slots |
-//! | it owes answers on the data connection and gives none | the same | this primary's slots |
+//! | it sends no lease renewal | the limit and eight of its slowest syncs | all its slots |
+//! | it leaves messages on the data connection unanswered | the same | this primary's slots |
 //!
-//! The limit is [`Config::stall`](crate::Config), or four of this server's own slowest syncs. The
-//! last two times begin anew whenever a heartbeat shows that the peer works on something long.
+//! The limit is [`Config::stall`](crate::Config), or four times this server's own slowest sync if
+//! that is longer. The timers of the last two rows restart whenever a heartbeat shows progress: the
+//! peer is receiving a large value, or waits for syncs that do return.
 
 use std::time::Duration;
 
 use crate::event::Cause;
 use crate::rules::{accusations, progress};
 use crate::server::peer::Peer;
-use crate::server::replication::Follower;
+use crate::server::replication::Secondary;
 use crate::server::server_machine::Server;
 use crate::types::{ServerId, Time};
 
@@ -24,7 +25,7 @@ struct Verdict {
     stall: Option<Cause>,
     is_well: bool,
     is_lagging: bool,
-    /// Since when it owes an answer, if that is too long.
+    /// When the oldest unanswered message was sent, if its answer is overdue.
     overdue_since: Option<Time>,
 }
 
@@ -38,7 +39,8 @@ impl Server {
             peer.health.is_well = verdict.is_well;
             peer.health.is_lagging = verdict.is_lagging;
             if let Some(since) = verdict.overdue_since {
-                // Slots that were idle so far do not wait for it anew.
+                // Record this for the whole connection, so that a slot that was idle until now does
+                // not wait a full timeout of its own for this peer.
                 peer.health.note_broken(since);
             }
         }
@@ -46,22 +48,23 @@ impl Server {
 
     fn verdict_on(&self, id: ServerId, peer: &Peer, now: Time) -> Verdict {
         let stall = if self.wanted_peers.contains(&id) { self.stall(peer, now) } else { None };
-        let owes_since = peer.sessions.owes_since();
-        let is_overdue = self.overdue(peer, owes_since, now).is_some();
+        let awaited_since = peer.sessions.unacked_since();
+        let is_overdue = self.overdue(peer, awaited_since, now).is_some();
         let is_heard = self.was_heard_within(id, self.config.silence_max, now);
         Verdict {
             stall,
             is_well: stall.is_none() && !is_overdue && is_heard,
             is_lagging: self.is_lagging(peer, now),
-            overdue_since: if is_overdue { owes_since } else { None },
+            overdue_since: if is_overdue { awaited_since } else { None },
         }
     }
 
-    /// Returns why a peer that sends heartbeats can serve no slot, if that is so.
+    /// Returns why a peer that sends heartbeats is stalled for all its slots: its disk hangs, or
+    /// its state machine is stuck. Returns `None` if neither is so.
     fn stall(&self, peer: &Peer, now: Time) -> Option<Cause> {
         let health = &peer.health;
         if self.liveness.pauses.awake(health.heard_at()?, now) >= self.config.silence_max {
-            // It is silent, not stalled.
+            // The peer is silent, not stalled.
             return None;
         }
         let running = health.syncs().running;
@@ -69,25 +72,26 @@ impl Server {
         {
             return Some(Cause::HungDisk(running));
         }
-        let beacon_at = peer.lease.heard_at().unwrap_or_default();
+        let renewal_heard_at = peer.lease.heard_at().unwrap_or_default();
         let idle = self
             .liveness
             .pauses
-            .awake(beacon_at.max(health.wanted_at).max(health.advanced_at), now);
+            .awake(renewal_heard_at.max(health.wanted_at).max(health.advanced_at), now);
         progress::is_stuck(idle >= self.answer_max(peer)).then_some(Cause::Stuck(idle))
     }
 
-    /// Returns whether a peer has owed an answer for a third of its limit. Writes then stop waiting
-    /// for it as a learner, so that the replicas still have their whole limit if their connections
-    /// are dead too.
+    /// Returns whether a peer has left a message unanswered for a third of its limit. Writes then
+    /// stop waiting for it as a learner, so that the replicas still have their whole limit if their
+    /// connections are dead too.
     fn is_lagging(&self, peer: &Peer, now: Time) -> bool {
-        let owes_since = peer.sessions.owes_since();
-        self.waited(peer, owes_since, now).is_some_and(|waited| waited >= self.answer_max(peer) / 3)
+        let awaited_since = peer.sessions.unacked_since();
+        self.waited(peer, awaited_since, now)
+            .is_some_and(|waited| waited >= self.answer_max(peer) / 3)
     }
 
-    /// Returns how long a peer that owes an answer has shown no progress.
-    fn waited(&self, peer: &Peer, owes_since: Option<Time>, now: Time) -> Option<Duration> {
-        let since = owes_since?.max(peer.health.answered_at).max(peer.health.advanced_at);
+    /// Returns how long a peer has shown no progress, if this server waits for its answer.
+    fn waited(&self, peer: &Peer, awaited_since: Option<Time>, now: Time) -> Option<Duration> {
+        let since = awaited_since?.max(peer.health.answered_at).max(peer.health.advanced_at);
         Some(self.liveness.pauses.awake(since, now))
     }
 
@@ -98,47 +102,50 @@ impl Server {
         )
     }
 
-    /// Returns how long a peer has given no answer although it owes one, if that is too long.
-    fn overdue(&self, peer: &Peer, owes_since: Option<Time>, now: Time) -> Option<Duration> {
-        let waited = self.waited(peer, owes_since, now)?;
+    /// Returns how long this server has waited for a peer's answer, if that is too long.
+    fn overdue(&self, peer: &Peer, awaited_since: Option<Time>, now: Time) -> Option<Duration> {
+        let waited = self.waited(peer, awaited_since, now)?;
         progress::is_unanswered(waited >= self.answer_max(peer)).then_some(waited)
     }
 
-    /// Returns how long a follower has left this primary waiting, if that is too long by
-    /// `extra_wait`.
+    /// Returns how long this primary has waited for a secondary's answer, if that is too long.
+    /// `extra_wait` extends the limit only for a peer without heartbeats.
     pub(super) fn unanswered_for(
         &self,
         id: ServerId,
-        follower: &Follower,
+        secondary: &Secondary,
         extra_wait: Duration,
         now: Time,
     ) -> Option<Duration> {
         let peer = self.peers.get(&id)?;
         if peer.health.terms.is_none() {
             // Without heartbeats nothing tells a slow server from a stalled one.
-            let waited = self.liveness.pauses.awake(follower.owes_since()?, now);
+            let waited = self.liveness.pauses.awake(secondary.awaited_since()?, now);
             let is_overdue = waited >= self.config.prepare_max + extra_wait;
             return is_overdue.then_some(waited);
         }
-        if follower.is_live() && follower.owes_since().is_none() {
+        if secondary.is_live() && secondary.awaited_since().is_none() {
             return None;
         }
-        let broken_at = peer.health.broken_at.map(|at| at.max(follower.listed_at()));
-        self.overdue(peer, follower.owes_since().into_iter().chain(broken_at).min(), now)
+        let broken_at = peer.health.broken_at.map(|at| at.max(secondary.listed_at()));
+        self.overdue(peer, secondary.awaited_since().into_iter().chain(broken_at).min(), now)
     }
 
-    /// Returns whether this server can do its work, so that it may send heartbeats and beacons: its
-    /// disk has not failed, it can store records and maps, and it accepts connections (R16).
+    /// Returns whether this server can do its work, so that it may send heartbeats and lease
+    /// renewals: its disk has not failed, it can store records and maps, and it accepts connections
+    /// (R16).
     pub(super) fn can_work(&self, now: Time) -> bool {
-        // A sync that does not return is for the peers to judge: their disks may hang too.
+        // The limit grows with the age of the running sync, so a sync that hangs does not silence
+        // this server. The peers judge that case, because their disks may hang too.
         let wait_max = progress::answer_max(self.config.stall, self.liveness.syncs);
         !self.disk.has_failed()
             && !self.liveness.is_refusing_connections
             && !self.awaits_disk_for(wait_max, now)
     }
 
-    /// Returns whether this server can work by the measure of a peer. One without heartbeats learns
-    /// of a disk that hangs only from missing beacons (R16).
+    /// Returns whether this server can work, as far as the peer `id` is concerned. A peer without
+    /// heartbeats learns of a hung disk only from missing lease renewals, so a shorter limit for
+    /// the disk applies to such a peer (R16).
     pub(super) fn can_work_for(&self, id: ServerId, now: Time) -> bool {
         self.can_work(now)
             && (self.has_terms(id) || !self.awaits_disk_for(self.config.sync_max, now))
@@ -151,7 +158,7 @@ impl Server {
         accusations::must_fall_silent(awaited.any(|since| now.since(since) >= limit))
     }
 
-    /// Returns whether this server's own disk hangs. It then accuses nobody.
+    /// Returns whether this server's own disk hangs. The server then accuses nobody.
     pub(super) fn is_disk_hung(&self) -> bool {
         self.liveness.syncs.running >= self.config.stall
     }

@@ -1,6 +1,7 @@
-//! What a server knows about its own health and its clock.
+//! What a server knows about its own health and its clock. The timeouts for peers depend on both,
+//! because a server must not blame its peers for its own pause or its own slow disk.
 
-use super::standstill::Standstill;
+use super::clock_pauses::ClockPauses;
 use crate::clocks::Clocks;
 use crate::config::Config;
 use crate::message::SyncTimes;
@@ -12,16 +13,17 @@ use crate::types::Time;
 pub(crate) struct Liveness {
     /// When peers were last checked for silence and missing acknowledgements.
     pub(super) checked_at: Time,
-    /// When this server last asked the ECS to remove another.
+    /// When this server last asked the ECS to remove another. A new map clears this.
     pub(super) accused_at: Option<Time>,
     pub(super) pauses: Pauses,
-    pub(super) standstill: Standstill,
+    pub(super) clock_pauses: ClockPauses,
     pub(super) clocks: Clocks,
     /// How long this server's syncs take.
     pub(super) syncs: SyncTimes,
     /// Whether the host was told to send no heartbeats.
     pub(super) is_muted: bool,
-    /// Whether the host accepts no connections. It then sends no heartbeats (R16).
+    /// Whether the host accepts no connections. This server then sends no heartbeats or lease
+    /// renewals (R16).
     pub(super) is_refusing_connections: bool,
 }
 

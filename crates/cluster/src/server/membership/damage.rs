@@ -1,4 +1,5 @@
-//! Gives up the role in a slot if damage keeps this server from filling it (R4).
+//! Keeps a damaged copy from blocking its slot, or passing its gaps on to other copies: the server
+//! resigns from the slot if it needs a record that it cannot read (R4).
 //!
 //! ```text
 //! a record is needed and cannot be read ──▶ not repaired in time ──▶ stops serving ──▶ asks to resign ──▶ learner
@@ -7,16 +8,18 @@
 //!                                                                           only copy         again later
 //! ```
 //!
-//! A member that cannot read a record does not claim to have it. It sends no report rather than an
-//! incomplete one, and no other server gets a log with a hole. It stops serving the slot before it
-//! asks to resign, because its successor does not wait for leases (R21, R23).
+//! A member that cannot read a record does not claim to have it. It sends no report of its records
+//! rather than an incomplete one, so no other server gets a log with a gap. The member stops
+//! serving the slot before it asks to resign, because the others go on without waiting for its
+//! leases to end (R21, R23).
 //!
-//! Usually `repair/` has fetched the record long before that. Otherwise the server keeps its copy as
-//! a learner, because the others may need its records (R80). Below format level 6 there are no
-//! repairs: the server resigns at once, and begins with an empty copy.
+//! Usually `repair/` fetches the record from another server before a resignation is due. Otherwise
+//! the server keeps its copy as a learner, because the others may need its records (R80). Below
+//! format level 6 there are no repairs: the server resigns at once, and begins with an empty copy.
 //!
 //! The last member keeps its role, and reads of a lost record report the damage. Writing the key
-//! again repairs it. While a record is lost in all copies, no learner can copy the slot from the start.
+//! again repairs it. While a record is lost in all copies, no learner can copy the slot from the
+//! start.
 
 use std::time::Duration;
 
@@ -25,8 +28,8 @@ use crate::message::Change;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Number, SlotId, Time};
 
-/// How long a copy that could not be given up is used before this server asks again. It does not
-/// serve the slot while it asks.
+/// How long this server uses a damaged copy after a refused resignation, before it asks again. The
+/// slot is not served here during each request.
 const RESIGN_EVERY: Duration = Duration::from_secs(5);
 
 /// How long a repair may take before this server resigns.
@@ -41,12 +44,12 @@ pub(crate) struct Damage {
 }
 
 impl Damage {
-    /// Returns whether part of the copy cannot be read.
+    /// Returns whether this server has needed a record of the copy, and could not read it.
     pub(crate) fn is_found(&self) -> bool {
         self.is_found
     }
 
-    /// Forgets the damage, because the copy is dropped or repaired.
+    /// Forgets the damage, because the copy is dropped or repaired, or is no longer a member's.
     pub(crate) fn forget(&mut self) {
         self.is_found = false;
     }
@@ -61,19 +64,19 @@ impl Server {
     /// Remembers that this server needs a record of a slot, and cannot read it.
     pub(crate) fn note_damage(&mut self, slot: SlotId) {
         let repaired_at = self.ticked_at.filter(|_| self.has_repairs()).map(|at| at + REPAIR_MAX);
-        if let Some(replica) = self.replica_mut(slot) {
-            if let Some(at) = repaired_at.filter(|_| !replica.damage.is_found) {
-                replica.damage.resign_at = replica.damage.resign_at.max(at);
+        if let Some(local) = self.local_slot_mut(slot) {
+            if let Some(at) = repaired_at.filter(|_| !local.damage.is_found) {
+                local.damage.resign_at = local.damage.resign_at.max(at);
             }
-            replica.damage.is_found = true;
+            local.damage.is_found = true;
             self.membership.damaged.insert(slot);
         }
     }
 
-    /// Returns whether a damaged copy is missing from the list of them.
+    /// Returns whether a copy is damaged and is missing from the set `damaged`.
     pub(crate) fn overlooks_damage(&self, slot: SlotId) -> bool {
         !self.membership.damaged.contains(slot)
-            && self.replica(slot).is_some_and(|replica| replica.damage.is_found)
+            && self.local_slot(slot).is_some_and(|local| local.damage.is_found)
     }
 
     /// Replies to a read whose value cannot be read.
@@ -83,8 +86,8 @@ impl Server {
         cx.refuse(ticket.op, refusal);
     }
 
-    /// Returns the refusal of an update or a step. One that has met a record which cannot be read
-    /// is refused like a get.
+    /// Returns the refusal to send for an update or a step of a transaction. If the cause is an
+    /// unreadable record, the request is refused like a read of that record.
     pub(crate) fn note_refusal(
         &mut self,
         slot: SlotId,
@@ -97,8 +100,8 @@ impl Server {
         self.refuse_for_damage(slot, cx)
     }
 
-    /// Notes that a client has met a record which cannot be read, and returns the refusal. The client
-    /// tries again, unless the record is lost in all copies.
+    /// Handles a request that needs an unreadable record, and returns the refusal. The client tries
+    /// again, unless no other server can supply the record.
     fn refuse_for_damage(&mut self, slot: SlotId, cx: &Context<'_>) -> Refusal {
         if !self.has_repairs() {
             self.note_damage(slot);
@@ -110,7 +113,7 @@ impl Server {
             self.note_refusing(slot, cx.now);
             return Refusal::Stopped;
         }
-        // Without a damaged record, it has been repaired since the read.
+        // If no record is damaged any more, the record was repaired since the read.
         let is_lost = self.has_repairs() && cx.storage.damaged_count(slot) > 0;
         if is_lost || self.is_only_member(slot) { Refusal::Broken } else { Refusal::Stopped }
     }
@@ -128,7 +131,7 @@ impl Server {
         let me = self.me();
         let damaged: Vec<SlotId> = self.membership.damaged.iter().collect();
         for slot in damaged {
-            let Some(replica) = self.replica(slot).filter(|replica| replica.damage.is_found) else {
+            let Some(local) = self.local_slot(slot).filter(|local| local.damage.is_found) else {
                 // The copy has been replaced.
                 self.membership.damaged.remove(slot);
                 continue;
@@ -136,13 +139,13 @@ impl Server {
             let listed = self.map.slot(slot);
             if self.keeps_damaged_copies() && !listed.is_member(me) {
                 // The role is gone, and the repair goes on.
-                if let Some(replica) = self.replica_mut(slot) {
-                    replica.damage.forget();
+                if let Some(local) = self.local_slot_mut(slot) {
+                    local.damage.forget();
                 }
                 continue;
             }
             let has_others = listed.is_member(me) && listed.members().any(|id| id != me);
-            if has_others && replica.damage.resign_at <= now {
+            if has_others && local.damage.resign_at <= now {
                 self.ask_to_resign(slot);
             }
         }
@@ -150,20 +153,21 @@ impl Server {
 
     /// Stops serving a slot, and asks to resign from it. Returns whether that was possible now.
     pub(super) fn ask_to_resign(&mut self, slot: SlotId) -> bool {
-        let Some(replica) = self.replica(slot) else { return false };
+        let Some(local) = self.local_slot(slot) else { return false };
         // The outcome of the primary's own request must be known first.
-        let is_busy = replica.primary().is_some_and(|primary| primary.moves.awaits_outcome());
+        let is_busy = local.primary().is_some_and(|primary| primary.moves.awaits_outcome());
         if is_busy || self.membership.is_resigning(slot) {
             return false;
         }
-        let epoch = replica.epoch();
+        let epoch = local.epoch();
         self.permits.withdraw(slot);
         self.membership.resigning.insert(slot, self.membership.ecs.next_number());
         self.membership.urgent_changes.push(Change::Resign { slot, epoch });
         true
     }
 
-    /// Serves slots again if the ECS refused the resignation.
+    /// Resumes serving the slots whose resignation the ECS has refused. An accepted resignation was
+    /// forgotten earlier, when the slot got its new epoch.
     pub(super) fn forget_resignations(&mut self, now: Time) {
         let ecs = &self.membership.ecs;
         let is_settled = |number: &Number| ecs.is_settled(*number);
@@ -176,8 +180,8 @@ impl Server {
             .collect();
         for slot in settled {
             self.membership.resigning.remove(&slot);
-            if let Some(replica) = self.replica_mut(slot) {
-                replica.damage.resign_at = now + RESIGN_EVERY;
+            if let Some(local) = self.local_slot_mut(slot) {
+                local.damage.resign_at = now + RESIGN_EVERY;
             }
         }
     }

@@ -1,4 +1,6 @@
-//! The connection to the ECS, and which requests it has answered (R9).
+//! Tracks the connection to the ECS, and which requests the ECS has answered. A request is
+//! *settled* once this server's map shows its outcome. Until then, the server must allow for each
+//! requested change being made or not (R9).
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -12,22 +14,23 @@ pub(super) struct Ecs {
     pub(super) is_connected: bool,
     pub(super) incarnation: Option<Incarnation>,
     /// The incarnation that the ECS has given this server, while its map is not applied yet.
-    pub(super) registering: Option<Incarnation>,
+    pub(super) pending_incarnation: Option<Incarnation>,
     /// The version of the map with which the registration takes effect.
-    pub(super) registered_at: Option<Version>,
+    pub(super) registration_version: Option<Version>,
     /// The number of the last request.
-    pub(super) last: Number,
+    pub(super) last_request: Number,
     /// The outcome of all requests up to this one is known.
-    pub(super) settled: Number,
-    /// Answers whose map has not been applied yet.
+    pub(super) settled_upto: Number,
+    /// Answers whose map has not been applied yet: the request's number, and the map's version.
     pub(super) answers: VecDeque<(Number, Version)>,
     pub(super) sent_at: Option<Time>,
-    /// When this server first sent a message after the last one that arrived on this connection.
+    /// Since when the ECS has been silent on this connection: the time of the first registration or
+    /// request that was sent after the ECS's last message.
     pub(super) deaf_since: Option<Time>,
     pub(super) loads: Loads,
     pub(super) waits: ReportedWaits,
     /// The map for which the keys of a closed database were reported on this connection.
-    pub(super) counted_at: Option<Version>,
+    pub(super) key_count_version: Option<Version>,
     /// Whether the last request said that this server is full.
     pub(super) was_full: bool,
     /// How many complete copies a write must be on, as the ECS last said.
@@ -54,16 +57,16 @@ impl Ecs {
     }
 
     pub(super) fn next_number(&self) -> Number {
-        self.last.next()
+        self.last_request.next()
     }
 
-    /// Returns whether an answer is still missing.
-    pub(super) fn owes_answer(&self) -> bool {
-        self.settled < self.last
+    /// Returns whether the last request is not settled yet.
+    pub(super) fn awaits_answer(&self) -> bool {
+        self.settled_upto < self.last_request
     }
 
     /// Returns whether the outcome of a request is known.
     pub(super) fn is_settled(&self, number: Number) -> bool {
-        number <= self.settled
+        number <= self.settled_upto
     }
 }

@@ -1,17 +1,19 @@
-//! Registration, and requests to the coordinator (R9, R15).
+//! Registers this server with the ECS, and sends its requests to the coordinator. The server must
+//! learn the outcome of each, even if a connection breaks or an answer is lost (R9, R15).
 //!
 //! Requests are numbered, and the coordinator handles each server's requests in rising order only.
 //! So an answer settles the request with its number **and all earlier ones**: their changes were
 //! made, or never will be. The server learns which changes were made from the map that comes with
 //! the answer, after applying it. If an earlier answer arrives late, it is ignored.
 //!
-//! Only one request is under way at a time, so that moves of many slots share requests, decisions
-//! and maps. Urgent changes are sent at once: the removal of a silent member, and hand-overs.
+//! Normally only one request is in flight, so that moves of many slots share requests, decisions
+//! and maps. Urgent changes are sent at once: removals, hand-overs, the replacement of a primary,
+//! and requests about this server's own copies.
 //!
 //! If the connection breaks during a request, its outcome is unknown. After reconnecting, the
 //! server sends an empty request with a higher number to settle it. If nothing arrives for
-//! [`DEAF_MAX`], the server opens another connection. TCP alone would notice a lost one after a
-//! quarter of an hour.
+//! [`DEAF_MAX`], the server opens another connection. TCP alone would notice a lost connection only
+//! after a quarter of an hour.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,14 +23,15 @@ use super::wait_report::ReportedWaits;
 use crate::event::{Action, StopReason};
 use crate::map::listed::Standing;
 use crate::message::{Change, FromEcs, ToEcs};
+use crate::rules::keep_alives::keep_alive_every;
 use crate::rules::old_messages;
-use crate::rules::signs_of_life::sign_every;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Incarnation, ServerId, Time};
 
-/// How long to wait before a change of the whole server is requested again.
+/// How long to wait before `Leave`, `Stop` or `Fail` is requested again.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
-/// How long an answer may take before an empty request is sent to learn the outcome.
+/// How long an answer may take before another request, empty if need be, is sent to learn the
+/// outcome.
 const ANSWER_MAX: Duration = Duration::from_millis(500);
 /// How long a connection may stay silent after a message was sent on it. A busy disk delays the ECS
 /// for less than this.
@@ -40,12 +43,13 @@ impl Server {
         self.membership.ecs.is_connected = true;
         self.membership.ecs.loads.forget();
         self.membership.ecs.waits = ReportedWaits::default();
-        self.membership.ecs.counted_at = None;
+        self.membership.ecs.key_count_version = None;
         if !self.membership.is_registered() {
             return self.register(cx);
         }
         if self.is_stopping() {
-            // The last leader may have lost the request, and the stop waits only briefly.
+            // The ECS's previous leader may have lost the `Stop` request. A stop waits only
+            // briefly, so the request is repeated without the usual delay.
             self.membership.own_request = None;
         }
         // The answer also settles all requests of earlier connections (R9).
@@ -89,7 +93,9 @@ impl Server {
     /// Repeats a registration that has had no answer.
     pub(crate) fn register_again(&mut self, cx: &mut Context<'_>) {
         let is_due = self.membership.ecs.sent_at.is_none_or(|at| cx.now.since(at) >= ANSWER_MAX);
-        if self.membership.ecs.is_connected && self.membership.ecs.registered_at.is_none() && is_due
+        if self.membership.ecs.is_connected
+            && self.membership.ecs.registration_version.is_none()
+            && is_due
         {
             self.register(cx);
         }
@@ -116,7 +122,7 @@ impl Server {
 
     fn send_request(&mut self, changes: Vec<Change>, cx: &mut Context<'_>) {
         let Some(incarnation) = self.membership.registered_as() else { return };
-        self.membership.ecs.last = self.membership.ecs.next_number();
+        self.membership.ecs.last_request = self.membership.ecs.next_number();
         self.membership.ecs.note_sent(cx.now);
         let is_full = cx.storage.is_full();
         self.membership.ecs.was_full = is_full;
@@ -125,7 +131,7 @@ impl Server {
         cx.actions.push(Action::ToEcs(ToEcs::Request {
             server: self.me(),
             incarnation,
-            number: self.membership.ecs.last,
+            number: self.membership.ecs.last_request,
             version: self.version(),
             is_full,
             changes,
@@ -134,19 +140,21 @@ impl Server {
         }));
     }
 
-    /// Sends the changes that were requested in this step, or a sign of life if one is due.
+    /// Sends the changes that were requested in this step, or an empty request as a keep-alive if
+    /// one is due.
     pub(crate) fn send_requested_changes(&mut self, cx: &mut Context<'_>) {
         if !self.membership.ecs.is_ready() {
             return;
         }
         let since = self.membership.ecs.sent_at.map(|at| cx.now.since(at));
-        let is_owed = self.membership.ecs.owes_answer();
-        let silent_max = sign_every(self.map.servers().len());
-        let wait = if is_owed { ANSWER_MAX } else { silent_max };
-        // The ECS must stop copies to a full server before they have used up its reserve (R79).
+        let awaits_answer = self.membership.ecs.awaits_answer();
+        let silent_max = keep_alive_every(self.map.servers().len());
+        let wait = if awaits_answer { ANSWER_MAX } else { silent_max };
+        // The ECS must stop copies to a full server before they use up its reserve of space, so a
+        // server reports at once that it has become full (R79).
         let has_filled = !self.membership.ecs.was_full && cx.storage.is_full();
         let is_due = has_filled || since.is_none_or(|since| since >= wait);
-        if is_owed && !is_due && !self.has_urgent_change() {
+        if awaits_answer && !is_due && !self.has_urgent_change() {
             return;
         }
         let number = self.membership.ecs.next_number();
@@ -156,7 +164,7 @@ impl Server {
         }
     }
 
-    /// Replaces a connection to the ECS on which nothing arrives.
+    /// Closes a connection to the ECS on which nothing arrives, so that another is opened.
     pub(crate) fn close_silent_ecs(&mut self, cx: &mut Context<'_>) {
         if self.membership.ecs.deaf_since.is_some_and(|since| cx.now.since(since) >= DEAF_MAX) {
             self.membership.ecs.note_closed();
@@ -167,11 +175,12 @@ impl Server {
     pub(crate) fn take_ecs_message(&mut self, message: FromEcs, cx: &mut Context<'_>) {
         self.membership.ecs.deaf_since = None;
         match message {
-            FromEcs::Registered { life, incarnation, delta, min_copies } => {
-                if life == self.identity.life && !self.membership.is_registered() {
+            FromEcs::Registered { life: run_id, incarnation, delta, min_copies } => {
+                // An answer with another run id is meant for an earlier process of this server.
+                if run_id == self.identity.life && !self.membership.is_registered() {
                     self.membership.ecs.min_copies = min_copies;
-                    self.membership.ecs.registered_at = Some(delta.to);
-                    self.membership.ecs.registering = Some(incarnation);
+                    self.membership.ecs.registration_version = Some(delta.to);
+                    self.membership.ecs.pending_incarnation = Some(incarnation);
                     self.take_delta(delta, cx);
                     self.settle(cx);
                 }
@@ -179,6 +188,8 @@ impl Server {
             FromEcs::Answer { number, delta, min_copies } => {
                 if self.membership.is_registered() {
                     self.membership.ecs.min_copies = min_copies;
+
+                    // The answer settles its request only when its map has been applied.
                     self.membership.ecs.answers.push_back((number, delta.to));
                     self.take_delta(delta, cx);
                     self.settle(cx);
@@ -198,9 +209,9 @@ impl Server {
     pub(super) fn settle(&mut self, cx: &mut Context<'_>) {
         let version = self.version();
         if !self.membership.is_registered()
-            && self.membership.ecs.registered_at.is_some_and(|at| at <= version)
+            && self.membership.ecs.registration_version.is_some_and(|at| at <= version)
         {
-            self.membership.ecs.incarnation = self.membership.ecs.registering;
+            self.membership.ecs.incarnation = self.membership.ecs.pending_incarnation;
             self.take_all_roles(cx);
             self.send_request(Vec::new(), cx);
             self.report_unanimous_suspects(cx);
@@ -210,8 +221,8 @@ impl Server {
                 break;
             }
             self.membership.ecs.answers.pop_front();
-            let number = old_messages::settled_upto(number, self.membership.ecs.last);
-            self.membership.ecs.settled = self.membership.ecs.settled.max(number);
+            let number = old_messages::settled_upto(number, self.membership.ecs.last_request);
+            self.membership.ecs.settled_upto = self.membership.ecs.settled_upto.max(number);
             self.forget_settled(cx);
         }
     }

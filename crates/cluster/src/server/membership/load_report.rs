@@ -1,9 +1,10 @@
-//! Reports the stored bytes and operations of each slot of which this server is primary. The report
-//! travels in requests to the coordinator that are sent anyway.
+//! Reports how large and how busy each slot is, with little traffic. The ECS's coordinator needs
+//! these loads to plan moves. A primary reports the stored bytes and the operations of its slots,
+//! in requests that are sent anyway.
 //!
-//! At most once a second, a request carries reports. It contains all slots that were never
+//! At most once a second, a request carries a report. The report contains all slots that were never
 //! reported, because the coordinator moves only a few slots of unknown size at a time, and up to
-//! [`CHANGED_COUNT_MAX`] slots whose load changed. The rest follow in the next request. A few
+//! [`CHANGED_COUNT_MAX`] slots whose load changed. The rest follow in later reports. A few
 //! unchanged slots are repeated in turn, so that a lost or late request does no lasting harm. On a
 //! new connection everything is reported again, because the coordinator may have restarted.
 //!
@@ -11,8 +12,8 @@
 //! The count loses a sixtieth of itself each second. Reads on replicas are not counted. Every
 //! member gets a similar part of a slot's reads, so slots can still be compared.
 //!
-//! A report measures only the slots that are new, in use, or about to be repeated. Merges shrink other
-//! slots too, so all are measured every [`MEASURE_ALL_EVERY`].
+//! A report measures only the slots that are new, in use, or about to be repeated. Merges shrink
+//! other slots too, so all are measured every [`MEASURE_ALL_EVERY`].
 //!
 //! | property | value |
 //! |---|---|
@@ -38,11 +39,12 @@ const CHANGED_COUNT_MAX: usize = 256;
 const AGAIN_COUNT: usize = 8;
 /// Stored bytes are reported again when they have changed by one part in this many.
 const LEN_CHANGE_PART: u64 = 32;
-/// The same for operations. They change all the time, and only slots that stand out matter.
+/// Operations are reported again when they have changed by one part in this many. They change all
+/// the time, and only slots that stand out matter.
 const RATE_CHANGE_PART: u64 = 4;
 /// A smaller change of the operations a minute is not reported. This is one a second.
 const RATE_CHANGE_MIN: u64 = 60;
-/// How long an operation counts.
+/// The time constant with which the count of operations decays.
 const RATE_SPAN: Duration = Duration::from_secs(60);
 /// Each operation is counted in this many parts, so that the decay is not lost to rounding.
 pub(super) const RATE_PARTS: u64 = 1000;
@@ -53,10 +55,10 @@ pub(super) struct Loads {
     reported: Vec<Option<SlotLoad>>,
     pub(super) reported_at: Option<Time>,
     /// Where the next search through the slots begins, so that each gets its turn.
-    pub(super) from: Option<SlotId>,
-    /// By the slots' numbers too.
+    pub(super) next_slot: Option<SlotId>,
+    /// How often each slot is used, by its number.
     pub(super) rates: Vec<Option<Rate>>,
-    /// The slots that this server led at the last report.
+    /// The slots that had this server as primary at the last report.
     led: SlotSet,
     /// The slots whose loads may differ from what was reported.
     pub(super) used: SlotSet,
@@ -78,11 +80,12 @@ impl Loads {
     pub(super) fn forget(&mut self) {
         self.reported.clear();
         self.reported_at = None;
-        self.from = None;
+        self.next_slot = None;
         self.all_due_at = Time(0);
     }
 
-    /// Takes the slots that this server leads, and returns those that the next report must measure.
+    /// Returns the slots that the next report must measure. `led` has those with this server as
+    /// primary.
     pub(super) fn slots_to_measure(&mut self, led: SlotSet, now: Time) -> SlotSet {
         let mut slots = led.clone();
         if now >= self.all_due_at {
@@ -92,8 +95,10 @@ impl Loads {
         }
         slots.add_all(&std::mem::take(&mut self.used));
         slots.intersect(&led);
-        // One more than are repeated, because the next report begins there.
-        let in_turn = self.from.into_iter().flat_map(|from| led.iter_from(from)).chain(led.iter());
+        // Add the idle slots whose turn it is to be repeated, and one more, at which the following
+        // report begins.
+        let in_turn =
+            self.next_slot.into_iter().flat_map(|from| led.iter_from(from)).chain(led.iter());
         let idle = in_turn.filter(|slot| !slots.contains(*slot)).take(AGAIN_COUNT + 1).collect();
         slots.add_all(&idle);
         self.forget_others(led);
@@ -104,11 +109,14 @@ impl Loads {
     pub(super) fn next_report(&mut self, all: &[(SlotId, SlotLoad)]) -> Vec<(SlotId, SlotLoad)> {
         let end = all.last().map_or(0, |(id, _)| usize::from(id.index()) + 1);
         self.reported.resize(end.max(self.reported.len()), None);
-        let first = all.partition_point(|(id, _)| Some(*id) < self.from);
+
+        // Sort the slots into new, changed and unchanged ones, beginning where the last report
+        // ended.
+        let first = all.partition_point(|(id, _)| Some(*id) < self.next_slot);
         let mut news = Vec::new();
         let mut changed = Vec::new();
         let mut again = Vec::new();
-        // The next report begins at the first slot that finds no room in this one.
+        // The next report begins at the first slot that does not fit into this one.
         let mut left_over = None;
         let mut next = None;
         for (id, load) in all.iter().copied().cycle().skip(first).take(all.len()) {
@@ -130,7 +138,9 @@ impl Loads {
                 next.get_or_insert(id);
             }
         }
-        self.from = left_over.or(next);
+        self.next_slot = left_over.or(next);
+
+        // Remember what is reported, to find the next changes.
         news.extend(changed.into_iter().chain(again));
         for (id, load) in &news {
             if let Some(reported) = self.reported.get_mut(usize::from(id.index())) {
@@ -140,7 +150,7 @@ impl Loads {
         news
     }
 
-    /// Forgets the slots that are not among these. Their counts start again if they come back.
+    /// Forgets the slots that are not in `led`. Their counts start again if they come back.
     fn forget_others(&mut self, led: SlotSet) {
         let mut lost = std::mem::replace(&mut self.led, led);
         lost.remove_all(&self.led);
@@ -160,7 +170,8 @@ impl Loads {
 }
 
 impl Rate {
-    /// Records the operations counted so far, `span` after the last call.
+    /// Decays the rate by the time `span`, and adds the operations since the last call. `count` is
+    /// the slot's running total.
     pub(super) fn note(&mut self, count: u64, span: Duration) {
         if self.parts == 0 && count == self.count {
             return;

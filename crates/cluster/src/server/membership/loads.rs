@@ -1,5 +1,5 @@
-//! Collects the loads of the slots with this server as primary, for the report to the ECS (see
-//! `load_report`).
+//! Measures the bytes and operations of the slots with this server as primary, so that the ECS can
+//! plan moves. `load_report` decides which of them are reported.
 
 use std::time::Duration;
 
@@ -20,17 +20,18 @@ impl Server {
         let span = loads.reported_at.map_or(Duration::ZERO, |at| cx.now.since(at));
         loads.reported_at = Some(cx.now);
         loads.used.add_all(&read);
-        loads.rates.resize(self.replicas.len(), None);
+        loads.rates.resize(self.local_slots.len(), None);
         let mut measured = Vec::new();
         for id in loads.slots_to_measure(led, cx.now).iter() {
             let index = usize::from(id.index());
-            let Some(replica) = self.replicas.get(index) else { continue };
+            let Some(local) = self.local_slots.get(index) else { continue };
             let Some(rate) = loads.rates.get_mut(index) else { continue };
-            let count = replica.op_count() + self.permits.read_count(id);
+            let count = local.op_count() + self.permits.read_count(id);
             let rate = rate.get_or_insert(Rate { count, parts: 0 });
             rate.note(count, span);
             if rate.parts > 0 {
-                // Its rate is still falling.
+                // The rate decays even if the slot is idle, so the next report must measure it
+                // again.
                 loads.used.insert(id);
             }
             let op_rate = rate.parts / RATE_PARTS;

@@ -1,4 +1,5 @@
-//! Handles new maps: makes them durable, then applies them slot by slot (R9).
+//! Applies new maps, slot by slot. A map is made durable first, so that a restart never takes this
+//! server back to a role that it has given up (R9).
 
 use std::sync::Arc;
 
@@ -12,9 +13,8 @@ impl Server {
     /// Accepts a change of the map from any sender, if it is valid and continues this server's map
     /// or the one being stored.
     ///
-    /// Changes that arrive while another is being stored are joined into one, so a slow disk is
-    /// never more than one step behind. A change that leaves a gap is dropped, and fetched again
-    /// later.
+    /// Changes that arrive while another is being stored are joined into one, so at most one change
+    /// waits for a slow disk. A change that leaves a gap is dropped, and fetched again later.
     pub(crate) fn take_delta(&mut self, delta: Delta, cx: &mut Context<'_>) {
         if delta.to <= self.version() || self.map.check(&delta).is_err() {
             return;
@@ -49,7 +49,7 @@ impl Server {
     pub fn newest_heard(&self) -> Map {
         let mut map = Map::clone(&self.map);
         for delta in self.membership.persisting.iter().chain(&self.membership.next_delta) {
-            // A change that does not fit has no effect here, and would have none later.
+            // A change that cannot be applied is skipped here, as it would be once stored.
             map.apply(delta).unwrap_or_default();
         }
         map
@@ -67,7 +67,7 @@ impl Server {
             self.permits.set_forms(self.map.forms());
             cx.actions.push(Action::MapChanged(version));
             if self.membership.is_registered() {
-                self.put_in_force(&delta, cx);
+                self.act_on_delta(&delta, cx);
             }
             self.settle(cx);
         }
@@ -77,7 +77,7 @@ impl Server {
     }
 
     /// Takes the roles and opens the connections that a change of the map asks for.
-    fn put_in_force(&mut self, delta: &Delta, cx: &mut Context<'_>) {
+    fn act_on_delta(&mut self, delta: &Delta, cx: &mut Context<'_>) {
         if delta.ring.is_some() {
             // With a new ring, all slots that this server will hold are created at once. Otherwise
             // every few slots would cost a sync.
@@ -92,12 +92,14 @@ impl Server {
             self.touched.extend(self.all_slots());
             self.membership.unsettled.extend(self.all_slots());
         } else if !delta.servers.is_empty() {
-            // An absent server that is told to leave waits until its copies are forgotten (R101).
+            // An absent server that is told to leave must wait until the map has no marks of its
+            // copies. Each slot's primary requests their removal (R101).
             let with_marks = self.all_slots().filter(|slot| self.map.has_needless_marks(*slot));
             self.membership.unsettled.extend(with_marks);
         }
-        // A primary that must give way takes no write first.
-        self.attend_marks(cx);
+        // Act on the state of the copies now, so that a primary which must yield to another copy
+        // accepts no write first.
+        self.execute_verdicts(cx);
         self.note_primaries();
         self.connect_by_map(cx);
     }
@@ -114,8 +116,9 @@ impl Server {
         self.connect_by_map(cx);
     }
 
-    /// Creates the slots in the storage that this server holds or will hold, all in one step. Without
-    /// repairs, a learner's copy that cannot be read begins anew (R4).
+    /// Creates the slots in the storage that this server holds or will hold, all in one step. Below
+    /// format level 6, which has no repairs, a learner's damaged copy is replaced by an empty one
+    /// (R4).
     fn create_held(&mut self, slots: impl Iterator<Item = SlotId>, cx: &mut Context<'_>) {
         let me = self.me();
         let is_held = |slot: &SlotId| {
@@ -127,12 +130,12 @@ impl Server {
         let mut missing = Vec::new();
         for slot in held {
             let is_learner = self.map.slot(slot).learner_id() == Some(me);
-            let Some(replica) = self.replica_mut(slot) else { continue };
-            if replica.damage.is_found() && is_learner && !keeps_damaged {
-                replica.begin_anew(cx.storage);
+            let Some(local) = self.local_slot_mut(slot) else { continue };
+            if local.damage.is_found() && is_learner && !keeps_damaged {
+                local.begin_anew(cx.storage);
             }
-            if !replica.is_stored() {
-                replica.note_created();
+            if !local.is_stored() {
+                local.note_created();
                 missing.push(slot);
             }
         }
@@ -144,8 +147,8 @@ impl Server {
     /// Connects to the servers that share a slot with this one, and renews their leases.
     fn connect_by_map(&mut self, cx: &mut Context<'_>) {
         let me = self.me();
-        // The same few servers appear again and again. Collecting all of them first would mean
-        // sorting thousands.
+        // The same few servers appear in many slots, so they are inserted one by one. `collect`
+        // would first sort thousands of duplicates.
         let before = std::mem::take(&mut self.wanted_peers);
         for (_, slot) in self.map.slots().filter(|(_, slot)| slot.is_holder(me)) {
             self.wanted_peers.extend(slot.holders().filter(|id| *id != me));
@@ -153,16 +156,16 @@ impl Server {
         for id in self.wanted_peers.difference(&before) {
             self.peers.entry(*id).or_default().health.note_wanted(cx.now);
         }
-        // An accused server may have been removed by now, so that others can be accused.
+        // The new map may have removed an accused server, so the next accusation need not wait.
         self.liveness.allow_next_accusation();
         self.close_outdated_sessions(cx);
         self.forget_old_heartbeats(cx);
         self.connect_peers(cx);
-        // Leases for the new epochs need beacons of the new version, so these are sent as soon as
-        // possible.
+        // Leases for the new epochs need lease renewals of the new version, so these are sent as
+        // soon as possible.
         let peers: Vec<ServerId> = self.peers.keys().copied().collect();
         for id in peers {
-            self.send_urgent_beacon(id, cx);
+            self.send_urgent_lease_renewal(id, cx);
             self.unblock(id, cx);
         }
     }

@@ -1,12 +1,13 @@
-//! How a slot gets the members that the ring asks for (R21, R22, R23).
+//! Moves a slot to the members that the ring asks for, without losing a write or serving an old
+//! value on the way (R21, R22, R23).
 //!
 //! The ECS names learners. Every later change is requested by the slot's primary, which knows what
 //! each server holds:
 //!
 //! 1. When a learner's copy is complete, the primary asks for it to become a member (R22).
 //! 2. If the ring names another member as primary, the primary hands the slot over to it (R23).
-//! 3. If a member is not on the ring's list, it stops reading, and then the primary asks for its
-//!    removal (R21).
+//! 3. If the ring does not ask for a replica, that replica stops reading. Then the primary requests
+//!    its removal (R21).
 //!
 //! A server takes these steps for all its slots together, ten times a second. So many slots share
 //! one request, one decision of the ECS and one change of the map. Changes that block clients are
@@ -16,22 +17,23 @@ use std::time::Duration;
 
 use crate::message::Change;
 use crate::rules::{progress, withdrawals};
-use crate::server::replication::{Follower, Phase, Primary, Replica};
+use crate::server::replication::{LocalSlot, Phase, Primary, Secondary};
 use crate::server::server_machine::{Context, Server};
-use crate::types::{ServerId, SlotId, Time};
+use crate::types::{Lsn, ServerId, SlotId, Time};
 
 /// How often the moves of a server's slots are continued.
 const MOVE_EVERY: Duration = Duration::from_millis(100);
-/// How long a slot waits after a move was refused or given up.
+/// How long a slot waits after a move was refused or timed out.
 pub(super) const QUIET: Duration = Duration::from_millis(200);
 /// How long a hand-over may wait for the last writes, and a joining learner for its last records,
-/// before it is given up. Clients' writes wait during this time. Slow disks get longer (R28).
+/// before the move is cancelled. Clients' writes wait during this time. Slow disks get longer
+/// (R28).
 const DRAIN_MAX: Duration = Duration::from_millis(500);
 /// The most slots that a server hands over at the same time. The limit keeps each hand-over short.
 const HAND_OVER_COUNT_MAX: usize = 64;
 
 impl Server {
-    /// Starts the next step of all moves, if it is time.
+    /// Lets all moves continue in this step, if they are due and the ECS can be asked.
     pub(crate) fn begin_moving(&mut self, now: Time) {
         if now.since(self.membership.moved_at) >= MOVE_EVERY {
             self.membership.moved_at = now;
@@ -48,7 +50,7 @@ impl Server {
                 continue;
             }
             self.give_up_slow_move(slot, cx.now);
-            // A follower that refused a message may know the new epoch by now.
+            // A secondary that refused a message may know the new epoch by now.
             self.request_reports(slot, cx);
             self.touched.insert(slot);
         }
@@ -57,10 +59,10 @@ impl Server {
     /// Returns whether this server has nothing to do for a slot as its primary.
     fn is_settled(&self, slot: SlotId) -> bool {
         let is_at_rest = |primary: &Primary| {
-            let mut followers = primary.followers.values();
+            let mut secondaries = primary.secondaries.values();
             primary.phase() == Phase::Serving
                 && primary.moves.leaving_replica.is_none()
-                && !followers.any(Follower::is_away)
+                && !secondaries.any(Secondary::is_away)
         };
         let Some(primary) = self.primary(slot) else { return true };
         let is_any_stopping = self.map.slot(slot).members().any(|id| self.map.is_stopping(id));
@@ -70,7 +72,7 @@ impl Server {
             && !self.map.has_needless_marks(slot)
     }
 
-    /// Returns whether a slot that needs changes is missing from the list of them.
+    /// Returns whether a slot needs changes and is missing from `unsettled`.
     pub(crate) fn overlooks_change(&self, slot: SlotId) -> bool {
         !self.membership.unsettled.contains(slot) && !self.is_settled(slot)
     }
@@ -83,27 +85,34 @@ impl Server {
         if !self.membership.is_moving || !self.primary(slot).is_some_and(is_free) {
             return;
         }
-        if self.relieve_stopping_member(slot, cx) {
+        if self.relieve_stopping_member(slot, cx) || self.history.delays_moves(now) {
             return;
         }
+
+        // A learner joins before any other move begins.
         let Some(primary) = self.primary(slot) else { return };
-        let learner = primary.followers.iter().find(|(_, follower)| follower.is_learner());
-        if let Some((id, follower)) = learner {
-            if follower.may_join() {
+        let learner = primary.secondaries.iter().find(|(_, secondary)| secondary.is_learner());
+        if let Some((id, secondary)) = learner {
+            if secondary.may_join() {
                 self.promote(slot, *id, cx);
             }
             return;
         }
-        // A move would let one side of a dispute replace the other (R102).
+        // The slot's copies are known to differ. A move would let one version replace the other
+        // (R102).
         if self.map.slot(slot).marks.is_disputed() {
             return;
         }
-        // Their servers keep the absent copies until this primary vouches for its own (R101).
+        // A removed member keeps its copy while the map marks that copy as absent (R101). The marks
+        // go once the slot has its members, and this primary's copy needs no comparison.
         if self.map.is_ideal(slot) && self.map.has_needless_marks(slot) && !self.is_unverified(slot)
         {
             let epoch = self.map.slot(slot).epoch;
             return self.request_change(slot, Change::ForgetCopies { slot, epoch });
         }
+
+        // Hand the slot to the ring's first server. As the new primary, that server removes the
+        // surplus replicas.
         let me = self.me();
         let ideal = self.map.ideal(slot).to_vec();
         match ideal.first() {
@@ -113,8 +122,8 @@ impl Server {
         }
     }
 
-    /// Requests that a learner with a complete copy becomes a member. Writes wait for it from
-    /// before the request on (R22).
+    /// Requests that a learner with a complete copy becomes a member, once the learner has caught
+    /// up and granted a lease. Commits begin to wait for the learner before the request (R22).
     fn promote(&mut self, slot: SlotId, id: ServerId, cx: &mut Context<'_>) {
         let Some(learner) = self.map.slot(slot).learner.filter(|(learner, _)| *learner == id)
         else {
@@ -126,27 +135,32 @@ impl Server {
             return;
         }
         let has_lease = self.has_lease(slot, id, cx.now);
-        let Some(replica) = self.replica_mut(slot) else { return };
-        let epoch = replica.epoch();
-        let commit = replica.commit_point();
-        let Some(primary) = replica.primary_mut() else { return };
-        let Some(follower) = primary.followers.get_mut(&id) else { return };
+        let Some(local) = self.local_slot_mut(slot) else { return };
+        let epoch = local.epoch();
+        let commit = local.commit_point();
+        let early_upto = if local.has_early_replies() { local.reply_point() } else { Lsn(0) };
+        let Some(primary) = local.primary_mut() else { return };
+        let Some(secondary) = primary.secondaries.get_mut(&id) else { return };
         // From now on commits wait for the learner, so that it can catch up (R22).
-        follower.count_for_writes(cx.now);
-        if follower.is_caught_up(commit) && has_lease {
+        secondary.count_for_writes(cx.now);
+        // A member must also have the relaxed writes that were answered before their commit (R142).
+        let has_answered = secondary.written_upto() >= early_upto
+            || mutant!("a learner promoted by the commit point");
+        if secondary.is_caught_up(commit) && has_answered && has_lease {
             self.request_change(slot, Change::Promote { slot, epoch, learner });
         }
     }
 
     /// Stops serving a slot, to hand it over to another member (R23).
     pub(super) fn hand_over(&mut self, slot: SlotId, to: ServerId, cx: &mut Context<'_>) {
-        // Without the answer of the ECS, the slot would only be closed for longer.
-        if self.membership.ecs.owes_answer() {
+        // The ECS has not answered the last request yet. A hand-over that began now would only keep
+        // the slot closed for longer.
+        if self.membership.ecs.awaits_answer() {
             return;
         }
-        let replicas = &self.replicas;
+        let local_slots = &self.local_slots;
         self.membership.handing_over.retain(|slot| {
-            let primary = replicas.get(usize::from(slot.index())).and_then(Replica::primary);
+            let primary = local_slots.get(usize::from(slot.index())).and_then(LocalSlot::primary);
             primary.is_some_and(|primary| matches!(primary.phase(), Phase::HandingOver { .. }))
         });
         if self.membership.handing_over.len() >= HAND_OVER_COUNT_MAX {
@@ -154,29 +168,32 @@ impl Server {
         }
         withdrawals::before_hand_over(&self.permits, slot);
         let Some(primary) = self.primary_mut(slot) else { return };
-        if primary.followers.get(&to).is_some_and(Follower::can_take_over) {
+        if primary.secondaries.get(&to).is_some_and(Secondary::can_take_over) {
             primary.begin_hand_over(to, cx.now);
             self.membership.handing_over.push(slot);
             self.touched.insert(slot);
         }
     }
 
-    /// Requests the hand-over when no record is pending, and no event is unsent.
+    /// Requests the hand-over when no record is pending, and the slot's keyspace events have all
+    /// been sent.
     pub(crate) fn hand_over_when_drained(&mut self, slot: SlotId, to: ServerId) {
         let is_ready = self.membership.ecs.is_ready() && !self.events.delays_hand_over(slot);
-        let Some(replica) = self.replica_mut(slot) else { return };
-        let epoch = replica.epoch();
-        let is_drained = replica.pending.is_empty();
-        let Some(primary) = replica.primary_mut() else { return };
+        let Some(local) = self.local_slot_mut(slot) else { return };
+        let epoch = local.epoch();
+        let is_drained = local.pending.is_empty();
+        let Some(primary) = local.primary_mut() else { return };
         if !primary.moves.awaits_outcome() && is_drained && is_ready {
             self.request_change(slot, Change::HandOver { slot, epoch, to });
         }
     }
 
-    /// Gives up a move that takes too long to prepare.
+    /// Cancels a hand-over or a promotion that takes too long to prepare, unless it has been
+    /// requested already.
     fn give_up_slow_move(&mut self, slot: SlotId, now: Time) {
-        let followers = self.primary(slot).into_iter().flat_map(|primary| primary.followers.keys());
-        let slowest = followers.filter_map(|id| Some(self.peers.get(id)?.health.syncs().slowest));
+        let secondaries =
+            self.primary(slot).into_iter().flat_map(|primary| primary.secondaries.keys());
+        let slowest = secondaries.filter_map(|id| Some(self.peers.get(id)?.health.syncs().slowest));
         let drain_max = progress::move_max(
             DRAIN_MAX,
             slowest.fold(self.liveness.own_syncs().slowest, Ord::max),
@@ -192,15 +209,16 @@ impl Server {
             primary.moves.quiet_until = now + QUIET;
         }
         // Commits wait for this learner. If it is too slow, it must not hold them up.
-        for follower in primary.followers.values_mut() {
-            if follower.counted_since().is_some_and(|at| now.since(at) >= drain_max) {
-                follower.stop_counting();
+        for secondary in primary.secondaries.values_mut() {
+            if secondary.counted_since().is_some_and(|at| now.since(at) >= drain_max) {
+                secondary.stop_counting();
                 primary.moves.quiet_until = now + QUIET;
             }
         }
     }
 
-    /// Removes a replica that the ring does not ask for, when all others are members.
+    /// Removes a replica that the ring does not ask for, once every server that the ring does ask
+    /// for is a member.
     fn remove_surplus(&mut self, slot: SlotId, ideal: &[ServerId], cx: &mut Context<'_>) {
         let listed = self.map.slot(slot);
         // A surplus replica may have the last readable copy of a record (R80).
@@ -211,21 +229,21 @@ impl Server {
         self.remove_replica(slot, surplus, cx);
     }
 
-    /// Has a healthy replica stop reading, and then requests its removal (R21). `None` ends the
-    /// attempt to remove one.
+    /// Tells a healthy replica to stop reading, and then requests its removal (R21). If `surplus`
+    /// is `None`, no replica is marked as leaving any more.
     pub(super) fn remove_replica(
         &mut self,
         slot: SlotId,
         surplus: Option<ServerId>,
         cx: &mut Context<'_>,
     ) {
-        let Some(replica) = self.replica_mut(slot) else { return };
-        let epoch = replica.epoch();
-        let Some(primary) = replica.primary_mut() else { return };
+        let Some(local) = self.local_slot_mut(slot) else { return };
+        let epoch = local.epoch();
+        let Some(primary) = local.primary_mut() else { return };
         primary.moves.leaving_replica = surplus;
         let Some(id) = surplus else { return };
-        let Some(follower) = primary.followers.get_mut(&id) else { return };
-        if follower.may_be_removed() {
+        let Some(secondary) = primary.secondaries.get_mut(&id) else { return };
+        if secondary.may_be_removed() {
             self.request_change(slot, Change::Remove { slot, epoch, member: id });
         } else {
             self.tell_to_stop_reads(slot, id, cx);

@@ -1,4 +1,5 @@
-//! Which slots this server holds: maps, requests to the ECS, and changes of members.
+//! Keeps this server's roles in step with the map, which only the ECS decides. A server applies
+//! each new map, and asks the ECS for the changes of members that its slots need.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -6,21 +7,22 @@
 //! | `ecs_requests`, `ecs_link` | registration, and numbered requests to the ECS |
 //! | `member_changes` | as a primary: promotions, hand-overs and removals |
 //! | `requested_changes` | the changes whose outcome is not known yet |
-//! | `damage` | gives up the role in a slot whose damage is not repaired in time |
+//! | `damage` | resigns from a slot whose damage is not repaired in time |
 //! | `renewal` | replaces damaged copies by new ones, below format level 6 |
 //! | `surplus_copies` | drops copies that have moved away |
-//! | `unfinished_copies` | drops copies that have no room to finish |
-//! | `stopping` | gives up all roles before the process ends |
+//! | `unfinished_copies` | drops copies that lack the space to finish |
+//! | `stopping` | hands this server's roles to other members before the process ends |
 //! | `loads`, `load_report` | reports each slot's bytes and operations |
-//! | `wait_report` | reports the slots in which this server waits |
+//! | `wait_report` | reports the slots in which this server waits for other copies |
+//! | `closed_database` | counts the keys of a database whose form is about to change |
 //! | `state` | the state, and what other folders may ask of it |
 //!
 //! **Owns** `Membership`, each primary's `Moves` and each copy's `Damage`. Only this folder changes
 //! the server's map.
 //!
-//! **May call** `replication/` for roles and followers; `liveness/` for leases and the health of
-//! peers; `requests/` for whether a slot is served; `lineage/` when the map changes; `requests/` and `txn/` to end what waits at a
-//! stop.
+//! **May call** `replication/` for roles and secondaries; `liveness/` for leases and the health of
+//! peers; `requests/` for whether a slot is served; `lineage/` when the map changes; `requests/`
+//! and `txn/` to end what waits at a stop; `history/` for whether moves wait.
 
 mod closed_database;
 mod damage;

@@ -1,20 +1,22 @@
-//! Replaces damaged copies by new ones below format level 6, where no record is repaired (R4).
+//! Replaces a damaged copy of a slot by a new one below format level 6, where single records cannot
+//! be repaired (R4). This *renewal* of a copy is unrelated to lease renewals.
 //!
 //! ```text
 //! damage that nobody needs now ──▶ the slot has all its copies ──▶ no other member reports damage ──▶ resign ──▶ drop
 //!                                             └── otherwise: keep the copy, and look again later ──┘
 //! ```
 //!
-//! `damage` handles the records that a role needs. Those that only a scrub has met are not urgent,
-//! so their copy goes only while that is safe. Servers of older versions tell of their damage only
-//! in `info`, so the host asks them: see [`DamageInquiry`].
+//! `damage` handles unreadable records that the server needs for its role. Damage that only a scrub
+//! has found is not urgent, so such a copy is dropped only when that is safe. Servers of older
+//! versions report their damage only in `info`, so the host asks them: see [`DamageInquiry`].
 //!
-//! Two members never both drop their copies this way. Each shows its own damage before it asks, so
-//! at least one hears of the other's. Besides, the ECS takes one resignation in an epoch, and the
-//! slot then lacks a copy.
+//! Two members never both drop their copies this way. Each shows its own damage in `info` before it
+//! asks the other, so at least one learns of the other's damage. Besides, the ECS accepts only one
+//! resignation in an epoch. The slot then lacks a copy, which rules out a second renewal.
 //!
-//! With unnamed damage (R81) the server has registered as incomplete. It continues none of its old
-//! copies, because they may lack records below their commit points.
+//! Damage is *unnamed* if the storage does not know which records it has lost (R81). Such a server
+//! has registered as incomplete. As a learner it starts each copy from empty, because its old
+//! copies may lack records below their commit points.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,8 +25,8 @@ use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::types::{Epoch, ServerId, SlotId, Time};
 
-/// The time between two looks at the damaged slots. An inquiry that takes longer counts for nothing.
-const LOOK_EVERY: Duration = Duration::from_secs(3);
+/// The time between two checks of the damaged slots. An inquiry that takes longer is ignored.
+const CHECK_EVERY: Duration = Duration::from_secs(3);
 
 /// A request to the host: ask these servers whether they have damage, and then send
 /// [`Event::DamageReports`](crate::Event::DamageReports).
@@ -39,29 +41,31 @@ pub struct DamageInquiry {
 /// What a server has decided about a damaged copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Renewal {
-    /// It has asked to resign, and will get a new copy.
+    /// The server has asked to resign, and will get a new copy.
     Begun,
-    /// It keeps the copy, because the slot lacks another one.
+    /// The server keeps the copy, because the ring asks for no other, or one of the servers that
+    /// the ring asks for is not a member or is stopping.
     LacksCopies,
-    /// It keeps the copy, because another member reports damage or does not answer.
+    /// The server keeps the copy, because another member reports damage or does not answer.
     OthersInDoubt,
-    /// It keeps the copy, because it has no room for a new one.
+    /// The server keeps the copy, because it has no space for a new one.
     Full,
 }
 
 /// The renewals of one server.
 #[derive(Debug, Default)]
 pub(super) struct Renewals {
-    look_at: Time,
-    /// The slots that were damaged at the last look.
-    seen: BTreeSet<SlotId>,
+    next_check_at: Time,
+    /// The slots that were damaged at the last check.
+    damaged_before: BTreeSet<SlotId>,
     inquiry: Option<DamageInquiry>,
     /// The slots that wait for the inquiry, with their epochs at its start.
     waiting: BTreeMap<SlotId, Epoch>,
     decisions: BTreeMap<SlotId, Renewal>,
     /// The slots whose copies are dropped when this server becomes their learner.
     resigned: BTreeSet<SlotId>,
-    /// The old copies that are left, while the storage has unnamed damage.
+    /// While the storage has unnamed damage: the slots whose copies from before this server's start
+    /// have not been dropped yet.
     unverified: Option<BTreeSet<SlotId>>,
 }
 
@@ -85,16 +89,17 @@ impl Server {
         }
     }
 
-    /// Looks at the damaged copies when that is due, and begins an inquiry for those that may go.
+    /// Checks the damaged copies when that is due, and begins an inquiry for those that may be
+    /// dropped.
     pub(crate) fn renew_copies(&mut self, cx: &mut Context<'_>) {
         if self.has_repairs() || self.disk.has_failed() {
             return;
         }
         self.forget_refused_renewals();
-        if cx.now < self.membership.renewals.look_at {
+        if cx.now < self.membership.renewals.next_check_at {
             return;
         }
-        self.membership.renewals.look_at = cx.now + LOOK_EVERY;
+        self.membership.renewals.next_check_at = cx.now + CHECK_EVERY;
         self.end_unnamed_damage(cx);
 
         let mut damaged: BTreeSet<SlotId> = cx.storage.damaged_slots().into_iter().collect();
@@ -105,9 +110,11 @@ impl Server {
         }
         renewals.decisions.retain(|slot, _| damaged.contains(slot));
         renewals.resigned.retain(|slot| damaged.contains(slot));
-        // The storage repairs tombstones and cached records by itself, so it gets time for that.
-        let lasting: Vec<SlotId> = damaged.intersection(&renewals.seen).copied().collect();
-        renewals.seen = damaged;
+        // The storage repairs tombstones and cached records by itself, so only damage that has
+        // lasted for two checks leads to an inquiry.
+        let lasting: Vec<SlotId> =
+            damaged.intersection(&renewals.damaged_before).copied().collect();
+        renewals.damaged_before = damaged;
         self.begin_inquiry(&lasting, cx.storage);
     }
 
@@ -148,7 +155,8 @@ impl Server {
         }
     }
 
-    /// Resigns from the damaged slots whose other members have all answered that they are `undamaged`.
+    /// Resigns from the damaged slots whose other members have all answered that they are
+    /// `undamaged`.
     pub(crate) fn handle_damage_reports(
         &mut self,
         inquiry: u64,
@@ -161,6 +169,7 @@ impl Server {
         let me = self.me();
         let may_ask = self.membership.can_request_changes() && !self.has_repairs();
         for (slot, epoch) in std::mem::take(&mut self.membership.renewals.waiting) {
+            // The answers say nothing about a slot whose members may have changed since.
             let listed = self.map.slot(slot);
             if listed.epoch != epoch {
                 continue;
@@ -177,7 +186,7 @@ impl Server {
                     self.membership.renewals.resigned.insert(slot);
                     Renewal::Begun
                 }
-                // The next look tries again.
+                // The next check tries again.
                 None => continue,
             };
             self.membership.renewals.decisions.insert(slot, decision);
@@ -193,7 +202,8 @@ impl Server {
         self.membership.renewals.resigned.retain(is_open);
     }
 
-    /// Drops the copies that are to be renewed, of those `slots` whose learner this server is now.
+    /// Drops the copies that are to be renewed, in those of `slots` that now have this server as
+    /// their learner.
     pub(super) fn drop_copies_to_renew(&mut self, slots: &[SlotId], cx: &mut Context<'_>) {
         if self.has_repairs() {
             return;
@@ -205,15 +215,16 @@ impl Server {
             if listed.learner_id() != Some(me) {
                 continue;
             }
-            // Another member may have gone since the resignation. Then the old copy is continued.
+            // Another member may have gone since the resignation. Then this server keeps its old
+            // copy, and catches up from there.
             let has_other_copies = listed.members().count() + 1 >= self.map.ideal(slot).len();
             let renewals = &mut self.membership.renewals;
             let has_resigned = renewals.resigned.remove(&slot);
             let is_unverified = renewals.unverified.as_mut().is_some_and(|it| it.remove(&slot));
             if (is_unverified || has_resigned && has_other_copies)
-                && let Some(replica) = self.replica_mut(slot).filter(|it| it.is_stored())
+                && let Some(local) = self.local_slot_mut(slot).filter(|it| it.is_stored())
             {
-                replica.note_dropped();
+                local.note_dropped();
                 dropped.push(slot);
             }
         }
@@ -222,12 +233,13 @@ impl Server {
         }
     }
 
-    /// Tells the storage when no copy is left that its unnamed damage may have touched.
+    /// Notifies the storage once no copy is left that the unnamed damage may have affected.
     fn end_unnamed_damage(&mut self, cx: &mut Context<'_>) {
         let Some(mut slots) = self.membership.renewals.unverified.take() else { return };
-        // Only an operator makes an incomplete server the only member, and accepts its copy so.
+        // Only an operator can make an incomplete server a slot's only member. That command accepts
+        // the copy as it is.
         let is_accepted = |slot| !self.identity.is_complete && self.is_only_member(slot);
-        let is_stored = |slot| self.replica(slot).is_some_and(|replica| replica.is_stored());
+        let is_stored = |slot| self.local_slot(slot).is_some_and(|local| local.is_stored());
         slots.retain(|slot| is_stored(*slot) && !is_accepted(*slot));
         if slots.is_empty() {
             cx.storage.note_compared();

@@ -1,7 +1,7 @@
-//! Changes of members, from the decision to request one until its outcome is known.
+//! Tracks a change of a slot's members, from the decision to request it until its outcome is known.
 //!
-//! In that time the ECS may or may not have made the change, so a primary must be right in both
-//! cases (R21 to R23).
+//! In that time the ECS may or may not have made the change, so whatever the primary does must be
+//! correct in both cases (R21 to R23).
 
 use super::member_changes::QUIET;
 use crate::message::Change;
@@ -9,12 +9,12 @@ use crate::rules::withdrawals;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Epoch, Number, ServerId, SlotId, Time};
 
-/// How far a primary is with changing the members of one slot.
+/// A primary's progress in changing the members of one slot.
 #[derive(Debug, Default)]
 pub(crate) struct Moves {
     /// The change whose outcome is not known.
     requested: Option<RequestedChange>,
-    /// No new move begins before this time, because one was refused or given up.
+    /// No new move begins before this time, because the last one was refused or timed out.
     pub(super) quiet_until: Time,
     /// The healthy replica that is about to be removed (R21).
     pub(super) leaving_replica: Option<ServerId>,
@@ -28,7 +28,7 @@ struct RequestedChange {
 }
 
 impl Moves {
-    /// Returns the state of a server that becomes primary now.
+    /// Returns the initial state for a server that becomes the slot's primary now.
     pub(crate) fn new(now: Time) -> Self {
         Self { quiet_until: now, ..Self::default() }
     }
@@ -59,7 +59,7 @@ impl Moves {
         self.leaving_replica == Some(id)
     }
 
-    /// Forgets the change that was under way, because its outcome is known.
+    /// Forgets the requested change, because its outcome is known.
     pub(crate) fn forget_request(&mut self) {
         self.requested = None;
         self.leaving_replica = None;
@@ -81,9 +81,10 @@ impl Server {
         self.membership.urgent_changes.push(Change::Depose { slot, epoch });
     }
 
-    /// Requests a change that concerns this server's copy of a slot, if that is possible now. If the
-    /// change ends its role, the server does not serve the slot until the outcome is known, because
-    /// its successor does not wait for leases (R23).
+    /// Requests a change that concerns this server's copy of a slot. Returns `false` if no request
+    /// is possible now. If the change ends this server's role, the server does not serve the slot
+    /// until the outcome is known, because a successor does not wait for the server's leases to end
+    /// (R23).
     pub(crate) fn request_for_copy(&mut self, slot: SlotId, change: Change) -> bool {
         // The outcome of a primary's last request must be known first.
         let is_free = self.primary(slot).is_none_or(|primary| !primary.moves.awaits_outcome());
@@ -98,7 +99,8 @@ impl Server {
         true
     }
 
-    /// Returns whether there is a change to request for which clients wait.
+    /// Returns whether an unsent change should be sent even while another request is in flight,
+    /// because clients may be waiting for the change.
     pub(super) fn has_urgent_change(&self) -> bool {
         let change = |slot: &SlotId| self.primary(*slot)?.moves.requested.map(|asked| asked.change);
         let is_urgent = |change| {
@@ -142,25 +144,27 @@ impl Server {
         }
     }
 
-    /// Handles a refused change: the slot still has the epoch that the request named.
+    /// Undoes the preparations for a change that the ECS has not made: the request is settled, and
+    /// the slot still has the epoch that the request named.
     fn handle_refused_change(&mut self, slot: SlotId, now: Time) {
         let Some(primary) = self.primary_mut(slot) else { return };
         primary.moves.forget_request();
         primary.moves.quiet_until = now + QUIET;
         primary.cancel_hand_over();
-        for follower in primary.followers.values_mut() {
-            follower.cancel_move();
+        for secondary in primary.secondaries.values_mut() {
+            secondary.cancel_move();
         }
         self.touched.insert(slot);
     }
 
-    /// Returns whether this server still lacks a lease from a joining server, in a slot in which
-    /// `replica` follows it. Then the replica gets no read lease either (R14, R22).
+    /// Returns whether this primary lacks the lease of a learner whose promotion it has requested,
+    /// in a slot that has `replica` as a secondary. The learner may already be a member, so the
+    /// primary may not read (R22), and must not grant `replica` a read lease (R14).
     pub(crate) fn lacks_joiners_lease(&self, replica: ServerId, now: Time) -> bool {
         self.membership.requested.iter().chain(&self.membership.unsent).any(|slot| {
             let Some(primary) = self.primary(*slot) else { return false };
-            let follows = primary.followers.contains_key(&replica);
-            follows && primary.moves.joiner().is_some_and(|id| !self.has_lease(*slot, id, now))
+            let is_secondary = primary.secondaries.contains_key(&replica);
+            is_secondary && primary.moves.joiner().is_some_and(|id| !self.has_lease(*slot, id, now))
         })
     }
 }

@@ -1,4 +1,5 @@
-//! The state of membership, and what the other mechanisms may ask of it.
+//! Keeps sets of the slots that need changes, so that periodic checks need not visit every slot.
+//! Other folders ask here about this server's registration and its requests to the ECS.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,12 +18,12 @@ pub(crate) struct Membership {
     /// The change of the map that is being made durable.
     pub(super) persisting: Option<Delta>,
     pub(super) persisting_since: Time,
-    /// Later changes, joined into one. They wait until the one before is durable.
+    /// Later changes of the map, merged into one. They wait until `persisting` is durable.
     pub(super) next_delta: Option<Delta>,
 
-    /// Slots with this server as primary that may have a missing, surplus or unconnected follower.
+    /// Slots with this server as primary that may have a missing, surplus or unconnected secondary.
     pub(super) unsettled: SlotSet,
-    /// When moves of slots were last continued.
+    /// When moves were last due. A move takes a slot towards the members that the ring asks for.
     pub(super) moved_at: Time,
     /// Whether moves are continued in this step.
     pub(super) is_moving: bool,
@@ -34,14 +35,15 @@ pub(crate) struct Membership {
     pub(super) unsent: BTreeSet<SlotId>,
     /// Slots with a change that was requested and whose outcome is not known.
     pub(super) requested: BTreeSet<SlotId>,
-    /// Accusations of primaries, and resignations. They are sent when the step ends.
+    /// Requests to replace a primary, and requests about this server's own copies, such as
+    /// resignations. They are sent when the step ends, even if another request is in flight.
     pub(super) urgent_changes: Vec<Change>,
-    /// The last request for a change of the whole server.
+    /// The last request that concerned the server as a whole: `Leave`, `Stop` or `Fail`.
     pub(super) own_request: Option<SentRequest>,
 
     /// Slots whose copy here may be damaged.
     pub(super) damaged: SlotSet,
-    /// Slots that this server has asked to resign from, with the number of the request.
+    /// Slots in which this server has asked to end its role, with the number of the request.
     pub(super) resigning: BTreeMap<SlotId, Number>,
     pub(super) renewals: Renewals,
     /// Slots that this server may drop, because other servers hold all copies.
@@ -78,23 +80,24 @@ impl Membership {
         self.ecs.next_number()
     }
 
-    /// Returns whether the map shows all that a request to the ECS will ever change.
+    /// Returns whether a request to the ECS is settled: the map shows each of its changes that was
+    /// made, and the others never will be.
     pub(crate) fn knows_outcome(&self, request: Number) -> bool {
         self.ecs.is_settled(request)
     }
 
-    /// Returns whether `--min-copies` allows a write that is on so many complete copies.
+    /// Returns whether `count` complete copies are enough for a write, by `--min-copies`.
     pub(crate) fn are_enough_copies(&self, count: usize) -> bool {
         count >= self.ecs.min_copies
     }
 
-    /// Returns since when a map waits for the disk, if one does.
+    /// Returns when this server began to store a change of the map, if that is not durable yet.
     pub(crate) fn storing_map_since(&self) -> Option<Time> {
         self.persisting.is_some().then_some(self.persisting_since)
     }
 
-    /// Returns whether this server has asked to give up a damaged copy. It does not serve the slot
-    /// until the outcome is known (R4).
+    /// Returns whether this server has asked to end its role in a slot, because its copy is damaged
+    /// (R4), outdated or discarded. The server does not serve the slot until the outcome is known.
     pub(crate) fn is_resigning(&self, slot: SlotId) -> bool {
         self.resigning.contains_key(&slot)
     }
@@ -103,19 +106,19 @@ impl Membership {
         !self.resigning.is_empty()
     }
 
-    /// Removes the slots from a set in which this server has asked to be replaced.
+    /// Removes from `slots` those in which this server has asked to end its role.
     pub(crate) fn remove_resigning(&self, slots: &mut SlotSet) {
         for slot in self.resigning.keys() {
             slots.remove(*slot);
         }
     }
 
-    /// Has the next report of loads look at a slot, because clients use it.
+    /// Makes the next load report measure a slot, because clients use it.
     pub(crate) fn note_use(&mut self, slot: SlotId) {
         self.ecs.loads.used.insert(slot);
     }
 
-    /// Has a slot checked regularly, until it has the right members and all are connected.
+    /// Schedules regular checks of a slot, until it has the right members and all are connected.
     pub(crate) fn note_unsettled(&mut self, slot: SlotId) {
         self.unsettled.insert(slot);
     }
@@ -131,12 +134,12 @@ impl Membership {
         self.is_moving
     }
 
-    /// Lets all moves rest until their next common step.
+    /// Suspends all moves until they are next due.
     pub(crate) fn pause_moves(&mut self) {
         self.is_moving = false;
     }
 
-    /// Has the ECS asked to take this server off the ring.
+    /// Makes this server ask the ECS to take it off the ring.
     pub(crate) fn begin_leaving(&mut self) {
         self.wants_to_leave = true;
     }

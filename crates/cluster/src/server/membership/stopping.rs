@@ -1,4 +1,5 @@
-//! How a server stops without harm to the others (R58).
+//! Stops a server so that clients do not wait for a failover: it first gives its roles to the other
+//! members (R58).
 //!
 //! ```text
 //!  Running ─ Event::Stop ─▶ HandingOver ─ Action::Stop ─▶ Draining ─ Event::Drained ─▶ Lingering ─▶ Stopped
@@ -8,12 +9,13 @@
 //! | phase | the server | until |
 //! |---|---|---|
 //! | handing over | has the map mark it as stopping, and gives up its roles | no role is left that another server can take, or nothing moves |
-//! | draining | answers what its clients have sent, with the help of its peers | the host says that they are gone |
-//! | lingering | still acknowledges writes, because its peers may be draining too | no more come |
+//! | draining | answers what its clients have sent, with the help of its peers | the host reports that the clients are gone |
+//! | lingering | still acknowledges writes, because its peers may be draining too | no more writes come, or a time limit ends |
 //!
-//! Roles go by the ordinary moves. A stopping primary hands its slot to a replica (R23), and a
-//! primary removes a stopping replica once that has stopped reading (R21). In all these phases the
-//! server accuses nobody: it would end with the only complete copy.
+//! The roles change by the same steps as in any move. A stopping primary hands its slot to a
+//! replica (R23), and a primary removes a stopping replica once the replica has stopped reading
+//! (R21). In all these phases the server asks for no failed peer's removal, because it might then
+//! exit with the only complete copy.
 
 use std::time::Duration;
 
@@ -24,28 +26,29 @@ use crate::server::server_machine::{Context, Server};
 use crate::storage_types::Position;
 use crate::types::{ServerId, SlotId, Time};
 
-/// How long the hand-over may stand still: longer than an election, because the ECS's leader may be
-/// stopping with the same machine. Slow disks get longer.
-const STANDSTILL_MAX: Duration = Duration::from_secs(2);
+/// How long the hand-over may make no progress: longer than an election, because the ECS's leader
+/// may be stopping with the same computer. Slow disks get longer.
+const NO_PROGRESS_MAX: Duration = Duration::from_secs(2);
 
-/// The longest hand-over. With the drain it ends well within the 90 s that systemd waits.
+/// The time limit of the hand-over. Together with the draining of clients, it is well within the 90
+/// s that systemd waits for a stop.
 const HAND_OVER_MAX: Duration = Duration::from_secs(30);
 
 /// How long a server that is still a member must have had no write before it ends.
 const QUIET_MIN: Duration = Duration::from_millis(250);
 
-/// How long it waits for that. Peers that do not stop go on writing.
+/// How long a server waits at most for that quiet time. Peers that do not stop go on writing.
 const LINGER_MAX: Duration = Duration::from_millis(1500);
 
-/// How far a server is with its stop.
+/// The phase of a server's stop.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) enum Stopping {
     #[default]
     Running,
-    /// With the number of moves that remain.
+    /// The server gives up its roles, and watches how many moves remain.
     HandingOver(Watch<usize>),
     Draining,
-    /// With the end of the log.
+    /// The server still acknowledges writes, and watches whether its log grows.
     Lingering(Watch<Position>),
     Stopped,
 }
@@ -72,13 +75,14 @@ impl<T: PartialEq> Watch<T> {
 }
 
 impl Server {
-    /// Returns whether its stop has begun, so that clients should use other servers.
+    /// Returns whether this server's stop has begun, so that clients should use other servers.
     #[must_use]
     pub fn is_stopping(&self) -> bool {
         !matches!(self.membership.stopping, Stopping::Running)
     }
 
-    /// Returns whether it takes no more events, so that the host may close its connections.
+    /// Returns whether this server takes no more events, so that the host may close its
+    /// connections.
     #[must_use]
     pub fn has_stopped(&self) -> bool {
         matches!(self.membership.stopping, Stopping::Stopped)
@@ -108,7 +112,8 @@ impl Server {
         }
     }
 
-    /// Asks the host to drain its clients, unless it was asked before.
+    /// Asks the host to answer its clients' remaining requests and close their connections, unless
+    /// the host was asked before.
     fn begin_drain(&mut self, reason: StopReason, cx: &mut Context<'_>) {
         if let Stopping::Running | Stopping::HandingOver(_) = self.membership.stopping {
             self.membership.stopping = Stopping::Draining;
@@ -119,7 +124,8 @@ impl Server {
     pub(crate) fn handle_drained(&mut self, cx: &mut Context<'_>) {
         let me = self.me();
         let is_needed = |slot: &Slot| slot.is_member(me) && !slot.backups.is_empty();
-        // Without a hand-over it is still a primary, and clients wait for its replacement.
+        // A server that could not hand over is still a primary. Lingering would only delay its
+        // replacement, for which clients wait.
         let may_linger =
             self.can_hand_over() && matches!(self.membership.stopping, Stopping::Draining);
         if may_linger && self.map.slots().any(|(_, slot)| is_needed(slot)) {
@@ -138,9 +144,9 @@ impl Server {
             Stopping::HandingOver(mut moves) => {
                 moves.note(self.remaining_move_count(), now);
                 self.membership.stopping = Stopping::HandingOver(moves);
-                let is_late = now.since(moves.changed_at) >= self.with_slow_syncs(STANDSTILL_MAX)
+                let is_late = now.since(moves.changed_at) >= self.with_slow_syncs(NO_PROGRESS_MAX)
                     || now.since(moves.begun_at) >= HAND_OVER_MAX;
-                // Without the mark it could be given new roles.
+                // Until the map marks it as stopping, this server could be given new roles.
                 let awaits_mark = self.lacks_stop_mark() && self.membership.ecs.is_ready();
                 let is_done = moves.value == 0 && !awaits_mark;
                 if is_done || is_late && !mutant!("a stop that waits for the ECS") {
@@ -175,7 +181,8 @@ impl Server {
         limits.fold(progress::answer_max(limit, self.liveness.own_syncs()), Ord::max)
     }
 
-    /// Returns whether this server is registered with a cluster that knows the mark (R48).
+    /// Returns whether this server is registered with a cluster whose format level lets the map
+    /// mark a server as stopping (R48).
     fn can_hand_over(&self) -> bool {
         self.map.has_stop_marks() && self.membership.is_registered() && !self.config.is_standalone
     }
@@ -206,8 +213,9 @@ impl Server {
             || mutant!("a stop below --min-copies")
     }
 
-    /// As the primary of a slot with a stopping member, takes the next step to relieve that member.
-    /// Returns whether the slot's other moves must wait.
+    /// As the primary of a slot with a stopping member, takes the next step to end that member's
+    /// role: a hand-over if the member is this server, and otherwise a removal. Returns whether the
+    /// slot's other moves must wait.
     pub(super) fn relieve_stopping_member(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
         if self.map.is_stopping(self.me()) {
             if let Some(successor) = self.successor(slot, cx.now) {
@@ -221,11 +229,13 @@ impl Server {
             self.remove_replica(slot, stopping, cx);
             return true;
         }
-        // A learner that joins may bring the copy that lets the member go.
+        // `--min-copies` still needs a stopping replica. A learner may go on to join, because its
+        // copy may make that replica unnecessary.
         stopping.is_some() && listed.learner.is_none()
     }
 
-    /// Returns the replica that takes a slot over: the first on the ring that runs and is heard.
+    /// Returns the replica that takes a slot over: the first that is not stopping and is in contact
+    /// with this server. Replicas that the ring asks for come first, in the ring's order.
     fn successor(&self, slot: SlotId, now: Time) -> Option<ServerId> {
         let replicas = &self.map.slot(slot).backups;
         let on_ring = self.map.ideal(slot).iter().filter(|id| replicas.contains(id));

@@ -1,8 +1,9 @@
-//! Drops the copies of slots that have moved to other servers (R6).
+//! Frees the space of slots that have moved to other servers. A copy is dropped only when every
+//! server that the ring asks for is a member (R6).
 
 use std::time::Duration;
 
-use crate::server::replication::{Replica, RoleState};
+use crate::server::replication::{LocalSlot, RoleState};
 use crate::server::server_machine::{Context, Server};
 use crate::types::SlotId;
 
@@ -10,8 +11,8 @@ use crate::types::SlotId;
 const DROP_EVERY: Duration = Duration::from_secs(1);
 
 impl Server {
-    /// Records a slot whose copy on this server is surplus, because all the servers that the ring
-    /// asks for hold it.
+    /// Schedules this server's copy of a slot to be dropped, if the copy is surplus: the server has
+    /// no role in the slot, and all servers that the ring asks for are members.
     pub(crate) fn note_surplus(&mut self, slot: SlotId) {
         if self.is_surplus(slot) {
             self.membership.surplus.insert(slot);
@@ -22,8 +23,8 @@ impl Server {
         let me = self.me();
         let listed = self.map.slot(slot);
         let ideal = self.map.ideal(slot);
-        // A server that was given up in a recovery may have records that no other has. So may a
-        // marked copy (R101).
+        // A server that a recovery has left out (`former`) may have records that no other has. So
+        // may a copy that has a mark in the map (R101).
         let is_elsewhere = listed.primary.is_some()
             && !listed.former.contains(&me)
             && (listed.marks.of(me).is_none() || mutant!("a marked copy dropped as surplus"))
@@ -32,11 +33,12 @@ impl Server {
             && !listed.is_holder(me)
             && !ideal.contains(&me);
         let is_here =
-            |replica: &Replica| replica.is_stored() && matches!(replica.role(), RoleState::None);
-        is_elsewhere && self.replica(slot).is_some_and(is_here)
+            |local: &LocalSlot| local.is_stored() && matches!(local.role(), RoleState::None);
+        is_elsewhere && self.local_slot(slot).is_some_and(is_here)
     }
 
-    /// Drops the surplus copies (R6), after a while, because a slot may come back while data moves.
+    /// Drops the surplus copies (R6), at most once in `DROP_EVERY`. A slot that comes back before
+    /// then, as one may while data moves, keeps its copy.
     pub(crate) fn drop_surplus(&mut self, cx: &mut Context<'_>) {
         if cx.now.since(self.membership.dropped_at) < DROP_EVERY {
             return;
@@ -56,8 +58,8 @@ impl Server {
                 self.membership.surplus.insert(slot);
                 continue;
             }
-            if let Some(replica) = self.replica_mut(slot) {
-                replica.note_dropped();
+            if let Some(local) = self.local_slot_mut(slot) {
+                local.note_dropped();
                 dropped.push(slot);
             }
         }

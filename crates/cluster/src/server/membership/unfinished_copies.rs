@@ -1,22 +1,25 @@
-//! Drops the unfinished copies that this server has no room to finish, when the ECS says so (R115).
+//! Frees the space of copies that this server began as a learner and has no space to finish. The
+//! ECS decides which are dropped (R115).
 //!
 //! The ECS decides by a report that is a moment old, so the server checks each copy again. The ECS
-//! repeats its word for as long as the copy is there.
+//! repeats its message while the copy does not fit and can be spared, and its slot is served.
 
 use crate::map::listed::Slot;
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Epoch, Lsn, ServerId, SlotId};
 
 impl Slot {
-    /// Returns whether nothing in the map speaks for keeping a server's unfinished copy. One that may
-    /// be ahead of the primary's stays (R101), and so does one that a recovery has given up.
+    /// Returns whether the map allows a server's unfinished copy to be dropped. The copy stays if
+    /// the server holds the slot or a recovery has left it out, if the copy may be ahead of the
+    /// primary's or differ from it (R101), or if the slot is disputed.
     pub(crate) fn can_spare_unfinished_copy(&self, server: ServerId) -> bool {
         !self.needs(server) && !self.marks.is_in_doubt(server) && !self.marks.is_disputed()
     }
 }
 
 impl Server {
-    /// Drops the unfinished copies of those slots that still have these epochs.
+    /// Drops the unfinished copies of `slots`. Skips a slot whose epoch is no longer the one that
+    /// the ECS has named.
     pub(super) fn drop_unfinished(&mut self, slots: &[(SlotId, Epoch)], cx: &mut Context<'_>) {
         if self.disk.has_failed() || !self.membership.is_registered() {
             return;
@@ -24,15 +27,15 @@ impl Server {
         let mut dropped = Vec::new();
         for &(slot, epoch) in slots {
             // A learner gets its first commit point when its copy is complete.
-            let is_unfinished = self.replica(slot).is_some_and(|replica| {
-                replica.epoch() == epoch && replica.is_stored() && replica.commit_point() == Lsn(0)
+            let is_unfinished = self.local_slot(slot).is_some_and(|local| {
+                local.epoch() == epoch && local.is_stored() && local.commit_point() == Lsn(0)
             });
             if is_unfinished
                 && self.map.slot(slot).can_spare_unfinished_copy(self.me())
                 && !self.awaits_folder_aside(slot, cx)
-                && let Some(replica) = self.replica_mut(slot)
+                && let Some(local) = self.local_slot_mut(slot)
             {
-                replica.note_dropped();
+                local.note_dropped();
                 dropped.push(slot);
             }
         }

@@ -1,9 +1,10 @@
-//! Reports the slots in which this server waits for other copies (R114). The report travels in
-//! requests to the ECS that are sent anyway.
+//! Reports to the ECS in which slots this server, after a restart, waits for other copies. The
+//! status can then say why those slots are not served (R114). The report travels in requests that
+//! are sent anyway.
 //!
-//! A report has all waits, and is made when they have changed. Every request carries it until one of
-//! them is answered, because the ECS drops a request that a later one has overtaken (R9). On a new
-//! connection the ECS knows of no wait.
+//! A report lists all waits, and is made when they have changed. Every request carries the report
+//! until one of these requests is answered, because the ECS drops a request that a later one has
+//! overtaken (R9). On a new connection the ECS knows of no wait.
 
 use crate::map::feature::Feature;
 use crate::message::WaitReport;
@@ -14,7 +15,7 @@ use crate::types::Number;
 #[derive(Debug, Default)]
 pub(super) struct ReportedWaits {
     waits: Vec<WaitReport>,
-    /// The first request that has carried it.
+    /// The first request that has carried the report.
     first_request: Number,
 }
 
@@ -28,7 +29,7 @@ impl Server {
         let waits: Vec<WaitReport> = self.copy_waits().iter().map(report).collect();
         let ecs = &mut self.membership.ecs;
         if waits != ecs.waits.waits {
-            ecs.waits = ReportedWaits { waits, first_request: ecs.last };
+            ecs.waits = ReportedWaits { waits, first_request: ecs.last_request };
         }
         (!ecs.is_settled(ecs.waits.first_request)).then(|| ecs.waits.waits.clone())
     }

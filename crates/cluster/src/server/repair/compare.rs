@@ -1,14 +1,16 @@
-//! Compares this server's copy of a slot with another member's, part by part (R81).
+//! Finds records that a copy has lost without knowing it, by comparing it with another member's
+//! copy, part by part (R81).
 //!
 //! ```text
 //! list ──▶ the digests are equal ─────────────────────────────────────▶ the next part
 //!   └────▶ they differ ──▶ list the names ──▶ a verified copy: report the slot
-//!                                        └──▶ an unverified one: take what it lacks, end what it has in excess
+//!                                        └──▶ an unverified one: add and delete to match
 //! ```
 //!
-//! A copy is *unverified* if the storage has unnamed damage: any key may have an older value, or
-//! none. It serves nothing until it has been compared. A replica compares with its primary. A primary
-//! compares with a replica whose copy is verified, or else with all replicas.
+//! A record's *name* is its key and lsn. Damage is *unnamed* if nothing says which records it has
+//! destroyed. Any key may then have an older value, or none, so all of the server's copies are
+//! *unverified*. Such a copy serves nothing until it has been compared. A replica compares with its
+//! primary. A primary compares with a replica whose copy is verified, or else with all replicas.
 //!
 //! Each part is compared at a commit point of its own, so clients go on writing.
 
@@ -47,13 +49,14 @@ const OWN_PART_FACTOR: usize = 2;
 pub struct Verification {
     /// The slots of which the server was a replica at the start.
     pub slot_count: usize,
-    /// Those that are still to be compared.
+    /// The slots that are still to be compared.
     pub left: BTreeSet<u16>,
-    /// Those of which it has ceased to be a replica before they were compared.
+    /// The slots of which the server has ceased to be a replica before they were compared.
     pub skipped: BTreeSet<u16>,
-    /// Those that differ, each with the primary's address.
+    /// The slots that differ, each with the primary's address.
     pub differing: BTreeMap<u16, String>,
-    /// The parts that were equal. It shows progress within a large slot.
+    /// How many parts were compared, and were equal or have been repaired. This shows progress
+    /// within a large slot.
     #[serde(default)]
     pub equal_part_count: u64,
 }
@@ -63,13 +66,13 @@ pub struct Verification {
 pub(super) struct Comparisons {
     /// The slots whose copies here are unverified.
     unverified: BTreeSet<SlotId>,
-    /// Whether the storage must be told when there are none left.
+    /// Whether the storage must be notified when `unverified` becomes empty.
     is_storage_unverified: bool,
     verification: Verification,
-    /// Each of these slots is in one of the three lists below.
+    /// The unfinished comparisons. Each of their slots is in `queue`, `asked` or `postponed`.
     running: BTreeMap<SlotId, Comparison>,
     queue: VecDeque<SlotId>,
-    /// The slots whose answers are missing, each with the time of its question.
+    /// The slots with a request in flight, each with the time at which it was sent.
     asked: BTreeMap<SlotId, Time>,
     postponed: Vec<SlotId>,
     retry_at: Time,
@@ -78,18 +81,20 @@ pub(super) struct Comparisons {
 /// How far one slot has been compared.
 #[derive(Debug, Default)]
 struct Comparison {
-    /// The member whose copy is the measure.
+    /// The member with whose copy this one is compared.
     source: Option<ServerId>,
     /// The records up to this lsn are compared.
     above: Lsn,
     /// The commit point of the first part. Later records have come by replication.
     end: Option<Lsn>,
     wants_names: bool,
-    /// The members with unverified copies that this round has passed over, or has compared with.
-    passed: BTreeSet<ServerId>,
+    /// The members with unverified copies that this round has skipped, and those that it has
+    /// compared with.
+    tried_sources: BTreeSet<ServerId>,
     /// Whether the round is the second, because the first has found no verified copy.
     takes_unverified: bool,
-    /// The highest tombstone floor of all listings. They name no tombstone below it.
+    /// The highest tombstone floor of all listings. The listings omit the tombstones below their
+    /// floors.
     floor: Lsn,
 }
 
@@ -101,7 +106,7 @@ enum Next {
 }
 
 impl Comparison {
-    /// Begins with another member.
+    /// Restarts the comparison with another member as its source.
     fn restart(&mut self, source: Option<ServerId>) {
         self.source = source;
         self.above = Lsn(0);
@@ -151,8 +156,8 @@ impl Server {
             && !mutant!("an unverified copy removes the last other member")
     }
 
-    /// Returns how many slots this server does not serve as their primary, because it has not compared
-    /// its copy yet.
+    /// Returns how many slots this server does not serve as their primary, because it has not
+    /// compared its copy yet.
     #[must_use]
     pub fn unverified_primary_count(&self) -> usize {
         let slots = self.repairs.comparisons.unverified.iter();
@@ -171,7 +176,7 @@ impl Server {
         }
     }
 
-    /// Begins to compare a replica with its primary, unless that is under way.
+    /// Begins to compare a replica with its primary, unless a comparison of the slot is running.
     pub(crate) fn compare_with_primary(&mut self, slot: SlotId) {
         if !self.repairs.comparisons.running.contains_key(&slot) {
             self.repairs.comparisons.begin(slot);
@@ -185,10 +190,11 @@ impl Server {
     }
 
     fn is_replica(&self, slot: SlotId) -> bool {
-        self.replica(slot).and_then(|it| it.as_follower()).is_some_and(|role| !role.is_learner)
+        self.local_slot(slot).and_then(|it| it.as_secondary()).is_some_and(|role| !role.is_learner)
     }
 
-    /// Queues the slots again that have waited, and asks for their next parts.
+    /// Requeues the slots that were postponed or whose requests have timed out, and asks for their
+    /// next parts. Notifies the storage once no copy is unverified.
     pub(super) fn continue_comparisons(&mut self, cx: &mut Context<'_>) {
         let comparisons = &mut self.repairs.comparisons;
         if comparisons.is_storage_unverified && comparisons.unverified.is_empty() {
@@ -229,8 +235,9 @@ impl Server {
         }
     }
 
-    /// Has a slot asked about later. An unverified primary may never find another member, so a
-    /// verification does not wait for it: the next one, of the other slots, would never begin.
+    /// Postpones a slot's next request. An unverified primary may never find another member, so a
+    /// verification skips such a slot. Otherwise that verification would never end, and the other
+    /// slots would never be verified again.
     fn postpone_comparison(&mut self, slot: SlotId) {
         let is_replica = self.is_replica(slot);
         let comparisons = &mut self.repairs.comparisons;
@@ -246,12 +253,13 @@ impl Server {
             return !self.is_replica(slot);
         }
         let is_member = self.map.slot(slot).is_member(self.me());
-        let is_stored = self.replica(slot).is_some_and(|replica| replica.is_stored());
+        let is_stored = self.local_slot(slot).is_some_and(|local| local.is_stored());
         // Such a copy claims no record, so it will be sent all of them.
         let is_new = !is_stored
             || !is_member && storage.commit_point(slot) == Lsn(0) && storage.is_empty(slot);
-        // This server has registered as incomplete, so only an operator has made it the only member.
-        let was_learner = self.replica(slot).is_some_and(|replica| replica.was_learner());
+        // This server has registered as incomplete. If it is the only member nevertheless, an
+        // operator has accepted its copy as it is.
+        let was_learner = self.local_slot(slot).is_some_and(|local| local.was_learner());
         let is_accepted = !self.identity.is_complete && !was_learner && self.is_only_member(slot);
         is_new || is_accepted
     }
@@ -286,11 +294,11 @@ impl Server {
         self.primary(slot)?;
         let others: Vec<ServerId> = self.other_members(slot).collect();
         let comparison = self.repairs.comparisons.running.get_mut(&slot)?;
-        if others.iter().all(|id| comparison.passed.contains(id)) {
+        if others.iter().all(|id| comparison.tried_sources.contains(id)) {
             comparison.takes_unverified = true;
-            comparison.passed.clear();
+            comparison.tried_sources.clear();
         }
-        others.into_iter().find(|id| !comparison.passed.contains(id))
+        others.into_iter().find(|id| !comparison.tried_sources.contains(id))
     }
 
     /// Handles the answer to a request for a listing.
@@ -333,7 +341,8 @@ impl Server {
         comparison: &Comparison,
     ) -> bool {
         let listed = self.map.slot(slot);
-        let is_at_commit = self.replica(slot).is_some_and(|it| it.commit_point() == listing.commit);
+        let is_at_commit =
+            self.local_slot(slot).is_some_and(|it| it.commit_point() == listing.commit);
         listed.is_member(from)
             && listed.is_member(self.me())
             && listing.above == comparison.above
@@ -347,10 +356,13 @@ impl Server {
         comparison: &mut Comparison,
         cx: &mut Context<'_>,
     ) -> Next {
+        // The first round looks for a member with a verified copy.
         if listing.is_unverified && !comparison.takes_unverified {
-            comparison.passed.extend(comparison.source);
+            comparison.tried_sources.extend(comparison.source);
             return Next::Ask;
         }
+
+        // An unverified copy takes the listed records that it lacks.
         let is_unverified = self.is_unverified(slot);
         if is_unverified && listing.is_unverified {
             let is_lacking = |record: &&Record| !is_published(cx.storage, slot, record);
@@ -361,9 +373,11 @@ impl Server {
         if is_unverified && take_lacking(cx.storage, slot, &listing.records).is_err() {
             return Next::Postpone;
         }
+
+        // Compare the digests. If they differ, ask for the names, and then compare those.
         let count_max = OWN_PART_FACTOR * self.config.compared_count_max;
         let own = Part::read(cx.storage, slot, listing.above, listing.upto, count_max);
-        let own = own.counted(listing.floor, listing.now_ms);
+        let own = own.without_old_tombstones(listing.floor, listing.now_ms);
         if own.upto < listing.upto || own.digest() != listing.digest {
             if !listing.has_names {
                 comparison.wants_names = true;
@@ -375,7 +389,8 @@ impl Server {
                     return Next::End { is_equal: false };
                 }
             } else if !listing.is_unverified || mutant!("a record ended on an unverified word") {
-                // The other copy is whole, so a record that this one has lost had ended these.
+                // The other copy is verified, so these values were deleted or overwritten by
+                // records that this copy has lost.
                 if excess.iter().any(|tombstone| cx.storage.repair(slot, tombstone).is_err()) {
                     return Next::Postpone;
                 }
@@ -384,6 +399,7 @@ impl Server {
             }
         }
 
+        // Go on with the next part, up to the commit point of the first.
         if own.upto > comparison.above {
             self.repairs.comparisons.verification.equal_part_count += 1;
         }
@@ -393,8 +409,10 @@ impl Server {
         if own.upto < *comparison.end.get_or_insert(listing.commit) {
             return Next::Ask;
         }
-        comparison.passed.extend(comparison.source);
-        let has_rest = self.other_members(slot).any(|id| !comparison.passed.contains(&id));
+        comparison.tried_sources.extend(comparison.source);
+
+        // An unverified source may lack records too, so the other members are compared as well.
+        let has_rest = self.other_members(slot).any(|id| !comparison.tried_sources.contains(&id));
         if listing.is_unverified && has_rest {
             return Next::Ask;
         }
@@ -404,16 +422,18 @@ impl Server {
         {
             return Next::Postpone;
         }
-        // The copy may still lack tombstones below that floor, so it must continue no older copy
-        // (R5). An earlier rise would keep the remaining members from naming their tombstones.
+        // The copy may still lack tombstones below the sources' floor, so it must not catch up an
+        // older copy with changes alone (R5). Raising its own floor prevents that. The floor rises
+        // only now, or the remaining members would have omitted their tombstones below it.
         if is_unverified
             && comparison.floor > cx.storage.tombstone_floor(slot)
             && !mutant!("a compared copy keeps its lower floor")
         {
             cx.storage.raise_tombstone_floors(&[(slot, comparison.floor)]);
         }
-        // What the comparison has brought is no log. So after a crash this copy must still know how
-        // far it is, or an old primary would take its pending records for all that it lacks (R100).
+        // The records that the comparison has brought are not a gapless log. So the commit point
+        // must survive a crash. Otherwise a primary with an old image would take this copy's
+        // pending records for all that the primary lacks (R100).
         if is_unverified && self.has_copy_marks() {
             cx.storage.keep_commit_point(slot);
         }
@@ -446,8 +466,8 @@ impl Server {
     }
 }
 
-/// Stores those of another member's committed records that a copy lacks. For a value that is a note
-/// of its loss, so that it is fetched like any damaged record.
+/// Stores those of another member's committed records that a copy lacks. A listing has no values,
+/// so a missing value is stored as a damaged record, and is then fetched like any other.
 fn take_lacking(
     storage: &mut dyn Storage,
     slot: SlotId,
@@ -463,8 +483,9 @@ fn take_lacking(
     Ok(())
 }
 
-/// Has the host log the keys whose values only one of two unverified copies has. Below the floor, the
-/// other may have dropped a tombstone that this one has lost, and then a deleted value comes back.
+/// Has the host log the keys below the floor whose values only one of two unverified copies has.
+/// The copy with the value may have lost a tombstone that the other has already dropped. A deleted
+/// value then comes back.
 fn name_doubtful_keys<'r>(
     slot: SlotId,
     records: impl Iterator<Item = &'r Record>,
@@ -483,7 +504,7 @@ fn describe(record: &Record) -> (Lsn, &[u8], bool) {
     (record.lsn, &record.key, record.value.is_some())
 }
 
-/// Returns whether a listing has a record that belongs into a part, and is not in it.
+/// Returns whether `listing` names a record within the range of `own` that `own` lacks.
 fn lacks_any(own: &Part, listing: &Listing) -> bool {
     let named: BTreeSet<_> = own.records.iter().map(describe).collect();
     listing.records.iter().any(|it| it.lsn <= own.upto && !named.contains(&describe(it)))

@@ -1,11 +1,12 @@
-//! Fetches the records that this server cannot read from other servers (R80).
+//! Repairs the records that this server cannot read, by fetching them from other servers (R80).
 //!
-//! The storage lists these records. A *pass* asks for each of a slot's in turn, at all servers that
-//! may have a copy, and takes the first that arrives. A record that nobody has counts as *lost*, and
-//! is asked for again in the next pass.
+//! The storage lists these records. A *pass* goes through one slot's damaged records in turn. It
+//! requests each from all servers that may have a copy, and stores the first record that arrives. A
+//! record that nobody has counts as *lost*, and is asked for again in the next pass.
 //!
-//! Only the record of the same key and lsn repairs one. A newer record needs no repair: every member
-//! has it (R10), and the damaged one leaves the list when that is published.
+//! Only a record with the same key and lsn repairs a damaged one. If the key has a newer record, no
+//! repair is needed: every member has that record (R10), and the damaged one leaves the list when
+//! the newer one is committed here.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,7 +21,8 @@ use crate::types::{Epoch, Record, ServerId, SlotId, Time};
 /// How often the lost records of a slot are asked for again.
 const PASS_EVERY: Duration = Duration::from_secs(1);
 
-/// How long clients may wait for a repair before another member takes the slot over.
+/// How long a primary refuses clients because of an unreadable record before it reports the damage
+/// to `membership/`, so that another member takes the slot over.
 const REFUSING_MAX: Duration = Duration::from_secs(1);
 
 /// The most records that are asked for at a time, each in another slot.
@@ -32,7 +34,7 @@ pub(super) struct SlotRepair {
     pass: Option<Pass>,
     /// How many records nobody had in the last pass.
     lost_count: usize,
-    /// When they are asked for again.
+    /// When the lost records are asked for again.
     due_at: Time,
     /// Since when this primary refuses clients because of a record that it may still get.
     refusing_since: Option<Time>,
@@ -81,7 +83,7 @@ impl Server {
     }
 
     /// Returns the other servers that may have a copy of a slot. Until the slot has all the members
-    /// that the ring asks for, any server may: one that was a member keeps its copy so long (R6).
+    /// that the ring asks for, any server may: a former member keeps its copy until then (R6).
     fn possible_keepers(&self, slot: SlotId) -> impl Iterator<Item = ServerId> {
         let listed = self.map.slot(slot);
         let is_moving = !self.map.ideal(slot).iter().all(|id| listed.is_member(*id));
@@ -89,7 +91,8 @@ impl Server {
         others.filter(move |id| is_moving || listed.is_holder(*id))
     }
 
-    /// Connects to the possible keepers of a slot that share no slot with this server.
+    /// Connects to the servers that may have a copy of a slot. Those that share no slot with this
+    /// server may not be connected yet.
     fn connect_to_keepers(&mut self, slot: SlotId, cx: &mut Context<'_>) {
         for id in self.possible_keepers(slot).collect::<Vec<_>>() {
             self.connect_peer(id, cx);
@@ -125,7 +128,8 @@ impl Server {
         }
     }
 
-    /// Asks for the slot's first damaged record after a name, or ends the pass.
+    /// Requests the slot's next damaged record behind `after`, or ends the pass if there is no such
+    /// record or no server to ask.
     fn ask_for_next(
         &mut self,
         slot: SlotId,
@@ -155,8 +159,8 @@ impl Server {
         let is_whole = cx.storage.damaged_count(slot) == 0;
         if is_whole {
             self.repairs.damaged.remove(&slot);
-            if let Some(replica) = self.replica_mut(slot) {
-                replica.damage.forget();
+            if let Some(local) = self.local_slot_mut(slot) {
+                local.damage.forget();
             }
         } else if let Some(repair) = self.repairs.damaged.get_mut(&slot) {
             repair.lost_count = tally.lost_count;
@@ -169,8 +173,8 @@ impl Server {
         self.touched.insert(slot);
     }
 
-    /// Gives up the record that is being asked for, and asks for the next. A member that has not
-    /// answered may still have the record.
+    /// Ends the current request without a record, and asks for the next one. The record counts as
+    /// lost only if all other members have answered, because a silent member may still have it.
     fn end_question(&mut self, slot: SlotId, cx: &mut Context<'_>) {
         let Some(mut pass) = self.take_pass(slot) else { return };
         if !self.other_members(slot).any(|id| pass.awaited.contains(&id)) {
@@ -192,8 +196,8 @@ impl Server {
         name: RecordName,
         cx: &mut Context<'_>,
     ) {
-        let Some(replica) = self.replica(slot) else { return };
-        let record = if replica.pending.contains(name.lsn, &name.key) {
+        let Some(local) = self.local_slot(slot) else { return };
+        let record = if local.pending.contains(name.lsn, &name.key) {
             cx.storage.read_pending(slot, name.lsn, &name.key)
         } else if self.holds_record(slot, &name, cx.storage) {
             cx.storage.read(slot, &name.key)
@@ -224,17 +228,18 @@ impl Server {
             return;
         };
         let Some(mut pass) = self.take_pass(slot) else { return };
-        // The key may have been written or the copy dropped meanwhile. A full disk is tried again in
-        // the next pass.
+        // The key may have been written or the copy dropped meanwhile. If the disk is full, the
+        // next pass tries again.
         if self.holds_record(slot, name, cx.storage) || mutant!("a late repair stored") {
             pass.tally.has_repaired |= cx.storage.repair(slot, record).is_ok();
         }
         self.ask_for_next(slot, Some(name), pass.tally, cx);
     }
 
-    /// Returns whether this server's copy of a slot has the record of a name, readable or not.
+    /// Returns whether this server's copy of a slot has the record with this key and lsn, readable
+    /// or not.
     fn holds_record(&self, slot: SlotId, name: &RecordName, storage: &dyn Storage) -> bool {
-        self.replica(slot).is_some_and(|replica| replica.pending.contains(name.lsn, &name.key))
+        self.local_slot(slot).is_some_and(|local| local.pending.contains(name.lsn, &name.key))
             || storage.newest(slot, &name.key).is_some_and(|entry| entry.lsn == name.lsn)
     }
 }

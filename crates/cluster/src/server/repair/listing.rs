@@ -1,8 +1,12 @@
-//! Describes a part of a copy: its published records between two lsns, at one commit point (R81).
+//! Computes a digest of one range of a slot's lsns (a *part*), so that two servers can compare
+//! their copies without sending values (R81). Pending records are not included.
 //!
-//! Two whole copies at one commit point have the same newest record of each key, unless that has no
-//! live value and is below a tombstone floor (R5). So the other records' names make the digest. No
-//! file is read: a name stands for one content (R19), and checksums guard that.
+//! Two intact copies at the same commit point have the same newest record for each key. The
+//! exceptions are tombstones and expired values below the tombstone floor, which either copy may
+//! have dropped (R5). The digest leaves those out.
+//!
+//! The digest covers each record's *name* (its key and lsn), and whether it has a value. No value
+//! is read: a name never refers to two values (R19), and checksums detect corruption.
 
 use bitcask::reserved::{clearing_of, is_clearing};
 use hashring::Token;
@@ -13,10 +17,10 @@ use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::types::{Lsn, Record, ServerId, SlotId};
 
-/// A part with longer names than this has fewer records.
-const NAME_LEN: usize = 256;
+/// A part's byte limit is this much for each record allowed, so long keys make a part end early.
+const LEN_PER_RECORD: usize = 256;
 
-/// Published records without their values, in the order of their lsns.
+/// Committed records without their values, in the order of their lsns.
 pub(super) struct Part {
     pub(super) records: Vec<Record>,
     /// The part has all records up to this lsn.
@@ -24,8 +28,8 @@ pub(super) struct Part {
 }
 
 impl Part {
-    /// Returns a part that begins above an lsn, and ends at `end` or earlier. It has about
-    /// `count_max` records at most.
+    /// Reads the records with lsns in `(above, end]`. Stops early at `count_max` records or at the
+    /// byte limit, but never between records of one lsn.
     pub(super) fn read(
         storage: &dyn Storage,
         slot: SlotId,
@@ -38,8 +42,9 @@ impl Part {
         let mut last = above;
         // The storage may return fewer records than there are.
         loop {
-            // It asks for half at a time: the part often ends there, and a large slot would have
-            // to sort again what was read ahead.
+            // Read half of `count_max` at a time. `compare_part` allows twice the peer's limit, so
+            // it usually needs only the first half. Reading further could make a large slot sort
+            // the same records again for the next part.
             let left_count = count_max.saturating_sub(part.records.len());
             let listed = storage.list(slot, last, left_count.min(count_max / 2) + 1);
             if listed.is_empty() {
@@ -49,7 +54,7 @@ impl Part {
                 if record.lsn > end {
                     return part;
                 }
-                let is_full = part.records.len() >= count_max || len >= count_max * NAME_LEN;
+                let is_full = part.records.len() >= count_max || len >= count_max * LEN_PER_RECORD;
                 if is_full && record.lsn > last {
                     return Self { upto: last, ..part };
                 }
@@ -60,14 +65,14 @@ impl Part {
         }
     }
 
-    /// Leaves out the records that a whole copy may lack. An expired value becomes a tombstone, as it
-    /// does in a merge.
-    pub(super) fn counted(mut self, floor: Lsn, now_ms: u64) -> Self {
+    /// Removes the tombstones and expired values below `floor`, but keeps clearings. Other expired
+    /// values become tombstones, as in a merge.
+    pub(super) fn without_old_tombstones(mut self, floor: Lsn, now_ms: u64) -> Self {
         self.take_old_tombstones(floor, now_ms);
         self
     }
 
-    /// Removes and returns the records that [`counted`](Self::counted) leaves out.
+    /// Removes and returns the tombstones and expired values below `floor`, except clearings.
     fn take_old_tombstones(&mut self, floor: Lsn, now_ms: u64) -> Vec<Record> {
         let is_old = |record: &mut Record| {
             if record.expires_at_ms.take_if(|ms| *ms <= now_ms).is_some() {
@@ -91,8 +96,11 @@ impl Part {
 }
 
 impl Server {
-    /// Returns the part of this copy that a slot's primary or replica asks for, if both copies can be
-    /// at one commit point when the answer arrives.
+    /// Returns the requested part at this copy's commit point. A primary first sends that commit
+    /// point to the asker, which can use the part only if it is at the same one.
+    ///
+    /// Returns `None` if this server cannot answer now: the roles do not match, it is a primary
+    /// that is unverified or cannot send its commit point, or the slot is not sorted yet.
     pub(super) fn listing(
         &mut self,
         asker: ServerId,
@@ -101,27 +109,29 @@ impl Server {
         cx: &mut Context<'_>,
     ) -> Option<Listing> {
         let is_unverified = self.is_unverified(slot);
-        let is_ready = match self.replica(slot)?.as_follower() {
+        let is_ready = match self.local_slot(slot)?.as_secondary() {
             Some(role) => role.primary == asker && !role.is_learner,
-            // The primary verifies its copy first, with all replicas if need be.
+            // A primary does not answer until its own copy is verified.
             None => !is_unverified && self.tell_commit_point(slot, asker, cx),
         };
-        // A large slot is sorted over several requests, so that no step holds up the clients (R108).
+        // A large slot is sorted over several requests, so that no step holds up the clients
+        // (R108).
         if !is_ready || !cx.storage.prepare_list(slot, request.above) {
             return None;
         }
 
-        let commit = self.replica(slot)?.commit_point();
-        let ListRequest { above, wants_names: has_names, .. } = request;
+        let commit = self.local_slot(slot)?.commit_point();
+        let ListRequest { above, wants_names, .. } = request;
         let floor = request.floor.max(cx.storage.tombstone_floor(slot));
         let now_ms = cx.storage.now_ms();
         let mut part = Part::read(cx.storage, slot, above, commit, self.config.compared_count_max);
         let old_tombstones = part.take_old_tombstones(floor, now_ms);
         let digest = part.digest();
         let upto = part.upto;
-        let mut records = if has_names { part.records } else { Vec::new() };
-        // That an unverified copy lacks a value proves no delete. So it shows each tombstone that it
-        // still has: the asker may have lost that one, and have the value before it.
+        let mut records = if wants_names { part.records } else { Vec::new() };
+        // Both copies may have lost records, so a missing key does not prove a delete. Send the
+        // tombstones below the floor too: the asker may have lost one of them, and still hold the
+        // value that it deleted.
         if is_unverified && request.is_unverified && !mutant!("old tombstones kept to itself") {
             records.extend(old_tombstones);
         }
@@ -135,18 +145,19 @@ impl Server {
             floor,
             now_ms,
             digest,
-            has_names,
+            has_names: wants_names,
             is_unverified,
             records,
         })
     }
 }
 
-/// A listing has the newest so many requests, so that it fits into one message.
+/// The limit on request ids in a listing, so that it fits into one message. The newest are kept.
 const LISTED_REQUEST_COUNT_MAX: usize = 100_000;
 
-/// Returns the records that concern no single key: the clients' last requests (R24), and the
-/// clearings (R50). Without a clearing, each key that it has ended would need a tombstone.
+/// Returns the records that belong to no single key: each client's last request id (R24), and the
+/// clearings, each of which deletes a database's keys in the slot (R50). An asker that has lost a
+/// clearing would otherwise write a tombstone for each of those keys.
 fn whole_slot_records(storage: &dyn Storage, slot: SlotId) -> Vec<Record> {
     let requests = storage.requests(slot, Lsn(0));
     let old_count = requests.len().saturating_sub(LISTED_REQUEST_COUNT_MAX);

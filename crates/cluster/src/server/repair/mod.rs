@@ -1,13 +1,13 @@
 //! Repairs damaged copies record by record, and compares copies (R80, R81).
 //!
 //! The approach is that of Alagappan et al., *Protocol-Aware Recovery for Consensus-Based Storage*,
-//! FAST 2018: a server keeps the name of a record that it cannot read, and fetches the record by that
-//! name. Nothing here happens below format level 6.
+//! FAST 2018: a server keeps the *name* (key and lsn) of a record that it cannot read, and fetches
+//! the record by that name. Nothing here happens below format level 6.
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `fetch` | asks other servers for the records that cannot be read |
-//! | `compare` | compares a copy with another member's, and finds what unnamed damage has hidden |
+//! | `compare` | compares a copy with another member's, and finds records lost without trace |
 //! | `listing` | describes a part of a copy by a digest, or by its records' names |
 //! | `read_through` | reads a primary's copy before a learner's old one is dropped |
 //! | `state` | the state of all these, and which of them gets a message |

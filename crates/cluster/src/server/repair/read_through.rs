@@ -1,7 +1,8 @@
 //! Reads a primary's whole copy before a learner drops its old one (R80).
 //!
-//! That old copy may have the last readable copy of a record whose damage nobody has met yet. The
-//! primary meets it here, and fetches the record while the learner still has it.
+//! The primary may have a damaged record that nobody has read yet, and the learner may have the
+//! last readable copy of it. Reading everything finds the damage, so that the record is fetched
+//! while the learner still has it.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use crate::types::{Lsn, SlotId, Time};
 /// Bytes of records that are read at once.
 const PAGE_LEN: usize = 1 << 20;
 
-/// How long a finished read counts. The learner is usually asked again within a tenth of a second.
+/// How long a finished read stays valid. The learner is usually asked again within a tenth of a
+/// second.
 const VALID_FOR: Duration = Duration::from_secs(10);
 
 /// How far a slot has been read.
@@ -29,8 +31,8 @@ pub(super) enum ReadThrough {
 }
 
 impl Server {
-    /// Returns whether a learner may drop its old copy of a slot. Otherwise this primary is reading or
-    /// repairing its own, and the learner must be asked again later.
+    /// Returns whether a learner may drop its old copy of a slot. Otherwise this primary is reading
+    /// or repairing its own, and the learner must be asked again later.
     pub(crate) fn may_drop_old_copy(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
         if !self.has_repairs() || mutant!("an old copy dropped unread") {
             return true;
@@ -52,7 +54,8 @@ impl Server {
         cx.actions.push(Action::ReadPage(ticket));
     }
 
-    /// Goes on behind a page that the host has read. The storage has listed its damaged records.
+    /// Continues after a page that the host has read. Reading it has made the storage list the
+    /// page's damaged records for repair.
     pub(crate) fn continue_read_through(
         &mut self,
         slot: SlotId,

@@ -1,4 +1,4 @@
-//! What a server knows of its repairs and comparisons, and which of them gets a tick or a message.
+//! Drives repairs and comparisons: it keeps their state, and gives each its ticks and its messages.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::message::{Message, RepairMessage};
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Epoch, ServerId, SlotId};
 
-/// How long an answer may take before the question counts as lost.
+/// The timeout of a request for a record or a listing.
 pub(super) const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// The repairs and comparisons of one server.
@@ -29,7 +29,7 @@ impl Server {
         self.map.allows(Feature::Repairs)
     }
 
-    /// Asks the questions that are due, and those again that have got no answer.
+    /// Sends the requests that are due, and handles those that have timed out.
     pub(crate) fn continue_repairs(&mut self, cx: &mut Context<'_>) {
         if self.has_repairs() && !self.disk.has_failed() {
             self.fetch_damaged(cx);
@@ -47,10 +47,10 @@ impl Server {
         message: RepairMessage,
         cx: &mut Context<'_>,
     ) {
-        let Some(replica) = self.replica(slot) else { return };
-        let is_current = replica.epoch() == epoch;
+        let Some(local) = self.local_slot(slot) else { return };
+        let is_current = local.epoch() == epoch;
         match message {
-            // A name stands for the same record in every epoch.
+            // A key and lsn identify the same record in every epoch, so the epoch is not checked.
             RepairMessage::Fetch(name) => self.answer_fetch(from, slot, epoch, name, cx),
             RepairMessage::Fetched { name, records } => {
                 self.take_fetched(from, slot, &name, &records, cx);
@@ -64,15 +64,17 @@ impl Server {
                 self.take_listing(from, slot, Some(listing).filter(|_| is_current), cx);
             }
             RepairMessage::Unlisted => self.take_listing(from, slot, None, cx),
-            // A replica takes its primary's records also before it knows their epoch.
-            RepairMessage::Committed(lsn) if epoch >= replica.epoch() => {
+            // A later epoch is accepted too, because a replica accepts its primary's records before
+            // it knows of their epoch.
+            RepairMessage::Committed(lsn) if epoch >= local.epoch() => {
                 self.note_committed(from, slot, lsn, cx.storage);
             }
             RepairMessage::Committed(_) => {}
         }
     }
 
-    /// Sends a message on the session that this server has opened. Returns whether that is open.
+    /// Sends a message on the session that this server has opened. Returns whether the session is
+    /// open.
     pub(super) fn send_repair_message(
         &mut self,
         to: ServerId,

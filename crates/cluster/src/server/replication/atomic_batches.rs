@@ -1,15 +1,16 @@
-//! Changes of several keys of a slot at one moment (R25).
+//! Replicates changes of several keys of a slot so that no reader and no failover sees only some of
+//! them (R25).
 //!
-//! All records of a change have one lsn. So they are committed together, whoever counts, and
-//! whoever has one of them has all: they are appended in one piece, sent in one message, and
-//! adopted as one.
+//! All records of such an *atomic batch* have the same lsn, so a commit point never falls between
+//! them. A server that has one of them has all: they are appended in one piece, sent in one
+//! message, and adopted together.
 //!
 //! Servers of version 0.1.0 do not know such messages. While one of them holds the slot, such
 //! changes are refused.
 
+use super::local_slot::SlotEpoch;
 use super::log::pending_info;
 use super::primary::Proposal;
-use super::replica::SlotEpoch;
 use crate::event::Refusal;
 use crate::message::SlotMessage;
 use crate::rules::{pages, whole_groups};
@@ -20,7 +21,12 @@ use crate::types::{Lsn, Record, ServerId, SlotId};
 
 impl Server {
     /// Gives several records the slot's next lsn, appends them, and sends them to every live
-    /// follower, in one step.
+    /// secondary, in one step.
+    ///
+    /// # Errors
+    /// `Full` or `Failed` if the storage refuses the records. `Stopped` if there are several, and a
+    /// peer may not know atomic batches. `NotResponsible` if this server is not the slot's primary,
+    /// or `Failed` for a single record.
     pub(crate) fn propose_batch(
         &mut self,
         slot: SlotId,
@@ -32,41 +38,45 @@ impl Server {
         {
             return self.propose(slot, proposal, cx).map_err(Refusal::from);
         }
-        if !self.map.has_transactions() && !self.do_followers_know_batches(slot) {
+        if !self.map.has_transactions() && !self.do_secondaries_know_batches(slot) {
             return Err(Refusal::Stopped);
         }
-        let Some(replica) = self.replica_mut(slot) else { return Err(Refusal::NotResponsible) };
-        let epoch = replica.epoch;
-        replica.keep_first_commit_point(cx.storage);
-        let Some(primary) = replica.primary_mut() else { return Err(Refusal::NotResponsible) };
-        let lsn = epoch.lsn(primary.next);
+
+        // Append all records in one piece, with the next lsn.
+        let Some(local) = self.local_slot_mut(slot) else { return Err(Refusal::NotResponsible) };
+        let epoch = local.epoch;
+        local.keep_first_commit_point(cx.storage);
+        let Some(primary) = local.primary_mut() else { return Err(Refusal::NotResponsible) };
+        let lsn = epoch.lsn(primary.next_counter);
         let records: Vec<Record> =
             proposals.into_iter().map(|proposal| proposal.into_record(lsn)).collect();
         let position = whole_groups::append(cx.storage, slot, &records).map_err(Refusal::from)?;
-        primary.next += 1;
-        // Readers see no record of transactions, so one change beside them is visible at one
-        // moment.
+        primary.next_counter += 1;
+        // Records become visible one by one, so readers must be kept out while several are
+        // published. Records that readers never see, such as votes, do not count.
         let mut visible = records.iter().filter(|record| pages::is_read_by_permit(&record.key));
         let has_several_visible = visible.nth(1).is_some();
         if has_several_visible {
             primary.last_batch = lsn;
         }
-        replica.pending.insert_batch(records.iter().map(pending_info), position);
+
+        // The records are pending until they are durable here and at the other members.
+        local.pending.insert_batch(records.iter().map(pending_info), position);
         self.disk.await_sync(slot, position);
         self.replicate(SlotEpoch { slot, epoch }, &records, lsn, cx);
         Ok(lsn)
     }
 
-    /// Returns whether atomic batches can be sent to all for whom a commit waits, and no connected
-    /// server lacks them: it could become a learner that waits for the end of atomic batches, or a
-    /// primary that copies half of one.
-    fn do_followers_know_batches(&self, slot: SlotId) -> bool {
+    /// Returns whether atomic batches can be sent to every secondary that needs them, and all
+    /// connected servers know them. An older server could become a learner that cannot be sent the
+    /// pending records, or a primary that copies half of a batch.
+    fn do_secondaries_know_batches(&self, slot: SlotId) -> bool {
         let primary = self.primary(slot);
-        let mut followers = primary.into_iter().flat_map(|primary| primary.followers.iter());
+        let mut secondaries = primary.into_iter().flat_map(|primary| primary.secondaries.iter());
         let is_connected = |peer: &&Peer| peer.sessions.is_connected();
         self.peers.values().filter(is_connected).all(Peer::knows_batches)
-            && followers.all(|(id, follower)| {
-                self.knows_batches(*id) || !follower.counts() && !follower.is_live()
+            && secondaries.all(|(id, secondary)| {
+                self.knows_batches(*id) || !secondary.counts() && !secondary.is_live()
             })
     }
 
@@ -98,7 +108,7 @@ impl Server {
 }
 
 impl Peer {
-    /// Returns whether atomic batches can be sent to it now.
+    /// Returns whether atomic batches can be sent to this peer now.
     fn knows_batches(&self) -> bool {
         let Some(outward) = &self.sessions.outward else { return false };
         outward.has_legacy_groups || self.health.capabilities().has_groups

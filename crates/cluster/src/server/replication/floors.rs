@@ -1,35 +1,38 @@
-//! Decides when tombstones (R5) and remembered requests (R24) may be forgotten: when they are below
-//! the slot's *floor*.
+//! Lets a slot forget old tombstones (R5) and remembered requests (R24), which would otherwise pile
+//! up for ever. They may be forgotten once they are below the slot's *floor* for their kind.
 //!
 //! The slot's primary raises both floors with time and sends them with the commit point, so all
-//! members forget the same. When an age begins, the primary notes the commit point. When the age
-//! has passed, that becomes the floor. So a tombstone is kept for one to two ages, and so is the
-//! last request of a silent client.
+//! members forget the same. An *age* is the period between two rises. When an age begins, the
+//! primary notes the commit point. When the age has passed, the noted point becomes the floor. So a
+//! silent client's last request is kept for one to two ages, and a tombstone for at least one. The
+//! tombstones of a slot's last write can stay until its next write.
 //!
 //! ```text
 //! age begins: next = commit          age has passed: floor = next, next = commit
 //! ───────────┬───────────────────────────────┬──────────────────▶ time
 //! ```
 //!
-//! A slot keeps only its newest `lasting_request_count` requests that long. The others have a short
-//! age, which still outlasts every retry.
+//! Only a slot's newest `lasting_request_count` requests get the full age. Older requests get a
+//! short age, which still outlasts every retry.
 //!
 //! Tombstones are kept for servers that come back. If the copy of such a server is older than the
-//! floor, it gets a whole new one (see `catch_up`). A longer age avoids some of these copies. For
-//! the same reason the tombstone floor does not rise while a copy of the slot is missing, for
-//! [`WAITS_MAX`] ages at most.
+//! floor, the server gets a full new copy (see `catch_up`). A longer age avoids some of these
+//! copies. For the same reason the tombstone floor does not rise while a copy of the slot is
+//! missing, for [`WAITS_MAX`] ages at most.
 //!
-//! Nor does it rise past a recorder's position, within limits (R132).
+//! The floor also waits until the recorder of incremental backups has stored the tombstones, unless
+//! the recorder stalls or the tombstones take too much memory (R132).
 //!
-//! A full server can free the memory of a deleted key only below the floor. So ages are shorter
-//! while one is known, and a *filler* record follows the slot's last write (R79).
+//! A full server can free the memory of a deleted key only below the floor. So the tombstones' age
+//! is shorter while any server is known to be full. The primary then also appends a *filler*, a
+//! record that changes nothing, so that the floor can pass the slot's last write (R79).
 //!
-//! A floor applies at once on the primary, and on the followers with the next commit point. A crash
-//! may undo it, together with everything that was forgotten because of it. Then it rises again with
-//! the next age.
+//! A floor applies at once on the primary, and on the secondaries with the next commit point. A
+//! crash may undo the rise, and bring back what was forgotten because of it. Then the floor rises
+//! again with the next age.
 
+use super::local_slot::{LocalSlot, Phase};
 use super::primary::Proposal;
-use super::replica::{Phase, Replica};
 use crate::map::listed::{Server as ServerInfo, Standing};
 use crate::request_id::RequestId;
 use crate::server::server_machine::{Context, Server};
@@ -39,19 +42,19 @@ use crate::types::{Lsn, SlotId};
 /// How many ages a tombstone floor waits for a missing copy.
 const WAITS_MAX: u32 = 10;
 
-/// An age is divided by this while a server is full.
+/// The tombstones' age is divided by this while a server is full.
 const FULL_SPEEDUP: u32 = 12;
 
-/// The age of a slot's requests beyond the lasting ones is divided by this. That is two minutes by
-/// default, which is longer than a router repeats any request.
+/// The age is divided by this for all but a slot's newest `lasting_request_count` requests. The
+/// result is two minutes by default, which is longer than a router repeats any request.
 const CROWDED_SPEEDUP: u32 = 30;
 
 /// The client that a filler names. Real clients draw their ids at random.
 const FILLER_CLIENT: u64 = u64::from_le_bytes(*b"a filler");
 
 impl Server {
-    /// Says whether ages are as short as beside a full server, because a server evicts keys and
-    /// needs their memory soon (R93).
+    /// Sets whether the tombstones' age is shortened, as it is for a full server. A server that
+    /// evicts keys needs the memory of their tombstones soon (R93).
     #[doc(hidden)]
     pub fn note_memory_short(&mut self, is_short: bool) {
         self.replication.is_memory_short = is_short;
@@ -65,6 +68,7 @@ impl Server {
 
     /// Raises the tombstone floors to the commit points of an age ago.
     fn age_tombstones(&mut self, cx: &mut Context<'_>) {
+        // Wait for the end of the age, which is shorter while any server lacks space.
         let passed = cx.now.since(self.replication.floors_at);
         let is_urgent = passed >= self.config.tombstone_age / FULL_SPEEDUP
             && (cx.storage.is_full() || self.has_full_peer() || self.replication.is_memory_short)
@@ -73,7 +77,8 @@ impl Server {
             return;
         }
         self.replication.floors_at = cx.now;
-        // An absent server may come back, and one that has left does not.
+        // Count the copies that a slot should have. An absent server may come back, and one that
+        // has left does not.
         let may_hold =
             |server: &&ServerInfo| matches!(server.standing, Standing::Serving | Standing::Away);
         let holder_count = self.map.servers().values().filter(may_hold).count();
@@ -82,31 +87,31 @@ impl Server {
         let mut risen = Vec::new();
         let mut written = Vec::new();
         let floor_limit = self.history.floor_limits(cx.now, is_urgent, cx.storage);
-        for replica in &mut self.replicas {
-            let slot = replica.slot;
-            let commit = replica.commit;
-            let epoch_start = replica.epoch.lsn(0);
-            let next_floor =
-                if has_copy_marks { replica.highest_floor(cx.storage) } else { commit };
-            let Some(primary) = replica.primary_mut() else { continue };
-            if is_urgent && commit > primary.filler.max(epoch_start) {
+        for local in &mut self.local_slots {
+            let slot = local.slot;
+            let commit = local.commit;
+            let epoch_start = local.epoch.lsn(0);
+            let next_floor = if has_copy_marks { local.highest_floor(cx.storage) } else { commit };
+            let Some(primary) = local.primary_mut() else { continue };
+            if is_urgent && commit > primary.last_filler.max(epoch_start) {
                 written.push(slot);
             }
-            // The floor does not rise while a learner copies the slot, because it decided where the
-            // copy begins (R5).
-            let has_learner = primary.followers.values().any(|follower| follower.is_learner);
+            // Hold the floor while a learner copies the slot: a copy that ends below the floor must
+            // start again (R5).
+            let has_learner = primary.secondaries.values().any(|secondary| secondary.is_learner);
             if primary.phase == Phase::Reconciling || has_learner {
                 continue;
             }
-            let is_missing = 1 + primary.followers.keys().count() < copy_count;
-            primary.floor_waits = if is_missing { primary.floor_waits + 1 } else { 0 };
-            if (1..=WAITS_MAX).contains(&primary.floor_waits) {
+
+            // Wait for a missing copy, whose server needs the tombstones when it returns.
+            let is_missing = 1 + primary.secondaries.keys().count() < copy_count;
+            primary.floor_wait_count = if is_missing { primary.floor_wait_count + 1 } else { 0 };
+            if (1..=WAITS_MAX).contains(&primary.floor_wait_count) {
                 continue;
             }
-            // The floor is never above the commit point, because a learner with a complete copy has
-            // stored nothing more. Otherwise it would have to start a new copy when its connection
-            // breaks, although it may be a member by then. So the tombstones of a slot's last
-            // write can remain.
+            // The floor never passes the commit point, which is all that a finished learner has
+            // stored. Otherwise a broken connection would make it copy the slot again, even as a
+            // member. So the tombstones of a slot's last write can remain.
             let floor =
                 std::mem::replace(&mut primary.next_floor, next_floor).min(floor_limit(slot));
             if floor > cx.storage.tombstone_floor(slot) {
@@ -124,8 +129,8 @@ impl Server {
         }
     }
 
-    /// Appends a record that changes nothing, so that the floor can pass the slot's last write. That
-    /// may have deleted many keys, and a full server takes no further put.
+    /// Appends a record that changes nothing, so that the floor can pass the slot's last write.
+    /// That write may have deleted many keys, and a full server takes no further put.
     fn append_filler(&mut self, slot: SlotId, cx: &mut Context<'_>) {
         if self.may_write(slot).is_err() || mutant!("no filler behind the last deletes") {
             return;
@@ -134,7 +139,7 @@ impl Server {
         if let Ok(lsn) = self.propose(slot, proposal, cx)
             && let Some(primary) = self.primary_mut(slot)
         {
-            primary.filler = lsn;
+            primary.last_filler = lsn;
         }
     }
 
@@ -156,16 +161,18 @@ impl Server {
         if has_short_age_passed {
             self.replication.crowded_floors_at = cx.now;
         }
+
+        // Find the new floor of each slot that this server serves as primary.
         let mut risen = Vec::new();
-        for replica in &mut self.replicas {
-            let slot = replica.slot;
-            let next_floor = Lsn(replica.commit.0 + 1);
-            let old_floor = replica.request_floor;
-            let Some(primary) = replica.primary_mut() else { continue };
+        for local in &mut self.local_slots {
+            let slot = local.slot;
+            let next_floor = Lsn(local.commit.0 + 1);
+            let old_floor = local.request_floor;
+            let Some(primary) = local.primary_mut() else { continue };
             if primary.phase == Phase::Reconciling {
                 continue;
             }
-            // Each age ends by itself, and the higher floor counts.
+            // The two ages end independently, and the higher floor wins.
             let mut floor = Lsn(0);
             if has_age_passed {
                 floor = std::mem::replace(&mut primary.next_request_floor, next_floor);
@@ -174,11 +181,13 @@ impl Server {
                 let aged = std::mem::replace(&mut primary.next_crowded_floor, next_floor);
                 floor = floor.max(aged.min(first_lasting_request(slot, lasting_count, cx.storage)));
             }
+
+            // The secondaries get the new floor with the next commit point.
             if floor > old_floor {
                 risen.push((slot, floor));
                 primary.resend_commit_points();
                 self.replication.unsent_commits.insert(slot);
-                replica.request_floor = floor;
+                local.request_floor = floor;
             }
         }
         if !risen.is_empty() {
@@ -187,7 +196,8 @@ impl Server {
     }
 }
 
-/// Returns the lsn from which on a slot's requests are kept for a whole age. It is zero if all are.
+/// Returns the lsn of the oldest request of a slot that is kept for a full age, or zero if all
+/// requests are.
 fn first_lasting_request(slot: SlotId, lasting_count: usize, storage: &dyn Storage) -> Lsn {
     if storage.request_count(slot) <= lasting_count {
         return Lsn(0);
@@ -196,10 +206,10 @@ fn first_lasting_request(slot: SlotId, lasting_count: usize, storage: &dyn Stora
     requests.iter().rev().nth(lasting_count.saturating_sub(1)).map_or(Lsn(0), |entry| entry.lsn)
 }
 
-impl Replica {
-    /// Returns how far the tombstone floor may rise: to the commit point, but only just past the last
-    /// record. So the floor proves that this record was committed, also when its tombstone is gone,
-    /// and shows up a member that has missed the delete (R100).
+impl LocalSlot {
+    /// Returns the highest allowed tombstone floor: the last committed record's lsn plus one, but
+    /// at most the commit point. The floor then proves that this record was committed, even after
+    /// its tombstone is gone. So a restarted member can tell that it has missed the delete (R100).
     fn highest_floor(&self, storage: &dyn Storage) -> Lsn {
         match self.last_committed(storage) {
             Lsn(0) => Lsn(0),

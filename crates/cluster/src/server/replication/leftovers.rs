@@ -1,12 +1,13 @@
-//! Overwrites the records of a returning server that were never committed (R20).
+//! Overwrites *leftovers*: records of a returning server that were never committed. They would
+//! otherwise become visible in that copy alone (R20).
 //!
-//! The primary writes its own newest state of each such key again. That has a higher lsn, so it
-//! wins in every copy (R1).
+//! The primary writes its own newest state of each such key again. The new record has a higher lsn,
+//! so it wins in every copy (R1).
 
 use std::collections::BTreeSet;
 
-use super::follower_progress::RecordNames;
 use super::primary::Proposal;
+use super::secondary_progress::RecordNames;
 use crate::request_id::RequestId;
 use crate::rules::{clearings, leftovers};
 use crate::server::server_machine::{Context, Server};
@@ -27,7 +28,7 @@ impl Server {
     ) -> BTreeSet<Lsn> {
         let mut replacements = BTreeSet::new();
         for ((lsn, key), request) in report {
-            // Only the record's name was kept. Its value is not needed.
+            // The report kept only the lsn, the key and the request id. Its value is not needed.
             let record = Record { lsn, key, value: None, expires_at_ms: None, request };
             self.overwrite_leftover(slot, &record, &mut replacements, cx);
         }
@@ -35,7 +36,8 @@ impl Server {
     }
 
     /// Writes this primary's state of a reported record's key and client again, if the record would
-    /// otherwise win by its lsn. Adds what must be committed for that to `replacements`.
+    /// otherwise win by its lsn. Adds to `replacements` the lsns that must be committed for the
+    /// primary's state to win.
     fn overwrite_leftover(
         &mut self,
         slot: SlotId,
@@ -43,23 +45,23 @@ impl Server {
         replacements: &mut BTreeSet<Lsn>,
         cx: &mut Context<'_>,
     ) {
-        let Some(replica) = self.replica(slot) else { return };
-        let newest = if record.is_request_only() {
-            None
-        } else {
-            replica.newest_lsn(&record.key, cx.storage)
-        };
-        let is_here =
-            replica.pending.contains(record.lsn, &record.key) || newest == Some(record.lsn);
+        // A record that this primary has too is no leftover.
+        let Some(local) = self.local_slot(slot) else { return };
+        let newest =
+            if record.is_request_only() { None } else { local.newest_lsn(&record.key, cx.storage) };
+        let is_here = local.pending.contains(record.lsn, &record.key) || newest == Some(record.lsn);
         if leftovers::is_settled(is_here && !record.is_request_only()) {
             return;
         }
         if mutant!("a learner's orphan adopted") {
-            if let Some(replica) = self.replica_mut(slot) {
-                replica.keep(record, cx.storage);
+            if let Some(local) = self.local_slot_mut(slot) {
+                local.append_if_missing(record, cx.storage);
             }
             return;
         }
+
+        // Find out whether the leftover would win: as its key's record, or as its client's last
+        // request.
         let is_newer = !record.is_request_only()
             && newest.is_none_or(|lsn| lsn < record.lsn)
             && clearings::may_write_again(&record.key);
@@ -76,6 +78,8 @@ impl Server {
             replacements.extend(newest);
             return;
         }
+
+        // Write this primary's state again with a higher lsn: the key's value, or else a tombstone.
         let mut proposal =
             Proposal { key: Bytes::from([]), value: None, expires_at_ms: None, request };
         if is_newer {
@@ -92,7 +96,7 @@ impl Server {
         }
         match self.propose(slot, proposal, cx) {
             Ok(lsn) => replacements.insert(lsn),
-            // This learner's copy can never be completed. The ECS will give it up.
+            // This learner's copy can never be completed. The ECS will drop the learner.
             Err(_) => replacements.insert(NEVER_COMMITTED),
         };
         replacements.extend(newest);
@@ -117,8 +121,8 @@ impl Server {
 
     /// Returns the newest record of a key, pending ones included.
     fn newest_record(&self, slot: SlotId, key: &Bytes, storage: &dyn Storage) -> Option<Record> {
-        let replica = self.replica(slot)?;
-        match leftovers::newest_pending(replica.pending.newest(key)) {
+        let local = self.local_slot(slot)?;
+        match leftovers::newest_pending(local.pending.newest(key)) {
             Some(item) => storage.read_pending(slot, item.info.lsn, &item.info.key),
             None => storage.read(slot, key),
         }

@@ -1,10 +1,11 @@
-//! This server's copy of a slot: appends records as pending, and publishes them when they are
+//! Keeps records that a failover may still undo away from readers. This server's copy of a slot
+//! appends each record as *pending*, and *publishes* it (makes it visible to reads) once it is
 //! committed (R2).
 
 use std::borrow::Cow;
 
+use super::local_slot::LocalSlot;
 use super::pending::Pending;
-use super::replica::Replica;
 use crate::rules::whole_groups;
 use crate::server::HAS_SLOW_CHECKS;
 use crate::slot_copies::SlotCopy;
@@ -27,10 +28,10 @@ impl Newest {
     }
 }
 
-impl Replica {
+impl LocalSlot {
     /// Appends new records of the primary, and publishes what the primary has committed. Returns
-    /// whether there was room.
-    pub(super) fn keep_prepared(
+    /// `false` if the disk did not take them.
+    pub(super) fn append_prepared(
         &mut self,
         records: &[Record],
         commit: Option<Lsn>,
@@ -42,15 +43,16 @@ impl Replica {
             self.pending.cut_above(record.lsn);
         }
         self.keep_first_commit_point(storage);
-        let has_room = self.keep_all(records, storage);
-        if has_room && let Some(commit) = commit {
+        let has_space = self.append_all_missing(records, storage);
+        if has_space && let Some(commit) = commit {
             self.publish_upto(commit, storage);
         }
-        has_room
+        has_space
     }
 
-    /// Stores the commit point before a slot's first record, with that record's sync. After a crash,
-    /// a copy with records and no commit point would look like a learner's unfinished one (R100).
+    /// Stores the commit point before a slot's first record, so that one sync covers both. After a
+    /// crash, a copy with records and no commit point would look like a learner's unfinished one
+    /// (R100).
     #[inline]
     pub(super) fn keep_first_commit_point(&self, storage: &mut dyn Storage) {
         if self.commit.counter() == 0
@@ -68,21 +70,26 @@ impl Replica {
         storage.keep_commit_point(self.slot);
     }
 
-    /// Appends records as pending, atomic batches in one piece (R25), unless this server has them
-    /// or newer committed ones of their keys. Returns whether there was room.
-    pub(super) fn keep_all(&mut self, records: &[Record], storage: &mut dyn Storage) -> bool {
+    /// Appends records as pending, except those that this server [has](Self::has). An atomic batch
+    /// is appended in one piece (R25). Returns `false` if the disk did not take them.
+    pub(super) fn append_all_missing(
+        &mut self,
+        records: &[Record],
+        storage: &mut dyn Storage,
+    ) -> bool {
         for batch in whole_groups::groups(records, whole_groups::are_one) {
-            if !self.keep_batch(batch, storage) {
+            if !self.append_batch(batch, storage) {
                 return false;
             }
         }
         true
     }
 
-    /// Appends those records of one lsn that this server lacks. Returns whether there was room.
-    fn keep_batch(&mut self, batch: &[Record], storage: &mut dyn Storage) -> bool {
+    /// Appends those records of one lsn that this server lacks. Returns `false` if the disk did not
+    /// take them.
+    fn append_batch(&mut self, batch: &[Record], storage: &mut dyn Storage) -> bool {
         if let [record] = batch {
-            return self.keep(record, storage);
+            return self.append_if_missing(record, storage);
         }
         let mut lacking = Cow::from(batch);
         // Only a batch that is sent again needs a copy.
@@ -91,7 +98,7 @@ impl Replica {
         }
         match &*lacking {
             [] => true,
-            [record] => self.keep(record, storage),
+            [record] => self.append_if_missing(record, storage),
             several => {
                 let Ok(position) = whole_groups::append(storage, self.slot, several) else {
                     return false;
@@ -102,9 +109,9 @@ impl Replica {
         }
     }
 
-    /// Appends a record as pending, unless this server [has](Self::has) it. Returns whether there
-    /// was room.
-    pub(super) fn keep(&mut self, record: &Record, storage: &mut dyn Storage) -> bool {
+    /// Appends a record as pending, unless this server [has](Self::has) it. Returns `false` if the
+    /// disk did not take it.
+    pub(super) fn append_if_missing(&mut self, record: &Record, storage: &mut dyn Storage) -> bool {
         if self.has(record, storage) {
             return true;
         }
@@ -120,13 +127,17 @@ impl Replica {
     /// Returns whether this server has a record, or a newer committed one of its key.
     ///
     /// A record up to the commit point that this server lacks has been replaced, perhaps by a
-    /// tombstone that is gone. Appending it would bring a deleted key back (R5). Above the commit
-    /// point, records are published only in a learner's copy, or in an unfinished one that became a
-    /// member's in a recovery. So only these copies are searched.
+    /// tombstone that is gone. Appending it would bring a deleted key back (R5).
+    ///
+    /// Above the commit point, records are published only in a learner's copy, or in an unfinished
+    /// one that became a member's in a recovery. So the published records are searched only in
+    /// these copies. The exception is a record that only carries a request id, which is looked up
+    /// in any copy: a merge may have kept the request as published, and a crash then set the commit
+    /// point back below it.
     fn has(&self, record: &Record, storage: &dyn Storage) -> bool {
         let is_here = record.lsn <= self.commit
             || self.pending.contains(record.lsn, &record.key)
-            || (self.is_learner() || self.is_unfinished)
+            || (self.is_learner() || self.is_unfinished || record.is_request_only())
                 && is_published(storage, self.slot, record);
         if HAS_SLOW_CHECKS {
             assert!(is_here || !is_published(storage, self.slot, record), "{record:?}");
@@ -144,20 +155,20 @@ impl Replica {
             }
         }
         if commit > self.commit {
-            // A server that receives a commit point has everything up to it.
+            // A secondary is sent a commit point only after all records up to that point.
             self.is_unfinished = false;
             self.commit = commit;
-            self.held = self.held.max(commit);
+            self.copied_upto = self.copied_upto.max(commit);
             storage.set_commit_point(self.slot, commit);
         }
     }
 
-    /// Looks whether the slot has an open vote.
+    /// Updates `has_votes` from the published records.
     pub(crate) fn note_votes(&mut self, storage: &dyn Storage) {
         self.has_votes = storage.newest(self.slot, &FIRST_VOTE).is_some_and(|vote| vote.is_live);
     }
 
-    /// Drops the copy and begins with an empty one.
+    /// Replaces this server's copy of the slot with an empty one.
     pub(crate) fn begin_anew(&mut self, storage: &mut dyn Storage) {
         storage.drop_slots(&[self.slot]);
         storage.create(&[self.slot]);
@@ -168,17 +179,17 @@ impl Replica {
     pub(crate) fn recover(&mut self, storage: &dyn Storage) {
         self.is_stored = true;
         self.commit = storage.commit_point(self.slot);
-        self.held = self.commit;
+        self.copied_upto = self.commit;
         let position = storage.appended();
         for info in storage.pending(self.slot) {
             self.pending.insert(info, position);
         }
     }
 
-    /// Resets the replica to an empty copy.
+    /// Resets the slot's state to that of an empty copy.
     fn forget_data(&mut self) {
         self.commit = Lsn(0);
-        self.held = Lsn(0);
+        self.copied_upto = Lsn(0);
         self.request_floor = Lsn(0);
         self.damage.forget();
         self.standing.note_dropped();
@@ -203,8 +214,9 @@ impl Replica {
         last_pending.max(self.commit).max(storage.highest_published(self.slot))
     }
 
-    /// Returns the lsn of the newest record that this copy knows as committed, or zero. Every member
-    /// had to store that record, whereas the start of an epoch is a commit point without one.
+    /// Returns the lsn of the newest record that this copy knows as committed, or zero. Every
+    /// member had to store that record. The commit point itself may be the start of an epoch, which
+    /// is the lsn of no record.
     pub(crate) fn last_committed(&self, storage: &dyn Storage) -> Lsn {
         if self.commit.counter() > 0 || self.commit == Lsn(0) {
             return self.commit;
@@ -212,9 +224,11 @@ impl Replica {
         self.last_record(storage)
     }
 
-    /// Returns the lsn of the newest record up to the commit point of which the storage has a trace.
+    /// Returns the lsn of the newest record up to the commit point that is still stored, or that
+    /// the tombstone floor proves to have existed.
     pub(crate) fn last_record(&self, storage: &dyn Storage) -> Lsn {
-        // Tombstones may be gone. The floor lies at most one above the last record (see `floors`).
+        // The last record may be a tombstone that is gone. The floor lies at most one above that
+        // record (see `floors`).
         let floor = storage.tombstone_floor(self.slot);
         let is_trace = floor.counter() > 1 && floor.0 - 1 <= self.commit.0;
         self.last_stored(storage).max(if is_trace { Lsn(floor.0 - 1) } else { Lsn(0) })
@@ -227,8 +241,8 @@ impl Replica {
         requests.chain([published]).filter(|lsn| *lsn <= self.commit).max().unwrap_or_default()
     }
 
-    /// Returns the lsn of the newest record or request above the commit point that was copied to this
-    /// learner, or zero. Only committed ones are copied.
+    /// Returns the lsn of the newest record or request above the commit point that was copied to
+    /// this learner, or zero. A transfer copies only committed ones.
     pub(crate) fn last_copied(&self, storage: &dyn Storage) -> Lsn {
         let requests = storage.requests(self.slot, self.commit).into_iter().map(|entry| entry.lsn);
         let copied = requests.chain([storage.highest_published(self.slot)]);
@@ -240,7 +254,7 @@ impl Replica {
         if !self.is_stored {
             return None;
         }
-        let last = self.pending.last().unwrap_or_default().max(self.commit).max(self.held);
+        let last = self.pending.last().unwrap_or_default().max(self.commit).max(self.copied_upto);
         if last == Lsn(0) && storage.is_empty(self.slot) {
             return None;
         }
@@ -253,8 +267,8 @@ impl Replica {
         })
     }
 
-    /// Returns the newest record of a key, which is live only if it has not expired. Writes must go
-    /// by that, because a reader may have seen a pending value expire (R76).
+    /// Returns the newest record of a key, which is live only if it has not expired. Writes must
+    /// use this function, because a reader may have seen a pending value expire (R76).
     pub(crate) fn newest_now(&self, key: &[u8], storage: &dyn Storage) -> Option<Newest> {
         let mut newest = self.newest(key, storage)?;
         if newest.is_pending && !mutant!("a pending value that never expires") {
@@ -280,8 +294,8 @@ impl Replica {
     }
 }
 
-/// Returns whether the record or a newer one of its key is published. If the record only carries a
-/// request id, this means the client's newest request.
+/// Returns whether the record or a newer one of its key is published. A record that only carries a
+/// request id is compared with its client's newest published request instead.
 pub(crate) fn is_published(storage: &dyn Storage, slot: SlotId, record: &Record) -> bool {
     let newest = match record.request {
         Some(request) if record.is_request_only() => {

@@ -1,4 +1,5 @@
-//! The pending records of one slot: records that are in its log but not known to be committed (R2).
+//! Finds a slot's pending records quickly: those that are in its log, but not known to be committed
+//! (R2). The storage's keydir has only published records.
 //!
 //! The values stay in the storage, because a slow replica can cause a long backlog. Records are
 //! found by lsn for commits, by key for reads and conditions, and by client for repeated requests
@@ -9,9 +10,9 @@
 //! more than a few:             by key: a → 7, 9             by client: 41 → 8
 //! ```
 //!
-//! Most slots have only a few pending records, for the milliseconds of a commit. These are searched
-//! one by one. Beyond [`FEW_COUNT_MAX`] the first search builds indexes of keys and clients, which
-//! stay until the slot has no pending records again.
+//! Most slots have only a few pending records, for the milliseconds of a commit. A short list is
+//! searched linearly. Beyond [`FEW_COUNT_MAX`] the first search builds indexes of keys and clients,
+//! which stay until the slot has no pending records again.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -33,10 +34,9 @@ const KEPT_COUNT_MAX: usize = 64;
 /// One pending record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Item {
-    /// Its key; empty if it only carries a request id.
+    /// The record without its value. The key is empty if the record only carries a request id.
     pub(crate) info: PendingInfo,
-    /// The position of its end in the storage. It is durable when the storage is durable up to
-    /// there.
+    /// Where the record ends in the storage. It is durable when the storage is durable up to there.
     pub(super) position: Position,
 }
 
@@ -49,7 +49,7 @@ pub(crate) struct Pending {
     index: OnceCell<Box<Index>>,
     /// Approximate bytes of all records.
     len: usize,
-    /// Whether a clearing may be among the records. Others do not pay for the search.
+    /// Whether a clearing may be among the records. If not, no lookup searches for one.
     may_have_clearing: bool,
 }
 
@@ -94,7 +94,7 @@ impl Pending {
         }
         match self.place(info.lsn, &info.key) {
             Ok(place) => {
-                // The record is the same.
+                // The record is a duplicate, and replaces the earlier entry.
                 if let Some(item) = self.items.get_mut(place) {
                     self.len -= item.info.record_len;
                     *item = Item { info, position };
@@ -104,7 +104,8 @@ impl Pending {
         }
     }
 
-    /// Inserts the records of an atomic batch. In another order each would move many others.
+    /// Inserts the records of an atomic batch. They are sorted by key first, or each insertion
+    /// would shift many others.
     pub(super) fn insert_batch(
         &mut self,
         infos: impl Iterator<Item = PendingInfo>,
@@ -132,7 +133,8 @@ impl Pending {
         Some(self.index.get_or_init(build))
     }
 
-    /// Returns the place of a record, or where it belongs. New ones belong at the end.
+    /// Returns a record's index in `items`, or as `Err` the index at which to insert it. That is
+    /// usually the end.
     fn place(&self, lsn: Lsn, key: &[u8]) -> Result<usize, usize> {
         let order = |item: &Item| item.info.lsn.cmp(&lsn).then_with(|| (*item.info.key).cmp(key));
         match self.items.back() {
@@ -151,7 +153,7 @@ impl Pending {
         Some(item)
     }
 
-    /// Forgets the records above an lsn. Only a planted defect does this.
+    /// Forgets the records above an lsn. Only a `mutant!`, a defect planted for tests, does this.
     pub(super) fn cut_above(&mut self, lsn: Lsn) {
         while self.last().is_some_and(|last| last > lsn)
             && let Some(item) = self.items.pop_back()
@@ -186,7 +188,8 @@ impl Pending {
         self.above(above).map(|item| item.info.lsn).take_while(|lsn| *lsn <= upto).last()
     }
 
-    /// Returns the position up to which the storage must be durable for all of them to be.
+    /// Returns the position up to which the storage must be durable for all pending records to be
+    /// durable.
     pub(super) fn end(&self) -> Option<Position> {
         self.items.iter().map(|item| item.position).max()
     }
@@ -195,8 +198,9 @@ impl Pending {
         self.items.len()
     }
 
-    /// Returns how many writes a primary's records belong to. Those of an atomic batch have one
-    /// lsn, and a primary's lsns have no gaps.
+    /// Returns how many writes a primary's records belong to. The records of an atomic batch share
+    /// one lsn, and a primary's lsns have no gaps within an epoch. If the records span epochs, each
+    /// counts as a write.
     pub(crate) fn write_count(&self) -> usize {
         let ends = self.items.front().zip(self.items.back());
         let lsn_count = ends.map_or(0, |(first, last)| last.info.lsn.0 - first.info.lsn.0 + 1);

@@ -1,18 +1,23 @@
-//! A slot's primary: it appends new records, sends them to its followers and commits them (R10).
+//! Gives a slot's writes one order, and answers each only when every member has it (R10). The
+//! primary appends a new record, sends it to its secondaries, and commits it when all members have
+//! it on disk.
 //!
 //! ```text
-//! propose ──▶ append here (pending) ──▶ prepare to every live follower
+//! propose ──▶ append here (pending) ──▶ prepare to every live secondary
 //!                    │                            │
 //!                 durable here            acknowledged by every member
 //!                    └──────────── commit ────────┘   publish, reply, send the commit point
 //! ```
 //!
-//! If no other server holds the slot, a write takes a shorter path: see `direct_commits`.
+//! A secondary is *live* once it has reported what it holds, and is sent every new record.
+//!
+//! If no other server holds the slot, a write may take a shorter path: see `direct_commits`. A
+//! relaxed write is answered before its commit: see `early_replies`.
 
+use super::local_slot::SlotEpoch;
 use super::log::pending_info;
-use super::replica::SlotEpoch;
-use super::session_state::Meaning;
-use super::waiters::Waiter;
+use super::session_state::Milestone;
+use super::waiters::{Awaiting, Waiter};
 use crate::event::{OpId, Reply};
 use crate::rules::{commits, safe_reads, whole_groups, withdrawals};
 use crate::server::server_machine::{Context, Server};
@@ -47,32 +52,33 @@ impl From<Edit> for Proposal {
 }
 
 impl Server {
-    /// Gives a write the slot's next lsn, appends it, and sends it to every live follower, in one
+    /// Gives a write the slot's next lsn, appends it, and sends it to every live secondary, in one
     /// step.
     ///
     /// # Errors
-    /// `Full` or `Failed`. Nothing was done.
+    /// `Full` or `Failed` if the storage refuses the record, and `Failed` if this server is not the
+    /// slot's primary. The record is then neither appended nor sent.
     pub(crate) fn propose(
         &mut self,
         slot: SlotId,
         proposal: Proposal,
         cx: &mut Context<'_>,
     ) -> Result<Lsn, Refused> {
-        let Some(replica) = self.replica_mut(slot) else { return Err(Refused::Failed) };
-        let epoch = replica.epoch;
-        replica.keep_first_commit_point(cx.storage);
-        let Some(primary) = replica.primary_mut() else { return Err(Refused::Failed) };
-        let lsn = epoch.lsn(primary.next);
+        let Some(local) = self.local_slot_mut(slot) else { return Err(Refused::Failed) };
+        let epoch = local.epoch;
+        local.keep_first_commit_point(cx.storage);
+        let Some(primary) = local.primary_mut() else { return Err(Refused::Failed) };
+        let lsn = epoch.lsn(primary.next_counter);
         let record = proposal.into_record(lsn);
         let position = cx.storage.append(slot, &record)?;
-        primary.next += 1;
-        replica.pending.insert(pending_info(&record), position);
+        primary.next_counter += 1;
+        local.pending.insert(pending_info(&record), position);
         self.disk.await_sync(slot, position);
         self.replicate(SlotEpoch { slot, epoch }, std::slice::from_ref(&record), lsn, cx);
         Ok(lsn)
     }
 
-    /// Sends the new records of one lsn to every live follower.
+    /// Sends the new records of one lsn to every live secondary.
     pub(super) fn replicate(
         &mut self,
         at: SlotEpoch,
@@ -80,23 +86,23 @@ impl Server {
         lsn: Lsn,
         cx: &mut Context<'_>,
     ) {
-        // A list of the followers would cost each write an allocation.
+        // A list of the secondaries would cost each write an allocation.
         let mut last = None;
-        while let Some(id) = self.next_live_follower(at.slot, last) {
+        while let Some(id) = self.next_live_secondary(at.slot, last) {
             self.send_prepared(id, at, records, lsn, cx);
             last = Some(id);
         }
         self.touched.insert(at.slot);
     }
 
-    /// Returns the next live follower after `last`, by id.
-    fn next_live_follower(&self, slot: SlotId, last: Option<ServerId>) -> Option<ServerId> {
-        let followers = &self.replica(slot)?.primary()?.followers;
-        let live = followers.iter().filter(|(_, follower)| follower.is_live());
+    /// Returns the next live secondary after `last`, by id.
+    fn next_live_secondary(&self, slot: SlotId, last: Option<ServerId>) -> Option<ServerId> {
+        let secondaries = &self.local_slot(slot)?.primary()?.secondaries;
+        let live = secondaries.iter().filter(|(_, secondary)| secondary.is_live());
         live.map(|(id, _)| *id).find(|id| last.is_none_or(|last| *id > last))
     }
 
-    /// Sends records of one lsn to a follower. When the follower acknowledges them, everything in
+    /// Sends records of one lsn to a secondary. When the secondary acknowledges them, everything in
     /// the log up to `upto` is durable there.
     pub(super) fn send_prepared(
         &mut self,
@@ -106,39 +112,61 @@ impl Server {
         upto: Lsn,
         cx: &mut Context<'_>,
     ) {
-        let Some(replica) = self.replica(at.slot) else { return };
-        let follower = replica.primary().and_then(|primary| primary.followers.get(&to));
-        // The first commit point is sent together with the floors.
-        let knows_commit =
-            follower.is_some_and(|follower| follower.is_complete && follower.sent_commit.is_some());
-        let commit = knows_commit.then_some(replica.commit);
+        let Some(local) = self.local_slot(at.slot) else { return };
+        let secondary = local.primary().and_then(|primary| primary.secondaries.get(&to));
+        // A secondary's first commit point must come with the floors, in a `Commit` message. Only
+        // later ones are sent along with records.
+        let knows_commit = secondary
+            .is_some_and(|secondary| secondary.is_complete && secondary.sent_commit.is_some());
+        let commit = knows_commit.then_some(local.commit);
         if self.send_records(to, at, commit, records, cx) {
-            self.mark(to, at.slot, Meaning::Upto(upto), cx);
+            self.await_ack(to, at.slot, Milestone::LogUpto(upto), cx);
         }
     }
 
-    /// Commits the records that are durable at every member, and sends the replies (R10).
+    /// Commits the records that are durable at every member (R10), and sends the replies that
+    /// waited for them.
     pub(crate) fn commit(&mut self, slot: SlotId, cx: &mut Context<'_>) {
-        // A moment needs the commit points of one instant (R128).
+        // Commits pause while a backup takes a *moment*: the commit points of all slots at one
+        // instant (R128).
         if self.history.is_paused() {
-            return self.history.defer_commit(slot);
+            self.history.defer_commit(slot);
+        } else if let Some(upto) = self.publish_durable(slot, cx) {
+            self.answer_waiters(slot, upto, Awaiting::ReplyPoint, cx);
+            self.replication.unsent_commits.insert(slot);
         }
+        self.reply_early(slot, cx);
+    }
+
+    /// Publishes the records that are durable at every member. Returns the new commit point, if it
+    /// has risen.
+    fn publish_durable(&mut self, slot: SlotId, cx: &mut Context<'_>) -> Option<Lsn> {
         let durable = self.disk.durable();
-        let Some(replica) = self.replica_mut(slot) else { return };
-        let Some(upto) = replica.committable(durable) else { return };
-        let has_batch =
-            replica.primary().is_some_and(|primary| primary.last_batch > replica.commit);
+        let local = self.local_slot(slot)?;
+        let upto = local.committable(durable)?;
+        let has_batch = local.primary()?.last_batch > local.commit;
         self.events.commit(slot, upto);
         if has_batch {
             whole_groups::before_publishing(&self.permits, slot);
         }
-        let Some(replica) = self.replica_mut(slot) else { return };
-        replica.publish_upto(upto, cx.storage);
-        let reports_state =
-            replica.primary().is_some_and(|primary| primary.waiters.has_reading_reply(upto));
-        if replica.has_votes {
+        let local = self.local_slot_mut(slot)?;
+        local.publish_upto(upto, cx.storage);
+        if local.has_votes {
             withdrawals::before_voting(&self.permits, slot);
         }
+        Some(upto)
+    }
+
+    /// Sends the replies that wait for records up to `upto`. Every member has these records.
+    pub(super) fn answer_waiters(
+        &mut self,
+        slot: SlotId,
+        upto: Lsn,
+        awaiting: Awaiting,
+        cx: &mut Context<'_>,
+    ) {
+        let Some(primary) = self.primary_mut(slot) else { return };
+        let reports_state = primary.waiters_for(awaiting).has_reading_reply(upto);
         // Acknowledgements prove that the write is committed. They do not prove that this server
         // may still read (R13).
         let may_read = if safe_reads::needs_leases(reports_state) {
@@ -148,17 +176,20 @@ impl Server {
         };
         // The slot may have lost a copy since the write began.
         let lacks_copies = commits::is_on_too_few(self.lacks_copies(slot));
-        let last_pending = self.replica(slot).and_then(|replica| replica.pending.last());
+        let last_pending = self.local_slot(slot).and_then(|local| local.pending.last());
         let mut has_refused = false;
         let Some(primary) = self.primary_mut(slot) else { return };
-        while let Some(waiter) = primary.waiters.pop_upto(upto) {
+        let waiters = primary.waiters_for(awaiting);
+        while let Some(waiter) = waiters.pop_upto(upto) {
             let is_reading = waiter.reply.is_reading();
-            // The commit of a later record proves that this server was still the primary when it
-            // made the reply. A refusal could not be tried again behind that write (R30).
+            // A reply that only reads needs no leases once all members have a later record: that
+            // proves that this server was still the primary when it made the reply. So without
+            // leases the reply waits for a later record, if one is pending. If it were refused, the
+            // retry would run after that later write, out of the connection's order (R30).
             let needs_leases = is_reading && upto <= waiter.newest;
             if needs_leases && let Err(refusal) = may_read {
                 if let Some(later) = last_pending.filter(|lsn| *lsn > waiter.newest) {
-                    primary.waiters.push(later, waiter);
+                    waiters.push(later, waiter);
                 } else {
                     has_refused = true;
                     cx.refuse(waiter.op, refusal);
@@ -172,24 +203,48 @@ impl Server {
         if has_refused {
             self.note_refused_update(slot, cx.now);
         }
-        self.replication.unsent_commits.insert(slot);
     }
 
-    /// Replies to an operation when the record with this lsn is committed.
+    /// Replies to an operation when the record with this lsn is committed, or when the reply point
+    /// reaches the record first (R140).
     pub(crate) fn reply_after_commit(&mut self, slot: SlotId, lsn: Lsn, op: OpId, reply: Reply) {
-        let Some(replica) = self.replica_mut(slot) else { return };
-        let newest = replica.pending.last().unwrap_or(lsn);
-        if let Some(primary) = replica.primary_mut() {
-            primary.waiters.push(lsn, Waiter { op, reply, newest });
+        self.add_waiter(slot, lsn, Awaiting::ReplyPoint, op, reply);
+        if self.local_slot(slot).is_some_and(|local| local.reply_point() >= lsn) {
+            self.touched.insert(slot);
         }
     }
 
-    /// Replies to all operations that wait for a record of the slot. Their outcome is unknown here.
+    /// Replies to an operation when the record with this lsn is committed, and never earlier.
+    pub(crate) fn reply_only_after_commit(
+        &mut self,
+        slot: SlotId,
+        lsn: Lsn,
+        op: OpId,
+        reply: Reply,
+    ) {
+        let has_relaxed = self.primary(slot).is_some_and(|it| it.early_replies.is_active());
+        let awaiting = if has_relaxed { Awaiting::Commit } else { Awaiting::ReplyPoint };
+        self.add_waiter(slot, lsn, awaiting, op, reply);
+    }
+
+    fn add_waiter(&mut self, slot: SlotId, lsn: Lsn, awaiting: Awaiting, op: OpId, reply: Reply) {
+        let Some(local) = self.local_slot_mut(slot) else { return };
+        let newest = local.pending.last().unwrap_or(lsn);
+        if let Some(primary) = local.primary_mut() {
+            primary.waiters_for(awaiting).push(lsn, Waiter { op, reply, newest });
+        }
+    }
+
+    /// Replies to all operations that wait for a record of the slot. A write is answered as
+    /// unknown, and an operation that wrote nothing is refused.
     pub(super) fn drop_waiters(&mut self, slot: SlotId, cx: &mut Context<'_>) {
         let Some(primary) = self.primary_mut(slot) else { return };
-        for waiter in std::mem::take(&mut primary.waiters).into_all() {
-            cx.reply(waiter.op, waiter.reply.given_up());
+        for awaiting in [Awaiting::ReplyPoint, Awaiting::Commit] {
+            for waiter in std::mem::take(primary.waiters_for(awaiting)).into_all() {
+                cx.reply(waiter.op, waiter.reply.given_up());
+            }
         }
+        self.permits.note_withheld(slot, false);
     }
 
     /// Replies to the operations that wait for a record in any slot, because nothing more will be

@@ -1,13 +1,15 @@
-//! A new primary makes all members hold the same records before it serves (R18).
+//! Makes all members hold the same records before a new primary serves (R18). The old primary may
+//! have sent its last records to only some of them.
 //!
-//! It adopts every record that a member reports and that it lacks, because a client may have been
-//! told of it. `catch_up` collects the reports, and sends the members what they lack.
+//! The new primary adopts every record that a member reports and that it lacks, because the write
+//! may have been acknowledged to a client. `catch_up` collects the reports, and sends the members
+//! what they lack.
 
 use std::collections::BTreeMap;
 
 use super::catch_up::PAGE_LEN;
-use super::follower_progress::Stage;
-use super::replica::{Phase, Replica};
+use super::local_slot::{LocalSlot, Phase};
+use super::secondary_progress::CatchUp;
 use crate::rules::{clearings, reconciliation};
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
@@ -17,23 +19,30 @@ impl Server {
     /// Continues a reconciliation (R18). When all members have reported, each is sent what it
     /// lacks. When all records are durable everywhere, serving begins.
     pub(crate) fn reconcile(&mut self, slot: SlotId, cx: &mut Context<'_>) {
-        let Some(replica) = self.replica(slot) else { return };
-        let Some(primary) = replica.primary() else { return };
-        if primary.followers.keys().any(|id| self.awaits_clock(*id)) {
+        let Some(local) = self.local_slot(slot) else { return };
+        let Some(primary) = local.primary() else { return };
+
+        // Wait for a peer's clock. If this server's own is wrong, it would take live values for
+        // expired ones (R29).
+        if primary.secondaries.keys().any(|id| self.awaits_clock(*id)) {
             return;
         }
+
+        // Wait until every member has reported, so that this primary has adopted all records.
         let mut reporters = Vec::new();
-        for (id, follower) in primary.followers.members() {
-            match follower.stage {
-                Stage::Away | Stage::Reporting { .. } => return,
-                Stage::Reported { .. } => reporters.push(*id),
-                Stage::Live { .. } => {}
+        for (id, secondary) in primary.secondaries.members() {
+            match secondary.catch_up {
+                CatchUp::Away | CatchUp::Reporting { .. } => return,
+                CatchUp::Reported { .. } => reporters.push(*id),
+                CatchUp::Live { .. } => {}
             }
         }
+
+        // Send each member what it lacks. The slot is visited again after that.
         if !reporters.is_empty() {
             for id in reporters {
-                let Some(follower) = self.follower_mut(slot, id) else { continue };
-                if let Stage::Reported { report } = &mut follower.stage {
+                let Some(secondary) = self.secondary_mut(slot, id) else { continue };
+                if let CatchUp::Reported { report } = &mut secondary.catch_up {
                     let report = std::mem::take(report);
                     self.begin_member(id, slot, &report, cx);
                 }
@@ -41,27 +50,33 @@ impl Server {
             self.touched.insert(slot);
             return;
         }
-        let last = replica.pending.last();
-        let is_durable = last.is_none() || replica.committable(self.disk.durable()) == last;
-        let is_acknowledged = primary.followers.members().all(|(_, follower)| follower.owes == 0);
+
+        // Serve when all records are durable here, and acknowledged by every member.
+        let last = local.pending.last();
+        let is_durable = last.is_none() || local.committable(self.disk.durable()) == last;
+        let is_acknowledged =
+            primary.secondaries.members().all(|(_, secondary)| secondary.unacked_count == 0);
         if reconciliation::is_done(is_durable, is_acknowledged) && self.may_begin_term(slot, cx) {
             self.confirm_copy(slot);
             self.begin_serving(slot, cx);
         }
     }
 
-    /// Appends every reported record that this server lacks. Returns whether there was room.
+    /// Appends every reported record that this server lacks. Returns `false` if the disk did not
+    /// take them.
     pub(super) fn adopt(&mut self, slot: SlotId, records: &[Record], cx: &mut Context<'_>) -> bool {
-        let Some(replica) = self.replica_mut(slot) else { return true };
-        let commit = replica.commit;
-        // They are in the order of their lsns.
+        let Some(local) = self.local_slot_mut(slot) else { return true };
+        let commit = local.commit;
+        // The records are in the order of their lsns.
         let count =
             records.partition_point(|record| reconciliation::is_adopted(record.lsn, commit));
-        let is_kept = replica.keep_all(records.get(..count).unwrap_or_default(), cx.storage);
-        let outdated = records.iter().filter(|record| replica.is_outdated(record, cx.storage));
+        let is_kept =
+            local.append_all_missing(records.get(..count).unwrap_or_default(), cx.storage);
+        let outdated = records.iter().filter(|record| local.is_outdated(record, cx.storage));
         let mut outdated: Vec<_> =
             outdated.map(|record| ((record.lsn, record.key.clone()), record.request)).collect();
-        // A clearing cannot be overwritten, so the keys that it would end are written again (R50).
+        // A clearing deletes all older records of a database in the slot (R50). It cannot be
+        // overwritten, so the keys that it would delete are written again.
         let names = outdated.iter().map(|(name, _)| name);
         let newest_clearings: BTreeMap<_, _> = names
             .filter(|(_, key)| clearings::must_outrank(key))
@@ -71,27 +86,31 @@ impl Server {
             let keys = keys_below(cx.storage, slot, &clearing, lsn).into_iter();
             outdated.extend(keys.map(|key| ((lsn, key), None)));
         }
-        if let Some(primary) = replica.primary_mut() {
-            primary.outdated.extend(outdated);
+        if let Some(primary) = local.primary_mut() {
+            primary.outdated_records.extend(outdated);
         }
         self.disk.await_sync(slot, cx.storage.appended());
         is_kept
     }
 
-    /// Begins to serve, because all members hold the same records.
+    /// Commits the reconciled records, which all members now hold, and begins to serve. Serving
+    /// waits while this copy is unverified, or if a transaction's record is unreadable and may
+    /// still be recovered.
     fn begin_serving(&mut self, slot: SlotId, cx: &mut Context<'_>) {
         self.announce_pending_records(slot);
-        let Some(replica) = self.replica_mut(slot) else { return };
-        let commit = replica.epoch.lsn(0);
-        replica.publish_upto(commit, cx.storage);
+        let Some(local) = self.local_slot_mut(slot) else { return };
+        let commit = local.epoch.lsn(0);
+        local.publish_upto(commit, cx.storage);
         self.events.commit(slot, commit);
         if self.is_unverified(slot) {
-            // The slot is touched again when the copy has been compared (R81).
+            // Damage may have taken unknown records from this copy, so it serves only after a
+            // comparison with another (R81). The slot is touched again then.
             return;
         }
         if !self.load_ledger(slot, cx) {
-            // Another member knows which keys the vote locks. The last one must go on without it
-            // (R4).
+            // A vote or a commit record is unreadable. Another member knows which keys the vote
+            // locks, so this one does not serve. An only member must go on without the record,
+            // unless a repair may still supply it (R4).
             self.note_damage(slot);
             if !self.is_only_member(slot) || self.awaits_repair(slot, cx.storage) {
                 return;
@@ -99,8 +118,8 @@ impl Server {
         }
         let Some(primary) = self.primary_mut(slot) else { return };
         primary.phase = Phase::Serving;
-        // This must happen before a replica may read the slot.
-        let outdated = std::mem::take(&mut primary.outdated);
+        // Overwrite the outdated records before the commit point lets replicas read the slot.
+        let outdated = std::mem::take(&mut primary.outdated_records);
         self.overwrite_leftovers(slot, outdated, cx);
         self.send_commit_point(slot, cx);
         self.request_reports(slot, cx);
@@ -108,7 +127,7 @@ impl Server {
     }
 }
 
-/// Returns the keys whose published records a clearing with this lsn would end (R50).
+/// Returns the keys whose published records a clearing with this lsn would delete (R50).
 fn keys_below(storage: &dyn Storage, slot: SlotId, clearing: &[u8], lsn: Lsn) -> Vec<Bytes> {
     let mut keys = Vec::new();
     let mut above = Some(Lsn(0));
@@ -123,7 +142,7 @@ fn keys_below(storage: &dyn Storage, slot: SlotId, clearing: &[u8], lsn: Lsn) ->
     keys
 }
 
-impl Replica {
+impl LocalSlot {
     /// Returns whether a reported record was deleted so long ago that not even the tombstone is
     /// left here. Then the member lacks the tombstone too.
     fn is_outdated(&self, record: &Record, storage: &dyn Storage) -> bool {

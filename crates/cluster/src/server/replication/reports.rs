@@ -1,9 +1,10 @@
-//! A follower tells its primary which records it holds (R18, R20). The report goes out in parts,
-//! each when the primary asks for it.
+//! Tells a primary which records this secondary holds, so that the primary can adopt them,
+//! overwrite them, or send the missing ones (R18, R20). A report can be long, so it goes out in
+//! parts, each when the primary asks for it.
 
 use std::collections::BTreeMap;
 
-use super::replica::{Replica, SlotEpoch};
+use super::local_slot::{LocalSlot, SlotEpoch};
 use crate::message::{RepairMessage, SlotMessage, State};
 use crate::rules::reconciliation;
 use crate::server::server_machine::{Context, Server};
@@ -15,7 +16,8 @@ use crate::types::{Lsn, Record, ServerId};
 const PART_LEN: usize = 64 << 10;
 
 /// A learner with more pending records than this drops its copy instead of reporting them, if they
-/// are most of it. Sending them all would copy the slot in the wrong direction.
+/// are most of the copy, and the slot is not disputed. Sending them all would copy the slot in the
+/// wrong direction.
 const REPORTED_COUNT_MAX: usize = 10_000;
 
 /// The contents of [`SlotMessage::Open`].
@@ -28,7 +30,7 @@ pub(super) struct ReportRequest {
     pub(super) is_learner: bool,
 }
 
-/// What a record that cannot be read does to a report.
+/// How a report treats a record that cannot be read.
 #[derive(Clone, Copy)]
 enum Unreadable {
     Fails,
@@ -43,7 +45,7 @@ struct ReportPart {
 }
 
 impl Server {
-    /// Reports the next records above the lower of both commit points.
+    /// Reports the next records above the lower of this server's commit point and the primary's.
     pub(super) fn send_report(
         &mut self,
         to: ServerId,
@@ -53,37 +55,40 @@ impl Server {
     ) {
         let ReportRequest { commit, above, is_learner } = request;
         if !is_learner && above == Lsn(0) {
-            // The primary may be outdated. It must know that before it adopts anything (R100).
-            // A commit point at the start of an epoch does not name its last record, which damage
-            // may have taken.
+            // Send the lsn of the newest committed record, so that a primary which lacks that
+            // record finds out before it adopts anything (R100). Send it also if the primary's
+            // commit point is the start of an epoch: such a point does not identify the last
+            // record, which damage may have taken.
             let committed = self.known_committed_upto(at.slot, commit, cx.storage);
             if committed > commit || commit.counter() == 0 && committed > Lsn(0) {
                 self.answer_primary(to, at, RepairMessage::Committed(committed).into(), cx);
             }
         }
-        // A primary uses only the names of a learner's records (R20).
+        // Collect the next part. A primary never adopts a learner's records, so their values need
+        // not be readable (R20).
         let unreadable =
             if self.keeps_damaged_copies() { Unreadable::Named } else { Unreadable::Fails };
         let primary = self.map.slot(at.slot).primary;
         let is_disputed = self.map.slot(at.slot).marks.is_disputed();
         let is_foreign = is_learner && self.has_copied_lost_records(at.slot, cx.storage);
-        let Some(replica) = self.replica_mut(at.slot) else { return };
-        let from = if above > Lsn(0) { above } else { commit.min(replica.commit) };
-        if is_learner && !is_disputed && (is_foreign || replica.is_mostly_pending(cx.storage)) {
-            replica.begin_anew(cx.storage);
+        let Some(local) = self.local_slot_mut(at.slot) else { return };
+        let from = if above > Lsn(0) { above } else { commit.min(local.commit) };
+        if is_learner && !is_disputed && (is_foreign || local.is_mostly_pending(cx.storage)) {
+            local.begin_anew(cx.storage);
         }
         let part = if is_learner {
-            // Its published records were committed when they were copied.
-            replica.pending_above(from, unreadable, cx.storage)
+            // A learner reports only pending records. Its published ones were committed when they
+            // were copied.
+            local.pending_above(from, unreadable, cx.storage)
         } else {
-            replica.records_above(from, cx.storage)
+            local.records_above(from, cx.storage)
         };
         let part = part.map(|part| (part.records, !part.has_more));
         let (records, is_last) = match reconciliation::reported_records(part) {
             Some(part) => part,
-            // A learner can always start again.
+            // A learner can always start again with an empty copy.
             None if is_learner => {
-                replica.begin_anew(cx.storage);
+                local.begin_anew(cx.storage);
                 (Vec::new(), true)
             }
             // A member must not report less than it holds. It sends no report, and asks to resign
@@ -97,13 +102,13 @@ impl Server {
             }
         };
         // A primary cannot continue a copy that another one began (R5).
-        if is_learner && !replica.has_learned_from(primary) {
-            replica.held_from = primary;
-            replica.held = replica.commit;
+        if is_learner && !local.has_learned_from(primary) {
+            local.copy_source = primary;
+            local.copied_upto = local.commit;
         }
         let state = State {
-            commit: replica.commit,
-            held: replica.held.max(replica.commit),
+            commit: local.commit,
+            held: local.copied_upto.max(local.commit),
             is_empty: is_learner && cx.storage.is_empty(at.slot),
             records,
             is_last,
@@ -112,7 +117,7 @@ impl Server {
     }
 }
 
-impl Replica {
+impl LocalSlot {
     /// Returns whether the pending records are many, and outweigh the rest of the slot.
     fn is_mostly_pending(&self, storage: &dyn Storage) -> bool {
         self.pending.count() > REPORTED_COUNT_MAX
@@ -185,6 +190,8 @@ impl Replica {
             for item in self.pending.above(above).take_while(|item| item.info.lsn <= upto) {
                 sorted.insert((item.info.lsn, item.info.key.clone()), None);
             }
+
+            // Fill the part in the order of the lsns.
             let mut records = Vec::new();
             let mut len = 0;
             for ((lsn, key), published) in sorted {

@@ -1,11 +1,15 @@
-//! The two connections between this server and one peer (R12).
+//! Keeps track of the messages between this server and one peer, so that none is acknowledged too
+//! early or handled out of order (R12).
 //!
-//! Each server opens one of them, and uses it as the primary of its slots. Messages are counted. On
-//! the connection that this server opened, a *mark* at a position records what the peer's
-//! acknowledgement of that position proves. On the connection that the peer opened, a message with
-//! an epoch that this server does not know yet waits for the map, and so do all messages after it.
+//! Two servers have two data connections. Each server opens one, and uses it as the primary of its
+//! slots. Both ends count the messages, and a message's number is its *position*.
+//!
+//! On the connection that this server opened, this server notes what the peer's acknowledgement of
+//! each position will prove. On the connection that the peer opened, a message with an epoch that
+//! this server does not know yet waits for the map, and so do all messages after it.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use super::window::{Credit, Window};
 use crate::config::Config;
@@ -15,13 +19,13 @@ use crate::storage_types::Position;
 use crate::types::{Incarnation, Lsn, Session, SlotId, Time};
 
 /// How many messages of one session may wait for a newer map. If there are more, the session is
-/// closed and begins again.
+/// closed, and the peer opens a new one.
 pub(super) const BLOCKED_COUNT_MAX: usize = 65_536;
 /// How many bytes these messages may have: about four values of the greatest length.
 pub(super) const BLOCKED_LEN_MAX: usize = 64 << 20;
 
-/// The capacity that the list of marks keeps when it is empty.
-const KEPT_MARK_COUNT_MAX: usize = 16_384;
+/// The capacity that the list of awaited acknowledgements keeps when it is empty.
+const KEPT_AWAITED_COUNT_MAX: usize = 16_384;
 
 /// The data connections to one peer.
 #[derive(Debug, Default)]
@@ -38,39 +42,44 @@ pub(crate) struct Sessions {
 #[derive(Debug, Default)]
 pub(super) struct Outward {
     pub(super) session: Session,
-    /// The peer's incarnation and address when it was opened.
+    /// The peer's incarnation and address when the session was opened.
     incarnation: Incarnation,
     address: String,
     pub(super) is_connected: bool,
-    /// Whether the peer has said on it, as version 0.1.1 does, that it knows atomic batches.
+    /// Whether the peer has said on this session, as version 0.1.1 does, that it knows atomic
+    /// batches.
     pub(super) has_legacy_groups: bool,
-    /// Messages sent.
+    /// How many messages were sent, which is the position of the last one.
     pub(super) sent: u64,
     /// The position of the last message about a slot. Other messages are not acknowledged.
     pub(super) slot_sent: u64,
-    /// Acknowledged up to here.
+    /// The position up to which the peer has acknowledged all messages.
     pub(super) acked: u64,
+    /// The position up to which the peer has given all records to its kernel.
+    written: u64,
+    /// Whether relaxed records were sent since the peer was last asked what it has written.
+    pub(super) must_ask_written: bool,
     /// What the acknowledgements will prove, sorted by position.
-    pub(super) marks: VecDeque<(u64, Mark)>,
+    pub(super) awaited_acks: VecDeque<(u64, AwaitedAck)>,
     pub(super) window: Window,
 }
 
-/// What the acknowledgement of a position proves.
+/// An acknowledgement that a primary waits for, and what it will prove.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Mark {
+pub(super) struct AwaitedAck {
     pub(super) slot: SlotId,
-    /// The life of the follower that the message was sent to.
-    pub(super) life: u64,
-    pub(super) meaning: Meaning,
+    /// The secondary's serial number when the message was sent.
+    pub(super) serial: u64,
+    pub(super) milestone: Milestone,
 }
 
-/// What is durable at the peer when the marked message is acknowledged.
+/// What is durable at the peer when a message is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Meaning {
+pub(super) enum Milestone {
     /// All of the log up to this lsn.
-    Upto(Lsn),
+    LogUpto(Lsn),
     /// The learner knows that its copy is complete, and has stored the commit point.
-    Complete,
+    CopyComplete,
     /// A chunk of a copy, with more to follow.
     Chunk,
     /// The last chunk of a copy. With it, the peer has the whole log up to this lsn.
@@ -81,13 +90,16 @@ pub(super) enum Meaning {
 #[derive(Debug, Default)]
 pub(super) struct Inward {
     pub(super) session: Session,
-    /// Messages received.
+    /// How many messages were received, which is the position of the last one.
     pub(super) received: u64,
-    /// Positions to acknowledge, and what must be durable first.
-    pub(super) owed: VecDeque<(u64, Position)>,
+    /// Positions to acknowledge, each with the storage position that must be durable first.
+    pub(super) unsent_acks: VecDeque<(u64, Position)>,
+    /// The position of the last unanswered `AskWritten`, and the storage position that must be
+    /// written before the answer.
+    pub(super) asked_written: Option<(u64, Position)>,
     /// Messages that wait for a newer map, with their positions.
     blocked: VecDeque<(u64, Message)>,
-    /// Their bytes.
+    /// The bytes of the messages in `blocked`.
     blocked_len: usize,
 }
 
@@ -102,12 +114,12 @@ impl Sessions {
         self.outward.as_ref().map(|outward| outward.session)
     }
 
-    /// Returns when the oldest message was sent that the peer has not acknowledged.
-    pub(crate) fn owes_since(&self) -> Option<Time> {
+    /// Returns when the oldest unacknowledged message about a slot was sent.
+    pub(crate) fn unacked_since(&self) -> Option<Time> {
         self.outward.as_ref()?.window.oldest_sent_at()
     }
 
-    /// Returns which writes the peer has room for (R26).
+    /// Returns which writes the peer has credit for (R26).
     pub(crate) fn credit(&self, config: &Config) -> Credit {
         match &self.outward {
             Some(outward) => outward.window.credit(config.window_len_min),
@@ -121,16 +133,16 @@ impl Inward {
         Self { session, ..Self::default() }
     }
 
-    /// Adds a message that must wait. Returns whether there was room.
+    /// Adds a message that must wait. Returns `false` if too many wait already.
     pub(super) fn block(&mut self, position: u64, message: Message) -> bool {
         let len = message.byte_len();
-        let has_room = self.blocked.len() < BLOCKED_COUNT_MAX
+        let has_capacity = self.blocked.len() < BLOCKED_COUNT_MAX
             && (self.blocked.is_empty() || self.blocked_len.saturating_add(len) <= BLOCKED_LEN_MAX);
-        if has_room {
+        if has_capacity {
             self.blocked_len += len;
             self.blocked.push_back((position, message));
         }
-        has_room
+        has_capacity
     }
 
     /// Removes and returns the first waiting message with its position, if `may_go` accepts it.
@@ -152,22 +164,22 @@ impl Inward {
     }
 
     /// Acknowledges a position later, when everything appended so far is durable.
-    pub(super) fn owe(&mut self, position: u64, appended: Position) {
-        match self.owed.back_mut() {
+    pub(super) fn queue_ack(&mut self, position: u64, appended: Position) {
+        match self.unsent_acks.back_mut() {
             Some((last, at)) if *at == appended => *last = position,
-            _ => self.owed.push_back((position, appended)),
+            _ => self.unsent_acks.push_back((position, appended)),
         }
     }
 
     /// Returns the highest position that can be acknowledged now, if it is a new one.
-    pub(super) fn due(&mut self, durable: Position) -> Option<u64> {
+    pub(super) fn pop_due_ack(&mut self, durable: Position) -> Option<u64> {
         let mut due = None;
-        while let Some((position, at)) = self.owed.front().copied() {
+        while let Some((position, at)) = self.unsent_acks.front().copied() {
             if at > durable {
                 break;
             }
             due = Some(position);
-            self.owed.pop_front();
+            self.unsent_acks.pop_front();
         }
         due
     }
@@ -188,13 +200,14 @@ impl Outward {
         self.incarnation == server.incarnation && self.address == server.address
     }
 
-    /// Marks the last message about a slot. Returns whether it is acknowledged already.
-    pub(super) fn mark(&mut self, mark: Mark) -> bool {
-        let is_reached = self.acked >= self.slot_sent;
-        if !is_reached {
-            self.marks.push_back((self.slot_sent, mark));
+    /// Queues `awaited` until the last message about a slot is acknowledged. Returns `true`, and
+    /// queues nothing, if that acknowledgement has arrived already.
+    pub(super) fn await_ack(&mut self, awaited: AwaitedAck) -> bool {
+        let is_acknowledged = self.acked >= self.slot_sent;
+        if !is_acknowledged {
+            self.awaited_acks.push_back((self.slot_sent, awaited));
         }
-        is_reached
+        is_acknowledged
     }
 
     /// Records that the peer has acknowledged everything up to a position.
@@ -202,17 +215,26 @@ impl Outward {
         self.acked = self.acked.max(upto);
     }
 
-    /// Removes and returns the next mark that has been acknowledged.
-    pub(super) fn pop_mark(&mut self) -> Option<Mark> {
-        let (position, _) = self.marks.front()?;
+    /// Records that the peer has written everything up to a position. Returns the indexes in
+    /// `awaited_acks` of the messages that were not known to be written before.
+    pub(super) fn note_written(&mut self, upto: u64) -> Range<usize> {
+        let index_after = |position| self.awaited_acks.partition_point(|(at, _)| *at <= position);
+        let indexes = index_after(self.written)..index_after(upto);
+        self.written = self.written.max(upto);
+        indexes
+    }
+
+    /// Removes and returns the first awaited acknowledgement, if it has arrived.
+    pub(super) fn pop_acknowledged(&mut self) -> Option<AwaitedAck> {
+        let (position, _) = self.awaited_acks.front()?;
         if *position > self.acked {
             return None;
         }
-        let (_, mark) = self.marks.pop_front()?;
-        if self.marks.is_empty() {
-            self.marks.shrink_to(KEPT_MARK_COUNT_MAX);
+        let (_, awaited) = self.awaited_acks.pop_front()?;
+        if self.awaited_acks.is_empty() {
+            self.awaited_acks.shrink_to(KEPT_AWAITED_COUNT_MAX);
         }
-        Some(mark)
+        Some(awaited)
     }
 }
 
@@ -225,13 +247,13 @@ mod tests {
     #[test]
     fn a_position_is_acknowledged_when_all_appended_before_it_is_durable() {
         let mut inward = Inward::new(Session::default());
-        inward.owe(1, Position(10));
-        inward.owe(2, Position(10));
-        inward.owe(3, Position(20));
-        assert_eq!(inward.due(Position(9)), None);
-        assert_eq!(inward.due(Position(10)), Some(2));
-        assert_eq!(inward.due(Position(10)), None);
-        assert_eq!(inward.due(Position(25)), Some(3));
+        inward.queue_ack(1, Position(10));
+        inward.queue_ack(2, Position(10));
+        inward.queue_ack(3, Position(20));
+        assert_eq!(inward.pop_due_ack(Position(9)), None);
+        assert_eq!(inward.pop_due_ack(Position(10)), Some(2));
+        assert_eq!(inward.pop_due_ack(Position(10)), None);
+        assert_eq!(inward.pop_due_ack(Position(25)), Some(3));
     }
 
     fn waiting(value_len: usize) -> Message {
@@ -269,18 +291,21 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_is_reached_by_the_acknowledgement_of_the_message_before_it() {
+    fn an_acknowledgement_is_awaited_for_the_last_message_about_a_slot() {
         let slot = SlotId::new(1).unwrap();
-        let mark = Mark { slot, life: 1, meaning: Meaning::Chunk };
+        let awaited = AwaitedAck { slot, serial: 1, milestone: Milestone::Chunk };
         let mut outward = Outward { sent: 3, slot_sent: 3, ..Outward::default() };
-        assert!(!outward.mark(mark));
+        assert!(!outward.await_ack(awaited));
         outward.sent = 5;
         outward.slot_sent = 4;
-        assert!(!outward.mark(mark));
+        assert!(!outward.await_ack(awaited));
         for upto in [3, 4] {
             outward.acknowledge(upto);
-            assert_eq!((outward.pop_mark(), outward.pop_mark()), (Some(mark), None));
+            assert_eq!(
+                (outward.pop_acknowledged(), outward.pop_acknowledged()),
+                (Some(awaited), None)
+            );
         }
-        assert!(outward.mark(mark), "acknowledged already");
+        assert!(outward.await_ack(awaited), "acknowledged already");
     }
 }

@@ -1,10 +1,11 @@
-//! Connections between servers (R9, R12).
+//! Opens and closes the data connections between servers, and keeps their messages in order. A late
+//! message of a broken connection must not undo a newer one (R9, R12).
 //!
 //! Each connection is a numbered session, and a new one ends the one before. Messages about slots
 //! are handled in order. One that needs a newer map waits for it, and so do all messages after it.
 //! An acknowledgement covers every message before it.
 
-use super::replica::{Replica, SlotEpoch};
+use super::local_slot::{LocalSlot, SlotEpoch};
 use super::session_state::{Inward, Outward};
 use crate::event::{Action, Link};
 use crate::message::{Message, SlotMessage};
@@ -16,10 +17,10 @@ use crate::types::{Epoch, ServerId, Session, SlotId, Time, Version};
 
 /// Returns whether this server knows the epochs that a message names. If not, the message waits for
 /// the map.
-fn is_known(replicas: &[Replica], message: &Message) -> bool {
+fn is_known(local_slots: &[LocalSlot], message: &Message) -> bool {
     let is_known = |slot: SlotId, epoch: Epoch| {
-        let replica = replicas.get(usize::from(slot.index()));
-        replica.is_none_or(|replica| epoch <= replica.epoch)
+        let local = local_slots.get(usize::from(slot.index()));
+        local.is_none_or(|local| epoch <= local.epoch)
     };
     match message {
         Message::Slot { slot, epoch, .. } => is_known(*slot, *epoch),
@@ -30,7 +31,9 @@ fn is_known(replicas: &[Replica], message: &Message) -> bool {
         | Message::Heartbeat(_)
         | Message::Pull { .. }
         | Message::Push(_)
-        | Message::Ack { .. } => true,
+        | Message::Ack { .. }
+        | Message::AskWritten
+        | Message::Written { .. } => true,
     }
 }
 
@@ -48,7 +51,8 @@ impl Server {
         self.connect_heartbeats(cx);
     }
 
-    /// Opens a session to a server, unless there is one, or the last try was just now.
+    /// Opens a session to a server, unless there is one, or the delay since the last try has not
+    /// passed.
     pub(crate) fn connect_peer(&mut self, id: ServerId, cx: &mut Context<'_>) {
         let Some(incarnation) = self.membership.registered_as() else { return };
         let Some(server) = self.map.servers().get(&id) else { return };
@@ -89,14 +93,14 @@ impl Server {
             peer.health.note_connected();
         }
         if self.note_heartbeats_connected(link) {
-            return self.send_beacon(id, cx);
+            return self.send_lease_renewal(id, cx);
         }
         match self.peers.get_mut(&id).and_then(|peer| peer.sessions.outward.as_mut()) {
             Some(outward) if outward.session == session => outward.is_connected = true,
             _ => return cx.actions.push(Action::Close(link)),
         }
         self.send(id, Message::Hello { session, version }, cx);
-        self.send_beacon(id, cx);
+        self.send_lease_renewal(id, cx);
         self.request_reports_from(id, cx);
     }
 
@@ -111,7 +115,7 @@ impl Server {
         self.handle_closed(link, now);
     }
 
-    /// Forgets a connection, and all that was under way on it.
+    /// Forgets a connection, and the messages that were in flight on it.
     pub(crate) fn handle_closed(&mut self, link: Link, now: Time) {
         self.note_heartbeats_closed(link, now);
         match link {
@@ -120,11 +124,12 @@ impl Server {
                 if let Some(outward) =
                     peer.sessions.outward.take_if(|outward| outward.session == session)
                 {
-                    // A break gives no new time for answers that were owed before it (R16).
+                    // A broken connection does not restart the timeout of answers that were already
+                    // awaited (R16).
                     peer.health.note_broken(outward.window.oldest_sent_at().unwrap_or(now));
                     self.requests.wake_waiting();
                     peer.sessions.connect_at = now + self.config.retry_every / 4;
-                    self.reset_followers(id);
+                    self.reset_secondaries(id);
                 }
             }
             Link::In(id, session) => {
@@ -136,8 +141,8 @@ impl Server {
         }
     }
 
-    /// Sends a message on the session that this server opened, if it is open. Returns whether it
-    /// is.
+    /// Sends a message on the session that this server opened, if that session is connected.
+    /// Returns whether the message was sent.
     pub(crate) fn send(&mut self, id: ServerId, message: Message, cx: &mut Context<'_>) -> bool {
         let outward = self.peers.get_mut(&id).and_then(|peer| peer.sessions.outward.as_mut());
         let Some(outward) = outward.filter(|outward| outward.is_connected) else { return false };
@@ -157,7 +162,7 @@ impl Server {
         outward.is_some_and(|outward| outward.is_connected)
     }
 
-    /// Sends a message about a slot to a follower. Returns whether the session is open.
+    /// Sends a message about a slot to a secondary. Returns whether the session is open.
     pub(super) fn send_slot(
         &mut self,
         id: ServerId,
@@ -175,8 +180,8 @@ impl Server {
             return cx.actions.push(Action::Close(link));
         }
         if message.is_nonsense() {
-            // This is invalid. As a commit point, it would make all later records look as if they
-            // were already here.
+            // The message names an lsn of a later epoch than its own. As a commit point, that lsn
+            // would make new records look as if they were already here.
             return self.close(link, cx);
         }
         match link {
@@ -194,11 +199,20 @@ impl Server {
         cx: &mut Context<'_>,
     ) {
         let outward = self.peers.get(&id).and_then(|peer| peer.sessions.outward.as_ref());
-        if !old_messages::is_of_newest(outward.map(|outward| outward.session), session) {
+        let is_newest = old_messages::is_of_newest(outward.map(|outward| outward.session), session);
+        if let Message::Written { upto } = message {
+            // `Written` is no progress for the detection of stalls (R16), because a peer with a
+            // hanging disk sends it too.
+            if is_newest || mutant!("a write reported on an earlier connection") {
+                self.handle_written(id, upto, cx);
+            }
+            return;
+        }
+        if !is_newest {
             return;
         }
         // A peer that is blocked by a missing map asks for it again and again, so a pull is no
-        // answer.
+        // progress either.
         let is_answer = !matches!(message, Message::Pull { .. }) || message == LEGACY_GROUPS;
         if is_answer && let Some(peer) = self.peers.get_mut(&id) {
             peer.health.note_answer(cx.now);
@@ -217,8 +231,12 @@ impl Server {
             Message::Slot { slot, epoch, body } => {
                 self.handle_answer(id, SlotEpoch { slot, epoch }, body, cx)
             }
+            Message::Written { .. } => unreachable!("it was handled above"),
             // Only the opener of a connection sends these.
-            Message::Hello { .. } | Message::Beacon(_) | Message::Commits(_) => {}
+            Message::Hello { .. }
+            | Message::Beacon(_)
+            | Message::Commits(_)
+            | Message::AskWritten => {}
             // These belong on heartbeat connections.
             Message::Terms(_) | Message::Heartbeat(_) => {}
         }
@@ -235,6 +253,8 @@ impl Server {
         if let Message::Hello { version, .. } = message {
             self.begin_inward_session(id, session, version, cx);
         }
+
+        // Accept messages only on the peer's newest session (R12).
         let inward = self.peers.get_mut(&id).and_then(|peer| peer.sessions.inward.as_mut());
         let is_newest =
             |inward: &&mut Inward| old_messages::is_of_newest(Some(inward.session), session);
@@ -245,12 +265,14 @@ impl Server {
         let position = inward.received;
         match message {
             Message::Hello { .. } | Message::Terms(_) | Message::Heartbeat(_) => {}
-            Message::Beacon(beacon) => {
-                self.handle_beacon(id, session.incarnation, beacon, cx.now, cx);
+            Message::Beacon(renewal) => {
+                self.handle_lease_renewal(id, session.incarnation, renewal, cx.now, cx);
             }
             Message::Push(delta) => self.take_delta(delta, cx),
-            Message::Slot { .. } | Message::Commits(_) => {
-                if !inward.is_blocked() && is_known(&self.replicas, &message) {
+            Message::Slot { .. } | Message::Commits(_) | Message::AskWritten => {
+                // These messages are handled in order, so they wait behind one that needs a newer
+                // map.
+                if !inward.is_blocked() && is_known(&self.local_slots, &message) {
                     return self.take_in_order(id, position, message, cx);
                 }
                 if !inward.block(position, message) {
@@ -259,7 +281,7 @@ impl Server {
                 self.unblock(id, cx);
             }
             // Only the acceptor of a connection sends these.
-            Message::Ack { .. } | Message::Pull { .. } => {}
+            Message::Ack { .. } | Message::Pull { .. } | Message::Written { .. } => {}
         }
     }
 
@@ -284,7 +306,8 @@ impl Server {
             cx.actions.push(Action::Close(Link::In(id, old.session)));
         }
         if !peer.health.capabilities().has_groups {
-            // It may be of version 0.1.1, which sends atomic batches only after this greeting.
+            // The peer may be of version 0.1.1, which sends atomic batches only after this
+            // greeting.
             cx.actions.push(Action::Send(Link::In(id, session), LEGACY_GROUPS));
         }
         self.pull_if_behind(id, version, cx);
@@ -306,10 +329,11 @@ impl Server {
     /// Handles the waiting messages of a peer, up to the first one that needs a newer map.
     pub(crate) fn unblock(&mut self, id: ServerId, cx: &mut Context<'_>) {
         loop {
-            let replicas = &self.replicas;
+            let local_slots = &self.local_slots;
             let inward = self.peers.get_mut(&id).and_then(|peer| peer.sessions.inward.as_mut());
             let Some(inward) = inward else { return };
-            let Some((position, message)) = inward.unblock(|message| is_known(replicas, message))
+            let Some((position, message)) =
+                inward.unblock(|message| is_known(local_slots, message))
             else {
                 if inward.is_blocked() {
                     self.pull(id, cx);
@@ -334,11 +358,12 @@ impl Server {
                 self.resume(slot, cx);
             }
             Message::Commits(points) => return self.take_commit_points(id, &points, cx),
+            Message::AskWritten => return self.handle_ask_written(id, position, cx),
             _ => unreachable!("other messages wait for nothing"),
         }
         let inward = self.peers.get_mut(&id).and_then(|peer| peer.sessions.inward.as_mut());
         if let Some(inward) = inward {
-            inward.owe(position, cx.storage.appended());
+            inward.queue_ack(position, cx.storage.appended());
         }
     }
 
@@ -349,7 +374,7 @@ impl Server {
         }
     }
 
-    /// Asks a peer for its newer map, but not too often.
+    /// Asks a peer for its newer map, at most five times in each interval between lease renewals.
     fn pull(&mut self, id: ServerId, cx: &mut Context<'_>) {
         let version = self.version();
         let Some(peer) = self.peers.get_mut(&id) else { return };
@@ -374,7 +399,7 @@ impl Server {
         let durable = commits::acknowledged_upto(self.disk.durable(), cx.storage);
         for (id, peer) in &mut self.peers {
             let Some(inward) = &mut peer.sessions.inward else { continue };
-            if let Some(upto) = inward.due(durable)
+            if let Some(upto) = inward.pop_due_ack(durable)
                 && !self.disk.has_failed()
             {
                 let link = Link::In(*id, inward.session);

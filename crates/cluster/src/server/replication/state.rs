@@ -1,4 +1,5 @@
-//! The state of replication that belongs to no single slot or peer.
+//! Holds replication's state across all slots: which slots have a message to send or to wait for,
+//! the rate limit of transfers, and when the floors were last raised (see `floors`).
 
 use super::throttle::Throttle;
 use crate::map::slot_set::SlotSet;
@@ -6,17 +7,19 @@ use crate::types::Time;
 
 #[derive(Debug, Default)]
 pub(crate) struct Replication {
-    /// Slots whose new commit point is sent to the followers at the next tick.
+    /// Slots whose new commit point is sent to the secondaries at the next tick.
     pub(super) unsent_commits: SlotSet,
-    /// Slots with this server as primary in which a follower may not have answered yet.
-    pub(super) owed: SlotSet,
+    /// Slots with this server as primary in which a secondary may not have answered yet.
+    pub(super) slots_awaiting_answers: SlotSet,
     pub(super) throttle: Throttle,
+    /// Whether a session may have an `AskWritten` or a `Written` to send.
+    pub(super) has_written_to_exchange: bool,
     /// When tombstone floors were raised last.
     pub(super) floors_at: Time,
     /// Whether a server that evicts keys needs the memory of their tombstones soon (R93).
     pub(super) is_memory_short: bool,
     /// When request floors were raised last.
     pub(super) request_floors_at: Time,
-    /// The same for slots with many clients.
+    /// When request floors were last raised in slots with many clients.
     pub(super) crowded_floors_at: Time,
 }

@@ -1,11 +1,11 @@
-//! Limits the rate of all copies to learners, with a token bucket.
+//! Keeps copies to learners from crowding out clients' writes. A token bucket limits the rate of
+//! all copies together.
 
 use std::collections::VecDeque;
 
 use crate::types::{ServerId, SlotId, Time};
 
-/// Unused budget for copies to learners is saved up to what the rate allows in this part of a
-/// second.
+/// The bucket holds one second's worth of the rate, divided by this.
 const BURST_PART: u64 = 8;
 
 /// The transfers to learners in the order of their turns, and how many bytes may be sent.

@@ -1,7 +1,9 @@
-//! Operations that wait at a primary until a record is committed.
+//! Holds back a primary's replies until their records are committed. Records commit in order, so
+//! the replies are kept in that order too.
 
 use std::collections::VecDeque;
 
+use super::local_slot::Primary;
 use crate::event::{OpId, Reply};
 use crate::types::Lsn;
 
@@ -17,11 +19,32 @@ pub(super) struct Waiter {
     pub(super) newest: Lsn,
 }
 
+/// Which point must reach a waiter's record before the reply is sent.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Awaiting {
+    /// The reply point, which is the commit point unless relaxed writes have been answered early.
+    ReplyPoint,
+    Commit,
+}
+
 /// Waiting operations, in the order of the records that they wait for, and then of their arrival.
 #[derive(Debug, Default)]
 pub(super) struct Waiters(VecDeque<(Lsn, Waiter)>);
 
+impl Primary {
+    pub(super) fn waiters_for(&mut self, awaiting: Awaiting) -> &mut Waiters {
+        match awaiting {
+            Awaiting::ReplyPoint => &mut self.waiters,
+            Awaiting::Commit => &mut self.early_replies.commit_waiters,
+        }
+    }
+}
+
 impl Waiters {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Adds an operation that waits for a record, which is nearly always the newest one.
     pub(super) fn push(&mut self, lsn: Lsn, waiter: Waiter) {
         let is_last = self.0.back().is_none_or(|(last, _)| *last <= lsn);

@@ -1,4 +1,5 @@
-//! How many bytes may be on their way to a peer (R26).
+//! Limits the bytes in flight to a peer, so that a slow peer builds up no backlog and a fast one is
+//! kept busy (R26).
 //!
 //! ```text
 //! window = the peer's throughput × (its round trip without a queue + QUEUE_FOR)
@@ -7,10 +8,10 @@
 //! So the queue at the peer holds about [`QUEUE_FOR`] of work, whether the network, the disk or the
 //! processor is the limit. A round trip ends with an acknowledgement, so it includes a sync.
 //!
-//! Throughput is measured as in BBR: what was acknowledged between the last acknowledgement before
-//! a message was sent and its own. Only a message that was sent with nothing before it can show
-//! that the round trip has grown. Otherwise a queue would lengthen the round trip, and that the
-//! queue.
+//! Throughput is measured as in BBR: each sample covers the time from the last acknowledgement
+//! before a message was sent to that message's own acknowledgement. Only a message that was sent
+//! with nothing in flight can raise the estimate of the round trip. Otherwise a queue would
+//! lengthen the round trip, which would widen the window, which would lengthen the queue.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -24,16 +25,16 @@ const QUEUE_FOR: Duration = Duration::from_millis(100);
 /// The largest window, as a multiple of the smallest.
 const GROWTH_MAX: usize = 64;
 
-/// Messages up to this part of the smallest window are small.
+/// A message is small if its length is at most the smallest window divided by this.
 const SMALL_PART: usize = 16;
 
-/// With each slow round trip the window loses this part at most.
+/// One measurement shrinks the window by at most its size divided by this.
 const SHRINK_PART: usize = 8;
 
 /// The capacity that the list of flights keeps when it is empty.
 const KEPT_FLIGHT_COUNT_MAX: usize = 1024;
 
-/// Which writes a peer has room for.
+/// Which writes a peer has credit for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Credit {
     None,
@@ -46,24 +47,24 @@ pub(crate) enum Credit {
 #[derive(Debug, Default)]
 pub(super) struct Window {
     flights: VecDeque<Flight>,
-    /// Bytes of all flights, and of their small messages.
+    /// The bytes of all flights.
     len: usize,
     small_len: usize,
     /// Bytes that were ever acknowledged.
     delivered_len: usize,
-    /// The last acknowledgement, or the first message after a rest.
+    /// The time of the last acknowledgement, or of the first message after an idle time.
     delivered_at: Time,
-    /// The window, before its limits.
+    /// The measured window, before it is clamped to its minimum and maximum.
     measured_len: usize,
     round_trip: Option<Duration>,
-    /// The last round trip of a flight that had none before it.
+    /// The last round trip of a message that was sent with nothing in flight.
     unqueued_trip: Option<Duration>,
 }
 
-/// Messages that were sent in one step, or one message that had none before it.
+/// Messages that were sent in one step, or one message that was sent with nothing in flight.
 #[derive(Debug)]
 struct Flight {
-    /// The position of the last one.
+    /// The position of the flight's last message.
     position: u64,
     sent_at: Time,
     len: usize,
@@ -73,7 +74,7 @@ struct Flight {
     was_first: bool,
 }
 
-/// Returns whether so many bytes count as small if the smallest window has `len_min`.
+/// Returns whether a message of `len` bytes is small. `len_min` is the smallest window.
 pub(crate) fn is_small(len: usize, len_min: usize) -> bool {
     len <= len_min / SMALL_PART
 }
@@ -105,7 +106,7 @@ impl Window {
         self.small_len += small_len;
     }
 
-    /// Returns the credit of the messages up to a position, and adjusts the window.
+    /// Frees the credit of the messages up to a position, and adjusts the window.
     pub(super) fn acknowledge(&mut self, now: Time, upto: u64) {
         let mut last = None;
         while self.flights.front().is_some_and(|first| first.position <= upto)
@@ -115,7 +116,7 @@ impl Window {
             self.small_len -= flight.small_len;
             self.delivered_len = self.delivered_len.wrapping_add(flight.len);
             if flight.was_first {
-                // One slow round trip alone is a hiccup.
+                // One slow round trip may be chance, so take the shorter of the last two.
                 let took = now.since(flight.sent_at);
                 let took_before = self.unqueued_trip.unwrap_or(took);
                 self.unqueued_trip = Some(took);
@@ -138,15 +139,17 @@ impl Window {
         self.round_trip = Some(round_trip);
         let delivered_len = self.delivered_len.wrapping_sub(flight.delivered_before_len) as u128;
         let allowed = flow_control::counted_round_trip(round_trip) + QUEUE_FOR;
-        // Its own round trip is too short a time if it was sent just before a large message
-        // arrived.
+        // Measure from the acknowledgement before the flight was sent. The flight's own round trip
+        // would overstate the throughput if a large message was acknowledged just after the flight
+        // left.
         let span = now.since(flight.delivered_before_at);
         let len = delivered_len * allowed.as_nanos() / span.as_nanos().max(1);
         let kept_len = self.measured_len - self.measured_len / SHRINK_PART;
         self.measured_len = usize::try_from(len).unwrap_or(usize::MAX).max(kept_len);
     }
 
-    /// Returns which writes may begin now. One that may begin can be of any length.
+    /// Returns which writes may begin now. A write that has credit may overshoot the window by any
+    /// length.
     pub(super) fn credit(&self, len_min: usize) -> Credit {
         let window_len = self.measured_len.clamp(len_min, len_min.saturating_mul(GROWTH_MAX));
         if self.len < window_len {

@@ -1,7 +1,8 @@
-//! Lets writes wait until all their followers have room for them (R26).
+//! Keeps a slow secondary from building up a backlog. A write waits until all secondaries of its
+//! slot have *credit*, which is free space in their windows (R26).
 //!
 //! ```text
-//! a write ─▶ credit at all followers, and no waiting write that it must follow? ─yes─▶ append, send
+//! a write ─▶ credit at all secondaries, and no waiting write to follow? ─yes─▶ append, send
 //!               │ no                        ▲
 //!               ▼                           │ an acknowledgement, a closed session, a tick
 //!             wait, in order of arrival ────┴─ after WAIT_MAX: refuse. Nothing was done
@@ -10,8 +11,9 @@
 //! A write is charged its real length when it is sent (`replication/window.rs`). Small writes have
 //! credit of their own and pass large ones, except those of the same key or client.
 //!
-//! Scripts and transactions also wait here for their turn: a step runs one of them at most, and
-//! only a step that the host makes for clients. And operations wait here for keys that are locked
+//! Scripts, transactions and commands on collections also wait here for their *turn*. Each may hold
+//! the server's lock for long, so a step of the state machine runs at most one of them, and a step
+//! for a tick or a peer's message runs none. Operations that meet a locked key wait here too
 //! (`txn/lock_waits.rs`).
 
 use std::time::Duration;
@@ -21,17 +23,17 @@ use super::operation::ClientOperation;
 use super::state::{Blocked, Requests};
 use crate::event::{Action, Ask, OpId, Refusal, Reply};
 use crate::rules::flow_control;
-use crate::server::replication::{Credit, Follower, is_small};
+use crate::server::replication::{Credit, Secondary, is_small};
 use crate::server::server_machine::{Context, Server};
 use crate::server::txn::{Awaited, KeyState};
 use crate::storage::Storage;
 use crate::types::{Bytes, ServerId, SlotId, Time};
 
-/// How long a write may wait. It is longer than a stalled follower remains a member.
+/// How long a write may wait. A stalled secondary is removed from the slot's members sooner.
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// The same on a standalone server while a long transaction is at work, where no link is held up.
-/// A router stops waiting for a try after 30 s.
+/// How long a write may wait on a standalone server while a long transaction makes progress. There
+/// a waiting write holds up no link between servers. A router stops waiting for a try after 30 s.
 const LONG_WAIT_MAX: Duration = Duration::from_secs(25);
 
 /// The most writes that a step checks and leaves waiting.
@@ -40,20 +42,22 @@ const PASSED_COUNT_MAX: usize = 256;
 /// Where an operation joins the queue, if it must wait.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum QueueAt {
-    /// It was admitted before, so those that wait now came after it.
+    /// The operation was admitted before, so those that wait now came after it.
     Front,
     Back,
 }
 
-/// Returns whether an operation has just been told to run as a transaction, or after a merge.
+/// Returns whether the last action refuses `op` with a refusal that makes its router run it again:
+/// as a transaction, or later (`Occupied`).
 fn was_sent_back(op: OpId, cx: &Context<'_>) -> bool {
     let Some(Action::Reply(to, Reply::Refused(refusal))) = cx.actions.last() else { return false };
     *to == op && (refusal.needs_batch() || *refusal == Refusal::Occupied)
 }
 
 impl Requests {
-    /// Returns the keys in a slot of the scripts that have waited since `since` or longer, if a turn
-    /// is on its way.
+    /// Returns the keys in `slot` of the operations that need a turn and have waited since `since`
+    /// or longer. Returns none unless the host has been asked for a turn. Only the first
+    /// `PASSED_COUNT_MAX` operations of the queue are checked.
     pub(crate) fn keys_awaiting_turn(
         &self,
         slot: SlotId,
@@ -62,8 +66,8 @@ impl Requests {
         let count = if self.wants_turn { PASSED_COUNT_MAX } else { 0 };
         let first = (0..count).map_while(|index| self.credit_queue.get(index));
         let scripts = first.filter(move |waiting| waiting.may_run_long && waiting.since <= since);
-        let places =
-            scripts.map(|it| it.awaited.as_ref().map_or((it.slot, &it.asked.key), Awaited::place));
+        let places = scripts
+            .map(|it| it.awaited.as_ref().map_or((it.slot, &it.operation.key), Awaited::place));
         places.filter(move |(of, _)| *of == slot).map(|(_, key)| key)
     }
 }
@@ -90,22 +94,25 @@ impl Server {
         true
     }
 
-    /// Begins an operation. If it meets a locked key, it waits at `index`. Returns whether it does.
+    /// Begins an operation. If it meets a locked key, it waits at `index`. Returns whether it
+    /// waits.
     fn begin_admitted(&mut self, waiting: Waiting, index: usize, cx: &mut Context<'_>) -> bool {
-        let Waiting { slot, asked, since, sender, may_run_long, awaited } = waiting;
-        let op = asked.op;
-        // Only the direct path can change keys of several slots.
+        let Waiting { slot, operation, since, sender, may_run_long, awaited } = waiting;
+        let op = operation.op;
+        // Only the short path (`unreplicated`) can change keys of several slots. This flag opens
+        // that path although other operations still wait in the queue.
         self.requests.is_admitted = self.config.is_standalone;
         if self.config.is_standalone
-            && let Some(reply) = self.execute_alone(slot, &asked, cx)
+            && let Some(reply) = self.execute_alone(slot, &operation, cx)
         {
-            cx.reply(asked.op, reply);
-        } else if asked.ask == Ask::Get
-            && let Some(vote) = self.vote_before_get(slot, &asked.key, awaited.as_ref(), cx.storage)
+            cx.reply(operation.op, reply);
+        } else if operation.ask == Ask::Get
+            && let Some(vote) =
+                self.vote_before_get(slot, &operation.key, awaited.as_ref(), cx.storage)
         {
-            self.requests.block(asked, vote);
+            self.requests.block(operation, vote);
         } else {
-            self.start_operation(slot, asked, cx);
+            self.start_operation(slot, operation, cx);
         }
         self.requests.is_admitted = false;
         if self.config.is_standalone
@@ -115,35 +122,45 @@ impl Server {
             self.refuse_waiting_of(sender, index, cx);
         }
 
-        let Some(Blocked { asked, awaited }) = self.requests.blocked.take() else { return false };
+        // An operation that has met a locked key waits, unless the key will stay locked for long.
+        let Some(Blocked { operation, awaited }) = self.requests.blocked.take() else {
+            return false;
+        };
         if let Some(refusal) = self.refusal_for(&awaited, cx.now) {
-            self.refuse_locked(&asked, refusal, cx);
+            self.refuse_locked(&operation, refusal, cx);
             return false;
         }
-        let waiting = Waiting { slot, asked, since, sender, may_run_long, awaited: Some(awaited) };
+        let waiting =
+            Waiting { slot, operation, since, sender, may_run_long, awaited: Some(awaited) };
         self.enqueue(waiting, index, cx)
     }
 
-    /// Refuses a connection's operations that wait from `index` on, so that they do not overtake its
-    /// script, which runs again as a transaction (R30). In a cluster their request ids do that.
+    /// Refuses a connection's operations that wait from `index` on. They would overtake its earlier
+    /// operation, which was refused and will run again (R30). In a cluster, request ids keep that
+    /// order (`overtaking`).
     fn refuse_waiting_of(&mut self, sender: u64, index: usize, cx: &mut Context<'_>) {
         if mutant!("a long script overtaken by writes that wait") {
             return;
         }
         let queue = &mut self.requests.credit_queue;
         for index in (index..queue.count()).rev() {
-            let follows =
+            let is_same_sender =
                 queue.get(index).is_some_and(|it| it.sender == Some(sender) && !it.is_step());
-            if follows && let Some(waiting) = queue.remove(index) {
-                cx.refuse(waiting.asked.op, Refusal::Stopped);
+            if is_same_sender && let Some(waiting) = queue.remove(index) {
+                cx.refuse(waiting.operation.op, Refusal::Stopped);
             }
         }
     }
 
     /// Refuses an operation whose key stays locked. Its router will try it again.
-    fn refuse_locked(&mut self, asked: &ClientOperation, refusal: Refusal, cx: &mut Context<'_>) {
-        self.divert(asked);
-        cx.refuse(asked.op, refusal);
+    fn refuse_locked(
+        &mut self,
+        operation: &ClientOperation,
+        refusal: Refusal,
+        cx: &mut Context<'_>,
+    ) {
+        self.divert(operation);
+        cx.refuse(operation.op, refusal);
     }
 
     /// Returns how long an operation may wait.
@@ -155,12 +172,14 @@ impl Server {
         }
     }
 
-    /// Begins the waiting writes that have credit now, and refuses those that have waited too long.
+    /// Begins the waiting operations that can go on now. Refuses those that have waited too long,
+    /// or whose key will stay locked.
     pub(crate) fn admit_waiting(&mut self, cx: &mut Context<'_>) {
         if self.requests.credit_queue.count() == 0 {
             return;
         }
-        // Otherwise writes would take all credit, and no copy would ever be finished.
+        // Transfers to learners go first. Otherwise writes would take all credit, and no transfer
+        // would ever finish.
         self.request_pages(cx);
         let mut index = 0;
         while index < PASSED_COUNT_MAX
@@ -169,7 +188,8 @@ impl Server {
             let may_run_long = waiting.may_run_long;
             let is_late = cx.now.since(waiting.since) >= self.wait_max(waiting);
             // An earlier write of the slot may be waiting for leases.
-            let is_next = !self.requests.deferred_writes.unleased.contains(&waiting.slot);
+            let is_next =
+                !self.requests.deferred_writes.slots_awaiting_leases.contains(&waiting.slot);
             let awaits_turn = may_run_long && self.requests.wants_turn && !self.requests.has_turn;
             let is_ready = is_next && !awaits_turn && self.may_begin(waiting, index, cx);
             let key = match waiting.awaited.clone() {
@@ -177,10 +197,14 @@ impl Server {
                 None => KeyState::Free,
             };
             let begins = is_ready && key == KeyState::Free && (!may_run_long || self.take_turn(cx));
+
+            // Pass over an operation that must go on waiting.
             if !begins && !is_late && !matches!(key, KeyState::StaysLocked(_)) {
                 index += 1;
                 continue;
             }
+
+            // Any other begins now, or is refused.
             let Some(waiting) = self.requests.credit_queue.remove(index) else { return };
             if begins {
                 let waits_again = self.begin_admitted(waiting, index, cx);
@@ -188,11 +212,11 @@ impl Server {
                     index += 1;
                 }
             } else if key == KeyState::Free {
-                cx.refuse(waiting.asked.op, Refusal::Busy);
+                cx.refuse(waiting.operation.op, Refusal::Busy);
             } else if let KeyState::StaysLocked(refusal) = key {
-                self.refuse_locked(&waiting.asked, refusal, cx);
+                self.refuse_locked(&waiting.operation, refusal, cx);
             } else {
-                self.refuse_locked(&waiting.asked, Refusal::Locked, cx);
+                self.refuse_locked(&waiting.operation, Refusal::Locked, cx);
             }
         }
     }
@@ -205,10 +229,11 @@ impl Server {
         let has_credit = match self.credit(write.slot) {
             Credit::Any => true,
             Credit::Small if self.is_small_write(write, cx) => true,
-            // One that will be refused need not wait for that.
+            // A write that will be refused anyway need not wait for credit.
             Credit::Small | Credit::None => self.may_write(write.slot).is_err(),
         };
-        // A standalone server's writes have no client id, and its scripts may use any slots.
+        // A standalone server's writes have no client id, and its scripts may use any slots. So
+        // there a write also stays behind all earlier operations of its connection.
         let is_behind = self.config.is_standalone
             && self.requests.credit_queue.has_same_sender(write, before_count)
             || self.requests.credit_queue.precedes(write, before_count);
@@ -216,8 +241,8 @@ impl Server {
             && !flow_control::must_stay_behind(is_behind && !write.is_step())
     }
 
-    /// Uses this step's turn for a script. If it has none, asks the host for another step and
-    /// returns `false`.
+    /// Uses this step's turn for a script. If the step has no turn left, asks the host for another
+    /// step and returns `false`.
     fn take_turn(&mut self, cx: &mut Context<'_>) -> bool {
         if flow_control::may_run_script(self.requests.has_turn) {
             self.requests.end_turn();
@@ -230,46 +255,50 @@ impl Server {
         false
     }
 
-    /// Returns whether a write will be small. An update may write the key's whole value again.
+    /// Returns whether a write fits the credit for small writes. An update may rewrite the key's
+    /// whole value, so the stored length is added to its own.
     fn is_small_write(&self, write: &Waiting, cx: &Context<'_>) -> bool {
-        let Waiting { slot, asked, .. } = write;
-        let is_update = matches!(asked.ask, Ask::Update { .. });
-        let stored_len = if is_update { self.stored_len(*slot, &asked.key, cx.storage) } else { 0 };
-        is_small(asked.byte_len() + stored_len, self.config.window_len_min)
+        let Waiting { slot, operation, .. } = write;
+        let is_update = matches!(operation.ask, Ask::Update { .. });
+        let stored_len =
+            if is_update { self.stored_len(*slot, &operation.key, cx.storage) } else { 0 };
+        is_small(operation.byte_len() + stored_len, self.config.window_len_min)
     }
 
     /// Returns the bytes of a key's newest record, which may be pending.
     pub(crate) fn stored_len(&self, slot: SlotId, key: &[u8], storage: &dyn Storage) -> usize {
-        let pending = self.replica(slot).and_then(|replica| replica.pending.newest(key));
+        let pending = self.local_slot(slot).and_then(|local| local.pending.newest(key));
         pending.map_or_else(|| storage.record_len(slot, key), |item| item.info.record_len)
     }
 
-    /// Returns the least credit among the followers of a slot.
+    /// Returns the least credit among the secondaries of a slot.
     fn credit(&self, slot: SlotId) -> Credit {
-        let followers = self.primary(slot).into_iter().flat_map(|primary| primary.followers.iter());
-        let credits = followers.map(|(id, follower)| self.credit_of_follower(*id, follower));
+        let secondaries =
+            self.primary(slot).into_iter().flat_map(|primary| primary.secondaries.iter());
+        let credits = secondaries.map(|(id, secondary)| self.credit_of_secondary(*id, secondary));
         credits.min().unwrap_or(Credit::Any)
     }
 
-    fn credit_of_follower(&self, id: ServerId, follower: &Follower) -> Credit {
+    fn credit_of_secondary(&self, id: ServerId, secondary: &Secondary) -> Credit {
         let peer = self.peers.get(&id);
         let is_well = peer.is_some_and(|peer| peer.health.keeps_up());
-        if !flow_control::waits_for(follower.counts(), is_well) {
+        if !flow_control::waits_for(secondary.counts(), is_well) {
             return Credit::Any;
         }
         let credit = peer.map_or(Credit::Any, |peer| peer.sessions.credit(&self.config));
-        // One that is not live yet will be sent all pending records in one piece.
-        let is_expected = follower.counts() || !follower.is_away();
-        if is_expected && !follower.is_live() { credit.min(Credit::Small) } else { credit }
+        // A secondary that is not live yet will be sent all pending records in one piece.
+        let is_expected = secondary.counts() || !secondary.is_away();
+        if is_expected && !secondary.is_live() { credit.min(Credit::Small) } else { credit }
     }
 
-    /// Says which connection has sent the operations of the next steps. On a standalone server they
-    /// then pass those of other connections that wait for a lock. Without this, they pass none.
+    /// Sets the connection from which the operations of the next steps come. On a standalone
+    /// server, these may then overtake other connections' operations that wait for a lock. Without
+    /// this call, writes overtake no waiting operation.
     pub fn set_sender(&mut self, sender: u64) {
         self.requests.credit_queue.sender = Some(sender);
     }
 
-    /// Returns how many writes wait for credit.
+    /// Returns how many operations wait for credit, for a turn or for a locked key.
     #[must_use]
     pub fn throttled_count(&self) -> usize {
         self.requests.credit_queue.count()

@@ -1,5 +1,6 @@
-//! Writes that wait for credit, and operations that wait for a locked key, in the order of their
-//! arrival.
+//! Keeps waiting operations in the order of their arrival, and says which of them may not pass each
+//! other. They wait for credit, for a turn or for a locked key. The queue limits their number and
+//! their bytes.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -17,41 +18,42 @@ const LEN_MAX: usize = 512 << 20;
 #[derive(Debug)]
 pub(super) struct Waiting {
     pub(super) slot: SlotId,
-    pub(super) asked: ClientOperation,
+    pub(super) operation: ClientOperation,
     pub(super) since: Time,
-    /// The connection that has sent it, if that is known.
+    /// The connection that has sent the operation, if that is known.
     pub(super) sender: Option<u64>,
-    /// Whether it is a script or a transaction, which may use any keys of its slot.
+    /// Whether the operation may hold the server's lock for long, like a script. It then needs a
+    /// turn, and may use any keys of its slot.
     pub(super) may_run_long: bool,
-    /// The locked key that it has met.
+    /// The locked key that the operation has met.
     pub(super) awaited: Option<Awaited>,
 }
 
-/// The waiting writes.
+/// The operations that wait for credit, for a turn or for a locked key. Most are writes.
 #[derive(Debug, Default)]
 pub(super) struct CreditQueue {
     writes: VecDeque<Waiting>,
     counts: BTreeMap<SlotId, usize>,
     len: usize,
-    /// The connection whose operations arrive now, if the host says.
+    /// The connection whose operations arrive now, if the host has named it.
     pub(super) sender: Option<u64>,
 }
 
 impl Waiting {
-    pub(super) fn new(slot: SlotId, asked: ClientOperation, since: Time) -> Self {
-        let may_run_long = asked.may_run_long();
-        Self { slot, asked, since, sender: None, may_run_long, awaited: None }
+    pub(super) fn new(slot: SlotId, operation: ClientOperation, since: Time) -> Self {
+        let may_run_long = operation.may_run_long();
+        Self { slot, operation, since, sender: None, may_run_long, awaited: None }
     }
 
-    /// Returns whether it is a step of a transaction. Steps and other operations pass each other,
-    /// because a step may end the lock that the others wait for.
+    /// Returns whether the operation is a step of a transaction. Steps and other operations pass
+    /// each other, because a step may end the lock that the others wait for.
     pub(super) fn is_step(&self) -> bool {
-        matches!(self.asked.ask, Ask::Step(_))
+        matches!(self.operation.ask, Ask::Step(_))
     }
 
-    /// Returns whether it may append records, and so needs credit.
+    /// Returns whether the operation may append records, and so needs credit.
     pub(super) fn is_write(&self) -> bool {
-        match &self.asked.ask {
+        match &self.operation.ask {
             Ask::Get => false,
             Ask::Step(step) => step.is_write(),
             Ask::Put { .. } | Ask::TimedPut { .. } | Ask::Delete { .. } | Ask::Update { .. } => {
@@ -60,14 +62,16 @@ impl Waiting {
         }
     }
 
-    /// Returns whether the order of two writes matters: for a key, or for a client's request ids.
+    /// Returns whether this waiting operation must begin before `other`, which came later. That is
+    /// so within a slot if they share a key or a client (whose request numbers must rise), or if
+    /// either may use any key. Nothing stays behind a step of a transaction.
     fn is_related(&self, other: &Self) -> bool {
-        let client = |write: &Self| write.asked.request().map(|request| request.client);
+        let client = |write: &Self| write.operation.request().map(|request| request.client);
         self.slot == other.slot
             && !self.is_step()
             && (self.may_run_long
                 || other.may_run_long
-                || self.asked.key == other.asked.key
+                || self.operation.key == other.operation.key
                 || client(self).is_some() && client(self) == client(other))
     }
 }
@@ -98,11 +102,11 @@ impl CreditQueue {
     /// Adds a write at a position.
     ///
     /// # Errors
-    /// Its operation, if there is no room.
+    /// The write's id, if the queue is full.
     pub(super) fn insert(&mut self, index: usize, write: Waiting) -> Result<(), OpId> {
-        let len = self.len.saturating_add(write.asked.byte_len());
+        let len = self.len.saturating_add(write.operation.byte_len());
         if self.count() >= COUNT_MAX || len > LEN_MAX {
-            return Err(write.asked.op);
+            return Err(write.operation.op);
         }
         self.len = len;
         *self.counts.entry(write.slot).or_default() += 1;
@@ -112,7 +116,7 @@ impl CreditQueue {
 
     pub(super) fn remove(&mut self, index: usize) -> Option<Waiting> {
         let write = self.writes.remove(index)?;
-        self.len -= write.asked.byte_len();
+        self.len -= write.operation.byte_len();
         match self.counts.get_mut(&write.slot) {
             Some(count) if *count > 1 => *count -= 1,
             _ => {
@@ -134,11 +138,7 @@ mod tests {
     fn put(value: &Bytes) -> Waiting {
         let value = Bytes::clone(value);
         let ask = Ask::Put { value, expires_at_ms: None, condition: None, request: None };
-        Waiting::new(
-            SlotId::FIRST,
-            ClientOperation { op: OpId(1), key: Bytes::from([]), ask },
-            Time(0),
-        )
+        Waiting::new(SlotId::FIRST, ClientOperation::new(OpId(1), Bytes::from([]), ask), Time(0))
     }
 
     #[test]

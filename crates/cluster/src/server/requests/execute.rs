@@ -1,5 +1,5 @@
-//! Executes updates: commands, transactions and scripts. What an update has changed decides how it
-//! is committed.
+//! Executes updates: commands, transactions and scripts. An update's changes are known only after
+//! it has run, and they decide how it is committed.
 //!
 //! | it changes | no other server has the slot | the slot has replicas |
 //! |---|---|---|
@@ -7,9 +7,9 @@
 //! | one key | one record, committed when written | one record, replicated |
 //! | several keys | one atomic batch, committed when written | one atomic batch, replicated (R25) |
 //!
-//! Only a standalone server lets an update use keys of other slots. In a cluster it is refused, as
-//! is one that takes too long, and its router then runs it as a transaction. An update that meets a
-//! locked key waits, and runs again.
+//! Only a standalone server lets an update use keys of other slots. In a cluster such an update is
+//! refused, as is one that takes too long, and its router then runs it as a transaction. An update
+//! that meets a locked key waits, and runs again.
 
 use budget::Exit;
 
@@ -34,19 +34,20 @@ use crate::write::Write;
 #[derive(Default)]
 struct RequestRecords {
     entry: Option<Request>,
-    /// The record of the reply, unless the entry tells it.
+    /// The record that keeps the reply, if one is written. A small number fits into `entry`
+    /// instead.
     reply: Option<Edit>,
 }
 
 impl Server {
-    /// Returns how many short writes have left for this reason.
+    /// Returns how many short writes have had this exit, and so must run in another way.
     #[doc(hidden)]
     #[must_use]
     pub fn exit_count(&self, why: Exit) -> u64 {
         self.requests.exit_counts.get(&why).copied().unwrap_or(0)
     }
 
-    /// Counts a short write that has left, and returns the refusal that tells its router.
+    /// Counts the exit of a short write, and returns the refusal that reports it to the router.
     pub(crate) fn count_exit(&mut self, why: Exit) -> Refusal {
         *self.requests.exit_counts.entry(why).or_default() += 1;
         if self.config.tells_exits { Refusal::Left(why) } else { Refusal::NeedsLocks }
@@ -61,7 +62,9 @@ impl Server {
     }
 
     /// Executes an update if this also commits it, as [`write_alone`](Self::write_alone) does with
-    /// a write. The host gives it no more scripts in a row than its leases can wait for.
+    /// a write. `None`: nothing was written, and the update must take the replicated path. This
+    /// method takes no turn, so the host must limit the scripts that it runs in a row, or leases
+    /// would expire.
     pub fn update_alone(
         &mut self,
         slot: SlotId,
@@ -75,12 +78,16 @@ impl Server {
         if needs_id {
             return None;
         }
-        self.replica_alone(slot, request.map(RequestId::from), storage)?;
+        self.unreplicated_slot(slot, request.map(RequestId::from), storage)?;
+
+        // Run the update. Whatever needs the replicated path returns `None` before anything is
+        // written.
         let ran = match self.run_update(slot, key, compute, storage) {
             Ok(ran) if ran.locked.is_some() => return None,
             // A command for one string writes an atomic batch too, if the string has pages (R91).
             Ok(ran) if request.is_some() && ran.changes.len() > 1 => return None,
-            // Only the replicated path refuses the writes behind it by their request ids (R46).
+            // The update will be tried again, so the client's later writes must be refused too
+            // (R46). Only the replicated path does that, by their request ids.
             Err(Refusal::NeedsLocks | Refusal::Left(_) | Refusal::Stopped) if request.is_some() => {
                 return None;
             }
@@ -93,11 +100,17 @@ impl Server {
         {
             return Some(Reply::Refused(refusal));
         }
+
+        // Write the changes, which commits them.
         match &ran.changes[..] {
             [] => {}
             [one] if one.slot == slot => {
                 let write = Write { request, ..one.as_write(key) };
-                self.replica_mut(slot)?.commit_write(&write, outcome_of(&ran.changes), storage)?;
+                self.local_slot_mut(slot)?.commit_write(
+                    &write,
+                    outcome_of(&ran.changes),
+                    storage,
+                )?;
             }
             several => {
                 let mut writes = PerChange::new();
@@ -105,7 +118,8 @@ impl Server {
                 match self.commit_alone(self.ticked_at.unwrap_or_default(), &writes, storage)? {
                     Ok(()) => {}
                     Err(Refused::Full) => return Some(Reply::Refused(Refusal::Full)),
-                    // Some of it may be in the log, and count after a restart (R11).
+                    // Some of the changes may be in the log, and take effect after a restart. So
+                    // the update must not be reported as refused (R11).
                     Err(Refused::Failed) => return Some(Reply::Unknown),
                 }
             }
@@ -116,59 +130,77 @@ impl Server {
         Some(Reply::Updated { reply: ran.reply.into(), has_written: !ran.changes.is_empty() })
     }
 
-    /// Executes an update, and appends its changes in the same step. `writable` says whether the
-    /// slot takes any.
+    /// Executes an update, and appends its changes in the same step. `writable` is the refusal, if
+    /// any, that applies should the update need a record.
     pub(super) fn update(
         &mut self,
         slot: SlotId,
-        asked: ClientOperation,
+        operation: ClientOperation,
         compute: &dyn Compute,
         writable: Result<(), Refusal>,
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
-        // A second try that changes nothing leaves a fence, or the first could still arrive and
+        // A retry that changes nothing still appends a *fence*: a record after which all tries with
+        // its request number are too old to run. Otherwise the first try could arrive later and
         // change something (R24).
         let fenced =
-            if old_messages::must_fence(compute.is_retry()) { asked.request() } else { None };
-        let ran = match self.run_update(slot, &asked.key, compute, cx.storage) {
+            if old_messages::must_fence(compute.is_retry()) { operation.request() } else { None };
+        let ran = match self.run_update(slot, &operation.key, compute, cx.storage) {
             Ok(ran) => ran,
             Err(left) if left.needs_batch() => {
-                // The batch has another number, so an earlier try is fenced off first (R46).
-                self.divert(&asked);
+                // The update will run as a batch with a new request number. An earlier try with the
+                // old number must be fenced off first, or the update could run twice (R46).
+                self.divert(&operation);
                 let fenced = fenced.filter(|_| !mutant!("a retry sent away without a fence"));
                 let Some(request) = fenced else { return Err(left) };
                 writable?;
-                return self.reply_after_fence(slot, request, asked.op, Reply::Refused(left), cx);
+                return self.reply_after_fence(
+                    slot,
+                    request,
+                    operation.op,
+                    Reply::Refused(left),
+                    cx,
+                );
             }
             Err(refusal) => return Err(refusal),
         };
+
+        // An update that has met a locked key runs again later.
         if let Some(awaited) = ran.locked {
-            self.requests.block(asked, awaited);
+            self.requests.block(operation, awaited);
             return Ok(Begun::Waits);
         }
         if !ran.changes.is_empty() {
             writable?;
-            return self.propose_changes(slot, &asked, compute, ran, cx);
+            return self.propose_changes(slot, &operation, compute, ran, cx);
         }
 
+        // The update has changed nothing, so its reply is a kind of read.
         let reply = Reply::Updated { reply: ran.reply.into(), has_written: false };
         let Some(request) = fenced else {
             // A failed disk never commits the record that the reply would wait for.
             if ran.pending.is_some() && self.disk.has_failed() {
                 writable?;
             }
-            return self.report_state_or_wait(slot, asked, ran.pending, reply, cx.now);
+            if let Some(lsn) = ran.pending
+                && ran.needs_commit
+                && !mutant!("a sweep answered early")
+            {
+                self.reply_only_after_commit(slot, lsn, operation.op, reply);
+                return Ok(Begun::Waits);
+            }
+            return self.report_state_or_wait(slot, operation, ran.pending, reply, cx.now);
         };
         writable?;
-        // A report needs the leases (R13). Its fence would bar the next try, so it waits for them
-        // first.
+        // The reply reports what is stored, so it needs the leases (R13). Check them before
+        // appending the fence, which would bar the update from running again after a wait.
         if self.may_read(slot, cx.now).is_err() {
-            return self.report_state_or_wait(slot, asked, None, reply, cx.now);
+            return self.report_state_or_wait(slot, operation, None, reply, cx.now);
         }
-        self.reply_after_fence(slot, request, asked.op, reply, cx)
+        self.reply_after_fence(slot, request, operation.op, reply, cx)
     }
 
-    /// Appends a record that bars all tries of a request, and replies when it is committed.
+    /// Appends the fence that bars all tries of a request, and replies when the fence is committed.
     fn reply_after_fence(
         &mut self,
         slot: SlotId,
@@ -186,27 +218,30 @@ impl Server {
     fn propose_changes(
         &mut self,
         slot: SlotId,
-        asked: &ClientOperation,
+        operation: &ClientOperation,
         compute: &dyn Compute,
         ran: RunResult,
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
-        // Only the direct path can change keys of several slots.
+        // Only the short path (`unreplicated`) can change keys of several slots.
         if ran.changes.iter().any(|change| change.slot != slot) {
             return Err(Refusal::Stopped);
         }
-        self.claim_for_update(slot, &asked.key, asked.request(), &ran, cx.storage)?;
-        let records = self.request_records(slot, asked, compute, &ran, cx.storage);
-        let lsn = self.propose_batch(slot, proposals_of(&asked.key, ran.changes, records), cx)?;
+        self.claim_for_update(slot, &operation.key, operation.request(), &ran, cx.storage)?;
+        let records = self.request_records(slot, operation, compute, &ran, cx.storage);
+        let lsn =
+            self.propose_batch(slot, proposals_of(&operation.key, ran.changes, records), cx)?;
+        self.relax(slot, lsn, operation.durability);
         for (slot, events) in ran.events {
             self.events.hold(slot, lsn, events);
         }
         let reply = Reply::Updated { reply: ran.reply.into(), has_written: true };
-        self.reply_after_commit(slot, lsn, asked.op, reply);
+        self.reply_after_commit(slot, lsn, operation.op, reply);
         Ok(Begun::Waits)
     }
 
-    /// Checks that the slot's disks take an update's changes (R65).
+    /// Claims space for an update's changes and reply on the slot's full disks, if any (R65). An
+    /// update that only deletes needs no claim.
     fn claim_for_update(
         &mut self,
         slot: SlotId,
@@ -226,17 +261,18 @@ impl Server {
         claimed
     }
 
-    /// Returns an update's request entry, and the record of its reply if that needs one (R47). The
-    /// record is left out where it could make the update fail.
+    /// Returns an update's request entry, and the record that keeps its reply for a repetition
+    /// (R47). The record is left out if the reply fits into the entry or need not be kept, and
+    /// where it could make the update fail: if it is too long, or a full disk has no space for it.
     fn request_records(
         &mut self,
         slot: SlotId,
-        asked: &ClientOperation,
+        operation: &ClientOperation,
         compute: &dyn Compute,
         ran: &RunResult,
         storage: &dyn Storage,
     ) -> RequestRecords {
-        let Some(request) = asked.request() else { return RequestRecords::default() };
+        let Some(request) = operation.request() else { return RequestRecords::default() };
         let entry = request.entry(outcome_of(&ran.changes));
         let mut records = RequestRecords { entry: Some(entry), reply: None };
         if !self.map.has_transactions() || mutant!("a reply that is not recorded") {
@@ -248,8 +284,8 @@ impl Server {
         {
             records.entry = Some(packed);
         } else if ran.reply.len() <= REPLY_LEN_MAX
-            && ran.reply.len() + ran.changes_len(&asked.key) <= CHANGES_LEN_MAX
-            // Beside a put, its space is claimed already.
+            && ran.reply.len() + ran.changes_len(&operation.key) <= CHANGES_LEN_MAX
+            // If the update has a put, the reply's space was claimed with the changes.
             && (ran.has_put() || self.claim_spare_space(slot, Edit::HEAD_LEN + ran.reply.len(), storage))
         {
             records.reply = Some(ledger::reply_record(request, &ran.reply, until_ms));

@@ -1,17 +1,24 @@
-//! Decides which changes a slot takes while the disk of a member is full (R8, R65). A member
-//! whose memory is full counts as one with a full disk (R78).
+//! Lets clients empty their queues and delete keys while a member's disk is full, and refuses what
+//! would fill it further (R8, R65). A member whose memory is full counts as one with a full disk
+//! (R78).
+//!
+//! A *drain* is a write that may still use a full disk's reserve, such as a pop. Drains may use
+//! only a part of that reserve, the disk's *share for drains*.
 //!
 //! | the changes | are |
 //! |---|---|
-//! | only deletes | taken, and never come here |
-//! | marked as [draining](Purpose::Drain), or no longer than what they replace | taken if they fit into each full disk's share for drains |
+//! | only deletes, without a vote or a commit record | accepted, and never come here |
+//! | marked as [draining](Purpose::Drain), or no longer than what they replace | accepted if they fit into each full disk's share for drains |
 //! | any others, while eviction can make space | tried again during the first 10 s of a full disk (R93) |
 //! | any others | refused |
 //!
-//! When a share is used up, merges usually win it back in a moment. So the refusal is at first one
-//! that routers try again, which slows workers down to the pace of merges.
+//! A plain put is never a drain, even if it replaces a longer value (`writes`).
 //!
-//! Each beacon of a full server tells a primary how much it may send until the next one.
+//! When a share is used up, merges usually free it again in a moment. So the refusal is at first
+//! one that routers retry, which slows the clients down to the pace of merges.
+//!
+//! Each lease renewal of a full server tells a primary how many bytes of drains it may send until
+//! the next renewal.
 
 use std::time::Duration;
 
@@ -30,16 +37,18 @@ const PACED_MAX: Duration = Duration::from_secs(10);
 /// A shortage is forgotten when no drain has met it for this long.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
 
-/// More changes count as growth, because comparing them would hold the server's lock for long.
+/// A write with more changes than this counts as growth, because comparing them would hold the
+/// server's lock for long.
 const COMPARED_COUNT_MAX: usize = 1024;
 
-/// A record that is this much longer than its successor is not read for its exact length.
+/// A stored record that is this much longer than its replacement is not read for its exact length.
 const CLEARLY_LONGER_LEN: usize = 4096;
 
-/// A share is divided among so many primaries at most. More rarely drain at full speed together.
+/// A disk's share for drains is divided among at most this many primaries. It is rare that more
+/// drain at once.
 const SHARING_COUNT_MAX: usize = 4;
 
-/// The time in which no drain of a slot has fitted.
+/// A period in which no drain of a slot has fitted into the share: its first and last refusal.
 #[derive(Debug)]
 pub(super) struct Shortage {
     since: Time,
@@ -68,7 +77,7 @@ impl<'a> ChangeSize<'a> {
 impl Server {
     /// Returns whether the disk of a server that holds the slot is full.
     pub(crate) fn has_full_disk(&self, slot: SlotId, storage: &dyn Storage) -> bool {
-        storage.is_full() || self.full_followers(slot).next().is_some()
+        storage.is_full() || self.full_secondaries(slot).next().is_some()
     }
 
     /// Returns whether a server that shares slots with this one has a full disk.
@@ -78,7 +87,7 @@ impl Server {
         self.peers.values().any(|peer| peer.health.has_full_disk())
     }
 
-    /// Says whether any database has keys that may be evicted (R93).
+    /// Records whether any database has keys that may be evicted (R93).
     #[doc(hidden)]
     pub fn note_evictable(&mut self, can_evict: bool) {
         self.requests.can_evict = can_evict;
@@ -95,23 +104,27 @@ impl Server {
 
     /// Returns the refusal of changes that would add data to a full disk.
     ///
-    /// Rounds of eviction hold writes to caches up before a disk is full. But a server that catches
-    /// up can fill its disk between two rounds, and eviction then frees it for every database. The
-    /// time is not counted by slot, or a client would wait anew for each of thousands.
+    /// Eviction normally delays writes to caches before a disk is full. But a server that catches
+    /// up can fill its disk between two rounds of eviction, and the next round then frees space for
+    /// every database. So while there are keys to evict, the refusal is at first one that routers
+    /// retry. That period is shared by all slots, or a client would wait again for each of
+    /// thousands.
     pub(crate) fn refusal_of_growth(&self) -> Refusal {
         let now = self.ticked_at.unwrap_or_default();
         let is_recent = self.requests.full_since.is_none_or(|since| now.since(since) < PACED_MAX);
         if self.requests.can_evict && is_recent { Refusal::Occupied } else { Refusal::Full }
     }
 
-    fn full_followers(&self, slot: SlotId) -> impl Iterator<Item = ServerId> {
-        let followers = self.primary(slot).into_iter().flat_map(|primary| primary.followers.keys());
-        followers
+    fn full_secondaries(&self, slot: SlotId) -> impl Iterator<Item = ServerId> {
+        let secondaries =
+            self.primary(slot).into_iter().flat_map(|primary| primary.secondaries.keys());
+        secondaries
             .filter(|id| self.peers.get(id).is_some_and(|peer| peer.health.has_full_disk()))
             .copied()
     }
 
-    /// Checks that the slot's disks take these changes, and `extra_len` bytes of other records.
+    /// Claims space for these changes, and for `extra_len` bytes of other records, on those of the
+    /// slot's disks that are full.
     ///
     /// # Errors
     /// `Occupied` if merges or eviction may soon make space for them, and otherwise `Full`.
@@ -138,7 +151,7 @@ impl Server {
         Ok(())
     }
 
-    /// Returns whether the slot's disks take a record that could also be left out.
+    /// Claims space for an optional record. Returns whether it fits on the slot's disks.
     pub(super) fn claim_spare_space(
         &mut self,
         slot: SlotId,
@@ -155,13 +168,14 @@ impl Server {
         fits
     }
 
-    /// Returns the least that a disk of the slot has left for drains; `None` if one takes none.
+    /// Returns the fewest bytes that a full disk of the slot has left for drains; `None` if one of
+    /// them accepts no drains.
     fn drain_len(&self, slot: SlotId, storage: &dyn Storage) -> Option<u64> {
         let mut len = if storage.is_full() { self.own_drain_len(storage)? } else { u64::MAX };
         if mutant!("a drain ignores the disks of replicas") {
             return Some(len);
         }
-        for id in self.full_followers(slot) {
+        for id in self.full_secondaries(slot) {
             len = len.min(self.peers.get(&id)?.health.drain_len()?);
         }
         Some(len)
@@ -181,7 +195,7 @@ impl Server {
     }
 
     fn charge_drain(&mut self, slot: SlotId, len: u64) {
-        for id in self.full_followers(slot).collect::<Vec<_>>() {
+        for id in self.full_secondaries(slot).collect::<Vec<_>>() {
             if let Some(peer) = self.peers.get_mut(&id) {
                 peer.health.charge_drain(len);
             }
@@ -227,10 +241,12 @@ impl Server {
         new_len > old_len
     }
 
-    /// Returns the bytes of the value that a change replaces, or somewhat fewer of a much longer one.
+    /// Returns the length of the live value that a change replaces; `None` if there is none, or it
+    /// cannot be read. A value that is much longer than the change is not read, and gets a low
+    /// estimate.
     fn replaced_len(&self, change: ChangeSize<'_>, storage: &mut dyn Storage) -> Option<usize> {
         let ChangeSize { slot, key, .. } = change;
-        if !self.replica(slot)?.newest(key, storage)?.is_live {
+        if !self.local_slot(slot)?.newest(key, storage)?.is_live {
             return None;
         }
         let stored_len = self.stored_len(slot, key, storage);

@@ -1,18 +1,19 @@
-//! Decides which reads wait because their slot cannot be read for a moment.
+//! Spares clients a refusal when their slot cannot be read for only a moment. This file decides
+//! which reads wait instead.
 //!
 //! ```text
 //!  a read arrives ─▶ may it be served now? ─yes─▶ read the value, then check again
 //!                      │ no                ▲
-//!                      ▼                   │ a beacon, a message about the slot, a map, a tick
+//!                      ▼                   │ a lease renewal, a message about the slot, a map, a tick
 //!           will it probably be soon? ─yes─▶ wait
 //!                      │ no, or 150 ms have passed
 //!                      ▼
 //!                   refuse: another member can answer
 //! ```
 //!
-//! When a slot's members change, its leases begin anew, and a server that was paused has none.
-//! Beacons bring new leases within milliseconds. A read that has waited is checked against the
-//! leases at the time when it is served, like any other read (R13).
+//! When a slot's members change, its old leases are no longer valid, and a server that was paused
+//! has none. Lease renewals bring new leases within milliseconds. A read that has waited is checked
+//! against the leases at the time when it is served, like any other read (R13).
 //!
 //! | the slot cannot be read because | does the read wait? |
 //! |---|---|
@@ -20,7 +21,7 @@
 //! | a peer's lease is missing, and the peer was heard within `--silence-ms` | yes |
 //! | a peer's lease is missing, and the peer has been silent for longer | no: it is probably dead |
 //! | this is a replica, and the key has a record that is not committed yet (R14) | no: the primary can answer at once |
-//! | this copy is about to be given up | no |
+//! | this server has asked to drop its damaged copy, or its disk has failed | no |
 //!
 //! A waiting read blocks its whole connection. So after a slot's reads have waited in vain for
 //! [`DEFER_MAX`], they are refused at once, until no client has read the slot for that long.
@@ -46,24 +47,24 @@ impl Server {
 
     /// Returns whether the slot can probably be read within milliseconds.
     fn expects_reads(&self, slot: SlotId, key: &Bytes, now: Time) -> bool {
-        let Some(replica) = self.replica(slot) else { return false };
+        let Some(local) = self.local_slot(slot) else { return false };
         if self.disk.has_failed() || self.membership.is_resigning(slot) {
             return false;
         }
-        match replica.role() {
+        match local.role() {
             // A server that has just started gets its incarnation within milliseconds.
             RoleState::None => {
                 !self.membership.is_registered() && self.map.slot(slot).is_member(self.me())
             }
             RoleState::Primary(primary) => match primary.phase() {
                 Phase::HandingOver { since, .. } => now.since(since) < DEFER_MAX,
-                Phase::Reconciling => now.since(replica.listed_at()) < DEFER_MAX,
+                Phase::Reconciling => now.since(local.listed_at()) < DEFER_MAX,
                 Phase::Serving => self.expects_leases(slot, primary, now),
             },
-            RoleState::Follower(role) => {
-                let may_have = !role.is_learner && !role.has_stopped;
-                let is_heard = || self.is_heard(role.primary, replica.listed_at(), now);
-                may_have && !replica.pending.is_dirty(key) && is_heard()
+            RoleState::Secondary(role) => {
+                let may_have = !role.is_learner && !role.has_stopped_reads;
+                let is_heard = || self.is_heard(role.primary, local.listed_at(), now);
+                may_have && !local.pending.is_dirty(key) && is_heard()
             }
         }
     }
@@ -73,9 +74,9 @@ impl Server {
         let joiner = primary.moves.joiner();
         let counts = |id: &ServerId, is_learner: bool| !is_learner || joiner == Some(*id);
         let mut counted =
-            primary.followers.iter().filter(|(id, follower)| counts(id, follower.is_learner()));
-        counted.all(|(id, follower)| {
-            self.has_lease(slot, *id, now) || self.is_heard(*id, follower.listed_at(), now)
+            primary.secondaries.iter().filter(|(id, secondary)| counts(id, secondary.is_learner()));
+        counted.all(|(id, secondary)| {
+            self.has_lease(slot, *id, now) || self.is_heard(*id, secondary.listed_at(), now)
         })
     }
 
@@ -83,14 +84,14 @@ impl Server {
     pub(super) fn start_delayed_read(
         &mut self,
         slot: SlotId,
-        asked: ClientOperation,
+        operation: ClientOperation,
         cx: &mut Context<'_>,
     ) {
         if mutant!("a read that waited served without a look at the leases") {
-            let record = cx.storage.read(slot, &asked.key);
+            let record = cx.storage.read(slot, &operation.key);
             let value = record.and_then(|record| Some((record.value?, record.lsn)));
-            return cx.reply(asked.op, Reply::Value(value));
+            return cx.reply(operation.op, Reply::Value(value));
         }
-        self.admit(Waiting::new(slot, asked, cx.now), QueueAt::Back, cx);
+        self.admit(Waiting::new(slot, operation, cx.now), QueueAt::Back, cx);
     }
 }

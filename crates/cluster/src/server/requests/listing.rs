@@ -1,17 +1,19 @@
-//! Decides when the host may list or count the keys of a slot (R77).
+//! Makes sure that a list or a count of a slot's keys misses no acknowledged write (R77). The host
+//! sees only *published* records: those that are committed and visible to readers. So this file
+//! decides when the host may begin.
 //!
 //! ```text
 //! mark ─▶ state: Waits … Ready ─▶ the host lists the published keys ─▶ state: still Ready?
 //! ```
 //!
-//! The published records lack acknowledged changes while a new primary reconciles (R18), and while
-//! a vote is open (R42). They also lack a key whose value has expired while its renewal is pending
-//! (R76). The list goes by the time of the mark, because no later write renews what had expired by
-//! then.
+//! The published records lack acknowledged changes while a new primary reconciles (R18), while a
+//! vote is open (R42), and while a relaxed write is answered but not committed (R141). They also
+//! lack a key whose value has expired while a write that renews it is pending (R76). The list
+//! judges expiry by the time of the mark, because no later write renews what had expired by then.
 
 use super::misses::has_just_expired;
 use crate::rules::expiry;
-use crate::server::replication::{Replica, RoleNumber};
+use crate::server::replication::{LocalSlot, RoleNumber};
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
 use crate::types::{Lsn, SlotId, Time};
@@ -27,16 +29,19 @@ pub struct ListMark {
     role_number: RoleNumber,
     /// The last pending record that may renew an expired value.
     renewal: Option<Lsn>,
+    /// The last record that may have been answered before its commit.
+    reply_point: Lsn,
 }
 
 /// Whether a slot's published keys may be listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListState {
-    /// They are complete.
+    /// The published keys are complete.
     Ready,
-    /// They will soon be.
+    /// The published keys will soon be complete.
     Waits,
-    /// They will not be. The caller may try again with a new mark, or at the next primary.
+    /// The published keys will not be complete soon. The caller may try again with a new mark, or
+    /// at the next primary.
     Refused,
 }
 
@@ -44,35 +49,40 @@ impl Server {
     /// Begins a list of a slot's keys, if this server is its primary and may read it.
     #[must_use]
     pub fn mark_list(&self, now: Time, slot: SlotId, storage: &dyn Storage) -> Option<ListMark> {
-        let replica = self.listable(slot, now)?;
+        let local = self.listable(slot, now)?;
         let now_ms = storage.now_ms();
-        let mut pending = replica.pending.iter().rev().map(|item| &item.info);
+        let mut pending = local.pending.iter().rev().map(|item| &item.info);
         let has_expired_record =
             pending.clone().any(|info| expiry::has_expired(info.expires_at_ms, now_ms));
         let renewal = if has_expired_record {
-            // It may be published during the list, before the record that renews it.
+            // The expired record may be published during the list, before the record that renews
+            // it.
             pending.next()
         } else {
             pending.find(|info| info.is_live && has_just_expired(slot, &info.key, storage))
         };
         let renewal = renewal.map(|info| info.lsn);
-        Some(ListMark { slot, now_ms, at: now, role_number: replica.role_number(), renewal })
+        let role_number = local.role_number();
+        let reply_point = local.reply_point();
+        Some(ListMark { slot, now_ms, at: now, role_number, renewal, reply_point })
     }
 
     /// Returns whether the keys may be listed. Ask again after listing them, like after any read.
     #[must_use]
     pub fn list_state(&self, now: Time, mark: &ListMark) -> ListState {
-        let Some(replica) = self.listable(mark.slot, now) else { return ListState::Refused };
-        if replica.role_number() != mark.role_number
+        let Some(local) = self.listable(mark.slot, now) else { return ListState::Refused };
+        if local.role_number() != mark.role_number
             && !mutant!("keys listed across a change of the role")
         {
             return ListState::Refused;
         }
         let vote = self.votes_from_before(mark.slot, mark.at).min();
-        let is_renewing = mark.renewal > Some(replica.commit_point());
+        let is_renewing = mark.renewal > Some(local.commit_point());
+        let lacks_answered = mark.reply_point > local.commit_point();
         let waits_since = match vote {
             Some(heard_at) if !mutant!("keys listed over a vote") => heard_at,
             _ if is_renewing && !mutant!("keys listed before a pending renewal") => mark.at,
+            _ if lacks_answered && !mutant!("a count that ignores the reply point") => mark.at,
             _ => return ListState::Ready,
         };
         if now.since(waits_since) < self.stuck_after() {
@@ -82,14 +92,14 @@ impl Server {
         }
     }
 
-    /// Returns a slot's replica if this server is its primary, and may read it. A standalone server
-    /// has the only copy, so it always may.
-    fn listable(&self, slot: SlotId, now: Time) -> Option<&Replica> {
-        let replica = self.replica(slot)?;
+    /// Returns a slot's state if this server is its primary, and may read the slot. A standalone
+    /// server has the only copy, so it always may.
+    fn listable(&self, slot: SlotId, now: Time) -> Option<&LocalSlot> {
+        let local = self.local_slot(slot)?;
         let may_read = self.may_read(slot, now).is_ok() && !self.has_stopped()
             || mutant!("keys listed before the slot is served");
-        if self.config.is_standalone || replica.primary().is_some() && may_read {
-            Some(replica)
+        if self.config.is_standalone || local.primary().is_some() && may_read {
+            Some(local)
         } else {
             None
         }

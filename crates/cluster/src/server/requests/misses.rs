@@ -1,19 +1,20 @@
-//! Ends gets that have found no value. It may have expired while its renewal is under way (R76).
+//! Answers gets that have found no value. The value may have expired just while a write that
+//! extends it was in flight, and a client must not see a key vanish and come back (R76).
 //!
 //! | the key's published record is | the get |
 //! |---|---|
 //! | none, a tombstone, or a value that expired long ago | finds nothing |
-//! | a live value, published since the host has read | finds that |
+//! | a live value, published after the host's read | finds that value |
 //! | a value that has just expired, at a replica | is refused: the renewal may not have arrived |
 //! | the same at the primary, and a vote writes the key | waits for the vote, and begins again |
-//! | the same, and the key has a pending record | finds that record, once it is committed |
-//! | the same, and nothing is under way | finds nothing: later writes see the expiry too |
+//! | the same, and the key has a pending record | finds that record's value, once it is committed |
+//! | the same, and no write is in flight | finds nothing: later writes see the expiry too |
 
 use super::operation::ClientOperation;
 use crate::event::{Ask, ReadTicket, Refusal, Reply};
 use crate::rules::expiry;
 use crate::server::server_machine::{Context, Server};
-use crate::server::txn::Intent;
+use crate::server::txn::{Awaited, Intent};
 use crate::storage::Storage;
 use crate::types::{Bytes, Lsn, Record, SlotId};
 
@@ -28,7 +29,8 @@ fn value_of(record: Record) -> Option<(Bytes, Lsn)> {
 }
 
 impl Server {
-    /// Replies to a get for which the host has found no value. The slot may be read.
+    /// Replies to a get for which the host has found no value. The caller has checked that the slot
+    /// may be read.
     pub(super) fn finish_miss(&mut self, ticket: ReadTicket, cx: &mut Context<'_>) {
         let ReadTicket { op, slot, ref key, .. } = ticket;
         let Some(published) = cx.storage.newest(slot, key) else {
@@ -49,26 +51,41 @@ impl Server {
         if self.is_locked(slot, key, Intent::Read)
             && !mutant!("an expiry told before a pending vote")
         {
-            return self.take_operation(
-                slot,
-                ClientOperation { op, key: ticket.key, ask: Ask::Get },
-                cx,
-            );
+            return self.take_operation(slot, ClientOperation::new(op, ticket.key, Ask::Get), cx);
         }
         self.reply_with_pending_value(ticket, cx);
     }
 
-    /// Replies with a key's pending value when that is committed, or at once that there is none.
+    /// Replies to a get of a key whose pending record may have been acknowledged already, as a
+    /// relaxed write (R141). If the pending value has expired and an open vote writes the key, the
+    /// vote may renew it, so the get waits for the vote (R76).
+    pub(super) fn read_acknowledged_value(&mut self, ticket: ReadTicket, cx: &mut Context<'_>) {
+        let ReadTicket { op, slot, ref key, .. } = ticket;
+        let pending = self.local_slot(slot).and_then(|local| local.pending.newest(key));
+        let deadline = pending.and_then(|item| item.info.expires_at_ms);
+        if expiry::has_expired(deadline, cx.storage.now_ms())
+            && self.is_locked(slot, key, Intent::Read)
+            && !mutant!("an expiry told before a pending vote")
+        {
+            let awaited = Awaited::new(slot, key.clone(), Intent::Read);
+            return self.requests.block(ClientOperation::new(op, ticket.key, Ask::Get), awaited);
+        }
+        self.reply_with_pending_value(ticket, cx);
+    }
+
+    /// Replies with a key's pending value once its record may be reported. If the key has no
+    /// pending record, replies at once that there is no value.
     fn reply_with_pending_value(&mut self, ticket: ReadTicket, cx: &mut Context<'_>) {
         let ReadTicket { op, slot, ref key, .. } = ticket;
-        let replica = self.replica(slot).filter(|replica| replica.primary().is_some());
-        let pending = replica.and_then(|replica| replica.pending.newest(key));
+        let local = self.local_slot(slot).filter(|local| local.primary().is_some());
+        let pending = local.and_then(|local| local.pending.newest(key));
         let Some(item) = pending.filter(|_| !mutant!("an expiry told before a pending renewal"))
         else {
             return cx.reply(op, Reply::Value(None));
         };
         if self.disk.has_failed() {
-            // The record is never committed, and may count after a restart (R11).
+            // A failed disk never commits the record, yet it may take effect after a restart (R11).
+            // So neither the old state nor the new one can be reported.
             return cx.refuse(op, Refusal::Broken);
         }
         let lsn = item.info.lsn;

@@ -1,4 +1,6 @@
-//! Operations of clients, from their arrival until they have a reply or a record.
+//! Takes a client's operation from its arrival until it has a reply or a record. On the way the
+//! operation may have to wait for its slot, for a lock, or for *credit* (free space in the send
+//! windows of the slot's secondaries). It must not overtake a write that it depends on.
 //!
 //! ```text
 //! unreplicated ─▶ defer ─▶ credit ─▶ operation ─▶ reads, writes, execute, or a step in txn/
@@ -10,13 +12,13 @@
 //! | `defer`, `lease_waits`, `wait_queue` | waits until the slot is served again |
 //! | `credit`, `credit_queue` | waits for credit, for a turn or for a locked key |
 //! | `operation` | begins an operation |
-//! | `reads` | gets, and the permits of other threads |
+//! | `reads` | gets, and the *permits* that let other threads read without the server's lock |
 //! | `misses` | gets that find no value, which may be about to be renewed |
 //! | `listing` | when the keys of a slot may be listed or counted |
 //! | `writes` | puts and deletes |
-//! | `execute`, `update_run` | updates: commands, transactions and scripts |
+//! | `execute` | updates: commands, transactions and scripts |
 //! | `repeats`, `packed_reply` | answers a repeated request with its first result |
-//! | `full_disks` | which changes a full disk takes |
+//! | `full_disks` | which changes a full disk accepts |
 //! | `overtaking` | keeps writes behind one that was refused |
 //! | `state` | the queues, and how other folders wake them |
 //!

@@ -1,11 +1,12 @@
-//! A client's operation, and how it begins once nothing holds it back.
+//! A client's operation, and how it begins once nothing holds it back. Reads, writes and steps of
+//! transactions part ways here.
 
 use crate::event::{Ask, OpId, Reply};
 use crate::request_id::RequestId;
 use crate::server::server_machine::{Context, Server};
 use crate::storage::Storage;
 use crate::types::{Bytes, SlotId};
-use crate::write::Write;
+use crate::write::{Durability, Write};
 
 /// A client's operation that has not begun.
 #[derive(Debug)]
@@ -13,20 +14,27 @@ pub(crate) struct ClientOperation {
     pub(crate) op: OpId,
     pub(crate) key: Bytes,
     pub(crate) ask: Ask,
+    pub(crate) durability: Durability,
 }
 
 /// How an operation that was not refused goes on.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Begun {
-    /// It has ended, and this reply must be sent.
+    /// The operation has ended, and this reply must be sent.
     Answered(Reply),
-    /// It waits for a value, a commit, a lock or a lease. Whatever ends the wait sends the reply.
+    /// The operation waits for a value, a commit, a lock or a lease. Whatever ends the wait sends
+    /// the reply.
     Waits,
 }
 
 impl ClientOperation {
-    /// Returns the operation as a write that is executed now, if its effect does not depend on a
-    /// computation.
+    /// Returns an operation whose writes, if it has any, wait for their syncs.
+    pub(crate) fn new(op: OpId, key: Bytes, ask: Ask) -> Self {
+        Self { op, key, ask, durability: Durability::Synced }
+    }
+
+    /// Returns a put or a delete as a write, whose time to live starts now. `None` for any other
+    /// operation.
     pub(super) fn write(&self, storage: &dyn Storage) -> Option<Write<'_>> {
         let key = &*self.key;
         match self.ask {
@@ -56,12 +64,14 @@ impl ClientOperation {
         }
     }
 
-    /// Returns whether it is a script or a transaction, which may use any keys of its slot.
+    /// Returns whether the operation may hold the server's lock for long, as a script, a
+    /// transaction or a command on a collection may. Such an operation needs a turn, and may use
+    /// any keys of its slot.
     pub(super) fn may_run_long(&self) -> bool {
         matches!(&self.ask, Ask::Update { update, .. } if update.0.may_run_long())
     }
 
-    /// Returns the bytes of its key and its value.
+    /// Returns the bytes of the operation's key and value.
     pub(super) fn byte_len(&self) -> usize {
         let value_len = match &self.ask {
             Ask::Put { value, .. } | Ask::TimedPut { value, .. } => value.len(),
@@ -78,21 +88,23 @@ impl Server {
     pub(super) fn start_operation(
         &mut self,
         slot: SlotId,
-        asked: ClientOperation,
+        operation: ClientOperation,
         cx: &mut Context<'_>,
     ) {
-        let op = asked.op;
-        let begun = match asked.ask {
-            Ask::Get => self.begin_read(op, slot, asked.key, cx),
+        let op = operation.op;
+        let begun = match operation.ask {
+            Ask::Get => self.begin_read(op, slot, operation.key, cx),
             Ask::Put { .. } | Ask::TimedPut { .. } | Ask::Delete { .. } | Ask::Update { .. } => {
-                self.begin_write(slot, asked, cx)
+                self.begin_write(slot, operation, cx)
             }
             Ask::Step(step) => self.take_step(slot, op, *step, cx),
         };
+
+        // Count the operation for the load report, unless it was refused.
         if begun.is_ok()
-            && let Some(replica) = self.replica_mut(slot)
+            && let Some(local) = self.local_slot_mut(slot)
         {
-            replica.count_operation();
+            local.count_operation();
             self.membership.note_use(slot);
         }
         match begun {

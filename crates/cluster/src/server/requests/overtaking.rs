@@ -2,6 +2,10 @@
 //!
 //! A router cannot repeat a command once a later write of its key may have been executed. So the
 //! writes behind a refused one are refused too.
+//!
+//! A write that is refused in this way is *diverted*. A router sends a client's writes in *rounds*,
+//! and a request number divided by `REPLY_COUNT` names the round. A diverted write stops only the
+//! later writes of its own round.
 
 use super::operation::ClientOperation;
 use super::wait_queue::DEFER_MAX;
@@ -10,9 +14,9 @@ use crate::server::server_machine::Server;
 use crate::txn::ledger::REPLY_COUNT;
 use crate::types::{SlotId, Time};
 
-/// For how many checks, of ten a second, the writes behind a diverted one are refused. Time would not
-/// do: on a busy machine the step of the diverted script can itself take a second, and the next write
-/// waits for that step.
+/// For how many calls of `forget_old_diversions` the writes behind a diverted one are refused.
+/// There are ten calls a second. A time limit would not do: on a busy computer the step of the
+/// diverted script can itself take a second, and the next write waits for that step.
 const DIVERTED_CHECK_COUNT: u8 = 10;
 
 /// A client's write that was sent back to its router.
@@ -24,11 +28,11 @@ pub(super) struct Diverted {
 
 impl Server {
     /// Records that a write is refused and will be tried again.
-    pub(super) fn divert(&mut self, asked: &ClientOperation) {
-        self.divert_request(asked.request());
+    pub(super) fn divert(&mut self, operation: &ClientOperation) {
+        self.divert_request(operation.request());
     }
 
-    /// Does the same for a write that is no operation yet.
+    /// Records that the write with this request id is refused and will be tried again.
     pub(super) fn divert_request(&mut self, request: Option<RequestId>) {
         if let Some(RequestId { client, number }) = request {
             let diverted = Diverted { number, checks_left: DIVERTED_CHECK_COUNT };
@@ -60,8 +64,9 @@ impl Server {
         self.requests.updates_refused_at.insert(slot, now);
     }
 
-    /// Returns whether a write must be refused because an update before it was, for lack of leases.
-    /// If it overtook that update, the update could not be tried again (R30).
+    /// Returns whether a write must be refused because an update of its slot was just refused for
+    /// lack of leases, and the slot still cannot be read. If the write overtook that update, the
+    /// router could not try the update again (R30).
     pub(super) fn is_behind_refused_update(&self, slot: SlotId, now: Time) -> bool {
         self.requests.updates_refused_at.get(&slot).is_some_and(|at| now.since(*at) < DEFER_MAX)
             && self.may_read(slot, now).is_err()

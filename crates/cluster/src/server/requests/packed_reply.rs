@@ -1,12 +1,14 @@
-//! A reply that is a small number, in the spare bits of its request entry (R47).
+//! Avoids the extra record that keeps a reply for a repeated request, if the reply is a small
+//! number. The number goes into the spare bits of the request's entry instead (R47).
 //!
 //! ```text
 //! number    | the reply's upper 28 bits | the round, 36 bits |
 //! outcome   | 1 | the reply's lower 7 bits |
 //! ```
 //!
-//! A slot keeps only a client's last entry. So this is for the last write of a round to its slot,
-//! whose number is the round times 128, plus 127.
+//! A router sends a client's writes in *rounds*, and a slot keeps only the client's last entry. So
+//! only the last write of a round to the slot can pack its reply. That write's number is always the
+//! round times 128, plus 127, so the entry need only store the round.
 
 use crate::event::WriteOutcome;
 use crate::request_id::RequestId;
@@ -22,11 +24,12 @@ const IS_PACKED: u8 = 1 << LOW_BITS;
 pub(super) struct Unpacked {
     /// The entry as it would be without a reply.
     pub(super) entry: Request,
-    /// The reply, if it has one.
+    /// The reply, if the entry has one.
     pub(super) code: Option<i64>,
 }
 
-/// Returns the entry of a request with this reply, if both fit.
+/// Returns the entry of a request with the reply `code` packed into it. `None` if the request is
+/// not the last of its round, or if the round or the reply is too large.
 pub(super) fn pack(request: RequestId, code: i64) -> Option<Request> {
     let round = request.number / REPLY_COUNT;
     let is_last_of_round = request.number % REPLY_COUNT == REPLY_COUNT - 1;

@@ -1,4 +1,6 @@
-//! Reads of clients, and the permits by which other threads read (R13, R14).
+//! Serves clients' reads only while this server is sure to have the newest value (R13, R14). It
+//! also gives *permits*, with which other threads read a slot without the server's lock for as long
+//! as the leases last.
 //!
 //! If this server may read the slot, the host fetches the value without holding a lock. The value
 //! is returned only if the server's role and its leases still hold afterwards.
@@ -6,7 +8,7 @@
 use super::operation::{Begun, ClientOperation};
 use crate::event::{Action, Ask, OpId, ReadTicket, Refusal, Reply};
 use crate::rules::{hand_over, reconciliation, safe_reads};
-use crate::server::replication::{Phase, Replica, RoleNumber, RoleState};
+use crate::server::replication::{LocalSlot, Phase, RoleNumber, RoleState};
 use crate::server::server_machine::{Context, Server};
 use crate::types::{Bytes, Lsn, SlotId, Time};
 
@@ -19,27 +21,31 @@ impl Server {
         key: Bytes,
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
-        let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
+        let Some(local) = self.local_slot(slot) else { return Err(Refusal::NotResponsible) };
         self.check_form(&key)?;
-        let is_dirty = replica.pending.is_dirty(&key);
+        let is_dirty = local.pending.is_dirty(&key);
         // Only the primary knows whether a pending record is committed, and which keys a vote
         // writes (R14, R42).
-        if replica.as_follower().is_some()
+        if local.as_secondary().is_some()
             && (safe_reads::must_backup_refuse(is_dirty)
-                || replica.may_have_votes() && !mutant!("a replica reads over a vote"))
+                || local.may_have_votes() && !mutant!("a replica reads over a vote"))
         {
             return Err(Refusal::NotResponsible);
         }
         self.may_read(slot, cx.now)?;
-        let RoleNumber(role_number) = replica.role_number();
+        let RoleNumber(role_number) = local.role_number();
         if is_dirty && mutant!("dirty read at the primary") {
-            let item = replica.pending.newest(&key);
+            let item = local.pending.newest(&key);
             let record = item.and_then(|item| cx.storage.read_pending(slot, item.info.lsn, &key));
             let value = record.and_then(|record| Some((record.value?, record.lsn)));
             return Ok(Begun::Answered(Reply::Value(value)));
         }
         let ticket = ReadTicket { op, slot, role_number, key: Bytes::clone(&key) };
-        cx.actions.push(Action::Read { ticket, key });
+        if is_dirty && local.has_early_replies() && !mutant!("a get that ignores the reply point") {
+            self.read_acknowledged_value(ticket, cx);
+        } else {
+            cx.actions.push(Action::Read { ticket, key });
+        }
         Ok(Begun::Waits)
     }
 
@@ -50,7 +56,7 @@ impl Server {
         value: Option<(Bytes, Lsn)>,
         cx: &mut Context<'_>,
     ) {
-        let role_number = self.replica(ticket.slot).map(Replica::role_number);
+        let role_number = self.local_slot(ticket.slot).map(LocalSlot::role_number);
         let is_same = role_number == Some(RoleNumber(ticket.role_number));
         self.permit_and_renew(ticket.slot, cx.now);
         let is_current = is_same && self.may_read(ticket.slot, cx.now).is_ok();
@@ -62,10 +68,10 @@ impl Server {
         }
         // The slot changed while the value was read, so the read begins again.
         let ReadTicket { op, slot, key, .. } = ticket;
-        self.take_operation(slot, ClientOperation { op, key, ask: Ask::Get }, cx);
+        self.take_operation(slot, ClientOperation::new(op, key, Ask::Get), cx);
     }
 
-    /// Returns whether the slot may be read now, or why not (R13, R14).
+    /// Checks that this server's role and leases let it read the slot now (R13, R14).
     pub(crate) fn may_read(&self, slot: SlotId, now: Time) -> Result<(), Refusal> {
         if now < self.reads_until(slot)? {
             Ok(())
@@ -76,22 +82,24 @@ impl Server {
         }
     }
 
-    /// Lets other threads read the slot while its leases last, unless it has an open vote, or this
-    /// is a replica with a pending record.
+    /// Gives other threads a permit to read the slot while its leases last. They see only published
+    /// records. So there is no permit if the slot has an open vote or an acknowledged write that is
+    /// not published, or if this is a replica with a pending record.
     pub(super) fn permit(&self, slot: SlotId, now: Time) {
-        let is_dirty = |replica: &Replica| {
-            replica.as_follower().is_some() && !replica.pending.is_empty()
-                || replica.has_votes() && !mutant!("a permit given over a vote")
+        let is_dirty = |local: &LocalSlot| {
+            local.as_secondary().is_some() && !local.pending.is_empty()
+                || local.has_votes() && !mutant!("a permit given over a vote")
+                || local.has_early_replies() && !mutant!("a permit given over an early reply")
         };
         if let Ok(until) = self.reads_until(slot)
             && now < until
-            && !self.replica(slot).is_none_or(is_dirty)
+            && !self.local_slot(slot).is_none_or(is_dirty)
         {
             self.permits.grant(slot, until);
         }
     }
 
-    /// Gives a permit if it can, and has it renewed while it is in use.
+    /// Gives a permit for the slot if possible, and keeps renewing it while it is in use.
     pub(crate) fn permit_and_renew(&mut self, slot: SlotId, now: Time) {
         self.requests.permits_used.note(slot, now);
         self.permit(slot, now);
@@ -114,21 +122,26 @@ impl Server {
 
     /// Returns the time until which the slot may be read, or why it may not be read (R13, R14).
     fn reads_until(&self, slot: SlotId) -> Result<Time, Refusal> {
-        let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
+        let Some(local) = self.local_slot(slot) else { return Err(Refusal::NotResponsible) };
         // A server with a failed disk has asked to be removed, and its successor does not wait for
         // its leases. If no other server has the slot, this one may continue to read, because
         // committed records are durable (P8).
         if self.disk.has_failed() && !self.is_only_member(slot) {
             return Err(Refusal::Failed);
         }
+
+        // A copy serves nothing while this server has asked to drop it as damaged, or while it may
+        // lack records and awaits a comparison with another member's.
         let is_unverified = self.is_unverified(slot) && !mutant!("an unverified replica reads");
         if self.membership.is_resigning(slot) || is_unverified {
-            return Err(match replica.primary() {
+            return Err(match local.primary() {
                 Some(_) => Refusal::Stopped,
                 None => Refusal::NotResponsible,
             });
         }
-        match replica.role() {
+
+        // A primary needs a lease from every replica, and a replica needs one from its primary.
+        match local.role() {
             RoleState::None => Err(self.refusal_elsewhere()),
             RoleState::Primary(primary) => match primary.phase() {
                 Phase::Reconciling if reconciliation::comes_before_serving() => {
@@ -136,14 +149,14 @@ impl Server {
                 }
                 Phase::HandingOver { .. } => Err(Refusal::Stopped),
                 Phase::Serving | Phase::Reconciling => {
-                    let until = safe_reads::primary_until(self.leases_until(slot, primary));
+                    let until = safe_reads::primary_until(self.primary_reads_until(slot, primary));
                     until.ok_or(Refusal::Stopped)
                 }
             },
-            RoleState::Follower(role) if role.is_learner || !role.has_reads => {
+            RoleState::Secondary(role) if role.is_learner || !role.has_reads => {
                 Err(Refusal::NotResponsible)
             }
-            RoleState::Follower(role) => {
+            RoleState::Secondary(role) => {
                 let until = self.read_lease_until(slot, role.primary);
                 let until = hand_over::reads_until(role.was_primary, until);
                 until.ok_or(Refusal::NotResponsible)
@@ -151,7 +164,8 @@ impl Server {
         }
     }
 
-    /// Returns the refusal for a slot that this server does not hold.
+    /// Returns the refusal for a slot in which this server lacks the needed role. Until the server
+    /// is registered with the ECS, it cannot say that another one is responsible.
     pub(super) fn refusal_elsewhere(&self) -> Refusal {
         if self.membership.is_registered() { Refusal::NotResponsible } else { Refusal::Stopped }
     }

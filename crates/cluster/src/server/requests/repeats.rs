@@ -31,7 +31,7 @@ impl Server {
         client: u64,
         storage: &dyn Storage,
     ) -> Option<RequestEntry> {
-        let pending = self.replica(slot).and_then(|replica| replica.pending.request(client));
+        let pending = self.local_slot(slot).and_then(|local| local.pending.request(client));
         let published = storage.request(slot, client);
         let last = pending.into_iter().chain(published).max_by_key(|entry| entry.lsn);
         old_messages::remembered(last)
@@ -48,14 +48,15 @@ impl Server {
         self.known_outcome(slot, request, storage).is_some()
     }
 
-    /// Returns what the client's entry says of a request, unless the request is new.
+    /// Returns the result of a request according to its client's entry in the slot; `None` if the
+    /// request is new. If the slot has seen a later request of the client, the result is `Unknown`.
     pub(super) fn known_outcome(
         &self,
         slot: SlotId,
         request: RequestId,
         storage: &dyn Storage,
     ) -> Option<KnownOutcome> {
-        let replica = self.replica(slot)?;
+        let local = self.local_slot(slot)?;
         let last = self.newest_request(slot, request.client, storage)?;
         let entry = packed_reply::unpack(last.request).entry;
         let outcome = WriteOutcome::from_code(entry.outcome)?;
@@ -68,7 +69,7 @@ impl Server {
         }
         let reply = outcome.reply(last.lsn)?;
         let is_pending =
-            replica.pending.request(entry.client).is_some_and(|pending| pending.lsn == last.lsn);
+            local.pending.request(entry.client).is_some_and(|pending| pending.lsn == last.lsn);
         Some(KnownOutcome { reply, pending: is_pending.then_some(last.lsn) })
     }
 
@@ -77,27 +78,27 @@ impl Server {
     pub(super) fn outcome_of_repeated_update(
         &mut self,
         slot: SlotId,
-        asked: &ClientOperation,
+        operation: &ClientOperation,
         cx: &mut Context<'_>,
     ) -> Option<KnownOutcome> {
-        let Ask::Update { update, .. } = &asked.ask else { return None };
-        let request = asked.request()?;
-        let pending = self.replica(slot)?.pending.last();
+        let Ask::Update { update, .. } = &operation.ask else { return None };
+        let request = operation.request()?;
+        let pending = self.local_slot(slot)?.pending.last();
         if let Some(kept) = self.reply_to_repeat(slot, request, &*update.0, cx.storage) {
             let reply = Reply::Updated { reply: kept[..].into(), has_written: true };
             return Some(KnownOutcome { reply, pending });
         }
         if update.0.is_retry() && self.is_fenced_off(slot, request, cx.storage) {
-            // No try with this number has done anything, or ever will. This refusal tells the
-            // router so, and it sends the request with a new number (R46).
-            self.divert(asked);
+            // No try with this number has done anything, or ever will. This refusal reports that to
+            // the router, which then sends the request with a new number (R46).
+            self.divert(operation);
             return Some(KnownOutcome { reply: Reply::Refused(Refusal::NeedsLocks), pending });
         }
         None
     }
 
-    /// Returns whether a request meets the fence of its own earlier try, whose reply was lost
-    /// (R24).
+    /// Returns whether the client's last entry is the fence that an earlier try of this request has
+    /// left. That try changed nothing, and its reply was lost (R24).
     fn is_fenced_off(&self, slot: SlotId, request: RequestId, storage: &dyn Storage) -> bool {
         if !self.map.has_transactions() {
             return false;
@@ -139,7 +140,8 @@ impl Server {
         Ok(value.and_then(|value| ledger::reply_in(&value, request.number).map(Bytes::from)))
     }
 
-    /// Replaces the remembered request of a client that no longer needs it (R24).
+    /// Overwrites a client's remembered request with a blank entry, because the client will not
+    /// repeat it (R24).
     pub(crate) fn forget_client(&mut self, slot: SlotId, client: u64, cx: &mut Context<'_>) {
         let is_known = self.newest_request(slot, client, cx.storage).is_some();
         if !is_known || self.may_write(slot).is_err() {

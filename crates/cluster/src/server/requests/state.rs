@@ -1,4 +1,5 @@
-//! The operations that wait, and how the other mechanisms wake them.
+//! Holds the operations that wait, and lets the other mechanisms wake them. A wake-up only sets a
+//! flag, so the queues are checked once, at the end of the step.
 
 use std::collections::BTreeMap;
 
@@ -31,6 +32,7 @@ pub(crate) struct Requests {
     /// Whether the credit queue is checked when this step ends.
     is_woken: bool,
     /// Whether the operation that is beginning has passed the credit queue, on a standalone server.
+    /// It may then take the short path (`unreplicated`) although other operations wait.
     pub(super) is_admitted: bool,
     /// The operation that has just met a locked key, until it has its place in the credit queue.
     pub(super) blocked: Option<Blocked>,
@@ -47,27 +49,27 @@ pub(crate) struct Requests {
     pub(super) shortages: BTreeMap<SlotId, Shortage>,
     /// Whether any database has keys that may be evicted (R93).
     pub(super) can_evict: bool,
-    /// Since when each tick has found a full disk, here or at a peer.
+    /// Since when a disk, here or at a peer, has been full at every tick.
     pub(super) full_since: Option<Time>,
-    /// How many short writes have left for each reason.
+    /// How many short writes have had each exit.
     pub(super) exit_counts: BTreeMap<Exit, u64>,
 }
 
 /// An operation, and the locked key that it has met.
 #[derive(Debug)]
 pub(super) struct Blocked {
-    pub(super) asked: ClientOperation,
+    pub(super) operation: ClientOperation,
     pub(super) awaited: Awaited,
 }
 
 impl Requests {
     /// Lets the operation that is beginning wait for a key.
-    pub(crate) fn block(&mut self, asked: ClientOperation, awaited: Awaited) {
-        self.blocked = Some(Blocked { asked, awaited });
+    pub(crate) fn block(&mut self, operation: ClientOperation, awaited: Awaited) {
+        self.blocked = Some(Blocked { operation, awaited });
     }
 
-    /// Has the credit queue checked when this step ends, because credit or a key may have become
-    /// free.
+    /// Schedules a check of the credit queue for when this step ends, because credit or a key may
+    /// have become free.
     pub(crate) fn wake_waiting(&mut self) {
         self.is_woken = true;
     }
@@ -77,7 +79,7 @@ impl Requests {
         std::mem::take(&mut self.is_woken)
     }
 
-    /// Has the deferred operations checked when this step ends.
+    /// Schedules a check of the deferred operations for when this step ends.
     pub(crate) fn note_new_lease(&mut self) {
         self.has_new_lease = true;
     }

@@ -1,16 +1,16 @@
-//! Writes to slots that no other server holds. Such a record is committed as soon as it is written,
-//! so nothing is pending.
+//! A short path for writes to slots that no other server holds. Such a record is committed as soon
+//! as it is written, so it needs no pending state and no waiting reply.
 //!
 //! This applies only if written data counts as durable
-//! ([`Config::is_durable_when_written`](crate::Config)). Special cases, such as a full disk, a
-//! repeated request or a slot that changes hands, are handled like all other writes.
+//! ([`Config::is_durable_when_written`](crate::Config)). Special cases take the replicated path:
+//! for example a put on a full disk, a repeated request, or a slot that is being handed over.
 
 use super::operation::ClientOperation;
 use super::packed_reply;
 use crate::event::{Ask, Reply, WriteOutcome};
 use crate::execution::short_write::PerChange;
 use crate::request_id::RequestId;
-use crate::server::replication::Replica;
+use crate::server::replication::LocalSlot;
 use crate::server::server_machine::{Context, Server};
 use crate::server::txn::Intent;
 use crate::storage::Storage;
@@ -23,36 +23,36 @@ impl Server {
     pub(super) fn execute_alone(
         &mut self,
         slot: SlotId,
-        asked: &ClientOperation,
+        operation: &ClientOperation,
         cx: &mut Context<'_>,
     ) -> Option<Reply> {
-        match &asked.ask {
+        match &operation.ask {
             Ask::Update { update, request } => {
-                self.update_alone(slot, &asked.key, &*update.0, *request, cx.storage)
+                self.update_alone(slot, &operation.key, &*update.0, *request, cx.storage)
             }
-            _ => self.write_alone(slot, &asked.write(cx.storage)?, cx.storage),
+            _ => self.write_alone(slot, &operation.write(cx.storage)?, cx.storage),
         }
     }
 
-    /// Executes a write if this also commits it. The host sends the returned reply after writing
-    /// what [`Storage::commit`] accepted. `None`: nothing was done, and the host must send the
-    /// write as an event.
+    /// Executes a write if this also commits it. The host must first write what [`Storage::commit`]
+    /// has accepted, and then send the returned reply. `None`: nothing was done, and the host must
+    /// submit the write as an event.
     pub fn write_alone(
         &mut self,
         slot: SlotId,
         write: &Write<'_>,
         storage: &mut dyn Storage,
     ) -> Option<Reply> {
-        let has_room = write.value.is_none() || !storage.is_full();
-        if !has_room || !self.is_free_to_write(slot, write.key) {
+        let has_space = write.value.is_none() || !storage.is_full();
+        if !has_space || !self.is_free_to_write(slot, write.key) {
             return None;
         }
         let events = self.events_of_write(slot, write, storage);
-        let replica = self.replica_alone(slot, write.request_id(), storage)?;
+        let local = self.unreplicated_slot(slot, write.request_id(), storage)?;
         let live = storage.newest(slot, write.key).filter(|newest| newest.is_live);
         match write.effect(live.map(|newest| newest.lsn)) {
             Effect::Writes(outcome) => {
-                let lsn = replica.commit_write(write, outcome, storage)?;
+                let lsn = local.commit_write(write, outcome, storage)?;
                 self.events.add(slot, &events);
                 self.membership.note_use(slot);
                 outcome.reply(lsn)
@@ -62,7 +62,7 @@ impl Server {
     }
 
     /// Executes a put without a condition as [`write_alone`](Self::write_alone) does, but does not
-    /// look whether the key has a value. The reply says that it has.
+    /// check whether the key has a value. The reply always says that a value was replaced.
     pub fn put_alone(
         &mut self,
         slot: SlotId,
@@ -73,8 +73,8 @@ impl Server {
             return None;
         }
         let events = self.events_of_write(slot, write, storage);
-        let replica = self.replica_alone(slot, write.request_id(), storage)?;
-        let lsn = replica.commit_write(write, WriteOutcome::Replaced, storage)?;
+        let local = self.unreplicated_slot(slot, write.request_id(), storage)?;
+        let lsn = local.commit_write(write, WriteOutcome::Replaced, storage)?;
         self.events.add(slot, &events);
         self.membership.note_use(slot);
         WriteOutcome::Replaced.reply(lsn)
@@ -85,34 +85,35 @@ impl Server {
         !self.is_locked(slot, key, Intent::Write) && self.check_form(key).is_ok()
     }
 
-    /// Writes an atomic batch if this also commits it. `None`: it does not, and nothing was done.
-    /// The caller has claimed the space.
+    /// Writes an atomic batch if this also commits it. `None`: one of its slots cannot commit at
+    /// once, and nothing was written. The caller has claimed the space.
     pub(crate) fn commit_alone(
         &mut self,
         now: Time,
         writes: &[(SlotId, Write<'_>)],
         storage: &mut dyn Storage,
     ) -> Option<Result<(), Refused>> {
-        // A collection's head and pages follow each other, and share the work for their slot.
+        // A collection's head and pages are adjacent in `writes`, so their slot is checked once.
         let by_slot = writes.chunk_by(|one, next| one.0 == next.0);
         let slots = by_slot.filter_map(|of_slot| Some(of_slot.first()?.0));
-        if !slots.clone().all(|slot| self.replica_alone(slot, None, storage).is_some()) {
+        if !slots.clone().all(|slot| self.unreplicated_slot(slot, None, storage).is_some()) {
             return None;
         }
         let mut placed = PerChange::with_capacity(writes.len());
         for (slot, write) in writes {
-            placed.push((*slot, self.replica_mut(*slot)?.take_lsn()?, *write));
+            placed.push((*slot, self.local_slot_mut(*slot)?.take_lsn()?, *write));
         }
-        // The records become visible one after the other, and nobody may read between them.
+        // The records become visible one after the other. Withdraw the permits, so that no other
+        // thread reads half of the batch.
         for slot in slots.clone() {
             self.permits.withdraw(slot);
         }
         let done = storage.commit_group(&placed);
         for &(slot, lsn, _) in &placed {
             if done.is_ok()
-                && let Some(replica) = self.replica_mut(slot)
+                && let Some(local) = self.local_slot_mut(slot)
             {
-                replica.note_direct_commit(lsn);
+                local.note_direct_commit(lsn);
                 self.membership.note_use(slot);
             }
         }
@@ -122,13 +123,13 @@ impl Server {
         Some(done)
     }
 
-    /// Returns the slot's replica if a write commits at once there, and `request` is no repetition.
-    pub(super) fn replica_alone(
+    /// Returns the slot's state if a write commits at once there, and `request` is no repetition.
+    pub(super) fn unreplicated_slot(
         &mut self,
         slot: SlotId,
         request: Option<RequestId>,
         storage: &dyn Storage,
-    ) -> Option<&mut Replica> {
+    ) -> Option<&mut LocalSlot> {
         let is_usual = self.config.is_durable_when_written
             && !self.history.is_paused()
             && !self.disk.has_failed()
@@ -138,8 +139,8 @@ impl Server {
             && (self.requests.credit_queue.count() == 0 || self.requests.is_admitted)
             && !self.is_behind_diverted(request)
             && self.membership.are_enough_copies(1);
-        let replica = self.replica_mut(slot)?;
-        if !is_usual || !replica.is_alone() {
+        let local = self.local_slot_mut(slot)?;
+        if !is_usual || !local.is_alone() {
             return None;
         }
         if let Some(request) = request
@@ -148,6 +149,6 @@ impl Server {
         {
             return None;
         }
-        Some(replica)
+        Some(local)
     }
 }

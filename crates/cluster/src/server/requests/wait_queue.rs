@@ -1,4 +1,5 @@
-//! Clients' operations that wait for their slot, and how long they have waited.
+//! Holds clients' operations while their slot cannot be served. It limits their number and their
+//! bytes, and measures how long they wait.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -19,7 +20,7 @@ const LEN_MAX: usize = 32 << 20;
 pub(super) struct WaitQueue {
     pub(super) slots: BTreeMap<SlotId, VecDeque<(Time, ClientOperation)>>,
     /// Slots whose first operation waits for the leases of a read.
-    pub(super) unleased: BTreeSet<SlotId>,
+    pub(super) slots_awaiting_leases: BTreeSet<SlotId>,
     count: usize,
     len: usize,
     waited: WaitTimes,
@@ -45,8 +46,8 @@ pub struct Waits {
 struct WaitTimes {
     total: Duration,
     longest: Duration,
-    /// The number of waits by their length in milliseconds, rounded up. Waits longer than
-    /// [`DEFER_MAX`] are counted there.
+    /// The number of waits by their length in milliseconds, rounded up. Longer waits than
+    /// [`DEFER_MAX`] are counted as that long.
     by_ms: BTreeMap<u128, u64>,
 }
 
@@ -96,55 +97,55 @@ impl WaitQueue {
     /// Adds an operation.
     ///
     /// # Errors
-    /// The operation, if there is no room.
+    /// The operation, if the queue is full.
     pub(super) fn push(
         &mut self,
         slot: SlotId,
-        asked: ClientOperation,
+        operation: ClientOperation,
         now: Time,
     ) -> Result<(), ClientOperation> {
-        let len = self.len.saturating_add(asked.byte_len());
+        let len = self.len.saturating_add(operation.byte_len());
         if self.count >= COUNT_MAX || len > LEN_MAX {
-            return Err(asked);
+            return Err(operation);
         }
         self.count += 1;
         self.len = len;
-        self.slots.entry(slot).or_default().push_back((now, asked));
+        self.slots.entry(slot).or_default().push_back((now, operation));
         Ok(())
     }
 
     /// Adds an operation that waits for leases, before all others of its slot.
     ///
     /// # Errors
-    /// The operation, if there is no room.
-    pub(super) fn push_unleased(
+    /// The operation, if the queue is full.
+    pub(super) fn push_awaiting_leases(
         &mut self,
         slot: SlotId,
-        asked: ClientOperation,
+        operation: ClientOperation,
         now: Time,
     ) -> Result<(), ClientOperation> {
-        self.push(slot, asked, now)?;
+        self.push(slot, operation, now)?;
         self.slots.entry(slot).or_default().rotate_right(1);
-        self.unleased.insert(slot);
+        self.slots_awaiting_leases.insert(slot);
         Ok(())
     }
 
     /// Returns the key of the first operation of a slot.
     pub(super) fn first(&self, slot: SlotId) -> Option<&Bytes> {
-        self.slots.get(&slot)?.front().map(|(_, asked)| &asked.key)
+        self.slots.get(&slot)?.front().map(|(_, operation)| &operation.key)
     }
 
     pub(super) fn pop(&mut self, slot: SlotId, now: Time) -> Option<ClientOperation> {
         let line = self.slots.get_mut(&slot)?;
-        let (since, asked) = line.pop_front()?;
-        self.unleased.remove(&slot);
+        let (since, operation) = line.pop_front()?;
+        self.slots_awaiting_leases.remove(&slot);
         self.waited.note(now.since(since));
         if line.is_empty() {
             self.slots.remove(&slot);
         }
         self.count -= 1;
-        self.len -= asked.byte_len();
-        Some(asked)
+        self.len -= operation.byte_len();
+        Some(operation)
     }
 
     pub(super) fn slots(&self) -> Vec<SlotId> {
@@ -163,7 +164,8 @@ impl WaitQueue {
 }
 
 impl UnservedSlots {
-    /// Records that a slot cannot be read. Returns for how long this has been so.
+    /// Records that a read has found a slot unreadable. Returns how long the slot has been so. That
+    /// time restarts if no read has asked for `DEFER_MAX`.
     pub(super) fn note(&mut self, slot: SlotId, now: Time) -> Duration {
         let fresh = Unserved { since: now, asked_at: now };
         let unserved = self.0.entry(slot).or_insert(fresh);

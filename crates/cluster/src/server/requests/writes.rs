@@ -1,4 +1,5 @@
-//! Writes of clients at a slot's primary (R11, R13).
+//! Begins clients' writes at a slot's primary. A reply must stay true after a failover, even if it
+//! depends on a record that is not committed yet (R11, R13).
 //!
 //! A condition is checked against the key's newest record, even if that is pending. If the reply
 //! depends on a pending record (a failed condition, nothing to delete), it waits until that record
@@ -19,36 +20,44 @@ impl Server {
     pub(super) fn begin_write(
         &mut self,
         slot: SlotId,
-        asked: ClientOperation,
+        operation: ClientOperation,
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
         let writable = self.may_write(slot);
-        // An update that turns out to change nothing is a read.
+        // An update that turns out to change nothing is a read. So it may run although the slot has
+        // too few copies or its only disk has failed.
         let may_only_read = matches!(writable, Err(Refusal::FewCopies | Refusal::Broken));
-        if !may_only_read || asked.write(cx.storage).is_some() {
+        if !may_only_read || operation.write(cx.storage).is_some() {
             writable?;
         }
-        if let Some(request) = asked.request()
+
+        // A repeated request gets its first result (R24).
+        if let Some(request) = operation.request()
             && let Some(known) = self.known_outcome(slot, request, cx.storage)
         {
             writable?;
-            let known = self.outcome_of_repeated_update(slot, &asked, cx).unwrap_or(known);
-            return Ok(self.reply_after(slot, known.pending, asked.op, known.reply));
+            let known = self.outcome_of_repeated_update(slot, &operation, cx).unwrap_or(known);
+            return Ok(self.reply_after(slot, known.pending, operation.op, known.reply));
         }
-        if self.is_behind_refused_update(slot, cx.now) || self.is_behind_diverted(asked.request()) {
+
+        // A write must not overtake one that will be tried again (R30).
+        if self.is_behind_refused_update(slot, cx.now)
+            || self.is_behind_diverted(operation.request())
+        {
             return Err(Refusal::Stopped);
         }
-        let request = asked.request();
-        let Ask::Update { update, .. } = &asked.ask else {
-            self.check_form(&asked.key).inspect_err(|_| self.divert_request(request))?;
-            return self.put_or_delete(slot, asked, cx);
+        let request = operation.request();
+        let Ask::Update { update, .. } = &operation.ask else {
+            self.check_form(&operation.key).inspect_err(|_| self.divert_request(request))?;
+            return self.put_or_delete(slot, operation, cx);
         };
         let update = update.clone();
-        let begun = self.update(slot, asked, &*update.0, writable, cx);
+        let begun = self.update(slot, operation, &*update.0, writable, cx);
         if begun == Err(Refusal::Stopped) {
             self.note_refused_update(slot, cx.now);
             if self.map.forms().closed.is_some() {
-                // The database may reopen before the next write of this round arrives (R30).
+                // The database is closed for a change of its form. It may reopen before the next
+                // write of this round arrives, which would then overtake this one (R30).
                 self.divert_request(request);
             }
         }
@@ -58,24 +67,26 @@ impl Server {
     fn put_or_delete(
         &mut self,
         slot: SlotId,
-        asked: ClientOperation,
+        operation: ClientOperation,
         cx: &mut Context<'_>,
     ) -> Result<Begun, Refusal> {
         // A transaction that has locked the key goes first.
-        if self.is_locked(slot, &asked.key, Intent::Write) {
-            let awaited = Awaited::new(slot, asked.key.clone(), Intent::Write);
-            self.requests.block(asked, awaited);
+        if self.is_locked(slot, &operation.key, Intent::Write) {
+            let awaited = Awaited::new(slot, operation.key.clone(), Intent::Write);
+            self.requests.block(operation, awaited);
             return Ok(Begun::Waits);
         }
 
         // Decide by the newest record, which may still be pending.
-        let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
-        let newest = replica.newest_now(&asked.key, cx.storage);
-        let Some(write) = asked.write(cx.storage) else { unreachable!("reads do not come here") };
+        let Some(local) = self.local_slot(slot) else { return Err(Refusal::NotResponsible) };
+        let newest = local.newest_now(&operation.key, cx.storage);
+        let Some(write) = operation.write(cx.storage) else {
+            unreachable!("reads do not come here")
+        };
         if write.value.is_some() && self.has_full_disk(slot, cx.storage) {
             let refusal = self.refusal_of_growth();
             if refusal.is_transient() {
-                self.divert(&asked);
+                self.divert(&operation);
             }
             return Err(refusal);
         }
@@ -84,7 +95,7 @@ impl Server {
             Effect::Writes(outcome) => outcome,
             Effect::Reports(reply) => {
                 let pending = newest.filter(|newest| newest.is_pending).map(|newest| newest.lsn);
-                return self.report_state_or_wait(slot, asked, pending, reply, cx.now);
+                return self.report_state_or_wait(slot, operation, pending, reply, cx.now);
             }
         };
 
@@ -92,29 +103,31 @@ impl Server {
         let request = write.request_id().map(|request| request.entry(outcome));
         let expires_at_ms = write.expires_at_ms;
         let events = self.events_of_write(slot, &write, cx.storage);
-        let value = match asked.ask {
+        let value = match operation.ask {
             Ask::Put { value, .. } | Ask::TimedPut { value, .. } => Some(value),
             Ask::Get | Ask::Delete { .. } | Ask::Update { .. } | Ask::Step(_) => None,
         };
         let lsn =
-            self.propose(slot, Proposal { key: asked.key, value, expires_at_ms, request }, cx)?;
+            self.propose(slot, Proposal { key: operation.key, value, expires_at_ms, request }, cx)?;
+        self.relax(slot, lsn, operation.durability);
         self.events.hold(slot, lsn, events);
         let reply = outcome.reply(lsn).unwrap_or(Reply::Unknown);
-        self.reply_after_commit(slot, lsn, asked.op, reply);
+        self.reply_after_commit(slot, lsn, operation.op, reply);
         Ok(Begun::Waits)
     }
 
-    /// Checks that a client may use the record of this name. Its router tries again, with the names
-    /// of its newest map (R106).
+    /// Checks that the database of a record's name is open, and has the form (pinned or spread) for
+    /// which the name was made. After a refusal the router makes the name again from its newest
+    /// map, and retries (R106).
     #[inline]
     pub(crate) fn check_form(&self, name: &[u8]) -> Result<(), Refusal> {
         if self.map.forms().admits(name) { Ok(()) } else { Err(Refusal::Stopped) }
     }
 
-    /// Returns whether the slot takes a write now, or why not.
+    /// Checks that this server is the slot's primary, and can accept a write to it now.
     pub(crate) fn may_write(&self, slot: SlotId) -> Result<(), Refusal> {
-        let Some(replica) = self.replica(slot) else { return Err(Refusal::NotResponsible) };
-        let Some(primary) = replica.primary() else { return Err(self.refusal_elsewhere()) };
+        let Some(local) = self.local_slot(slot) else { return Err(Refusal::NotResponsible) };
+        let Some(primary) = local.primary() else { return Err(self.refusal_elsewhere()) };
         if self.disk.has_failed() {
             return Err(if self.is_only_member(slot) { Refusal::Broken } else { Refusal::Failed });
         }
@@ -128,9 +141,9 @@ impl Server {
                 Err(Refusal::FewCopies)
             }
             Phase::Serving | Phase::Reconciling => {
-                let has_room = replica.pending.write_count() < self.config.pending_count_max
-                    && replica.pending.byte_len() < self.config.pending_len_max;
-                if has_room { Ok(()) } else { Err(Refusal::Busy) }
+                let has_capacity = local.pending.write_count() < self.config.pending_count_max
+                    && local.pending.byte_len() < self.config.pending_len_max;
+                if has_capacity { Ok(()) } else { Err(Refusal::Busy) }
             }
         }
     }
@@ -140,24 +153,25 @@ impl Server {
         !self.membership.are_enough_copies(self.map.slot(slot).members().count())
     }
 
-    /// Replies to a write that changes nothing with what is stored, now or when the leases for that
-    /// are there.
+    /// Like `report_state`, but if leases are missing and expected soon, the operation waits for
+    /// them and then begins again.
     pub(crate) fn report_state_or_wait(
         &mut self,
         slot: SlotId,
-        asked: ClientOperation,
+        operation: ClientOperation,
         pending: Option<Lsn>,
         reply: Reply,
         now: Time,
     ) -> Result<Begun, Refusal> {
-        let reported = self.report_state(asked.op, slot, pending, reply, now);
-        if reported.is_err() && self.defer_state_report(slot, asked, now) {
+        let reported = self.report_state(operation.op, slot, pending, reply, now);
+        if reported.is_err() && self.defer_state_report(slot, operation, now) {
             return Ok(Begun::Waits);
         }
         reported
     }
 
-    /// Replies to a write that changes nothing with what is stored.
+    /// Replies to an operation that changes nothing, and so only reports what is stored. The reply
+    /// needs the leases (R13), and waits for the `pending` record on which it depends, if any.
     pub(crate) fn report_state(
         &mut self,
         op: OpId,

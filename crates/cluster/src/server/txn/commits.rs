@@ -1,10 +1,11 @@
-//! The home slot's side of two-phase commit: it records the decision, and tells it to slots that
-//! ask (R41, R43).
+//! Decides the outcome of a transaction in one place, its *home slot*, so that all slots agree
+//! whichever server fails. The home slot records the commit, and reports it to slots that ask (R41,
+//! R43).
 
 use super::ledger_records::{place_record, place_tombstone};
 use super::lock_table::{Committed, Holder};
 use super::overdue::{TELL_EVERY, time_to_tell};
-use super::steps::{Done, reply_with_record, reply_without_record};
+use super::steps::{Outcome, reply_with_record, reply_without_record};
 use crate::event::{Refusal, Reply, WriteOutcome};
 use crate::request_id::RequestId;
 use crate::server::replication::Proposal;
@@ -26,50 +27,58 @@ impl Server {
         mut commit: Commit,
         purpose: Purpose,
         cx: &mut Context<'_>,
-    ) -> Result<Done, Refusal> {
+    ) -> Result<Outcome, Refusal> {
         self.may_write(slot)?;
         let name = commit.name;
         if self.transactions.tables.get(&slot).is_some_and(|table| table.has_committed(name)) {
-            return Ok(Done::Told(Answer::Yes));
+            return Ok(Outcome::Reports(Answer::Yes));
         }
         if let Some(answer) = self.why_not_commit(slot, &commit, cx.storage)? {
-            // No coordinator commits where it has voted. If a peer does, the vote still binds the
-            // slot.
+            // A correct coordinator never commits in a slot where the attempt has voted. If a peer
+            // does so anyway, the vote still binds the slot, so its locks stay.
             if self.transactions.tables.get(&slot).is_none_or(|table| table.vote_of(name).is_none())
             {
                 self.release_locks(slot, name);
             }
-            return Ok(Done::Told(answer));
+            return Ok(Outcome::Reports(answer));
         }
+
+        // Claim the disk space, and add the record that answers a repetition (R47).
         self.claim_for_commit(slot, &commit, purpose, cx.storage)?;
         if let Some(request) = commit.request
             && let Some((reply, until_ms)) = &commit.reply
         {
             commit.edits.push((slot, ledger::reply_record(request.into(), reply, *until_ms)));
         }
+
+        // Write the decision. A standalone server without votes writes the changes of all slots at
+        // once.
         let written = if self.has_votes_for(&commit) {
             self.commit_home(slot, commit, cx)
         } else {
             self.commit_all_slots(commit, cx)
         };
-        let done = match written {
-            // Some of it may be in the log, and count after a restart (R11).
-            Err(Refusal::Failed) if self.config.is_standalone => Done::Now(Reply::Unknown),
+        let outcome = match written {
+            // Some of the records may be in the log, and take effect after a restart. So the commit
+            // must not be reported as refused (R11).
+            Err(Refusal::Failed) if self.config.is_standalone => Outcome::Immediate(Reply::Unknown),
             written => written?,
         };
         self.release_locks(slot, name);
         self.transactions.counts.commit_count += 1;
-        Ok(done)
+        Ok(outcome)
     }
 
-    /// Returns whether the other slots of a commit have voted. On a standalone server all have or
-    /// none, and a vote is dropped only when its attempt can no longer commit.
+    /// Returns whether the other slots of a commit have voted, which in a cluster is taken for
+    /// granted. On a standalone server the first one stands for all: either all have voted or none,
+    /// and a vote is dropped only when its attempt can no longer commit.
     fn has_votes_for(&self, commit: &Commit) -> bool {
         let vote_in = |slot| self.transactions.tables.get(slot)?.vote_of(commit.name);
         !self.config.is_standalone || commit.others.first().and_then(vote_in).is_some()
     }
 
-    /// Checks that the disks take a commit's changes, its record and its reply (R65).
+    /// Claims space on full disks for a commit's changes, its commit record and its reply (R65).
+    /// Deletes without a commit record need no claim.
     fn claim_for_commit(
         &mut self,
         home: SlotId,
@@ -88,7 +97,8 @@ impl Server {
         self.claim_space(home, sizes, record_len + reply_len, purpose, storage)
     }
 
-    /// Returns the answer to an attempt that must not commit.
+    /// Returns the answer to an attempt that must not commit: `Repeated` if its request was
+    /// executed before, or `No` if it fails the checks of `still_holds`. `None`: it may commit.
     fn why_not_commit(
         &self,
         home: SlotId,
@@ -101,7 +111,8 @@ impl Server {
             } else {
                 Ok(None)
             };
-            // A standalone server has no request entry, so only that record shows a repetition.
+            // A standalone server has no request entry, so only the reply's record shows a
+            // repetition. If that record cannot be read, the commit is refused.
             let is_needed =
                 self.config.is_standalone && !mutant!("an unreadable reply taken for none");
             let kept = if is_needed { kept? } else { kept.unwrap_or_default() };
@@ -124,9 +135,9 @@ impl Server {
         slot: SlotId,
         commit: Commit,
         cx: &mut Context<'_>,
-    ) -> Result<Done, Refusal> {
+    ) -> Result<Outcome, Refusal> {
         let Commit { name, request, others, edits, .. } = commit;
-        // Without other slots, nobody will ask.
+        // Without other slots nobody will ask for the outcome, so no commit record is needed.
         let place = if others.is_empty() { None } else { Some(self.place_for_commit(slot)?) };
         let mut proposals = Vec::with_capacity(edits.len() + 1);
         proposals.extend(edits.into_iter().map(|(_, edit)| Proposal::from(edit)));
@@ -135,7 +146,7 @@ impl Server {
         {
             proposals.push(place_record(commit_key(place), (name, others.clone()).to_bytes()));
         }
-        let Some(first) = proposals.first_mut() else { return Ok(Done::Told(Answer::Yes)) };
+        let Some(first) = proposals.first_mut() else { return Ok(Outcome::Reports(Answer::Yes)) };
         first.request = request.map(|request| WriteOutcome::Replaced.request(request));
         let lsn = self.write_step(slot, proposals, cx)?;
         if let Some(place) = place {
@@ -144,7 +155,7 @@ impl Server {
             table.commits.fill(place, Committed { name, others, lsn, due_at });
             table.tidy_at = cx.now + TELL_EVERY;
         }
-        Ok(Done::Written(lsn))
+        Ok(Outcome::Written(lsn))
     }
 
     /// Returns a free place for a commit.
@@ -154,7 +165,11 @@ impl Server {
 
     /// Writes the changes of a standalone server as one atomic batch, and ends the locks in the
     /// other slots. It needs no votes.
-    fn commit_all_slots(&mut self, commit: Commit, cx: &mut Context<'_>) -> Result<Done, Refusal> {
+    fn commit_all_slots(
+        &mut self,
+        commit: Commit,
+        cx: &mut Context<'_>,
+    ) -> Result<Outcome, Refusal> {
         let Commit { name, others, edits, .. } = commit;
         let all: Vec<_> = edits.into_iter().map(|(slot, edit)| (slot, edit.into())).collect();
         let written = self.write_standalone(all.iter().map(|(slot, it)| (*slot, it)), cx);
@@ -163,36 +178,38 @@ impl Server {
                 self.release_locks(slot, name);
             }
         }
-        written.map(|()| Done::Now(reply_with_record()))
+        written.map(|()| Outcome::Immediate(reply_with_record()))
     }
 
-    /// Says whether an attempt is committed. Once its locks are gone here, it can never commit
-    /// (R41).
-    pub(super) fn decide(&mut self, slot: SlotId, name: Name, cx: &Context<'_>) -> Done {
+    /// Answers a slot that asks whether an attempt is committed. The answer is `Undecided` while
+    /// the attempt may still commit. Before answering `No`, the home slot ends the attempt's locks,
+    /// so that no late commit can follow (R41).
+    pub(super) fn decide(&mut self, slot: SlotId, name: Name, cx: &Context<'_>) -> Outcome {
         let Some(table) = self.transactions.tables.get(&slot) else {
-            return Done::Told(Answer::No);
+            return Outcome::Reports(Answer::No);
         };
         if table.has_committed(name) {
-            return Done::Told(Answer::Yes);
+            return Outcome::Reports(Answer::Yes);
         }
         if mutant!("a no that leaves the locks standing") {
-            return Done::Told(Answer::No);
+            return Outcome::Reports(Answer::No);
         }
-        // A standalone server's coordinator cannot be gone. It may be late because of a slow sync.
+        // On a standalone server the coordinator is in this process, so expired locks do not mean
+        // that it is gone. It may be late because of a slow sync.
         let may_commit = |holder: &Holder| self.config.is_standalone || !holder.has_expired(cx.now);
         if table.holder(name).is_some_and(may_commit) {
-            return Done::Now(reply_without_record(Answer::Undecided));
+            return Outcome::Immediate(reply_without_record(Answer::Undecided));
         }
         self.revoke_locks(slot, name);
-        Done::Told(Answer::No)
+        Outcome::Reports(Answer::No)
     }
 
     /// Returns the attempts whose commit records are committed, and not forgotten (R129).
     pub(crate) fn committed_attempts(&self) -> Vec<Name> {
         let mut names = Vec::new();
         for (slot, table) in self.transactions.tables.iter() {
-            let Some(replica) = self.replica(slot) else { continue };
-            let commits = table.commits.iter().filter(|it| it.lsn <= replica.commit_point());
+            let Some(local) = self.local_slot(slot) else { continue };
+            let commits = table.commits.iter().filter(|it| it.lsn <= local.commit_point());
             names.extend(commits.map(|commit| commit.name));
         }
         names
@@ -206,7 +223,8 @@ impl Server {
         }
     }
 
-    /// Deletes the records of commits that nobody will ask for, as far as that leaves no gap.
+    /// Deletes the records of forgotten commits, but only those after the last place in use,
+    /// because places must have no gap.
     pub(super) fn delete_forgotten_commits(&mut self, slot: SlotId, cx: &mut Context<'_>) {
         let Some(table) = self.transactions.tables.get(&slot) else { return };
         if self.may_write(slot).is_err() {

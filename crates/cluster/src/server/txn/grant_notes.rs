@@ -1,7 +1,9 @@
-//! What a primary tells a run besides its records: the latest time that writers have shown (R89),
-//! and what blocked clients wait for (R90). Both are in memory only.
+//! Gives a transaction two things that it cannot read from records. One is the latest time that
+//! `TIME` has *shown* to an earlier writer, so that time never runs backwards (R89). The other is
+//! what blocked clients wait for, so that they are served before a write takes their element (R90).
+//! A primary keeps both in memory only, and sends them with the locks that it grants.
 
-use super::steps::{Done, reply_without_record};
+use super::steps::{Outcome, reply_without_record};
 use crate::clocks::SKEW_MAX_MS;
 use crate::execution::KnownWaits;
 use crate::map::feature::Feature;
@@ -10,14 +12,16 @@ use crate::storage::Storage;
 use crate::txn::steps::{Answer, Grant, WaitReport};
 use crate::types::{Bytes, SlotId, Time};
 
-/// Returns whether a time is as near to this server's as two good clocks are (R29). To wait for a
-/// time that is further ahead would stop `TIME` for all scripts.
+/// Returns whether a time is as near to this server's clock as two good clocks are to each other
+/// (R29). Other times are ignored: waiting for one that is far ahead would stop `TIME` for all
+/// scripts.
 fn is_near(shown_us: u64, storage: &dyn Storage) -> bool {
     shown_us > 0 && (shown_us / 1000).abs_diff(storage.now_ms()) <= 2 * SKEW_MAX_MS
 }
 
 impl Server {
-    /// Returns the latest time that a writer of any of its slots has shown; 0 if none matters.
+    /// Returns the latest time that `TIME` has shown to a writer of this server's slots; 0 if there
+    /// is none, or if it is too far from this server's clock.
     pub(crate) fn shown_us(&self, storage: &dyn Storage) -> u64 {
         let shown_us = self.transactions.shown_us;
         if is_near(shown_us, storage) { shown_us } else { 0 }
@@ -37,25 +41,25 @@ impl Server {
         &self.transactions.waits
     }
 
-    /// Returns for how many of its keys it knows that clients are blocked.
+    /// Returns the number of keys for which this server knows of blocked clients.
     #[doc(hidden)]
     #[must_use]
     pub fn awaited_key_count(&self) -> usize {
         self.transactions.waits.key_count()
     }
 
-    pub(super) fn begin_wait(&mut self, slot: SlotId, report: WaitReport, now: Time) -> Done {
+    pub(super) fn begin_wait(&mut self, slot: SlotId, report: WaitReport, now: Time) -> Outcome {
         self.transactions.waits.add(now, slot, report);
         self.permits.forbid_blind_puts(slot);
-        Done::Now(reply_without_record(Answer::Yes))
+        Outcome::Immediate(reply_without_record(Answer::Yes))
     }
 
-    pub(super) fn end_wait(&mut self, slot: SlotId, report: WaitReport) -> Done {
+    pub(super) fn end_wait(&mut self, slot: SlotId, report: WaitReport) -> Outcome {
         self.transactions.waits.remove(slot, report);
         if !self.transactions.waits.has_slot(slot) {
             self.permits.allow_blind_puts(slot);
         }
-        Done::Now(reply_without_record(Answer::Yes))
+        Outcome::Immediate(reply_without_record(Answer::Yes))
     }
 
     pub(super) fn forget_old_waits(&mut self, now: Time) {
@@ -64,8 +68,9 @@ impl Server {
         }
     }
 
-    /// Adds the time and the waits to the answer that grants the locks of `keys`. Below format
-    /// level 6 there are none, so the answer keeps its released form.
+    /// Adds the shown time and the blocked clients' waits to the answer that grants the locks of
+    /// `keys`. Below format level 6 there are neither, so the answer stays the `Found` that older
+    /// servers understand.
     pub(super) fn complete_grant(
         &self,
         answer: Answer,

@@ -1,8 +1,8 @@
-//! Reads keys for a transaction: their newest versions and values, pending records included (R40,
-//! R45).
+//! Reads keys for a transaction. A transaction must build on their newest versions and values, so
+//! the reads include pending records (R40, R45).
 
 use super::lock_waits::{Awaited, Intent};
-use super::steps::Done;
+use super::steps::Outcome;
 use crate::event::{Ask, OpId, Refusal};
 use crate::map::feature::Feature;
 use crate::server::replication::Newest;
@@ -23,20 +23,21 @@ impl Server {
         op: OpId,
         read: Read,
         cx: &mut Context<'_>,
-    ) -> Result<Done, Refusal> {
+    ) -> Result<Outcome, Refusal> {
         let voted = read.keys.iter().find(|key| self.is_locked(slot, key, Intent::Read));
         let Some(key) = voted.cloned() else {
-            return self.read_keys(slot, &read, cx.storage).map(Done::Told);
+            return self.read_keys(slot, &read, cx.storage).map(Outcome::Reports);
         };
-        let asked =
-            ClientOperation { op, key: key.clone(), ask: Ask::Step(Box::new(Step::Look(read))) };
-        self.requests.block(asked, Awaited::new(slot, key, Intent::Read));
-        Ok(Done::Later)
+        let operation =
+            ClientOperation::new(op, key.clone(), Ask::Step(Box::new(Step::Look(read))));
+        self.requests.block(operation, Awaited::new(slot, key, Intent::Read));
+        Ok(Outcome::Waits)
     }
 
-    /// Reads a head and its pages for a run at this server, where pending records or votes make a
-    /// permit useless. The run takes them only if the head has the version that it has read. A
-    /// member that has that batch has all before it (R53).
+    /// Reads a collection's head and pages for a run at this server, when the slot has pending
+    /// records or votes and so a permit is of no use. The run accepts the pages only if the head
+    /// still has the version that the run has read. The pages then match the head: a member that
+    /// has the head's atomic batch also has all earlier ones (R53).
     ///
     /// A vote in parts changes pages before their head (R69). So while the slot has a vote, only a
     /// run that locks the head may read here.
@@ -49,12 +50,12 @@ impl Server {
         head: HeadLock,
         storage: &mut dyn Storage,
     ) -> Option<Answer> {
-        let replica = self.replica(slot)?;
-        if replica.pending.is_empty() && !replica.has_votes() {
+        let local = self.local_slot(slot)?;
+        if local.pending.is_empty() && !local.has_votes() {
             return None;
         }
         if head == HeadLock::None
-            && replica.may_have_votes()
+            && local.may_have_votes()
             && !mutant!("a page read between the parts of a vote")
         {
             return None;
@@ -63,7 +64,8 @@ impl Server {
         self.read_keys(slot, read, storage).ok()
     }
 
-    /// Returns the newest state of keys, pending records included.
+    /// Returns the newest state of keys, pending records included, or `Large` if their values are
+    /// longer than `read` allows.
     pub(super) fn read_keys(
         &self,
         slot: SlotId,
@@ -79,8 +81,9 @@ impl Server {
         Ok(Answer::Found(found, self.transactions.age_max))
     }
 
-    /// Returns the newest state of a key, with what a coordinator needs to let it expire by the
-    /// time of its run (R40).
+    /// Returns the newest state of a key. The coordinator judges expiry by the time of its run
+    /// (R40). So a published value comes with its deadline, and is returned even if it has expired
+    /// here since that time.
     fn find_for(
         &self,
         read: &Read,
@@ -91,8 +94,9 @@ impl Server {
         let extent = read.extent();
         let mut found = self.find(slot, key, extent, read.now_ms, storage)?;
         let is_pending =
-            || self.replica(slot).is_none_or(|replica| replica.pending.newest(key).is_some());
-        // An older coordinator would write an expired value back.
+            || self.local_slot(slot).is_none_or(|local| local.pending.newest(key).is_some());
+        // Below format level 3 no expired value is returned: an older coordinator would write it
+        // back.
         if found.value.is_some() || !self.map.allows(Feature::ReadsAtRunTime) || is_pending() {
             return Ok(found);
         }
@@ -108,7 +112,8 @@ impl Server {
         Ok(found)
     }
 
-    /// Returns the newest state of a key, with so much of its value, if any. A pending value expires by `now_ms`.
+    /// Returns the newest state of a key, with as much of its value as `extent` asks for. A pending
+    /// value is treated as expired if its deadline is at or before `now_ms`.
     pub(super) fn find(
         &self,
         slot: SlotId,
@@ -117,7 +122,8 @@ impl Server {
         now_ms: u64,
         storage: &mut dyn Storage,
     ) -> Result<Found, Refusal> {
-        let newest = self.replica(slot).and_then(|replica| replica.newest(key, storage));
+        // A key has a version even if it has no record.
+        let newest = self.local_slot(slot).and_then(|local| local.newest(key, storage));
         let version = Entry::version(newest.map(Newest::entry), || storage.horizon(slot));
         let Some(newest) = newest else { return Ok(Found { version, ..Found::default() }) };
         let mut found = Found { version, is_live: newest.is_live, ..Found::default() };
@@ -128,6 +134,8 @@ impl Server {
             }
             found.expires_at_ms = current.and_then(|current| current.expires_at_ms);
         };
+
+        // Read the value from the pending record, or else from the published one.
         if newest.is_live && newest.is_pending {
             let extent = extent.unwrap_or(Extent::Outline);
             let record = crate::update::read_pending_extent(storage, extent, slot, newest.lsn, key)

@@ -1,4 +1,5 @@
-//! Reads and makes the records of votes, commits and replies. Their format is in
+//! Lets votes, commits and replies survive a failover, as records of their slot. This file makes
+//! those records, and loads them for a new primary. Their format is in
 //! [`ledger`](crate::txn::ledger).
 
 use super::lock_table::{Committed, LockTable};
@@ -13,9 +14,9 @@ use crate::txn::steps::Name;
 use crate::types::{Bytes, Lsn, SlotId};
 use crate::update::Extent;
 
-/// The records of a slot's places for votes, or for commits.
+/// The records of a slot's numbered places (see `places`) for votes, or for commits.
 struct StoredPlaces {
-    /// One that cannot be read is empty, like that of a free place.
+    /// The value of each place. One that cannot be read is empty, like that of a free place.
     values: Vec<Bytes>,
     has_unreadable: bool,
 }
@@ -31,11 +32,11 @@ pub(super) fn place_tombstone(key: Bytes) -> Proposal {
 }
 
 impl Server {
-    /// Takes over the votes and commits of a slot, before this server serves it (R41). Returns
-    /// whether it could read them all.
+    /// Loads a slot's stored votes and commits into its lock table, before this server serves it as
+    /// the new primary (R41). Returns whether all their records could be read.
     pub(crate) fn load_ledger(&mut self, slot: SlotId, cx: &mut Context<'_>) -> bool {
-        if let Some(replica) = self.replica_mut(slot) {
-            replica.note_votes(cx.storage);
+        if let Some(local) = self.local_slot_mut(slot) {
+            local.note_votes(cx.storage);
         }
         let votes = self.read_places(slot, vote_key, cx.storage);
         let commits = self.read_places(slot, commit_key, cx.storage);
@@ -77,7 +78,8 @@ impl Server {
         }
     }
 
-    /// Returns the newest value of a key of the ledger. A pending one never counts as expired.
+    /// Returns the newest value of a key, such as a vote, a commit or a reply. A pending value is
+    /// never treated as expired.
     ///
     /// # Errors
     /// `Broken`, if it cannot be read.

@@ -1,4 +1,4 @@
-//! Grants and ends the locks of transactions (R40, R44).
+//! Keeps transactions that use the same keys apart, by granting and ending their locks (R40, R44).
 //!
 //! Wound-wait: an older attempt takes the locks of a younger one that has not voted, and a younger
 //! one waits. So there are no deadlocks. A request gets all its locks or none.
@@ -15,7 +15,8 @@ use crate::txn::steps::{Answer, LONG_AGE, Lock, Name};
 use crate::types::{Bytes, SlotId, Time};
 
 impl Server {
-    /// Lets a request for locks wait until the end of the step at least.
+    /// Queues a request for locks. `grant_locks` answers it, at the end of this step at the
+    /// earliest.
     pub(super) fn ask_for_locks(&mut self, slot: SlotId, op: OpId, lock: Lock, now: Time) {
         self.transactions.age_max = self.transactions.age_max.max(lock.age);
         let rank = Rank::of(&lock);
@@ -51,9 +52,10 @@ impl Server {
         self.transactions.grants_due.extend(due_again);
     }
 
-    /// Returns the free keys for which scripts or commands of collections wait. They go between two
-    /// holders like other writes, but each needs a step of its own (R26). Those that arrive
-    /// meanwhile do not count, or they could starve the next holder in turn.
+    /// Returns the unlocked keys for which scripts or commands on collections await their turn.
+    /// These keys are not granted yet. Like other writes, such commands run between two holders of
+    /// a lock (R44), but each needs a step of its own (R26). Those that arrive meanwhile are
+    /// ignored, or they could starve the next holder.
     fn keys_left_to_scripts(&mut self, slot: SlotId, now: Time) -> BTreeSet<Bytes> {
         let Some(table) = self.transactions.tables.get_mut(&slot) else { return BTreeSet::new() };
         let since = table.yielding_since.take().unwrap_or(now);
@@ -79,8 +81,8 @@ impl Server {
         cx: &mut Context<'_>,
     ) -> Option<Reply> {
         let lock = &candidate.lock;
-        // Without this check all requests of a dead server would have their turn, each for a
-        // lifetime.
+        // Refuse a request whose coordinator has gone silent. Otherwise each request of a dead
+        // server would get the locks in turn, and hold them until they expire.
         let is_gone = cx.now.since(candidate.renewed_at) >= Duration::from_millis(lock.lifetime_ms);
         if is_gone && !mutant!("locks granted to a coordinator that is gone") {
             return Some(Reply::Refused(Refusal::Locked));
@@ -93,8 +95,8 @@ impl Server {
             }
         }
         let is_late = cx.now.since(candidate.since) >= WAIT_MAX;
-        // A short attempt that waited for a long one would keep its other keys locked for as long,
-        // and their clients would hold up shared links (R61).
+        // A short attempt does not wait for a long one. It would keep its other keys locked all
+        // that time, and the clients of those keys would hold up shared links (R61).
         if (is_late || lock.age != LONG_AGE) && self.meets_long_attempt(slot, lock, cx.now) {
             return Some(Reply::Refused(Refusal::Occupied));
         }
@@ -112,8 +114,9 @@ impl Server {
 
     /// Grants a request all its locks, or none if it must wait.
     ///
-    /// The values may be pending, and no lease is checked. That is safe because nothing follows
-    /// from them unless the locks still stand at a later step, whose answer waits for both.
+    /// The values may be pending, and no lease is checked. That is safe because the attempt has no
+    /// effect unless its locks still stand at a later step. That step is answered only when these
+    /// values are committed and this server is known to be still the primary.
     fn try_lock(
         &mut self,
         slot: SlotId,
@@ -122,10 +125,16 @@ impl Server {
     ) -> Result<Option<Answer>, Refusal> {
         self.may_take_steps(slot)?;
         let Some(table) = self.transactions.tables.get(&slot) else { return Ok(None) };
+
+        // An attempt that has lost its earlier locks must restart, because what it has read may
+        // have changed (R40).
         let has_lost = !lock.is_first && table.unvoted(lock.name).is_none();
         if has_lost && !mutant!("lost locks granted anew") {
             return Ok(Some(Answer::No));
         }
+
+        // Wound-wait: revoke the locks of younger and expired attempts, but only if no other holder
+        // is in the way.
         let owners = lock.read.keys.iter().filter_map(|key| table.owner(key));
         let mut wounded = Vec::new();
         for (name, holder) in owners.filter(|(name, _)| *name != lock.name) {
@@ -140,6 +149,8 @@ impl Server {
         for name in wounded {
             self.revoke_locks(slot, name);
         }
+
+        // Read the keys, and lock them.
         let answer = self.read_keys(slot, &lock.read, cx.storage)?;
         if let Answer::Found(found, _) = &answer
             && let Some(table) = self.transactions.tables.get_mut(&slot)
@@ -149,7 +160,7 @@ impl Server {
         Ok(Some(self.complete_grant(answer, slot, &lock.read.keys, cx.storage)))
     }
 
-    /// Has all that wait for a key of the slot checked when this step ends.
+    /// Schedules a check of everything that waits for a key of the slot, for when this step ends.
     pub(super) fn wake_lock_waiters(&mut self, slot: SlotId) {
         self.requests.wake_waiting();
         self.transactions.grants_due.insert(slot);
@@ -162,7 +173,8 @@ impl Server {
         table.release(name)
     }
 
-    /// Ends an attempt's locks against its will. It learns that when it votes or commits.
+    /// Takes an attempt's locks away. The attempt learns of that when it next locks, votes or
+    /// commits in this slot.
     pub(super) fn revoke_locks(&mut self, slot: SlotId, name: Name) {
         let had_locks = self.release_locks(slot, name);
         if had_locks {
@@ -188,7 +200,7 @@ impl Server {
 
 /// Returns whether the attempt `name` loses its locks to a request for one of its keys.
 fn must_yield(name: Name, holder: &Holder, request: &Lock, now: Time) -> bool {
-    if holder.open.is_some() {
+    if holder.open_vote.is_some() {
         return mutant!("a lock taken from a vote");
     }
     let is_younger = Rank { age: holder.age, name } > Rank::of(request);

@@ -1,11 +1,13 @@
-//! What a primary knows of the transactions in one slot: locks, open votes, and commits that other
-//! slots may ask about. Locks are in memory only, so they end with the primary's term.
+//! Records who may change each key of a slot, so that no two transactions do. The table has a
+//! primary's locks, its open votes, and the commits that other slots may ask about. Locks are in
+//! memory only, so they end with the primary's term.
 //!
 //! The table asserts its invariants:
 //!
-//! * A key has one holder. Pages are exempt, because the lock of their head stands for them (R52).
+//! * A key has one holder. Pages are exempt, because the lock of their head covers them (R52).
 //! * The index of owners has the holders' keys, and no others.
-//! * Each part of an open vote has one place, and each place in use names an open vote.
+//! * Each part of an open vote has one *place* (a numbered record, see `places`), and each place in
+//!   use names an open vote.
 //! * A lock with a vote ends only when the vote is resolved (R44).
 //!
 //! Steps are checked before they change the table, so no peer can break these. Stored votes can
@@ -27,7 +29,8 @@ use crate::txn::steps::{LOCK_LIFETIME, LONG_AGE, Lock, Name};
 use crate::txn::vote_parts;
 use crate::types::{Bytes, Lsn, SlotId, Time};
 
-/// A table with more keys is not walked to check its invariants, or each lock would cost them all.
+/// A table with more keys is not walked to check its invariants, or each lock would cost a walk
+/// over all of them.
 const CHECKED_COUNT_MAX: usize = 256;
 
 /// An attempt that has locks.
@@ -35,19 +38,20 @@ const CHECKED_COUNT_MAX: usize = 256;
 pub(super) struct Holder {
     pub(super) age: u64,
     pub(super) lifetime: Duration,
-    /// From then on, whoever wants one of its keys ends its locks, unless it has voted.
-    pub(super) until: Time,
-    /// Its keys, and what it has seen of each.
+    /// When the locks expire. From then on any request for one of the keys ends them, unless the
+    /// attempt has voted.
+    pub(super) expires_at: Time,
+    /// The attempt's keys, and what it has seen of each.
     pub(super) keys: SmallMap<Bytes, Seen>,
-    pub(super) open: Option<OpenVote>,
+    pub(super) open_vote: Option<OpenVote>,
 }
 
-/// The most that an attempt has been told of a key.
+/// The most that an attempt has learned about a key from its grants.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Seen {
     #[default]
     NoValue,
-    /// That it has a value.
+    /// The attempt knows that the key has a value.
     Existence,
     Value,
 }
@@ -57,8 +61,8 @@ pub(super) enum Seen {
 pub(super) struct OpenVote {
     pub(super) vote: Vote,
     pub(super) place: usize,
-    /// The parts that are resolved after that one, with their places (R69).
-    later: VecDeque<(usize, Vote)>,
+    /// The parts that are resolved after `vote`, with their places (R69).
+    later_parts: VecDeque<(usize, Vote)>,
     pub(super) since: Time,
     /// When the coordinator of a long attempt was last heard (R61).
     pub(super) prolonged_at: Option<Time>,
@@ -71,9 +75,9 @@ pub(super) struct OpenVote {
 pub(super) struct Committed {
     pub(super) name: Name,
     pub(super) others: Vec<SlotId>,
-    /// The lsn of its record. While that is pending, a failover may undo it.
+    /// The lsn of the commit record. While that is pending, a failover may undo it.
     pub(super) lsn: Lsn,
-    /// When the others are told next.
+    /// When the other slots are next asked to resolve their votes.
     pub(super) due_at: Time,
 }
 
@@ -83,7 +87,8 @@ pub(super) struct Candidate {
     pub(super) op: OpId,
     pub(super) lock: Lock,
     pub(super) since: Time,
-    /// When its coordinator was last heard. It waits no longer than its locks would last.
+    /// When the attempt's coordinator was last heard. The request is refused if the coordinator
+    /// then stays silent for the lifetime of its locks.
     pub(super) renewed_at: Time,
 }
 
@@ -111,9 +116,9 @@ pub(super) struct LockTable {
     votes: Places<Name>,
     /// Whether two stored votes had the same key.
     has_contradiction: bool,
-    /// The oldest first.
+    /// The requests for locks that wait, the oldest first.
     pub(super) candidates: SmallMap<Rank, Candidate>,
-    /// Since when they have let waiting scripts go first.
+    /// Since when the candidates have let waiting scripts go first.
     pub(super) yielding_since: Option<Time>,
     pub(super) commits: Places<Committed>,
     /// When the records of free places for commits are deleted.
@@ -129,19 +134,26 @@ impl Rank {
 
 impl OpenVote {
     pub(super) fn new(vote: Vote, place: usize, since: Time, due_at: Time) -> Self {
-        Self { vote, place, later: VecDeque::new(), since, prolonged_at: None, due_at }
+        Self { vote, place, later_parts: VecDeque::new(), since, prolonged_at: None, due_at }
     }
 
     pub(super) fn part_count(&self) -> usize {
-        1 + self.later.len()
+        1 + self.later_parts.len()
     }
 
-    /// Returns whether any of its parts changes a key.
+    /// Returns whether any part of the vote changes a key.
     pub(super) fn writes(&self, key: &[u8]) -> bool {
-        self.vote.writes(key) || self.later.iter().any(|(_, part)| part.writes(key))
+        self.vote.writes(key) || self.later_parts.iter().any(|(_, part)| part.writes(key))
     }
 
-    /// Returns the last sign that its attempt makes progress.
+    /// Returns the names of the records that the vote's open parts change.
+    pub(super) fn record_names(&self) -> impl Iterator<Item = &[u8]> {
+        let later_parts = self.later_parts.iter().map(|(_, part)| part);
+        let parts = std::iter::once(&self.vote).chain(later_parts);
+        parts.flat_map(Vote::records).map(|edit| &*edit.key)
+    }
+
+    /// Returns when the vote's attempt last showed progress.
     pub(super) fn heard_at(&self) -> Time {
         self.prolonged_at.unwrap_or(self.since)
     }
@@ -154,22 +166,22 @@ impl OpenVote {
 }
 
 impl Holder {
-    /// Returns whether it has said that it takes long.
+    /// Returns whether the attempt's coordinator has declared it long-running (R61).
     pub(super) fn is_long(&self) -> bool {
-        match &self.open {
+        match &self.open_vote {
             Some(open) => open.prolonged_at.is_some(),
             None => self.age == LONG_AGE,
         }
     }
 
     pub(super) fn has_expired(&self, now: Time) -> bool {
-        self.open.is_none() && self.until <= now
+        self.open_vote.is_none() && self.expires_at <= now
     }
 }
 
 impl LockTable {
-    /// Returns a table with the votes that are stored in a slot's places. All are due to be asked
-    /// about.
+    /// Returns a table with the votes that are stored in a slot's places. Their home slots are
+    /// asked for the outcomes at the next check.
     pub(super) fn with_stored_votes(votes: Vec<Option<Vote>>, now: Time) -> Self {
         let mut table = Self { votes: Places::all_free(votes.len()), ..Self::default() };
         let placed = votes.into_iter().enumerate().filter_map(|(place, vote)| Some((place, vote?)));
@@ -199,7 +211,7 @@ impl LockTable {
 
     /// Returns an attempt's vote, if it is open.
     pub(super) fn vote_of(&self, name: Name) -> Option<&OpenVote> {
-        self.holders.get(&name)?.open.as_ref()
+        self.holders.get(&name)?.open_vote.as_ref()
     }
 
     /// Returns the attempt that has a key's lock.
@@ -210,7 +222,7 @@ impl LockTable {
 
     /// Returns an attempt's locks, unless it has lost them or has voted.
     pub(super) fn unvoted(&self, name: Name) -> Option<&Holder> {
-        self.holder(name).filter(|holder| holder.open.is_none())
+        self.holder(name).filter(|holder| holder.open_vote.is_none())
     }
 
     /// Adds keys to an attempt's locks. `were_live` says of each whether it has a value.
@@ -223,7 +235,7 @@ impl LockTable {
         let lifetime = Duration::from_millis(lock.lifetime_ms);
         let new = || Holder { age, lifetime, ..Holder::default() };
         let holder = self.holders.get_or_insert_with(lock.name, new);
-        holder.until = now + lifetime;
+        holder.expires_at = now + lifetime;
         holder.age = holder.age.min(age);
         let if_live = if lock.read.len_max.is_some() { Seen::Value } else { Seen::Existence };
         let keys = lock.read.keys.iter().zip(were_live);
@@ -244,7 +256,7 @@ impl LockTable {
     /// Notes that an attempt's coordinator is still there.
     pub(super) fn renew(&mut self, name: Name, now: Time) {
         if let Some(holder) = self.holders.get_mut(&name) {
-            holder.until = now + holder.lifetime;
+            holder.expires_at = now + holder.lifetime;
         }
         for candidate in self.candidates.values_mut() {
             if candidate.lock.name == name {
@@ -258,7 +270,7 @@ impl LockTable {
         self.renew(name, now);
         if let Some(holder) = self.holders.get_mut(&name) {
             holder.age = LONG_AGE;
-            if let Some(open) = &mut holder.open
+            if let Some(open) = &mut holder.open_vote
                 && !mutant!("a vote stuck although it is prolonged")
             {
                 open.prolong(now);
@@ -276,12 +288,13 @@ impl LockTable {
     pub(super) fn open(&mut self, open: OpenVote) {
         let name = open.vote.name;
         assert!(self.is_exempt() || self.vote_of(name).is_none(), "an attempt votes once");
-        // A whole vote names all the keys that stay locked.
+        // A vote that has no parts names all the keys that stay locked.
         self.holders.remove(&name);
         self.add_part(open);
     }
 
-    /// Adds a part to an attempt's vote, or begins the vote with it. All its locks then stand.
+    /// Adds a part to an attempt's vote, or begins the vote with it. From then on none of the
+    /// attempt's locks in this slot expires or can be taken.
     ///
     /// # Panics
     /// If another attempt holds one of the keys, or the place is not free.
@@ -300,27 +313,27 @@ impl LockTable {
         for key in open.vote.keys() {
             holder.keys.get_or_insert_with(key.clone(), Seen::default);
         }
-        match &mut holder.open {
-            Some(first) => first.later.push_back((open.place, open.vote)),
-            None => holder.open = Some(open),
+        match &mut holder.open_vote {
+            Some(first) => first.later_parts.push_back((open.place, open.vote)),
+            None => holder.open_vote = Some(open),
         }
         self.check_invariants();
     }
 
-    /// Ends the vote or the part in a place and its locks, because the record with this lsn
-    /// resolves it. The last part ends all locks of its attempt.
+    /// Ends the vote, or the part of one, that is in `place`, and releases its locks. `lsn` is the
+    /// record that resolves it. The last part ends all locks of its attempt.
     ///
     /// # Panics
     /// If the place has no open vote, or a part that is not the next.
     pub(super) fn close(&mut self, place: usize, lsn: Lsn) {
         let holder = self.votes.free(place).and_then(|name| self.holders.get_mut(&name));
-        let Some(Holder { open: Some(open), keys, .. }) = holder else {
+        let Some(Holder { open_vote: Some(open), keys, .. }) = holder else {
             unreachable!("only an open vote is resolved")
         };
         assert!(open.place == place, "parts are resolved in order");
         self.votes.drop_free_tail();
         self.resolving.push(Resolving { lsn, open_since: open.since, heard_at: open.heard_at() });
-        if let Some((place, next)) = open.later.pop_front() {
+        if let Some((place, next)) = open.later_parts.pop_front() {
             open.place = place;
             for key in std::mem::replace(&mut open.vote, next).keys() {
                 keys.remove(key);
@@ -339,7 +352,10 @@ impl LockTable {
     /// If it has an open vote.
     pub(super) fn release(&mut self, name: Name) -> bool {
         let Some(holder) = self.remove_holder(name) else { return false };
-        assert!(holder.open.is_none() || self.is_exempt(), "a lock with a vote is never taken");
+        assert!(
+            holder.open_vote.is_none() || self.is_exempt(),
+            "a lock with a vote is never taken"
+        );
         self.check_invariants();
         true
     }
@@ -353,11 +369,11 @@ impl LockTable {
     }
 
     pub(super) fn open_votes_mut(&mut self) -> impl Iterator<Item = &mut OpenVote> {
-        self.holders.values_mut().filter_map(|holder| holder.open.as_mut())
+        self.holders.values_mut().filter_map(|holder| holder.open_vote.as_mut())
     }
 
     pub(super) fn open_votes(&self) -> impl Iterator<Item = &OpenVote> {
-        self.holders.values().filter_map(|holder| holder.open.as_ref())
+        self.holders.values().filter_map(|holder| holder.open_vote.as_ref())
     }
 
     pub(super) fn has_committed(&self, name: Name) -> bool {
@@ -372,14 +388,14 @@ impl LockTable {
             && self.resolving.is_empty()
     }
 
-    /// Returns whether a stored vote fits to those that were loaded before it.
+    /// Returns whether none of a stored vote's keys is locked by a vote that was loaded before it.
     fn admits(&self, vote: &Vote) -> bool {
         let is_taken = |key: &Bytes| pages::stands_for_itself(key) && self.owners.contains_key(key);
         !vote.keys().any(is_taken)
     }
 
-    /// Returns whether the invariants need not hold. Two planted defects break them, and tests must
-    /// find those by their effects.
+    /// Returns whether the invariants need not hold: stored votes contradict each other, or one of
+    /// two mutants is active. Tests must find those mutants by their effects, not by an assertion.
     fn is_exempt(&self) -> bool {
         self.has_contradiction
             || mutant!("a lock taken from a vote")
@@ -455,6 +471,22 @@ mod tests {
             table.close(place, Lsn(1));
         }
         assert!(table.holders.is_empty() && table.votes.is_empty());
+    }
+
+    #[test]
+    fn an_open_vote_names_the_records_of_all_its_open_parts_r106() {
+        let page = names::PagesId::new(b"k", 7).page(1);
+        let parts = [page.clone(), b"k".to_vec()].map(|key| {
+            let edit = Edit { key: key.into(), value: None, expires_at_ms: None };
+            Some(Vote { read: Vec::new(), edits: vec![edit], ..vote(1, "") })
+        });
+        let record_names = |table: &LockTable| -> Vec<Vec<u8>> {
+            table.open_votes().flat_map(OpenVote::record_names).map(<[u8]>::to_vec).collect()
+        };
+        let mut table = LockTable::with_stored_votes(parts.into(), Time(0));
+        assert_eq!(record_names(&table), [page, b"k".to_vec()]);
+        table.close(0, Lsn(1));
+        assert_eq!(record_names(&table), [b"k"]);
     }
 
     #[test]

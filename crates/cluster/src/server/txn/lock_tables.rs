@@ -1,5 +1,6 @@
-//! The lock tables of the slots that have a transaction. A step finds its table by the slot's number,
-//! and a walk visits only the slots that have one.
+//! Keeps the cost of transactions away from slots that have none. Only a slot with a transaction
+//! has a lock table. A step finds its table by the slot's number, and a walk visits only the slots
+//! that have one.
 
 use super::lock_table::LockTable;
 use crate::map::slot_set::SlotSet;

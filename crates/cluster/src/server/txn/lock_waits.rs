@@ -1,4 +1,5 @@
-//! Which operations wait for a lock or a vote, and for how long (R42).
+//! Keeps ordinary reads and writes from seeing or disturbing half of a transaction. This file
+//! decides which of them wait for a lock or a vote, and for how long (R42).
 //!
 //! | who meets a key | that is locked | that an open vote reads | that an open vote writes |
 //! |---|---|---|---|
@@ -8,9 +9,9 @@
 //! | a younger attempt | waits | waits | waits |
 //! | an older attempt | takes the lock | waits | waits |
 //!
-//! Reads and writes wait among the writes that wait for credit, which keeps their order. Locks are
-//! granted at the end of a step, after those have had their turn, so that they go between two
-//! holders.
+//! Reads and writes wait in the credit queue (`requests/credit.rs`), which keeps their order. At
+//! the end of a step that queue is served before new locks are granted. So waiting reads and writes
+//! run between two holders of a lock, and do not starve (R44).
 
 use std::time::Duration;
 
@@ -18,14 +19,14 @@ use super::lock_table::Holder;
 use crate::event::Refusal;
 use crate::map::feature::Feature;
 use crate::rules::clearings;
-use crate::server::replication::{Phase, Replica, RoleNumber};
+use crate::server::replication::{LocalSlot, Phase, RoleNumber};
 use crate::server::requests::has_just_expired;
 use crate::server::server_machine::Server;
 use crate::storage::Storage;
 use crate::txn::steps::Name;
 use crate::types::{Bytes, Lsn, SlotId, Time};
 
-/// A vote that is open for this long waits for a slot that is unavailable.
+/// A vote without progress for this long is *stuck*: its home slot is taken to be unavailable.
 const STUCK_AFTER: Duration = Duration::from_secs(2);
 
 /// What an operation wants to do with a key.
@@ -41,14 +42,15 @@ pub(crate) struct Awaited {
     slot: SlotId,
     key: Bytes,
     intent: Intent,
-    /// For a get that has seen the key's vote end: the change that must be published.
+    /// For a get whose key has no open vote any more: the pending change that must be committed
+    /// before the get reads.
     change: Option<PendingChange>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct PendingChange {
     lsn: Lsn,
-    /// In another role of this server the lsn says nothing.
+    /// This server's role at that time. After a change of role, the lsn is meaningless.
     role_number: RoleNumber,
 }
 
@@ -57,7 +59,7 @@ struct PendingChange {
 pub(crate) enum KeyState {
     Free,
     Locked,
-    /// It may be locked for seconds, so it is no use to wait.
+    /// The key may stay locked for seconds, so the operation is refused instead of waiting.
     StaysLocked(Refusal),
 }
 
@@ -72,7 +74,7 @@ impl Awaited {
 }
 
 impl Server {
-    /// Returns the attempt that keeps a read or a write from a key.
+    /// Returns the attempt for which a read or a write of a key must wait.
     fn holder_of(&self, slot: SlotId, key: &[u8], intent: Intent) -> Option<(Name, &Holder)> {
         let table = self.transactions.tables.get(&slot)?;
         if clearings::needs_all_locks(key) {
@@ -80,7 +82,7 @@ impl Server {
         }
         let (name, holder) = table.owner(key)?;
         let is_write = intent == Intent::Write;
-        let must_wait = match &holder.open {
+        let must_wait = match &holder.open_vote {
             Some(open) if open.writes(key) && !is_write => !mutant!("a read passes a vote"),
             Some(open) if open.writes(key) => !mutant!("a write passes a vote"),
             Some(_) => is_write && !mutant!("a write passes what a vote has read"),
@@ -96,7 +98,7 @@ impl Server {
     }
 
     /// Returns what a get at the primary must wait for: the end of a vote that writes its key, and
-    /// then the publication of that change. `before` is what it has last waited for.
+    /// then the commit of that change. `before` is what the get has last waited for.
     pub(crate) fn vote_before_get(
         &self,
         slot: SlotId,
@@ -104,15 +106,15 @@ impl Server {
         before: Option<&Awaited>,
         storage: &dyn Storage,
     ) -> Option<Awaited> {
-        let replica = self.replica(slot)?;
-        let primary = replica.primary()?;
-        let role_number = replica.role_number();
-        // Later votes do not concern a get that has seen one end.
+        let local = self.local_slot(slot)?;
+        let primary = local.primary()?;
+        let role_number = local.role_number();
+        // A get that has waited for one vote's change does not wait for later votes.
         let seen = before.and_then(|awaited| awaited.change);
         // A vote that is still pending has committed nothing, but may renew an expired value (R76).
         let may_be_renewed =
             || self.is_locked(slot, key, Intent::Read) && has_just_expired(slot, key, storage);
-        let has_votes = replica.has_votes()
+        let has_votes = local.has_votes()
             || may_be_renewed() && !mutant!("an expiry told before a pending vote");
         if !has_votes || seen.is_some_and(|change| change.role_number == role_number) {
             return None;
@@ -129,18 +131,19 @@ impl Server {
         if mutant!("a get passes a vote's pending changes") {
             return None;
         }
-        let lsn = replica.pending.newest(key)?.info.lsn;
+        let lsn = local.pending.newest(key)?.info.lsn;
         let change = Some(PendingChange { lsn, role_number });
         Some(Awaited { slot, key: key.clone(), intent: Intent::Read, change })
     }
 
-    /// Returns the state of a key that an operation waits for. It ends locks that have expired.
+    /// Returns the state of a key that an operation waits for. Revokes the holder's locks if they
+    /// have expired.
     pub(crate) fn check_awaited(&mut self, awaited: &Awaited, now: Time) -> KeyState {
         if let Some(change) = awaited.change
-            && let Some(replica) = self.replica(awaited.slot)
+            && let Some(local) = self.local_slot(awaited.slot)
         {
             let is_pending =
-                replica.role_number() == change.role_number && replica.commit_point() < change.lsn;
+                local.role_number() == change.role_number && local.commit_point() < change.lsn;
             return if is_pending { KeyState::Locked } else { KeyState::Free };
         }
         match self.holder_of(awaited.slot, &awaited.key, awaited.intent) {
@@ -155,8 +158,9 @@ impl Server {
         }
     }
 
-    /// Returns the refusal for a key that may stay locked for seconds. A command that waited for it
-    /// would hold up all others on the link that has brought it, so its router tries again instead.
+    /// Returns the refusal for a key that may stay locked for seconds; `None` if the operation
+    /// should wait. A command that waited so long would hold up all others on the link that has
+    /// brought it, so its router tries again instead.
     pub(crate) fn refusal_for(&self, awaited: &Awaited, now: Time) -> Option<Refusal> {
         let (_, holder) = self.holder_of(awaited.slot, &awaited.key, awaited.intent)?;
         if self.is_stuck(holder, now) {
@@ -177,19 +181,23 @@ impl Server {
 
     /// Returns whether an attempt has a vote whose home slot seems to be unavailable.
     pub(super) fn is_stuck(&self, holder: &Holder, now: Time) -> bool {
-        holder.open.as_ref().is_some_and(|open| now.since(open.heard_at()) >= self.stuck_after())
+        holder
+            .open_vote
+            .as_ref()
+            .is_some_and(|open| now.since(open.heard_at()) >= self.stuck_after())
     }
 
-    /// Returns how long a vote may be open: it needs a sync here, one at home, and may follow
-    /// others.
+    /// Returns how long a vote may go without progress before it is stuck. Slow syncs extend this,
+    /// because a vote needs a sync here and one in its home slot, and may queue behind others.
     pub(crate) fn stuck_after(&self) -> Duration {
         STUCK_AFTER + 4 * self.liveness.own_syncs().slowest
     }
 
-    /// Returns when each vote was last heard of that is from before `at`, and may have changes that
-    /// are not published. Its client may have been answered, so a list of keys waits for it.
+    /// Returns when each vote last showed progress, for the slot's votes that were cast by `at` and
+    /// are open, or whose resolution is not committed. The client of such a vote may have been
+    /// answered although readers do not see its changes yet, so a list of keys waits for it.
     pub(crate) fn votes_from_before(&self, slot: SlotId, at: Time) -> impl Iterator<Item = Time> {
-        let commit = self.replica(slot).map(Replica::commit_point);
+        let commit = self.local_slot(slot).map(LocalSlot::commit_point);
         let votes = self.transactions.tables.get(&slot).into_iter().flat_map(move |table| {
             let unpublished = table.resolving.iter().filter(move |vote| Some(vote.lsn) > commit);
             let open = table.open_votes().map(|open| (open.since, open.heard_at()));
@@ -198,7 +206,8 @@ impl Server {
         votes.filter(move |(since, _)| *since <= at).map(|(_, heard_at)| heard_at)
     }
 
-    /// Returns whether any slot has such a vote whose changes will soon be published.
+    /// Returns whether any slot has a vote that was cast by `at`, may have changes that readers do
+    /// not see yet, and is not stuck.
     #[must_use]
     pub fn has_vote_from_before(&self, at: Time, now: Time) -> bool {
         let slots = self.transactions.slots().iter();

@@ -1,4 +1,6 @@
-//! Transactions over several slots, as the primary of one. [`crate::txn`] has the protocol.
+//! Changes keys of several slots together or not at all. This is the side of a slot's primary,
+//! which keeps the locks, votes and commit records of two-phase commit. [`crate::txn`] has the
+//! protocol, and the coordinator's side.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -6,6 +8,7 @@
 //! | `step_writes` | appends its records |
 //! | `key_reads` | reads the keys of an attempt |
 //! | `lock_grants` | grants and ends locks, by wound-wait |
+//! | `grant_notes` | the latest time and the blocked clients, which are sent with a grant |
 //! | `lock_waits` | which reads and writes wait for a lock or a vote |
 //! | `staged_pages` | writes the pages of a large result before its vote |
 //! | `votes` | casts a vote |

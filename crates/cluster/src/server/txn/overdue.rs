@@ -1,13 +1,13 @@
 //! Finishes transactions whose coordinator has gone silent (R41, R43).
 //!
 //! A slot with an old vote asks the home slot for the outcome, and a home slot with an old commit
-//! tells the others. So no coordinator has to come back.
+//! sends the outcome to the other slots. So no coordinator has to come back.
 
 use std::time::Duration;
 
 use super::lock_table::LockTable;
 use crate::event::Action;
-use crate::server::replication::Replica;
+use crate::server::replication::LocalSlot;
 use crate::server::server_machine::{Context, Server};
 use crate::txn::ledger::Vote;
 use crate::txn::settlement::Settlement;
@@ -17,7 +17,8 @@ use crate::types::{Lsn, SlotId, Time};
 /// How often an old vote is asked about, and how often all tables are checked.
 pub(super) const ASK_EVERY: Duration = Duration::from_millis(100);
 
-/// How long a commit waits for its coordinator's word before the home slot resolves the others.
+/// How long the home slot waits for the coordinator to report that a commit is resolved everywhere.
+/// After that the home slot resolves the other slots' votes itself (R43).
 pub(super) const TELL_EVERY: Duration = Duration::from_secs(1);
 
 /// Most votes that one check asks about, and most bytes of their changes. Resolutions wait for no
@@ -25,11 +26,11 @@ pub(super) const TELL_EVERY: Duration = Duration::from_secs(1);
 const ASKED_COUNT_MAX: usize = 512;
 const ASKED_LEN_MAX: usize = 4 << 20;
 
-/// Locks that nobody else wants end this long after their lifetime.
+/// Expired locks that no other request has taken are removed this long after their expiry.
 const UNWANTED_FOR: Duration = Duration::from_secs(30);
 
 impl Server {
-    /// Has old votes and commits settled, and removes what is over.
+    /// Settles old votes and commits, and removes the locks and tables that are no longer needed.
     pub(crate) fn settle_overdue_transactions(&mut self, cx: &mut Context<'_>) {
         if cx.now.since(self.transactions.checked_at) < ASK_EVERY {
             return;
@@ -41,11 +42,11 @@ impl Server {
         let mut untidy = Vec::new();
         for (slot, table) in self.transactions.tables.iter_mut() {
             let commit_point =
-                self.replicas.get(usize::from(slot.index())).map(Replica::commit_point);
+                self.local_slots.get(usize::from(slot.index())).map(LocalSlot::commit_point);
             table.resolving.retain(|vote| Some(vote.lsn) > commit_point);
             end_abandoned_locks(table, cx.now);
             tell_of_commits(slot, commit_point, table, cx);
-            // The locks that they wait for may have expired.
+            // The locks that the candidates wait for may have expired.
             if !table.candidates.is_empty() {
                 self.transactions.grants_due.insert(slot);
             }
@@ -80,8 +81,8 @@ impl Server {
     }
 }
 
-/// Returns how long a home slot waits before it tells all voters at once. Many of them get more
-/// time, to ask by themselves at their own pace.
+/// Returns how long a home slot waits before it sends a commit to all voters at once. The wait
+/// grows with their number, so that many voters have time to ask by themselves, a few at a time.
 pub(super) fn time_to_tell(voters: &[SlotId]) -> Duration {
     TELL_EVERY * u32::try_from(1 + voters.len() / ASKED_COUNT_MAX).unwrap_or(1)
 }
@@ -90,7 +91,7 @@ pub(super) fn time_to_tell(voters: &[SlotId]) -> Duration {
 fn end_abandoned_locks(table: &mut LockTable, now: Time) {
     let mut abandoned = Vec::new();
     for (name, holder) in table.holders() {
-        if holder.open.is_none() && holder.until + UNWANTED_FOR <= now {
+        if holder.open_vote.is_none() && holder.expires_at + UNWANTED_FOR <= now {
             abandoned.push(name);
         }
     }
@@ -99,7 +100,7 @@ fn end_abandoned_locks(table: &mut LockTable, now: Time) {
     }
 }
 
-/// Has the other slots resolve their votes for the commits that are due.
+/// Asks the other slots to resolve their votes for the commits that are due.
 fn tell_of_commits(
     home: SlotId,
     commit_point: Option<Lsn>,

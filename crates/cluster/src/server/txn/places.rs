@@ -1,4 +1,5 @@
-//! The numbered places in which a slot keeps its votes, or its commits.
+//! Lets a new primary find a slot's votes and commits without listing its keys. They are kept in
+//! numbered *places*.
 //!
 //! Each place is a record. Places count from zero without a gap, because a new primary reads them
 //! until one is missing. So a free place keeps its record until all after it are free too.
@@ -44,7 +45,7 @@ impl<T> Places<T> {
         self.0.iter().position(|item| item.as_ref().is_some_and(&is_wanted))
     }
 
-    /// Returns the first free place, which may be the one after the last.
+    /// Returns the first free place, which may be a new one after the last.
     ///
     /// # Errors
     /// `Busy`, if [`PLACE_COUNT_MAX`] are in use.

@@ -1,9 +1,13 @@
 //! Writes the pages of a large new collection before its transaction commits (R63).
 //!
-//! The lock of their owner keeps the sweep away. Once that is lost it is never granted to the
-//! attempt again, so no page follows the sweep's listing.
+//! The pages are unreachable until the commit writes the collection's head. The sweep, which
+//! deletes pages that have no head, skips them while the collection's key is locked (R54).
+//!
+//! So every batch checks that the attempt still holds that lock. A lost lock is never granted to
+//! the same attempt again. Without the check, a batch could arrive after the sweep has listed the
+//! pages, and would never be deleted.
 
-use super::steps::{Done, reply_without_record};
+use super::steps::{Outcome, reply_without_record};
 use crate::event::Refusal;
 use crate::server::replication::Proposal;
 use crate::server::requests::ChangeSize;
@@ -13,32 +17,36 @@ use crate::types::SlotId;
 use crate::update::Purpose;
 
 impl Server {
-    /// Appends pages, if the attempt still has the lock of their owner.
+    /// Appends one batch of pages for the collection at `collection_key`.
+    ///
+    /// Answers `No` if the attempt has lost that key's lock or has voted, or if the batch is empty
+    /// or has a record that is no page.
     pub(super) fn stage(
         &mut self,
         slot: SlotId,
-        name: Name,
-        owner: &[u8],
+        attempt: Name,
+        collection_key: &[u8],
         pages: Vec<Edit>,
         purpose: Purpose,
         cx: &mut Context<'_>,
-    ) -> Result<Done, Refusal> {
+    ) -> Result<Outcome, Refusal> {
         self.may_write(slot)?;
-        let holder = self.transactions.tables.get(&slot).and_then(|table| table.unvoted(name));
-        let has_lock = holder.is_some_and(|holder| holder.keys.contains_key(owner))
+        let holder = self.transactions.tables.get(&slot).and_then(|table| table.unvoted(attempt));
+        let has_lock = holder.is_some_and(|holder| holder.keys.contains_key(collection_key))
             || mutant!("pages staged without a lock");
         let are_pages = !pages.is_empty() && pages.iter().all(|page| names::is_page(&page.key));
         if !has_lock || !are_pages {
-            return Ok(Done::Now(reply_without_record(Answer::No)));
+            return Ok(Outcome::Immediate(reply_without_record(Answer::No)));
         }
         let sizes = pages.iter().map(|page| ChangeSize::of(slot, page));
         if self.claim_space(slot, sizes, 0, purpose, cx.storage).is_err() {
-            // A drain is not tried again: each try of a result that is too large would use the
-            // share up (R65).
+            // A drain (a pop, for example) may use part of a full disk's reserve, and is normally
+            // retried if it does not fit (R65). Here it fails for good: each retry would stage the
+            // pages again under new ids, and use up that space.
             let is_drain = purpose == Purpose::Drain;
             return Err(if is_drain { Refusal::Full } else { self.refusal_of_growth() });
         }
         let proposals = pages.into_iter().map(Proposal::from).collect();
-        self.write_step(slot, proposals, cx).map(Done::Written)
+        self.write_step(slot, proposals, cx).map(Outcome::Written)
     }
 }

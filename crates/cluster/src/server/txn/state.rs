@@ -1,7 +1,9 @@
-//! The state of the transactions at one server, and its metrics.
+//! The transactions in all slots that this server leads, and their metrics. Other mechanisms ask
+//! here whether a transaction concerns a slot.
 
 use std::time::Duration;
 
+use super::lock_table::OpenVote;
 use super::lock_tables::LockTables;
 use crate::execution::KnownWaits;
 use crate::map::slot_set::SlotSet;
@@ -16,13 +18,13 @@ pub(crate) struct Transactions {
     pub(super) grants_due: SlotSet,
     /// When all tables were last checked for what is overdue.
     pub(super) checked_at: Time,
-    /// Until when it grants no locks and takes no votes, for a backup (R49).
+    /// Until when this server grants no locks and takes no votes, for a backup (R49).
     pub(super) votes_paused_until: Time,
     /// When any long attempt was last heard.
     pub(super) prolonged_at: Option<Time>,
-    /// The highest age of an attempt that it has seen: its Lamport clock.
+    /// The highest age of an attempt that this server has seen: its Lamport clock.
     pub(super) age_max: u64,
-    /// The latest time that a writer has shown, in microseconds since 1970 (R89).
+    /// The latest time that `TIME` has shown to a writer, in microseconds since 1970 (R89).
     pub(super) shown_us: u64,
     pub(super) waits: KnownWaits,
     pub(super) counts: TransactionCounts,
@@ -32,17 +34,18 @@ pub(crate) struct Transactions {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TransactionCounts {
-    /// Commits in its slots since its start.
+    /// Commits in this server's slots since it started.
     pub commit_count: u64,
-    /// Attempts that have lost their locks to another request since its start.
+    /// Attempts that have lost their locks to another request since this server started.
     pub conflict_count: u64,
-    /// Votes since its start.
+    /// Votes since this server started.
     pub vote_count: u64,
     /// Attempts whose locks stand now, with or without a vote.
     pub holder_count: usize,
     /// Votes that are open now. Each part of one counts.
     pub open_count: usize,
-    /// Those that stay open: the slot of each, the home slot that it waits for, and for how long.
+    /// The votes that are stuck: the slot of each, the home slot that it waits for, and for how
+    /// long.
     pub stuck: Vec<(SlotId, SlotId, Duration)>,
 }
 
@@ -60,7 +63,7 @@ impl Transactions {
     /// Returns whether an open vote of a slot changes a record whose name `is_wanted`.
     pub(crate) fn has_vote_for(&self, slot: SlotId, is_wanted: impl Fn(&[u8]) -> bool) -> bool {
         let votes = self.tables.get(&slot).into_iter().flat_map(|table| table.open_votes());
-        votes.flat_map(|open| open.vote.records()).any(|edit| is_wanted(&edit.key))
+        votes.flat_map(OpenVote::record_names).any(is_wanted)
     }
 
     /// Returns whether no slot has a transaction.
@@ -70,7 +73,7 @@ impl Transactions {
 }
 
 impl Server {
-    /// Returns what it has counted of transactions.
+    /// Returns what this server has counted of transactions.
     #[must_use]
     pub fn transaction_counts(&self, now: Time) -> TransactionCounts {
         let mut counts = self.transactions.counts.clone();

@@ -1,14 +1,16 @@
-//! Executes the steps of transactions at a slot's primary (R40, R41, R43).
+//! Executes the steps that a transaction's coordinator sends to a slot's primary, and answers each
+//! only when a failover cannot make the answer untrue (R40, R41, R43).
 //!
 //! | step | it appends, as one atomic batch |
 //! |---|---|
-//! | stage | pages to which no head leads yet |
+//! | stage | pages that no head refers to yet |
 //! | vote | the vote, or a part of it |
 //! | commit | the home slot's changes, the commit record and the request id |
 //! | resolve | the vote's changes if it is committed, and the vote's end |
 //!
-//! An answer without a record tells what is stored. So it waits until all pending records of the
-//! slot are committed, and needs the leases (R13).
+//! An answer that reports what is stored, without appending a record, waits until all pending
+//! records of the slot are committed, and needs the leases (R13). Answers that promise nothing
+//! durable, such as a grant of locks or a refused vote, wait for neither.
 
 use super::vote_resolution::Decision;
 use crate::event::{Ask, OpId, Refusal, Reply};
@@ -18,17 +20,18 @@ use crate::txn::ledger::Vote;
 use crate::txn::steps::{Answer, Step, VotePart};
 use crate::types::{Bytes, Lsn, SlotId, Time};
 use crate::update::Purpose;
+use crate::write::Durability;
 
 /// How a step has ended.
-pub(super) enum Done {
-    /// With a reply that waits for nothing.
-    Now(Reply),
-    /// With an answer that tells what is stored.
-    Told(Answer),
-    /// With records, whose commit means yes.
+pub(super) enum Outcome {
+    /// The step has a reply that is sent at once.
+    Immediate(Reply),
+    /// The step has an answer that reports what is stored, and so needs the leases.
+    Reports(Answer),
+    /// The step has appended records. The answer is yes when they are committed.
     Written(Lsn),
-    /// It waits for a key.
-    Later,
+    /// The step waits for a locked key, or for its locks to be granted.
+    Waits,
 }
 
 /// Returns the reply to a step that has written nothing.
@@ -52,24 +55,27 @@ impl Server {
     ) -> Result<Begun, Refusal> {
         self.may_take_steps(slot)?;
         let retry = match step {
-            // Nobody sends these again soon, so they wait for leases that are on their way.
+            // Nobody would repeat these steps soon after a refusal. So if leases are missing for a
+            // moment, they wait and run again.
             Step::Decide(_) | Step::Resolve(_, true) => Some(step.clone()),
             _ => None,
         };
+
+        // Execute the step. Its outcome decides when it is answered.
         match self.execute_step(slot, op, step, Purpose::Any, cx)? {
-            Done::Now(reply) => Ok(Begun::Answered(reply)),
-            Done::Told(answer) => self.tell(slot, op, answer, retry, cx.now),
-            Done::Written(_) if self.config.is_standalone => {
+            Outcome::Immediate(reply) => Ok(Begun::Answered(reply)),
+            Outcome::Reports(answer) => self.tell(slot, op, answer, retry, cx.now),
+            Outcome::Written(_) if self.config.is_standalone => {
                 Ok(Begun::Answered(reply_with_record()))
             }
-            Done::Written(_) if mutant!("a step answered before its record is committed") => {
+            Outcome::Written(_) if mutant!("a step answered before its record is committed") => {
                 Ok(Begun::Answered(reply_with_record()))
             }
-            Done::Written(lsn) => {
+            Outcome::Written(lsn) => {
                 self.reply_after_commit(slot, lsn, op, reply_with_record());
                 Ok(Begun::Waits)
             }
-            Done::Later => Ok(Begun::Waits),
+            Outcome::Waits => Ok(Begun::Waits),
         }
     }
 
@@ -80,42 +86,56 @@ impl Server {
         step: Step,
         purpose: Purpose,
         cx: &mut Context<'_>,
-    ) -> Result<Done, Refusal> {
+    ) -> Result<Outcome, Refusal> {
         match step {
+            // Reads and locks.
             Step::Look(read) => self.read_without_locks(slot, op, read, cx),
             Step::Lock(lock) => {
                 self.ask_for_locks(slot, op, lock, cx.now);
-                Ok(Done::Later)
+                Ok(Outcome::Waits)
             }
             Step::Renew(name) => {
                 if let Some(table) = self.transactions.tables.get_mut(&slot) {
                     table.renew(name, cx.now);
-                    self.probe_followers(slot, cx);
+                    self.probe_secondaries(slot, cx);
                 }
-                Ok(Done::Told(Answer::Yes))
+                Ok(Outcome::Reports(Answer::Yes))
             }
             Step::Prolong(name) => {
                 if let Some(table) = self.transactions.tables.get_mut(&slot) {
                     table.prolong(name, cx.now);
                     self.transactions.prolonged_at = Some(cx.now);
-                    self.probe_followers(slot, cx);
+                    self.probe_secondaries(slot, cx);
                 }
-                Ok(Done::Now(reply_without_record(Answer::Yes)))
+                Ok(Outcome::Immediate(reply_without_record(Answer::Yes)))
             }
+            // The writes of two-phase commit.
             Step::Stage(name, owner, pages) => self.stage(slot, name, &owner, pages, purpose, cx),
             Step::Vote(name, home, edits) => self.vote(slot, name, home, edits, purpose, cx),
             Step::VotePart(name, home, VotePart { read, edits }) => {
                 self.vote_part(slot, Vote { name, home, read, edits }, purpose, cx)
             }
             Step::Commit(commit) => self.commit_attempt(slot, commit, purpose, cx),
+            // Steps that add a purpose, a time or a durability to another step.
             Step::Drain(step) => self.execute_step(slot, op, *step, Purpose::Drain, cx),
             Step::Timed(shown_us, purpose, step) => {
-                // The next grant may come before the commit, so the time counts from now on.
+                // The next locks may be granted before this step's record is committed, so its time
+                // is noted now (R89).
                 self.note_shown_time(shown_us, cx.storage);
                 self.execute_step(slot, op, *step, purpose, cx)
             }
+            Step::RelaxedCommit(database, shown_us, purpose, commit) => {
+                self.note_shown_time(shown_us.unwrap_or(0), cx.storage);
+                let outcome = self.commit_attempt(slot, commit, purpose, cx)?;
+                if let Outcome::Written(lsn) = outcome {
+                    self.relax(slot, lsn, Durability::Relaxed(database));
+                }
+                Ok(outcome)
+            }
+            // Blocked clients.
             Step::Wait(report) => Ok(self.begin_wait(slot, report, cx.now)),
             Step::EndWait(report) => Ok(self.end_wait(slot, report)),
+            // The end of an attempt.
             Step::Resolve(name, is_committed) => {
                 let decision = if is_committed { Decision::Committed } else { Decision::Aborted };
                 self.resolve(slot, name, decision, cx)
@@ -123,13 +143,13 @@ impl Server {
             Step::Decide(name) => Ok(self.decide(slot, name, cx)),
             Step::Forget(name) => {
                 self.forget_commit(slot, name);
-                Ok(Done::Now(reply_without_record(Answer::Yes)))
+                Ok(Outcome::Immediate(reply_without_record(Answer::Yes)))
             }
         }
     }
 
-    /// Gives an answer that tells what is stored, once the slot's pending records are committed. If
-    /// leases are missing for a moment, `retry` is executed when they have come.
+    /// Sends an answer that reports what is stored, once the slot's pending records are committed.
+    /// If leases are missing for a moment, `retry` is executed when they have come.
     fn tell(
         &mut self,
         slot: SlotId,
@@ -138,9 +158,10 @@ impl Server {
         retry: Option<Step>,
         now: Time,
     ) -> Result<Begun, Refusal> {
-        let pending = self.replica(slot).and_then(|replica| replica.pending.last());
+        let pending = self.local_slot(slot).and_then(|local| local.pending.last());
         if pending.is_some() && self.disk.has_failed() {
-            // Those records are never committed, and may count after a restart (R11).
+            // A failed disk never commits the pending records, yet they may take effect after a
+            // restart (R11). So what is stored cannot be reported.
             return Err(Refusal::Broken);
         }
         let reply = reply_without_record(answer);
@@ -148,12 +169,13 @@ impl Server {
             return Ok(Begun::Answered(reply));
         }
         let Some(step) = retry else { return self.report_state(op, slot, pending, reply, now) };
-        let asked = ClientOperation { op, key: Bytes::default(), ask: Ask::Step(Box::new(step)) };
-        self.report_state_or_wait(slot, asked, pending, reply, now)
+        let operation = ClientOperation::new(op, Bytes::default(), Ask::Step(Box::new(step)));
+        self.report_state_or_wait(slot, operation, pending, reply, now)
     }
 
-    /// Returns whether this server serves the slot's transactions. An attempt must be able to end
-    /// when the slot takes no new writes, or it would keep its keys locked in other slots.
+    /// Checks that this server serves the slot's transactions. It does so even if the slot accepts
+    /// no new writes because it has too few copies, is busy, or its only disk has failed. An
+    /// attempt must be able to end then, or it would keep its keys locked in other slots.
     pub(super) fn may_take_steps(&self, slot: SlotId) -> Result<(), Refusal> {
         match self.may_write(slot) {
             Err(Refusal::FewCopies | Refusal::Busy | Refusal::Broken) => Ok(()),

@@ -4,7 +4,7 @@
 use super::ledger_records::{place_record, place_tombstone};
 use super::lock_table::LockTable;
 use super::places::Places;
-use super::steps::Done;
+use super::steps::Outcome;
 use crate::event::Refusal;
 use crate::server::replication::Proposal;
 use crate::server::server_machine::{Context, Server};
@@ -20,22 +20,23 @@ pub(super) enum Decision {
 }
 
 impl Server {
-    /// Ends all that an attempt has in a slot. The answer is yes if it had locks or a vote. Of
-    /// a vote in parts it ends only the next (R69).
+    /// Ends an attempt's locks and its vote in a slot. The answer is yes if it had either. Of a
+    /// vote in parts, only the next part is resolved, and the answer is `Undecided` while more
+    /// remain (R69).
     pub(super) fn resolve(
         &mut self,
         slot: SlotId,
         name: Name,
         decision: Decision,
         cx: &mut Context<'_>,
-    ) -> Result<Done, Refusal> {
+    ) -> Result<Outcome, Refusal> {
         let Some(table) = self.transactions.tables.get_mut(&slot) else {
-            return Ok(Done::Told(Answer::No));
+            return Ok(Outcome::Reports(Answer::No));
         };
         refuse_candidates(table, name, cx);
         let Some(open) = table.vote_of(name) else {
             let had_locks = self.release_locks(slot, name) || mutant!("lost locks called intact");
-            return Ok(Done::Told(if had_locks { Answer::Yes } else { Answer::No }));
+            return Ok(Outcome::Reports(if had_locks { Answer::Yes } else { Answer::No }));
         };
         let place = open.place;
         let is_last_part = open.part_count() == 1;
@@ -47,7 +48,7 @@ impl Server {
         let lsn = self.write_step(slot, proposals, cx)?;
         self.transactions.tables.get_or_add(slot).close(place, lsn);
         self.wake_lock_waiters(slot);
-        Ok(if is_last_part { Done::Written(lsn) } else { Done::Told(Answer::Undecided) })
+        Ok(if is_last_part { Outcome::Written(lsn) } else { Outcome::Reports(Answer::Undecided) })
     }
 }
 

@@ -4,7 +4,7 @@
 use super::ledger_records::place_record;
 use super::lock_table::{Holder, OpenVote, Seen};
 use super::overdue::ASK_EVERY;
-use super::steps::{Done, reply_without_record};
+use super::steps::{Outcome, reply_without_record};
 use crate::event::Refusal;
 use crate::map::feature::Feature;
 use crate::rules::pages;
@@ -18,8 +18,8 @@ use crate::types::{Bytes, Lsn, SlotId, Time};
 use crate::update::Purpose;
 
 impl Server {
-    /// Appends a vote, if the attempt still has its locks. They then stand until the vote is
-    /// resolved.
+    /// Appends a vote, if the attempt still has its locks and votes are not paused for a backup.
+    /// The locks then stand until the vote is resolved.
     pub(super) fn vote(
         &mut self,
         slot: SlotId,
@@ -28,12 +28,12 @@ impl Server {
         mut edits: Vec<Edit>,
         purpose: Purpose,
         cx: &mut Context<'_>,
-    ) -> Result<Done, Refusal> {
+    ) -> Result<Outcome, Refusal> {
         self.may_write(slot)?;
         let holder = self.transactions.tables.get(&slot).and_then(|table| table.unvoted(name));
         if self.are_votes_paused(cx.now) || !self.may_change(slot, holder, edits.iter(), cx.storage)
         {
-            return Ok(Done::Now(reply_without_record(Answer::No)));
+            return Ok(Outcome::Immediate(reply_without_record(Answer::No)));
         }
         edits.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         let mut vote = Vote { name, home, read: Vec::new(), edits };
@@ -43,30 +43,31 @@ impl Server {
         }
         let (open, lsn) = self.append_vote(slot, vote, purpose, cx)?;
         self.transactions.tables.get_or_add(slot).open(open);
-        Ok(Done::Written(lsn))
+        Ok(Outcome::Written(lsn))
     }
 
-    /// Appends a part of a vote, if the attempt still has the locks of its keys (R69, R110). After a
-    /// failover it has only those of the stored parts, so it cannot finish its vote.
+    /// Appends a part of a vote, if the attempt still has the locks of the part's keys (R69, R110).
+    /// After a failover the attempt has only the locks of the stored parts, so it cannot finish its
+    /// vote.
     pub(super) fn vote_part(
         &mut self,
         slot: SlotId,
         mut part: Vote,
         purpose: Purpose,
         cx: &mut Context<'_>,
-    ) -> Result<Done, Refusal> {
+    ) -> Result<Outcome, Refusal> {
         self.may_write(slot)?;
         let holder = self.transactions.tables.get(&slot).and_then(|table| table.holder(part.name));
         let is_locked = |key: &Bytes| holder.is_some_and(|holder| holder.keys.contains_key(key));
         let has_locks = part.read.iter().all(is_locked)
             && self.may_change(slot, holder, part.edits.iter(), cx.storage);
         if !has_locks || self.are_votes_paused(cx.now) {
-            return Ok(Done::Now(reply_without_record(Answer::No)));
+            return Ok(Outcome::Immediate(reply_without_record(Answer::No)));
         }
         part.edits.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         let (open, lsn) = self.append_vote(slot, part, purpose, cx)?;
         self.transactions.tables.get_or_add(slot).add_part(open);
-        Ok(Done::Written(lsn))
+        Ok(Outcome::Written(lsn))
     }
 
     fn are_votes_paused(&self, now: Time) -> bool {
@@ -99,9 +100,11 @@ impl Server {
         Ok((open, lsn))
     }
 
-    /// Returns whether an attempt has its locks in a slot, and no value that it changes has expired
-    /// since it was read: readers may have seen it go. A long attempt may delete such a value if it
-    /// has not read it (R61).
+    /// Returns whether an attempt may still make these changes in a slot. It must have their locks
+    /// and no vote there, and their database must still be open in the same form (R106). No value
+    /// that it changes may have expired since it was read, or readers could see the value vanish
+    /// and come back (R40). As an exception, a long attempt may delete an expired value whose
+    /// content it has not read (R61).
     pub(super) fn still_holds<'e>(
         &self,
         slot: SlotId,
@@ -120,7 +123,7 @@ impl Server {
         edits: impl Iterator<Item = &'e Edit>,
         storage: &dyn Storage,
     ) -> bool {
-        let (Some(holder), Some(replica)) = (holder, self.replica(slot)) else {
+        let (Some(holder), Some(local)) = (holder, self.local_slot(slot)) else {
             return mutant!("an attempt goes on without its locks");
         };
         for edit in edits.filter(|edit| edit.is_record() && pages::stands_for_itself(&edit.key)) {
@@ -133,7 +136,7 @@ impl Server {
                 continue;
             }
             let has_expired = seen > Seen::NoValue
-                && replica.newest_now(&edit.key, storage).is_none_or(|newest| !newest.is_live);
+                && local.newest_now(&edit.key, storage).is_none_or(|newest| !newest.is_live);
             if has_expired && !mutant!("an expired value changed") {
                 return false;
             }

@@ -1,5 +1,6 @@
-//! How backups learn what is committed, and how commits pause for a moment.
+//! How backups learn what is committed, how commits pause for a moment, and which replies come first.
 
+mod early_replies;
 mod moments;
 
 use std::time::Duration;

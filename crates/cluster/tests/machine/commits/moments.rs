@@ -6,9 +6,12 @@ use cluster::history::{
     Answer, ChainEnd, Job, Limits, MomentId, Position, Range, Read, RecorderId, Refusal, Reply,
     Report, Request, SlotPoint, SourceId, Stored, Take, Taker, TakerAction, TakerEvent,
 };
-use cluster::{Config, Epoch, Lsn, Marks, ServerId, Slot, Standing, Storage as _, Time};
+use cluster::{Change, Config, Epoch, Lsn, Marks, ServerId, Slot, Standing, Storage as _, Time};
+use hashring::Ring;
 
 use crate::host::{B, Host, ME, held, put, slot};
+use crate::moves::follow;
+use crate::repairs::{assert_holds_unless_planted, unverified};
 
 const CLUSTER: u128 = 5;
 const TAKE: Take = Take { id: MomentId(1), recorder: Some(RecorderId(1)), pause_max_ms: 50 };
@@ -73,6 +76,82 @@ fn a_primary_goes_on_by_itself_and_a_slot_that_then_commits_does_not_count_r128(
         assert_eq!(host.last_reply().is_some(), is_written);
         assert_eq!(release(&mut host).is_exact, !is_written);
     }
+}
+
+/// Returns the primary of slot 0, whose replica `B` has answered but has granted no lease.
+fn with_replica() -> Host {
+    let mut host = Host::new(vec![(slot(0), held(1, ME, &[B], None))]);
+    host.raise_level();
+    host.wait(ms(20));
+    host.connect_all();
+    follow(&mut host, B);
+    host.settle();
+    host
+}
+
+#[test]
+fn a_slot_counts_only_with_the_leases_of_its_replicas_r128() {
+    fn counts(host: &mut Host) -> bool {
+        ask(host, Request::Pause(TAKE));
+        release(host).is_exact
+    }
+    assert_holds_unless_planted("a slot that counts without leases", || {
+        let mut host = with_replica();
+        let counts_without = counts(&mut host);
+        let link = host.greet(B);
+        host.echo(link);
+        !counts_without && counts(&mut host)
+    });
+}
+
+#[test]
+fn moves_wait_a_second_after_a_try_of_a_moment_and_further_tries_do_not_prolong_that_r128() {
+    assert_holds_unless_planted("moves that go on between the tries of a moment", || {
+        let mut host = with_replica();
+        let link = host.greet(B);
+        host.change_ring(Ring::from_tokens(4, [(slot(3), B)]).unwrap(), vec![]);
+        let asked_after_tenths = (1..=15).find(|_| {
+            ask(&mut host, Request::Pause(TAKE));
+            release(&mut host);
+            for _ in 0..10 {
+                host.settle();
+                host.echo(link);
+                host.wait(ms(10));
+            }
+            host.asked().iter().any(|change| matches!(change, Change::HandOver { .. }))
+        });
+        matches!(asked_after_tenths, Some(10..=11))
+    });
+}
+
+#[test]
+fn no_increment_is_read_from_a_copy_that_may_lack_records_r130() {
+    assert_holds_unless_planted("an increment read from an unverified copy", || {
+        let Host { machine, storage, actions, now, .. } = &mut unverified(held(1, B, &[ME], None));
+        let range = Range { slot: slot(0), epoch: Epoch(1), above: Lsn(0), upto: Epoch(1).lsn(2) };
+        let source = SourceId { cluster: CLUSTER, life: 0 };
+        let moment = Some(TAKE.id);
+        let read = Read { source, moment, left_out: 0, len_max: 1, ranges: vec![range] };
+        let answer = machine.answer_history(*now, Request::Read(read), CLUSTER, storage, actions);
+        let Answer::Later(Job::Read { unreadable, .. }) = answer else { panic!("{answer:?}") };
+        unreadable.contains(slot(0))
+    });
+}
+
+#[test]
+fn a_standalone_server_refuses_the_chain_of_another_incarnation_r133() {
+    assert_holds_unless_planted("a chain that goes on after a standalone server's restart", || {
+        let mut host = alone(Config { is_standalone: true, ..Config::default() });
+        let own = host.machine.history_source(CLUSTER).unwrap();
+        // The host's process has drawn the number 9.
+        let [of_own, of_other] = [9, 8].map(|life| {
+            let source = SourceId { life, ..own };
+            let read = Read { source, moment: None, left_out: 0, len_max: 1, ranges: Vec::new() };
+            ask(&mut host, Request::Read(read))
+        });
+        of_own == Reply::Done
+            && of_other == Reply::Refused(Refusal::ChainEnded(ChainEnd::OtherSource))
+    });
 }
 
 #[test]

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use collections::string::{Parts, Patch};
 use resp::{Writer, parse_integer};
 
 use super::is_set;
-use crate::call::{Call, Failure, Outcome};
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag;
+use crate::call::Call;
 use crate::commands::strings::check_new_len;
-use crate::flag::Flag;
-use crate::types::string::{Parts, Patch};
 
 const BAD_OFFSET: &str = "ERR bit offset is not an integer or out of range";
 const BAD_TYPE: &str = "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.";

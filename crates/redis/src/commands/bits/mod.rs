@@ -11,16 +11,19 @@ mod fields;
 use std::borrow::Cow;
 use std::ops::Range;
 
+use collections::Keys as _;
+use collections::string::{Parts, Patch};
 use resp::Writer;
 
-use crate::call::{Call, Failure, Outcome, count};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{DenyOom, Edits, Fast, ReadOnly, Write};
+use crate::base::flag::Group;
+use crate::call::Call;
 use crate::command::Run::{Keys, One};
 use crate::command::{Command, command};
 use crate::execution::keyspace::Keyspace;
 use crate::execution::strings::on_record;
-use crate::flag::Flag::{DenyOom, Edits, Fast, ReadOnly, Write};
-use crate::flag::Group;
-use crate::types::string::{Parts, Patch};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -9,26 +9,28 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** `members/`, and `types/`, which has the stored form.
+//! **May call** `members/`, and the crate `collections`, which has the stored form.
 
 mod grid;
 mod query;
 mod search;
 
+use collections::collection::Database;
+use collections::collection::Kind::SortedSet;
+use grid::Point;
+use query::Form::{AroundMember, AroundPoint, Search, SearchStore};
 use resp::Writer;
+use search::search;
 
 use super::members::algebra::store_use;
 use super::members::score_text;
-use crate::call::{Call, Failure, Outcome, count};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{DenyOom, MovableKeys, Newer, ReadOnly, Write};
+use crate::base::flag::Group;
+use crate::call::Call;
 use crate::command::Run::Collections;
 use crate::command::{Command, KeyUse, command};
-use crate::flag::Flag::{DenyOom, MovableKeys, Newer, ReadOnly, Write};
-use crate::flag::Group;
-use crate::types::collection::Database;
-use crate::types::collection::Kind::SortedSet;
-use grid::Point;
-use query::Form::{AroundMember, AroundPoint, Search, SearchStore};
-use search::search;
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[
@@ -84,7 +86,7 @@ fn write_point(point: Point, out: &mut Writer<'_>) {
 }
 
 /// `GEOADD key [NX | XX] [CH] longitude latitude member …`.
-fn add(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn add(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let names = ["nx", "xx", "ch"];
     let is_option = |index: &usize| names.iter().any(|name| call.is(*index, name));
     let start = 2 + (2..call.args.len()).take_while(is_option).count();
@@ -111,7 +113,7 @@ fn add(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<
 }
 
 /// `GEODIST key member member [unit]`.
-fn distance(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn distance(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let unit_m = match call.args.len() {
         4 => 1.0,
         5 => parse_unit(call, 4)?,
@@ -128,7 +130,7 @@ fn distance(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Out
 /// Replies with what `write` makes of each member's place.
 fn each_place(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     write: fn(Option<Point>, &mut Writer<'_>),
 ) -> Outcome<()> {
@@ -143,14 +145,14 @@ fn each_place(
     Ok(())
 }
 
-fn geohashes(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn geohashes(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     each_place(call, db, out, |point, out| match point {
         Some(point) => out.bulk(point.geohash()),
         None => out.null(),
     })
 }
 
-fn positions(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn positions(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     each_place(call, db, out, |point, out| match point {
         Some(point) => write_point(point, out),
         None => out.null_array(),

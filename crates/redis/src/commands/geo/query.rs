@@ -2,13 +2,15 @@
 
 use std::ops::Range;
 
+use collections::collection::Collection;
+use collections::tree::Order;
+
 use super::grid::{Point, Shape};
 use super::{parse_point, parse_unit};
-use crate::call::{Call, Failure, Outcome};
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag;
+use crate::call::Call;
 use crate::commands::members::score_text;
-use crate::flag::Flag;
-use crate::types::collection::Collection;
-use crate::types::tree::Order;
 
 /// Where a command has its centre and its shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

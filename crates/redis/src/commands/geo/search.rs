@@ -2,16 +2,17 @@
 
 use std::ops::ControlFlow;
 
+use collections::collection::{Collection, Database, Kind};
+use collections::scores;
+use collections::tree::Order;
 use resp::Writer;
 
 use super::grid::Point;
 use super::query::{Area, Form, Query};
 use super::{write_distance, write_point};
-use crate::call::{Call, Outcome};
+use crate::base::failure::Outcome;
+use crate::call::Call;
 use crate::commands::members::algebra;
-use crate::types::collection::{Collection, Database, Kind};
-use crate::types::scores;
-use crate::types::tree::Order;
 
 /// The most bytes of a distance, a score or a point in a reply.
 const DETAIL_LEN: usize = 64;
@@ -27,7 +28,7 @@ struct Place {
 /// `GEOSEARCH`, `GEORADIUS` and their like.
 pub(super) fn search(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     form: Form,
 ) -> Outcome<()> {
@@ -77,12 +78,7 @@ fn find(set: &Collection<'_>, query: &Query) -> Vec<Place> {
     places
 }
 
-fn reply(
-    places: &[Place],
-    query: &Query,
-    db: &Database<'_, '_>,
-    out: &mut Writer<'_>,
-) -> Outcome<()> {
+fn reply(places: &[Place], query: &Query, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let detail_count = query.detail_count();
     out.array(places.len());
     for place in places {

@@ -1,30 +1,21 @@
 //! Commands that push and pop. The function of a blocking command is one try, which never waits.
 
+use collections::collection::Database;
+use collections::list::End;
 use resp::Writer;
 
-use crate::call::{Call, Failure, Outcome, count};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::call::Call;
 use crate::command::Wait;
 use crate::commands::arguments::{MultiPop, NOT_POSITIVE};
 use crate::events::log::KeyEvents;
-use crate::types::collection::Database;
-use crate::types::list::End;
 
 const END_NAMES: [&str; 2] = ["left", "right"];
 
-impl End {
-    fn parse(call: &Call<'_>, index: usize) -> Outcome<Self> {
-        let found = END_NAMES.into_iter().zip([Self::Left, Self::Right]);
-        found
-            .into_iter()
-            .find(|(name, _)| call.is(index, name))
-            .map(|it| it.1)
-            .ok_or(Failure::SYNTAX)
-    }
-}
-
 pub(super) fn push(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     (end, may_create): (End, bool),
 ) -> Outcome<()> {
@@ -38,7 +29,7 @@ pub(super) fn push(
 
 pub(super) fn pop(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     end: End,
 ) -> Outcome<()> {
@@ -60,7 +51,7 @@ pub(super) fn pop(
 
 pub(super) fn bpop(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     end: End,
 ) -> Outcome<()> {
@@ -71,7 +62,7 @@ pub(super) fn bpop(
 /// `LMPOP` and `BLMPOP`, whose number of keys is argument `index`.
 pub(super) fn lmpop(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     index: usize,
 ) -> Outcome<()> {
@@ -83,7 +74,7 @@ pub(super) fn lmpop(
 
 /// Pops from the first list that exists: one element, or an array of up to `count`.
 fn pop_first<'k>(
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     keys: impl Iterator<Item = &'k [u8]>,
     (end, count): (End, Option<usize>),
     out: &mut Writer<'_>,
@@ -101,21 +92,17 @@ fn pop_first<'k>(
     Ok(())
 }
 
-pub(super) fn lmove(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
-    move_one(call, db, out, (End::parse(call, 3)?, End::parse(call, 4)?))
+pub(super) fn lmove(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    move_one(call, db, out, (parse_end(call, 3)?, parse_end(call, 4)?))
 }
 
-pub(super) fn rpoplpush(
-    call: &Call<'_>,
-    db: &Database<'_, '_>,
-    out: &mut Writer<'_>,
-) -> Outcome<()> {
+pub(super) fn rpoplpush(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     move_one(call, db, out, (End::Right, End::Left))
 }
 
 fn move_one(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     (from, to): (End, End),
 ) -> Outcome<()> {
@@ -140,7 +127,7 @@ pub(super) fn last_wait(call: &Call<'_>) -> Outcome<Option<Wait>> {
 }
 
 pub(super) fn blmove_wait(call: &Call<'_>) -> Outcome<Option<Wait>> {
-    End::parse(call, 3).and(End::parse(call, 4)).and(last_wait(call))
+    parse_end(call, 3).and(parse_end(call, 4)).and(last_wait(call))
 }
 
 pub(super) fn blmpop_wait(call: &Call<'_>) -> Outcome<Option<Wait>> {
@@ -153,7 +140,7 @@ pub(super) fn lmpop_events(events: &mut KeyEvents<'_>, index: usize) {
 }
 
 pub(super) fn lmove_events(events: &mut KeyEvents<'_>) {
-    if let (Ok(from), Ok(to)) = (End::parse(events.call, 3), End::parse(events.call, 4)) {
+    if let (Ok(from), Ok(to)) = (parse_end(events.call, 3), parse_end(events.call, 4)) {
         move_events(events, from, to);
     }
 }
@@ -170,4 +157,10 @@ fn move_events(events: &mut KeyEvents<'_>, from: End, to: End) {
     if events.is_arg(1) {
         events.edited(if from == End::Left { "lpop" } else { "rpop" });
     }
+}
+
+/// Returns the end that an argument names.
+fn parse_end(call: &Call<'_>, index: usize) -> Outcome<End> {
+    let mut ends = END_NAMES.into_iter().zip([End::Left, End::Right]);
+    ends.find(|(name, _)| call.is(index, name)).map(|it| it.1).ok_or(Failure::SYNTAX)
 }

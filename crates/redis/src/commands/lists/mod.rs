@@ -4,18 +4,19 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** `types/`, which has the stored form.
+//! **May call** the crate `collections`, which has the stored form.
 
 mod ends;
 mod positions;
 
-use crate::command::Run::Collections;
-use crate::command::{Command, command};
-use crate::flag::Flag::{
+use collections::list::End::{Left, Right};
+
+use crate::base::flag::Flag::{
     Blocking, DenyOom, Fast, MovableKeys, Moves, NoScriptInRedis70, ReadOnly, Write,
 };
-use crate::flag::Group;
-use crate::types::list::End::{Left, Right};
+use crate::base::flag::Group;
+use crate::command::Run::Collections;
+use crate::command::{Command, command};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -2,16 +2,18 @@
 
 use std::ops::{ControlFlow, Range};
 
+use collections::collection::{Collection, Database, Kind};
+use collections::tree::Order;
 use resp::Writer;
 
-use crate::call::{Call, Failure, Outcome, count};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::call::Call;
 use crate::commands::arguments::positions;
-use crate::types::collection::{Collection, Database, Kind};
-use crate::types::tree::Order;
 
 const ZERO_RANK: &str = "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";
 
-pub(super) fn llen(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn llen(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     out.integer(count(db.open_list(call.key())?.len()));
     Ok(())
 }
@@ -21,7 +23,7 @@ fn index_in(len: usize, call: &Call<'_>) -> Outcome<Option<usize>> {
     call.integer(2).map(|index| positions(index, index, len).next())
 }
 
-pub(super) fn lindex(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn lindex(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let list = db.open_list(call.key())?;
     let index = if list.exists() { index_in(list.len(), call)? } else { None };
     match index {
@@ -31,7 +33,7 @@ pub(super) fn lindex(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_
     Ok(())
 }
 
-pub(super) fn lset(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn lset(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut list = db.open(call.key(), Kind::List)?;
     if !list.exists() {
         return Err("ERR no such key".into());
@@ -42,7 +44,7 @@ pub(super) fn lset(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>)
     db.save(list)
 }
 
-pub(super) fn lrange(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn lrange(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (start, stop) = (call.integer(2)?, call.integer(3)?);
     let list = db.open_list(call.key())?;
     let range = positions(start, stop, list.len());
@@ -51,7 +53,7 @@ pub(super) fn lrange(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_
     Ok(())
 }
 
-pub(super) fn ltrim(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn ltrim(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (start, stop) = (call.integer(2)?, call.integer(3)?);
     let list = db.open_list(call.key())?;
     let kept = positions(start, stop, list.len());
@@ -117,7 +119,7 @@ fn limit(count: impl TryInto<usize>) -> usize {
     count.try_into().ok().filter(|count| *count > 0).unwrap_or(usize::MAX)
 }
 
-pub(super) fn linsert(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn linsert(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let offset = ["before", "after"].iter().position(|it| call.is(2, it)).ok_or(Failure::SYNTAX)?;
     let mut list = db.open(call.key(), Kind::List)?;
     let mut pivot = None;
@@ -127,7 +129,7 @@ pub(super) fn linsert(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'
     db.save(list)
 }
 
-pub(super) fn lrem(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn lrem(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let wanted = call.integer(2)?;
     let mut list = db.open(call.key(), Kind::List)?;
     let mut runs = Vec::<Range<usize>>::new();
@@ -147,7 +149,7 @@ pub(super) fn lrem(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>)
     db.save(list)
 }
 
-pub(super) fn lpos(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn lpos(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (mut rank, mut wanted, mut seen_count_max) = (1, None, 0);
     for index in (3..call.args.len()).step_by(2) {
         let is = |option| call.is(index, option) && index + 1 < call.args.len();

@@ -6,14 +6,16 @@
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
+use collections::collection::{Collection, Database, Kind};
+use collections::scores;
 use resp::{Writer, parse_integer};
 
 use super::{Layout, ValueForm};
-use crate::call::{Call, Failure, Outcome, count};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::call::Call;
 use crate::command::KeyUse;
 use crate::commands::members::score_text;
-use crate::types::collection::{Collection, Database, Kind};
-use crate::types::scores;
 
 /// What is done with the operands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +70,7 @@ impl<'d> Query<'d> {
 
     fn open(
         &mut self,
-        (call, db): (&Call<'_>, &'d Database<'_, '_>),
+        (call, db): (&Call<'_>, &'d Database<'_>),
         keys: Range<usize>,
         kinds: &[Kind],
     ) -> Outcome<()> {
@@ -194,7 +196,7 @@ fn copy(operand: &Collection<'_>, member: &[u8]) -> Vec<u8> {
 /// `SUNION`, `SINTER`, `SDIFF` and their other forms.
 pub(crate) fn of_sets(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     (operation, output): (Operation, Output),
 ) -> Outcome<()> {
@@ -226,7 +228,7 @@ pub(crate) fn of_sets(
 /// `ZUNION`, `ZINTER`, `ZDIFF` and their other forms.
 pub(crate) fn of_sorted_sets(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     (operation, output): (Operation, Output),
 ) -> Outcome<()> {
@@ -250,14 +252,14 @@ pub(crate) fn of_sorted_sets(
     let layout = Layout::of(call, query.has_scores);
     layout.begin(result.len(), out);
     for (member, score) in &result {
-        layout.write(ValueForm::of(Kind::SortedSet, db), (member, &scores::encode(*score)), out);
+        layout.write(ValueForm::of(Kind::SortedSet, call), (member, &scores::encode(*score)), out);
     }
     Ok(())
 }
 
 /// Fills a new set or sorted set and saves it. The reply is its size.
 pub(crate) fn store(
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     mut target: Collection<'_>,
     members: &[(Vec<u8>, f64)],
     out: &mut Writer<'_>,

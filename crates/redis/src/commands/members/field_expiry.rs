@@ -1,19 +1,21 @@
 //! Commands for the times to live of hash fields. Each replies with one number for each field.
 
+use collections::collection::Kind::Hash;
+use collections::collection::{Collection, Database};
+use collections::members::ALL;
 use resp::{Arg, Writer};
 
-use crate::call::{Call, CallContext, Outcome, count};
+use crate::base::digits::count;
+use crate::base::failure::Outcome;
+use crate::base::flag::Flag::{DenyOom, Fast, NeedsRedis74, ReadOnly, Write};
+use crate::base::flag::{Group, Origin};
+use crate::call::{Call, CallContext};
 use crate::command::Run::Collections;
 use crate::command::{Command, command};
 use crate::commands::arguments::NOT_POSITIVE;
 use crate::commands::expiry::{Conditions, ExpiryOption, Unit};
 use crate::events::log::KeyEvents;
 use crate::execution::request::Request;
-use crate::flag::Flag::{DenyOom, Fast, NeedsRedis74, ReadOnly, Write};
-use crate::flag::{Group, Origin};
-use crate::types::collection::Kind::Hash;
-use crate::types::collection::{Collection, Database};
-use crate::types::members::ALL;
 
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[
@@ -115,7 +117,7 @@ fn fields<'c>(
 /// `HEXPIRE key time [NX | XX | GT | LT] FIELDS count field …` and its like.
 fn expire(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     option: ExpiryOption,
 ) -> Outcome<()> {
@@ -150,7 +152,7 @@ fn expire_events(events: &mut KeyEvents<'_>, option: ExpiryOption) {
 /// `HTTL` and its like. Unlike `TTL`, they round seconds up.
 fn show(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     option: ExpiryOption,
 ) -> Outcome<()> {
@@ -169,7 +171,7 @@ fn show(
     Ok(())
 }
 
-fn persist(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn persist(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut hash = db.open(call.key(), Hash)?;
     let fields = fields(call, 2, WRONG_COUNT)?;
     out.array(fields.len());
@@ -185,14 +187,14 @@ fn persist(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outc
     db.save(hash)
 }
 
-fn remove_expired(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn remove_expired(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut hash = db.open(call.key(), Hash)?;
     hash.remove_expired(call.at_least(2, 0, NOT_POSITIVE)?);
     out.integer(count(hash.expired_count()));
     db.save(hash)
 }
 
-fn check(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn check(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     db.open(call.key(), Hash)?.second.pass(ALL, |_, _| ());
     out.simple("OK");
     Ok(())

@@ -11,7 +11,7 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** `types/`, which has the stored form.
+//! **May call** the crate `collections`, which has the stored form.
 
 pub(super) mod algebra;
 pub(crate) mod field_expiry;
@@ -22,12 +22,13 @@ pub(super) mod score_text;
 mod tests;
 pub(super) mod timed_fields;
 
+use collections::collection::{Database, Kind};
+use collections::scores;
 use resp::{Protocol, Writer};
 
-use crate::call::{Call, Outcome, count};
-use crate::digits::Digits;
-use crate::types::collection::{Database, Kind};
-use crate::types::scores;
+use crate::base::digits::{Digits, count};
+use crate::base::failure::Outcome;
+use crate::call::Call;
 
 /// How an array of members is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,9 +81,9 @@ pub(super) struct ValueForm {
 }
 
 impl ValueForm {
-    /// Returns the form of a type of collection in a database.
-    pub(super) fn of(kind: Kind, db: &Database<'_, '_>) -> Self {
-        Self { kind, digits: db.digits() }
+    /// Returns the form of a type of collection in the reply to a call.
+    pub(super) fn of(kind: Kind, call: &Call<'_>) -> Self {
+        Self { kind, digits: call.cx.digits() }
     }
 }
 
@@ -101,7 +102,7 @@ fn write_value(form: ValueForm, value: Option<&[u8]>, out: &mut Writer<'_>) {
 /// `HLEN`, `SCARD` and `ZCARD`.
 pub(super) fn len(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     kind: Kind,
 ) -> Outcome<()> {
@@ -112,11 +113,11 @@ pub(super) fn len(
 /// `HGET`, `SISMEMBER` and `ZSCORE`.
 pub(super) fn get(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     kind: Kind,
 ) -> Outcome<()> {
-    let form = ValueForm::of(kind, db);
+    let form = ValueForm::of(kind, call);
     let mut len = None;
     db.open(call.key(), kind)?.look_up_once(call.arg(2), &mut |value| {
         len = Some(value.len());
@@ -131,7 +132,7 @@ pub(super) fn get(
 /// `HMGET`, `SMISMEMBER` and `ZMSCORE`.
 pub(super) fn get_many(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     kind: Kind,
 ) -> Outcome<()> {
@@ -140,7 +141,7 @@ pub(super) fn get_many(
     call.args_from(2).iter().try_for_each(|member| {
         let value = collection.value_of(member);
         db.collect(value.as_ref().map_or(0, Vec::len))?;
-        write_value(ValueForm::of(kind, db), value.as_deref(), out);
+        write_value(ValueForm::of(kind, call), value.as_deref(), out);
         Ok(())
     })
 }
@@ -148,7 +149,7 @@ pub(super) fn get_many(
 /// `HDEL`, `SREM` and `ZREM`.
 pub(super) fn remove(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     kind: Kind,
 ) -> Outcome<()> {

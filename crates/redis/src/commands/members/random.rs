@@ -3,16 +3,18 @@
 
 use std::collections::BTreeMap;
 
+use collections::collection::{Collection, Database, Kind};
+use collections::members::ALL;
+use collections::tree::Order;
 use resp::Writer;
 
 use super::{Layout, ValueForm};
-use crate::call::{Call, Failure, Outcome};
+use crate::base::failure::{Failure, Outcome};
+use crate::base::memory_limits::REPLY_LEN_MAX;
+use crate::call::Call;
 use crate::commands::arguments::NOT_POSITIVE;
-use crate::execution::keyspace::{REPLY_LEN_MAX, too_long};
+use crate::execution::keyspace::too_long;
 use crate::script::random_index;
-use crate::types::collection::{Collection, Database, Kind};
-use crate::types::members::ALL;
-use crate::types::tree::Order;
 
 /// Most members for a negative count. It repeats members, so the collection's size does not limit it.
 pub(super) const REPEATED_COUNT_MAX: usize = 100_000;
@@ -43,7 +45,8 @@ fn shuffled(collection: &Collection<'_>) -> impl Iterator<Item = usize> {
 
 /// Writes `count` members, each of which is drawn from all.
 fn write_repeated(
-    db: &Database<'_, '_>,
+    call: &Call<'_>,
+    db: &Database<'_>,
     collection: &Collection<'_>,
     (count, layout): (usize, Layout),
     out: &mut Writer<'_>,
@@ -54,7 +57,7 @@ fn write_repeated(
     let (len, mut reply_len, mut items) = (collection.len(), 0, BTreeMap::new());
     let positions: Vec<_> = (0..count).map(|_| random_index(len)).collect();
     let mut live = shuffled(collection);
-    let form = ValueForm::of(collection.kind, db);
+    let form = ValueForm::of(collection.kind, call);
     for &index in &positions {
         let item = items.entry(index).or_insert_with(|| {
             // Expired fields leave gaps, so each drawn number then gets a live field of its own.
@@ -96,7 +99,7 @@ fn options(call: &Call<'_>, kind: Kind) -> Outcome<Option<(i64, Layout)>> {
 
 pub(crate) fn members(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     kind: Kind,
 ) -> Outcome<()> {
@@ -105,7 +108,7 @@ pub(crate) fn members(
     let (signed, layout) = options.unwrap_or((1, Layout::Members));
     let count = usize::try_from(signed.unsigned_abs()).unwrap_or(usize::MAX);
     if signed < 0 && collection.exists() {
-        return write_repeated(db, &collection, (count, layout), out);
+        return write_repeated(call, db, &collection, (count, layout), out);
     }
     let mut drawn = draw(&collection, count);
     // Redis returns a whole sorted set from its end.
@@ -119,11 +122,11 @@ pub(crate) fn members(
     }
     drawn
         .iter()
-        .for_each(|(member, value)| layout.write(ValueForm::of(kind, db), (member, value), out));
+        .for_each(|(member, value)| layout.write(ValueForm::of(kind, call), (member, value), out));
     Ok(())
 }
 
-pub(crate) fn spop(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(crate) fn spop(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let count = match call.args.len() {
         2 => None,
         3 => Some(call.at_least(2, 0, NOT_POSITIVE)?),

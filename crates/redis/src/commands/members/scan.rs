@@ -5,22 +5,23 @@
 
 use std::ops::ControlFlow;
 
+use collections::collection::{Collection, Database, Kind};
+use collections::members::{ALL, ORDER_LEN, number_in, order_of, parts};
+use collections::scores;
+use collections::tree::Order;
 use resp::Writer;
 
-use crate::call::{Call, Failure, Outcome};
-use crate::commands::all_keys::parse_cursor;
-use crate::digits::Digits;
-use crate::glob;
-use crate::types::collection::{Collection, Database, Kind};
-use crate::types::members::{ALL, ORDER_LEN, number_in, order_of, parts};
-use crate::types::scores;
-use crate::types::tree::Order;
+use crate::base::digits::Digits;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::glob;
+use crate::call::Call;
+use crate::queries::keys::parse_cursor;
 
 const COUNT_DEFAULT: usize = 10;
 
 pub(crate) fn scan(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     kind: Kind,
 ) -> Outcome<()> {

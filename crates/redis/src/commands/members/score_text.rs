@@ -2,9 +2,9 @@
 
 use resp::Writer;
 
-use crate::call::Outcome;
+use crate::base::digits::Digits;
+use crate::base::failure::Outcome;
 use crate::commands::numbers::{NOT_A_FLOAT, parse_float};
-use crate::digits::Digits;
 
 /// Parses a score. A number that is too large or too small for a float is none.
 pub(crate) fn parse(text: &[u8]) -> Outcome<f64> {

@@ -2,13 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use collections::collection::Head;
+use collections::members::{COMPACT_LEN_MAX, hashed};
+use collections::{PresentValue, Written};
+
 use super::random::REPEATED_COUNT_MAX;
-use crate::call::{CallContext, Outcome};
-use crate::execution::change::{PresentValue, Written};
-use crate::execution::keyspace::REPLY_LEN_MAX;
+use crate::base::failure::Outcome;
+use crate::base::memory_limits::REPLY_LEN_MAX;
+use crate::call::CallContext;
 use crate::execution::request::Request;
-use crate::types::collection::Head;
-use crate::types::members::{COMPACT_LEN_MAX, hashed};
 use crate::{Records, Version};
 
 /// Records in memory.

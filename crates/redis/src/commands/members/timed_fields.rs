@@ -3,17 +3,18 @@
 //! Redis 8 and Valkey 9 both have them. Where the two differ, the arguments and errors are Valkey's,
 //! and the events and the latest deadline are those of `HEXPIRE`.
 
+use collections::collection::Kind::Hash;
+use collections::collection::{Collection, Database};
 use resp::{Arg, Writer, parse_integer};
 
-use crate::call::{Call, Failure, Outcome};
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{DenyOom, Fast, Newer, Write};
+use crate::base::flag::{Group, Origin};
+use crate::call::Call;
 use crate::command::Run::Collections;
 use crate::command::{Command, command};
 use crate::commands::expiry::ExpiryOption;
 use crate::events::log::KeyEvents;
-use crate::flag::Flag::{DenyOom, Fast, Newer, Write};
-use crate::flag::{Group, Origin};
-use crate::types::collection::Kind::Hash;
-use crate::types::collection::{Collection, Database};
 
 #[rustfmt::skip]
 pub(crate) static COMMANDS: &[Command] = &[
@@ -123,7 +124,7 @@ fn write_field(hash: &Collection<'_>, field: &[u8], out: &mut Writer<'_>) -> boo
 }
 
 /// `HSETEX key [NX | XX] [FNX | FXX] [EX seconds | … | KEEPTTL] FIELDS count field value …`.
-fn hsetex(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hsetex(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let arguments = Arguments::parse(call, Verb::Set)?;
     let mut hash = db.open(call.key(), Hash)?;
     if arguments.must_key_exist.is_some_and(|must_exist| must_exist != hash.exists()) {
@@ -155,7 +156,7 @@ fn hsetex(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outco
 }
 
 /// `HGETEX key [EX seconds | … | PERSIST] FIELDS count field …`.
-fn hgetex(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hgetex(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let arguments = Arguments::parse(call, Verb::Get)?;
     let mut hash = db.open(call.key(), Hash)?;
     let at_ms = arguments.deadline_ms(call)?;
@@ -174,7 +175,7 @@ fn hgetex(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outco
 }
 
 /// `HGETDEL key FIELDS count field …`.
-fn hgetdel(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+fn hgetdel(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let fields = counted(call, 3, 1)?;
     if !call.is(2, "fields") {
         return Err("ERR Mandatory argument FIELDS is missing or not at the right position".into());

@@ -4,22 +4,26 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** `members/`, and `types/`, which has the stored form.
+//! **May call** `members/`, and the crate `collections`, which has the stored form.
 
 mod ranges;
 mod updates;
 
+use collections::collection::Kind::SortedSet;
+use collections::tree::Order::{Ascending, Descending};
+use ranges::By::{Name, Rank, Score};
+
 use super::members::algebra::Operation::{Difference, Intersection, Union};
 use super::members::algebra::Output::{Count, Reply, Store};
 use super::members::algebra::{of_sorted_sets, store_use};
-use super::members::{self, counts_one, random, scan::scan};
+use super::members::scan::scan;
+use super::members::{self, counts_one, random};
+use crate::base::flag::Flag::{
+    Blocking, DenyOom, Fast, MovableKeys, NoScriptInRedis70, ReadOnly, Write,
+};
+use crate::base::flag::Group;
 use crate::command::Run::Collections;
 use crate::command::{Command, command};
-use crate::flag::Flag::{Blocking, DenyOom, Fast, MovableKeys, NoScriptInRedis70, ReadOnly, Write};
-use crate::flag::Group;
-use crate::types::collection::Kind::SortedSet;
-use crate::types::tree::Order::{Ascending, Descending};
-use ranges::By::{Name, Rank, Score};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -3,15 +3,17 @@
 
 use std::ops::Range;
 
+use collections::collection::{Collection, Database, Kind};
+use collections::scores;
+use collections::tree::Order;
 use resp::Writer;
 
-use crate::call::{Call, Failure, Outcome, count};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::call::Call;
 use crate::commands::arguments::positions;
 use crate::commands::members::{Layout, ValueForm, algebra, score_text};
 use crate::commands::numbers::parse_float;
-use crate::types::collection::{Collection, Database, Kind};
-use crate::types::scores;
-use crate::types::tree::Order;
 
 const LIMIT_BY_RANK: &str =
     "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX";
@@ -134,19 +136,19 @@ pub(super) fn seen_from(order: Order, all: Range<usize>, part: Range<usize>) -> 
 
 /// Writes the members of some ranks.
 pub(super) fn write_ranks(
-    db: &Database<'_, '_>,
+    call: &Call<'_>,
     set: &Collection<'_>,
     (ranks, order): (Range<usize>, Order),
     layout: Layout,
     out: &mut Writer<'_>,
 ) {
-    let form = ValueForm::of(set.kind, db);
+    let form = ValueForm::of(set.kind, call);
     set.each_member(ranks, order, |member, score| layout.write(form, (member, score), out));
 }
 
 /// Removes the members of some ranks from a key's sorted set. If that is all, it reads no page.
 pub(super) fn remove_and_save(
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     (key, mut set): (&[u8], Collection<'_>),
     ranks: Range<usize>,
 ) -> Outcome<()> {
@@ -169,7 +171,7 @@ struct Selection<'d> {
 /// choose the kind of bounds and the order, unless the command has a `form` of its own.
 fn select<'d>(
     call: &Call<'_>,
-    db: &'d Database<'_, '_>,
+    db: &'d Database<'_>,
     form: Option<(By, Order)>,
     is_stored: bool,
 ) -> Outcome<Selection<'d>> {
@@ -208,22 +210,18 @@ fn select<'d>(
 /// `ZRANGE` and the older commands for each of its forms.
 pub(super) fn zrange(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     form: Option<(By, Order)>,
 ) -> Outcome<()> {
     let Selection { set, ranks, order, has_scores } = select(call, db, form, false)?;
     let layout = Layout::of(call, has_scores);
     layout.begin(ranks.len(), out);
-    write_ranks(db, &set, (ranks, order), layout, out);
+    write_ranks(call, &set, (ranks, order), layout, out);
     Ok(())
 }
 
-pub(super) fn zrangestore(
-    call: &Call<'_>,
-    db: &Database<'_, '_>,
-    out: &mut Writer<'_>,
-) -> Outcome<()> {
+pub(super) fn zrangestore(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (Selection { set, ranks, .. }, mut members) = (select(call, db, None, true)?, Vec::new());
     set.each_member(ranks, Order::Ascending, |member, score| {
         set.hold_item(0);
@@ -235,7 +233,7 @@ pub(super) fn zrangestore(
 /// Returns the sorted set in argument 1, and the ranks between the next two. The reply is their number.
 fn counted<'d>(
     call: &Call<'_>,
-    db: &'d Database<'_, '_>,
+    db: &'d Database<'_>,
     out: &mut Writer<'_>,
     by: By,
 ) -> Outcome<(Collection<'d>, Range<usize>)> {
@@ -249,7 +247,7 @@ fn counted<'d>(
 /// `ZCOUNT` and `ZLEXCOUNT`.
 pub(super) fn zcount(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     by: By,
 ) -> Outcome<()> {
@@ -259,7 +257,7 @@ pub(super) fn zcount(
 /// `ZREMRANGEBYRANK`, `ZREMRANGEBYSCORE` and `ZREMRANGEBYLEX`.
 pub(super) fn remove(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     by: By,
 ) -> Outcome<()> {
@@ -270,7 +268,7 @@ pub(super) fn remove(
 /// `ZRANK` and `ZREVRANK`.
 pub(super) fn zrank(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     order: Order,
 ) -> Outcome<()> {
@@ -290,7 +288,7 @@ pub(super) fn zrank(
         Some(score) if has_score => {
             out.array(2);
             out.integer(position(score));
-            score_text::write(score, db.digits(), out);
+            score_text::write(score, call.cx.digits(), out);
         }
         Some(score) => out.integer(position(score)),
         None if has_score => out.null_array(),

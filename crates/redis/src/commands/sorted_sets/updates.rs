@@ -1,16 +1,17 @@
 //! Commands that add and pop. The function of a blocking command is one try, which never waits.
 
+use collections::collection::{Collection, Database, Kind};
+use collections::tree::Order;
 use resp::Writer;
 
 use super::ranges::{remove_and_save, seen_from, write_ranks};
-use crate::call::{Call, Failure, Outcome, count};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::call::Call;
 use crate::command::{KeyUse, Wait};
 use crate::commands::arguments::{MultiPop, NOT_POSITIVE};
-use crate::commands::members::Layout;
-use crate::commands::members::score_text;
+use crate::commands::members::{Layout, score_text};
 use crate::events::log::KeyEvents;
-use crate::types::collection::{Collection, Database, Kind};
-use crate::types::tree::Order;
 
 const END_NAMES: [&str; 2] = ["min", "max"];
 
@@ -76,7 +77,7 @@ impl Options {
 /// `ZADD`, and `ZINCRBY`, which `is_increment`.
 pub(super) fn zadd(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     is_increment: bool,
 ) -> Outcome<()> {
@@ -100,7 +101,7 @@ pub(super) fn zadd(
     }
     match last {
         _ if !options.is_increment => out.integer(count(counted)),
-        Some(score) => score_text::write(score, db.digits(), out),
+        Some(score) => score_text::write(score, call.cx.digits(), out),
         None => out.null(),
     }
     db.save(set)
@@ -114,7 +115,7 @@ pub(super) fn zadd_use(call: &Call<'_>, _: usize) -> KeyUse {
 /// `ZPOPMIN` and `ZPOPMAX`.
 pub(super) fn pop(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     order: Order,
 ) -> Outcome<()> {
@@ -125,48 +126,50 @@ pub(super) fn pop(
     };
     let set = db.open(call.key(), Kind::SortedSet)?;
     layout.begin(count.min(set.len()), out);
-    take(db, (call.key(), set), (order, count, layout), out)
+    take(call, db, (call.key(), set), (order, count, layout), out)
 }
 
 /// Writes and removes the first `count` members of a key's sorted set.
 fn take(
-    db: &Database<'_, '_>,
+    call: &Call<'_>,
+    db: &Database<'_>,
     (key, set): (&[u8], Collection<'_>),
     (order, count, layout): (Order, usize, Layout),
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let ranks = seen_from(order, 0..set.len(), 0..count);
-    write_ranks(db, &set, (ranks.clone(), order), layout, out);
+    write_ranks(call, &set, (ranks.clone(), order), layout, out);
     remove_and_save(db, (key, set), ranks)
 }
 
 /// `BZPOPMIN` and `BZPOPMAX`.
 pub(super) fn bpop(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     order: Order,
 ) -> Outcome<()> {
     call.wait()?;
-    pop_first(db, call.named_keys(), (order, None), out)
+    pop_first(call, db, call.named_keys(), (order, None), out)
 }
 
 /// `ZMPOP` and `BZMPOP`, whose number of keys is argument `index`.
 pub(super) fn zmpop(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     index: usize,
 ) -> Outcome<()> {
     let MultiPop { keys, is_front, count } = MultiPop::parse(call, index, END_NAMES)?;
     call.wait()?;
     let order = if is_front { Order::Ascending } else { Order::Descending };
-    pop_first(db, keys.map(|index| call.arg(index)), (order, Some(count)), out)
+    pop_first(call, db, keys.map(|index| call.arg(index)), (order, Some(count)), out)
 }
 
 /// Pops from the first sorted set that exists: one member, or an array of up to `count`.
 fn pop_first<'k>(
-    db: &Database<'_, '_>,
+    call: &Call<'_>,
+    db: &Database<'_>,
     keys: impl Iterator<Item = &'k [u8]>,
     (order, count): (Order, Option<usize>),
     out: &mut Writer<'_>,
@@ -178,7 +181,7 @@ fn pop_first<'k>(
             out.array(item_count);
             out.bulk(key);
             count.inspect(|count| out.array(set.len().min(*count)));
-            return take(db, (key, set), (order, count.unwrap_or(1), layout), out);
+            return take(call, db, (key, set), (order, count.unwrap_or(1), layout), out);
         }
     }
     out.null_array();

@@ -1,14 +1,16 @@
 //! Commands that add, delete and list the entries of a stream.
 
+use collections::collection::Database;
+use collections::stream::entries::{Stream, between, first};
+use collections::stream::id::Id;
+use collections::tree::{Order, put_bytes};
 use resp::{Arg, Writer};
 
 use super::limit;
 use super::references::References;
-use crate::call::{Call, Failure, Outcome, count};
-use crate::types::collection::Database;
-use crate::types::stream::entries::{Stream, between, first};
-use crate::types::stream::id::Id;
-use crate::types::tree::{Order, put_bytes};
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::call::Call;
 
 /// Trimming with `~` removes so many entries at a time, as a node of Redis holds. Most calls of `XADD`
 /// then write only the pages at the stream's end.
@@ -137,7 +139,7 @@ impl Wanted {
     }
 }
 
-pub(super) fn xadd(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn xadd(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let options = Options::parse(call, true)?;
     let wanted = call.args.get(options.end).map_or(Ok(Wanted::Any), |id| Wanted::parse(id))?;
     options.check(true)?;
@@ -167,7 +169,7 @@ pub(super) fn xadd(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>)
     stream.save(db)
 }
 
-pub(super) fn xtrim(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn xtrim(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let options = Options::parse(call, false)?;
     if options.end < call.args.len() {
         return Err(Failure::SYNTAX);
@@ -182,7 +184,7 @@ pub(super) fn parse_ids(args: &[Arg<'_>]) -> Outcome<Vec<Id>> {
     args.iter().map(|arg| Id::parse(arg)).collect()
 }
 
-pub(super) fn xdel(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn xdel(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut stream = Stream::open(db, call.key())?;
     let mut ids = if stream.exists { parse_ids(call.args_from(2))? } else { Vec::new() };
     ids.retain(|id| stream.trees.main.remove(&id.to_bytes()).is_some());
@@ -191,13 +193,13 @@ pub(super) fn xdel(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>)
     stream.save(db)
 }
 
-pub(super) fn xlen(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn xlen(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     Stream::open(db, call.key()).map(|stream| out.integer(count(stream.len())))
 }
 
 pub(super) fn xrange(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
     order: Order,
 ) -> Outcome<()> {
@@ -221,7 +223,7 @@ pub(super) fn xrange(
     Ok(())
 }
 
-pub(super) fn xsetid(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn xsetid(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (id, mut added_count, mut deleted_id) = (Id::parse(call.arg(2))?, None, Id::MIN);
     let too_small =
         |what, than| format!("ERR The {what} specified in XSETID is smaller than the {than}");

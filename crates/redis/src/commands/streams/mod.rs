@@ -9,7 +9,7 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** `members/`, and `types/`, which has the stored form.
+//! **May call** `members/`, and the crate `collections`, which has the stored form.
 
 mod entries;
 mod pending;
@@ -20,13 +20,15 @@ mod tests;
 mod xgroup;
 mod xinfo;
 
-use crate::call::{Call, Failure};
+use collections::stream::group::NAME_LEN_MAX;
+use collections::tree::Order::{Ascending, Descending};
+
+use crate::base::failure::Failure;
+use crate::base::flag::Flag::{Blocking, Conditional, DenyOom, Fast, MovableKeys, ReadOnly, Write};
+use crate::base::flag::Group;
+use crate::call::Call;
 use crate::command::Run::Collections;
 use crate::command::{Command, command};
-use crate::flag::Flag::{Blocking, Conditional, DenyOom, Fast, MovableKeys, ReadOnly, Write};
-use crate::flag::Group;
-use crate::types::stream::group::NAME_LEN_MAX;
-use crate::types::tree::Order::{Ascending, Descending};
 
 #[rustfmt::skip]
 pub(super) static COMMANDS: &[Command] = &[

@@ -1,15 +1,18 @@
 //! Commands that list, acknowledge and claim pending entries. Argument 1 is the key, and 2 the group.
 
+use collections::collection::Database;
+use collections::stream::entries::{Stream, first, write_entry};
+use collections::stream::group::{Consumer, Group, Pending};
+use collections::stream::id::Id;
 use resp::Writer;
 
 use super::entries::parse_ids;
 use super::read::note_poll;
-use crate::call::{Call, Failure, Outcome, count};
-use crate::execution::keyspace::{REPLY_LEN_MAX, too_long};
-use crate::types::collection::Database;
-use crate::types::stream::entries::{Stream, first, write_entry};
-use crate::types::stream::group::{Consumer, Group, Pending};
-use crate::types::stream::id::Id;
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::memory_limits::REPLY_LEN_MAX;
+use crate::call::Call;
+use crate::execution::keyspace::too_long;
 
 /// `XAUTOCLAIM` looks at so many entries for each that it may claim.
 const ATTEMPT_COUNT: usize = 10;
@@ -17,7 +20,7 @@ const ATTEMPT_COUNT: usize = 10;
 /// Highest `COUNT` of `XAUTOCLAIM` in Redis.
 const CLAIM_COUNT_MAX: usize = usize::MAX / 32;
 
-fn open<'d>(call: &Call<'_>, db: &'d Database<'_, '_>) -> Outcome<(Stream<'d>, Group)> {
+fn open<'d>(call: &Call<'_>, db: &'d Database<'_>) -> Outcome<(Stream<'d>, Group)> {
     let stream = Stream::open(db, call.key())?;
     let group = stream.group(call.arg(2)).ok_or_else(|| {
         format!("NOGROUP No such key '{}' or consumer group '{}'", call.shown(1), call.shown(2))
@@ -25,7 +28,7 @@ fn open<'d>(call: &Call<'_>, db: &'d Database<'_, '_>) -> Outcome<(Stream<'d>, G
     Ok((stream, group))
 }
 
-pub(super) fn xack(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn xack(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (mut stream, mut ids) = (Stream::open(db, call.key())?, Vec::new());
     if let Some(group) = stream.group(call.arg(2)) {
         ids = parse_ids(call.args_from(3))?;
@@ -35,11 +38,7 @@ pub(super) fn xack(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>)
     stream.save(db)
 }
 
-pub(super) fn xpending(
-    call: &Call<'_>,
-    db: &Database<'_, '_>,
-    out: &mut Writer<'_>,
-) -> Outcome<()> {
+pub(super) fn xpending(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (idle_ms_min, at) = match call.args.len() {
         3 => return open(call, db).map(|(stream, group)| write_summary(&stream, &group, out)),
         6..=9 if call.is(3, "idle") => (call.clamped(4)? as u64, 5),
@@ -189,7 +188,7 @@ impl Claim {
     }
 }
 
-pub(super) fn xclaim(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn xclaim(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let ((mut stream, mut group), mut claim) = (open(call, db)?, Claim::new(call)?);
     let ids: Vec<_> = call.args_from(5).iter().map_while(|arg| Id::parse(arg).ok()).collect();
     claim.parse_options(call, 5 + ids.len())?;
@@ -203,11 +202,7 @@ pub(super) fn xclaim(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_
     stream.save(db)
 }
 
-pub(super) fn xautoclaim(
-    call: &Call<'_>,
-    db: &Database<'_, '_>,
-    out: &mut Writer<'_>,
-) -> Outcome<()> {
+pub(super) fn xautoclaim(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (mut claim, start) = (Claim::new(call)?, Id::parse_start(call.arg(5))?);
     let (mut count, mut index) = (100, 6);
     while index < call.args.len() {

@@ -5,20 +5,22 @@ use std::collections::btree_map::Entry;
 use std::ops::Range;
 use std::time::Duration;
 
+use collections::collection::Database;
+use collections::stream::entries::{Stream, first, write_entry};
+use collections::stream::group::{Consumer, Group, Pending};
+use collections::stream::id::Id;
+use collections::tree::Order;
 use resp::{Protocol, Reply, Writer, read_reply};
 
 use super::limit;
-use crate::call::{Call, CallContext, Failure, Outcome};
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag;
+use crate::base::memory_limits::REPLY_LEN_MAX;
+use crate::call::{Call, CallContext};
 use crate::command::Wait;
-use crate::execution::keyspace::{REPLY_LEN_MAX, too_long};
+use crate::execution::keyspace::too_long;
 use crate::execution::request::Request;
-use crate::flag::Flag;
 use crate::host::{Connection, Retries};
-use crate::types::collection::Database;
-use crate::types::stream::entries::{Stream, first, write_entry};
-use crate::types::stream::group::{Consumer, Group, Pending};
-use crate::types::stream::id::Id;
-use crate::types::tree::Order;
 
 const UNBALANCED: &str =
     "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.";
@@ -174,7 +176,7 @@ fn first_id_in(reply: &[u8]) -> Outcome<Vec<u8>> {
     }
 }
 
-pub(super) fn read(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn read(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (options, mut streams, mut wanted) = (Options::parse(call)?, BTreeMap::new(), Vec::new());
     for index in options.keys.clone() {
         let stream = match streams.entry(call.arg(index)) {
@@ -277,7 +279,7 @@ fn deliver(
     cx: &CallContext,
 ) -> Outcome<()> {
     let now_ms = cx.now_ms;
-    let (extent, mut ids) = (stream.extent(cx), Vec::new());
+    let (extent, mut ids) = (stream.extent(cx.has_redis_74_replies), Vec::new());
     stream.trees.main.pass(range, |key, _| ids.push(Id::ending(key)));
     for id in ids {
         group.read_count = extent.read_count_with(&group, id);

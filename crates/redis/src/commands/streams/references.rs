@@ -3,14 +3,15 @@
 
 use std::ops::Range;
 
+use collections::collection::Database;
+use collections::stream::entries::Stream;
+use collections::stream::group::Group;
+use collections::stream::id::Id;
 use resp::Writer;
 
 use super::entries::parse_ids;
-use crate::call::{Call, Failure, Outcome};
-use crate::types::collection::Database;
-use crate::types::stream::entries::Stream;
-use crate::types::stream::group::Group;
-use crate::types::stream::id::Id;
+use crate::base::failure::{Failure, Outcome};
+use crate::call::Call;
 
 /// What a delete does about the groups that have not acknowledged an entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -135,7 +136,7 @@ fn write_fates(fates: impl ExactSizeIterator<Item = Fate>, out: &mut Writer<'_>)
     }
 }
 
-pub(super) fn xdelex(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn xdelex(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut stream = Stream::open(db, call.key())?;
     let (references, positions) = parse_options(call, 2)?;
     if !stream.exists {
@@ -148,7 +149,7 @@ pub(super) fn xdelex(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_
     stream.save(db)
 }
 
-pub(super) fn xackdel(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn xackdel(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut stream = Stream::open(db, call.key())?;
     let (references, positions) = parse_options(call, 3)?;
     let Some(group) = stream.group(call.arg(2)) else {

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use crate::call::{CallContext, Outcome};
+use collections::collection::Database;
+use collections::collection::Kind::Stream;
+use collections::stream::group::NAME_LEN_MAX;
+use collections::tree::Tree;
+use collections::{PresentValue, Written};
+
+use crate::base::failure::Outcome;
+use crate::call::CallContext;
 use crate::compat::records::keyspace_on;
-use crate::execution::change::{PresentValue, Written};
 use crate::execution::request::Request;
-use crate::types::collection::Database;
-use crate::types::collection::Kind::Stream;
-use crate::types::stream::group::NAME_LEN_MAX;
-use crate::types::tree::Order;
 use crate::{Records, Version};
 
 #[derive(Default)]
@@ -58,26 +60,27 @@ fn with_a_pending_entry() -> Store {
     store
 }
 
+fn entries_of(tree: &Tree<'_>) -> Vec<(Vec<u8>, Vec<u8>)> {
+    (0..tree.len()).map(|index| tree.at(index).unwrap()).collect()
+}
+
 #[test]
 fn a_stream_keeps_its_bytes() {
     let mut store = with_a_pending_entry();
     let (cx, id) = (store.cx(), &b"\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02"[..]);
     let entry = |key: &[&[u8]], value: &[&[u8]]| (key.concat(), value.concat());
     let mut overlay = keyspace_on(&mut store, usize::MAX);
-    let checked = Database::with(cx, &mut overlay, |db| {
+    let checked = Database::with(cx.for_collections(), &mut overlay, |db| {
         let stream = db.open(b"x", Stream)?;
         assert_eq!(*stream.meta, [id, &[0; 16], &[1, 0]].concat());
-        assert_eq!(
-            stream.main.entries(0..9, Order::Ascending),
-            [entry(&[id], &[b"\x01f\x05value"])]
-        );
+        assert_eq!(entries_of(&stream.main), [entry(&[id], &[b"\x01f\x05value"])]);
         let expected = [
             entry(&[b"c\x03grpme"], &[b"\x09"]),
             entry(&[b"ggrp"], &[id, b"\x01"]),
             entry(&[b"o\x03grp\x02me", id], &[]),
             entry(&[b"p\x03grp", id], &[b"\x09\x01me"]),
         ];
-        assert_eq!(stream.second.entries(0..9, Order::Ascending), expected);
+        assert_eq!(entries_of(&stream.second), expected);
         Ok(())
     });
     checked.unwrap();

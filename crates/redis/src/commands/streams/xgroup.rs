@@ -1,12 +1,14 @@
 //! `XGROUP`: creates and deletes groups and consumers. Argument 1 is the key, and 2 the group.
 
+use collections::collection::Database;
+use collections::stream::entries::Stream;
+use collections::stream::group::Group;
+use collections::stream::id::Id;
 use resp::Writer;
 
-use crate::call::{Call, Outcome, count};
-use crate::types::collection::Database;
-use crate::types::stream::entries::Stream;
-use crate::types::stream::group::Group;
-use crate::types::stream::id::Id;
+use crate::base::digits::count;
+use crate::base::failure::Outcome;
+use crate::call::Call;
 
 const NO_KEY: &str = "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.";
 
@@ -30,7 +32,7 @@ fn parse_options(call: &Call<'_>, is_creating: bool) -> Outcome<(bool, Option<u6
     Ok((may_create, read_count))
 }
 
-fn open<'d>(call: &Call<'_>, db: &'d Database<'_, '_>, may_create: bool) -> Outcome<Stream<'d>> {
+fn open<'d>(call: &Call<'_>, db: &'d Database<'_>, may_create: bool) -> Outcome<Stream<'d>> {
     let mut stream = Stream::open(db, call.key())?;
     stream.exists |= may_create;
     if stream.exists { Ok(stream) } else { Err(NO_KEY.into()) }
@@ -44,7 +46,7 @@ pub(super) fn group_in(stream: &Stream<'_>, call: &Call<'_>) -> Outcome<Group> {
     })
 }
 
-pub(super) fn create(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn create(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (may_create, read_count) = parse_options(call, true)?;
     let mut stream = open(call, db, may_create)?;
     if call.args.len() > 7 {
@@ -59,7 +61,7 @@ pub(super) fn create(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_
     stream.save(db)
 }
 
-pub(super) fn set_id(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn set_id(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let (_, read_count) = parse_options(call, false)?;
     let mut stream = open(call, db, false)?;
     let group = group_in(&stream, call)?;
@@ -73,7 +75,7 @@ pub(super) fn set_id(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_
     stream.save(db)
 }
 
-pub(super) fn destroy(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn destroy(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let mut stream = open(call, db, false)?;
     let group = stream.group(call.arg(2));
     if let Some(group) = &group {
@@ -86,7 +88,7 @@ pub(super) fn destroy(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'
 
 pub(super) fn create_consumer(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let mut stream = open(call, db, false)?;
@@ -101,7 +103,7 @@ pub(super) fn create_consumer(
 
 pub(super) fn delete_consumer(
     call: &Call<'_>,
-    db: &Database<'_, '_>,
+    db: &Database<'_>,
     out: &mut Writer<'_>,
 ) -> Outcome<()> {
     let mut stream = open(call, db, false)?;

@@ -1,16 +1,17 @@
 //! `XINFO`: describes a stream, its groups and their consumers.
 
+use collections::collection::Database;
+use collections::stream::entries::{Extent, Stream, first, write_entry};
+use collections::stream::group::{Consumer, Group};
+use collections::stream::id::Id;
+use collections::tree::Order;
 use resp::Writer;
 
 use super::limit;
 use super::pending::write_pending;
 use super::xgroup::group_in;
-use crate::call::{Call, Outcome};
-use crate::types::collection::Database;
-use crate::types::stream::entries::{Extent, Stream, first, write_entry};
-use crate::types::stream::group::{Consumer, Group};
-use crate::types::stream::id::Id;
-use crate::types::tree::Order;
+use crate::base::failure::Outcome;
+use crate::call::Call;
 
 /// `FULL` lists so many entries of each kind, unless `COUNT` is given.
 const LISTED_COUNT: usize = 10;
@@ -39,11 +40,7 @@ fn begin(name: &[u8], field_count: usize, out: &mut Writer<'_>) {
     out.bulk(name);
 }
 
-pub(super) fn consumers(
-    call: &Call<'_>,
-    db: &Database<'_, '_>,
-    out: &mut Writer<'_>,
-) -> Outcome<()> {
+pub(super) fn consumers(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let stream = Stream::open_existing(db, call.key())?;
     let group = group_in(&stream, call)?;
     let consumers = stream.consumers(&group);
@@ -60,7 +57,7 @@ pub(super) fn consumers(
     Ok(())
 }
 
-pub(super) fn groups(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn groups(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let stream = Stream::open_existing(db, call.key())?;
     let groups = stream.groups();
     out.array(groups.len());
@@ -68,7 +65,7 @@ pub(super) fn groups(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_
         begin(&group.name, 6, out);
         number("consumers", stream.consumer_count(group), out);
         number("pending", stream.all_pending(group, None).len(), out);
-        write_progress(stream.extent(&call.cx), group, out);
+        write_progress(stream.extent(call.cx.has_redis_74_replies), group, out);
     }
     Ok(())
 }
@@ -84,7 +81,7 @@ fn write_progress(extent: Extent, group: &Group, out: &mut Writer<'_>) {
     }
 }
 
-pub(super) fn stream(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_>) -> Outcome<()> {
+pub(super) fn stream(call: &Call<'_>, db: &Database<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let stream = Stream::open_existing(db, call.key())?;
     let listed_count = match call.args.len() {
         2 => None,
@@ -102,7 +99,7 @@ pub(super) fn stream(call: &Call<'_>, db: &Database<'_, '_>, out: &mut Writer<'_
     id("last-generated-id", stream.last_id, out);
     id("max-deleted-entry-id", stream.deleted_id, out);
     number("entries-added", stream.added_count, out);
-    id("recorded-first-entry-id", stream.extent(&call.cx).first_id, out);
+    id("recorded-first-entry-id", stream.extent(call.cx.has_redis_74_replies).first_id, out);
     match listed_count {
         Some(count) => write_contents(call, &stream, count, out),
         None => write_ends(&stream, out),
@@ -129,7 +126,7 @@ fn write_contents(call: &Call<'_>, stream: &Stream<'_>, count: usize, out: &mut 
     out.array(groups.len());
     for group in &groups {
         begin(&group.name, 7, out);
-        write_progress(stream.extent(&call.cx), group, out);
+        write_progress(stream.extent(call.cx.has_redis_74_replies), group, out);
         write_all_pending(stream, (group, None), count, out);
         out.bulk("consumers");
         let consumers = stream.consumers(group);

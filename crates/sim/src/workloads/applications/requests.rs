@@ -152,6 +152,10 @@ impl World {
         let request = redis::simulation::request_of(command, cx, shared).unwrap();
         let job = Job::with_budget(&view, &BUDGET, None, request);
         let pending = self.send_ask(node, job.key().into(), ask_of(&job))?;
+        // The deletes of a removal wait for their syncs, like a flush.
+        if words[0] != "DEL" {
+            self.attempts[pending.attempt].durability = self.plan.durability_of(job.key());
+        }
         tell!(self, "s{} sends {job:?} of {origin:?} as op {}", node + 1, pending.attempt);
         if self.attempts[pending.attempt].node == node {
             return Some(pending);

@@ -335,12 +335,12 @@ impl Evidence<'_> {
 }
 
 /// Returns whether a key is that of a vote or a commit record.
-fn is_ledger(key: &[u8]) -> bool {
+pub(crate) fn is_ledger(key: &[u8]) -> bool {
     matches!(key.strip_prefix(&PREFIX), Some([b'v' | b'c', ..]))
 }
 
 impl World {
-    fn are_transactions_checked(&self) -> bool {
+    pub(super) fn are_transactions_checked(&self) -> bool {
         self.plan.has_transactions
             && !self.transactions.has_lost_ledger
             && !self.truth.iter().any(|it| it.is_excused || it.was_recovered())
@@ -429,7 +429,7 @@ impl World {
         self.check_evictions();
     }
 
-    fn evidence(&self) -> Evidence<'_> {
+    pub(super) fn evidence(&self) -> Evidence<'_> {
         Evidence {
             transactions: &self.transactions,
             truth: &self.truth,

@@ -237,6 +237,10 @@ impl Workload {
         for Drawn { number, request, budget, may_join, .. } in drawn {
             let cx = context_of(*number, host.permits().forms().pinned());
             let mut job = Job::with_budget(host, budget, None, self.parse(&request.commands, cx));
+            // Some requests come before their server has read the setting.
+            if number % 16 != 15 {
+                job.relax_in(self.relaxed);
+            }
             job.choice.may_share &= may_join;
             job.blocked_client = request.is_abandoned.then(|| EndWatch(Arc::new(|| true)));
             jobs.push(job);

@@ -198,7 +198,7 @@ impl Evidence<'_> {
     }
 
     /// Returns what the owner of these pages is, if they have an anchor. A cut has none that lives.
-    fn owner_of(&self, id: PagesId) -> Option<Owner> {
+    pub(super) fn owner_of(&self, id: PagesId) -> Option<Owner> {
         let head = self.committed(self.committed(&id.anchor())?.value.as_deref()?);
         let value = head.and_then(|head| head.value.as_deref());
         Some(Owner::of(id, value, head.and_then(|head| head.expires_at_ms), self.now / MS))

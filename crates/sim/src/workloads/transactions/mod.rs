@@ -14,6 +14,7 @@
 //! | `outages` | workers that wait for jobs while a part of the cluster is away for minutes |
 //! | `group_checks`, `event_checks` | what must hold of groups, and of keyspace notifications |
 //! | `caches` | eviction and clients' caches beside them; what must hold of both |
+//! | `lost_writes` | the replies that a relaxed database may take back |
 //! | `sweeps` | the host of the sweep |
 //!
 //! Two seeds in five have transactions. Four connections use up to eight keys of up to four slots.
@@ -35,6 +36,7 @@ mod event_checks;
 mod group_checks;
 mod list_checks;
 mod lists;
+mod lost_writes;
 pub mod outages;
 mod server;
 mod steps;
@@ -54,7 +56,7 @@ use fastrand::Rng;
 use crate::plan::{Plan, Under};
 use crate::queue::{MS, Nanos, SECOND};
 use crate::world::World;
-pub(crate) use checks::Evidence;
+pub(crate) use checks::{Evidence, is_ledger};
 pub(crate) use commands::Drawn;
 pub use lists::context;
 use steps::Settling;
@@ -93,7 +95,7 @@ struct Sent {
     /// The commands of its pipeline that it must not overtake (R30).
     follows: Vec<usize>,
     reply: Option<(Nanos, Reply)>,
-    /// The newest committed lsn of its first key when it was answered.
+    /// The newest acknowledged lsn of its first key when it was answered.
     newest: Lsn,
     /// Whether the client was told that it may send its pipeline again (R31).
     may_repeat: bool,
@@ -125,6 +127,8 @@ pub struct Transactions {
     /// The outage that meets clients who wait for jobs, if those are the workload, and its beginning.
     outage: Option<outages::Outage>,
     outage_at: Option<Nanos>,
+    /// When each request id was first sent in a run with an outage.
+    first_tries: BTreeMap<(u64, u64), Nanos>,
     rng: Rng,
 }
 
@@ -165,8 +169,11 @@ impl Transactions {
         let draw = if has_tags { Workload::of_lists } else { Workload::new };
         let mut workload = draw(plan.slots, &mut rng);
         workload.has_events = plan.has_events;
+        workload.relaxed = eviction::Databases::of(|database| plan.is_relaxed(database));
         if plan.has_caches {
             workload.add_cache_database();
+        } else if plan.has_relaxed && !plan.has_lists {
+            workload.add_second_database();
         }
         if plan.settings.pinned.has(plan.shared_database()) {
             workload.pin_shared_database(plan.shared_database(), plan.slots);
@@ -189,6 +196,7 @@ impl Transactions {
             drill: plan.drill.clone(),
             outage: None,
             outage_at: None,
+            first_tries: BTreeMap::new(),
             rng,
         }
     }

@@ -6,7 +6,8 @@
 //! | rule | what must hold |
 //! |---|---|
 //! | R57 | in an outage of 90 s each worker learns the outcome of its pop, unless its own server dies |
-//! | R24, R47 | in a longer one it is answered before its slot may forget the pop |
+//! | R24, R47 | no write is sent again once its slot may have forgotten the first try |
+//! | R24, R47 | a worker is answered by then, unless its own server stands still |
 //!
 //! The checks of lists apply too, so no pop is executed twice, and none that was refused. Each slot
 //! keeps only its newest request for longer than two minutes, as if it had thousands of clients.
@@ -202,11 +203,26 @@ impl World {
         self.phase(format!("s{} is cut off", node + 1), Active::Blocked(ways), time, time);
     }
 
-    /// Checks the reply to the request that was sent as `id`, if its client waits for a job.
-    pub(super) fn check_waiting_client(&mut self, id: usize, reply: &Reply) {
+    /// Checks that a write which arrives is no repetition of one that its slot may have forgotten.
+    pub(super) fn check_repetition(&mut self, attempt: usize) {
+        let arrived = &self.attempts[attempt];
+        let Some(request) = arrived.request() else { return };
+        if self.transactions.outage.is_none() {
+            return;
+        }
+        let first = *self.transactions.first_tries.entry(request).or_insert(arrived.sent_at);
+        if arrived.sent_at >= first + REMEMBERED_FOR {
+            self.fail(format!("R24: {request:?} is repeated after its slot could forget it"));
+        }
+    }
+
+    /// Checks the reply to the request that was sent as `id` to the server `node`, if its client
+    /// waits for a job.
+    pub(super) fn check_waiting_client(&mut self, node: usize, id: usize, reply: &Reply) {
         let Some(outage) = self.transactions.outage else { return };
         let sent = &self.transactions.sent[id];
         let (number, waited) = (sent.request, self.now - sent.call);
+        let has_stood_still = self.faults.paused_until[node] > sent.call;
         if !self.transactions.requests[number].is_blocked {
             return;
         }
@@ -217,8 +233,9 @@ impl World {
                 "R57: a job may be lost: pop {number} got {reply:?} after {waited_ms} ms"
             ));
         }
-        if waited >= REMEMBERED_FOR {
-            self.fail(format!("R24: pop {number} was repeated after its slot could forget it"));
+        let ran_for = if has_stood_still { waited.saturating_sub(outage.time) } else { waited };
+        if ran_for >= REMEMBERED_FOR {
+            self.fail(format!("R24: pop {number} is sought after its slot could forget it"));
         }
     }
 }

@@ -144,7 +144,9 @@ impl<'t> ModelServer<'t> {
         let cx = context_of(drawn.number, self.permits().forms().pinned());
         let (request, is_update) =
             redis::Request::read_forwarded(args, cx, &self.workload.shared).unwrap();
-        (Job::with_budget(self, drawn.budget, None, request), Attempt { is_update, ..tag.attempt })
+        let mut job = Job::with_budget(self, drawn.budget, None, request);
+        job.durability = tag.durability;
+        (job, Attempt { is_update, ..tag.attempt })
     }
 }
 
@@ -212,6 +214,7 @@ impl RequestHost for ModelServer<'_> {
                 position,
                 key: (job.route().slot, job.key().into()),
                 work,
+                durability: job.durability,
                 repeated_reply,
             });
         }

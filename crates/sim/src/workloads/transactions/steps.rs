@@ -7,7 +7,9 @@ use std::sync::Arc;
 use cluster::execution::read::{Reader, Unanswered};
 use cluster::router::TryOutcome;
 use cluster::txn::{Answer, CopyCheck, Lock, Read, Settlement, Step};
-use cluster::{Ask, Bytes, ForwardingCapabilities, Refusal, Reply, ServerId, SlotId, Update};
+use cluster::{
+    Ask, Bytes, Durability, ForwardingCapabilities, Refusal, Reply, ServerId, SlotId, Update,
+};
 use execution::LinkReply;
 use node::optimistic_reads::{answer_by_permit, answer_unchecked};
 use node::read_runs::PublishedCopies;
@@ -16,7 +18,7 @@ use node::{OperationOutcome, Outcomes};
 
 use super::environment::BatchRun;
 use super::{Happening, commands};
-use crate::hosts::asks::Owner;
+use crate::hosts::asks::{Owner, bare};
 use crate::hosts::disk::Crash;
 use crate::hosts::published::OfStorage;
 use crate::plan::Kind;
@@ -37,6 +39,7 @@ pub struct SentTry {
     pub position: usize,
     pub key: (SlotId, Bytes),
     pub work: TryWork,
+    pub durability: Durability,
     pub repeated_reply: Option<&'static [u8]>,
 }
 
@@ -84,14 +87,6 @@ pub struct Settling {
     replies: Vec<Reply>,
 }
 
-/// Returns a step without its purpose and its time.
-fn bare(step: &Step) -> &Step {
-    match step {
-        Step::Drain(inner) | Step::Timed(_, _, inner) => bare(inner),
-        _ => step,
-    }
-}
-
 /// Returns the outcome of a try after its way back over a link.
 fn over_link(reply: Reply, repeated_reply: Option<&'static [u8]>) -> OperationOutcome {
     let outcome = TryOutcome::Replied(reply);
@@ -102,10 +97,6 @@ fn over_link(reply: Reply, repeated_reply: Option<&'static [u8]>) -> OperationOu
 }
 
 impl World {
-    fn node_of(&self, id: ServerId) -> usize {
-        self.servers.iter().position(|host| host.id == id).unwrap()
-    }
-
     /// Gives the reply of the attempt that is sent next to `waiter`.
     pub(super) fn await_next_attempt(&mut self, waiter: Waiter) {
         self.threads.waiters.insert(self.attempts.len(), (waiter, Reply::Unknown));
@@ -176,7 +167,7 @@ impl World {
         let from = self.threads.node_of(index);
         let node = self.node_of(to);
         let mut attempts = Vec::new();
-        for SentTry { id, position, key, work, repeated_reply } in tries {
+        for SentTry { id, position, key, work, durability, repeated_reply } in tries {
             let to = Recipient { node: from, outcomes: Arc::clone(outcomes), position };
             let mut ask = match work {
                 TryWork::Ask(ask) => ask,
@@ -208,6 +199,7 @@ impl World {
             let before = attempts.last().copied();
             attempts.push(self.attempts.len());
             self.ask_behind(before, (Owner::Transactions(from), id as u64), node, key, ask);
+            self.attempts.last_mut().unwrap().durability = durability;
         }
         if let Some(first) = attempts.first() {
             self.risk_mishap(*first, 3);
@@ -326,7 +318,7 @@ impl World {
             let is_deaf = self.now < self.threads.connections[index].deaf_until;
             let goes_deaf = !is_deaf
                 && is_group
-                && matches!(bare(&step), Step::Commit(_))
+                && matches!(bare(&step), Step::Commit(_) | Step::RelaxedCommit(..))
                 && self.has_mishap(5);
             if goes_deaf {
                 tell!(self, "c{index} hears nothing from now on");
@@ -403,6 +395,7 @@ impl World {
         if writes {
             self.count_step_of_drill(self.attempts[attempt].node);
             self.begin_outage_at_pop(attempt);
+            self.check_repetition(attempt);
         }
         if !writes || !self.is_time_for_faults() || !self.has_mishap(1) {
             return;

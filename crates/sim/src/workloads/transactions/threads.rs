@@ -299,11 +299,11 @@ impl World {
             all.allow_repeat(pipeline);
         }
         let number = all.sent[id].request;
-        let (slot, key) = &all.workload.keys[all.requests[number].keys[0]];
-        let newest = self.truth[usize::from(slot.index())].newest(key).unwrap_or_default();
+        let (slot, key) = all.workload.keys[all.requests[number].keys[0]].clone();
+        let newest = self.newest_acknowledged(slot, &key).unwrap_or_default();
         tell!(self, "request {number} is answered: {}", crate::words::reply(&reply));
         self.check_kept_reply(id, &reply);
-        self.check_waiting_client(id, &reply);
+        self.check_waiting_client(self.threads.node_of(index), id, &reply);
         self.note_reply_of_drill();
         let was_batch = self.transactions.end_request(id, self.now, reply, newest);
         self.tally.transactions += u64::from(was_batch);

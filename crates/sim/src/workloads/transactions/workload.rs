@@ -129,6 +129,7 @@ pub struct Workload {
     /// missed the setting.
     pub has_events: bool,
     pub unannounced: Option<usize>,
+    pub relaxed: eviction::Databases,
     pub evictions: Mutex<Vec<Evicted>>,
 }
 
@@ -167,6 +168,15 @@ impl Workload {
     pub fn add_cache_database(&mut self) {
         for (_, key) in self.keys.iter_mut().skip(1).step_by(2) {
             *key = Bytes::from(&*names::of_key(1, key));
+        }
+    }
+
+    /// Moves some keys into database 1. The first two slots have both databases, and each other one.
+    pub fn add_second_database(&mut self) {
+        for (index, (_, key)) in self.keys.iter_mut().enumerate() {
+            if matches!(index, 1 | 3 | 6 | 7) {
+                *key = Bytes::from(&*names::of_key(1, key));
+            }
         }
     }
 

@@ -6,6 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use client::{Config, Coordinator};
+use cluster::history::{Reply, Request};
 use serde::de::DeserializeOwned;
 
 use crate::connections::server_info;
@@ -58,16 +59,21 @@ pub type Made = Result<(u64, Slots), String>;
 /// # Errors
 /// Why no server has made a copy.
 pub fn run(mut parts: Vec<Part>) -> Result<(Vec<Made>, Option<String>), String> {
-    let note = find_moment(&mut parts)?;
+    begin(&mut parts);
+    let note = seal(&mut parts)?;
     let link = |part: &mut Part| (part.ask("link").unwrap_or_default(), part.slots.clone());
     let made = at_once(&mut parts, link).into_iter();
     Ok((made.map(|(len, slots)| slots.map(|slots| (len, slots))).collect(), note))
 }
 
+/// Takes the first step, which waits for the servers' merges.
+pub(super) fn begin(parts: &mut [Part]) {
+    at_once(parts, |part| part.ask::<()>(&part.first_step.clone()));
+}
+
 /// Has the servers seal their files at a moment at which each slot is whole at one of them. If
 /// possible, all are whole at one server. Returns a note if that was expected, and has failed.
-pub(crate) fn find_moment(parts: &mut [Part]) -> Result<Option<String>, String> {
-    at_once(parts, |part| part.ask::<()>(&part.first_step.clone()));
+pub(super) fn seal(parts: &mut [Part]) -> Result<Option<String>, String> {
     let mut failed_count = 0;
     let mut split_count = 0;
     loop {
@@ -150,6 +156,18 @@ impl Part {
     /// Keeps the server from closing the connection as idle. The next step notices a failure.
     pub(crate) fn keep_alive(&mut self) {
         drop(self.link.ask("ping"));
+    }
+
+    /// Sends a request for a moment, and returns the reply. A server without an answer drops out.
+    pub(super) fn ask_history(&mut self, request: &Request) -> Option<Reply> {
+        match self.link.ask(&request.to_line()) {
+            Ok(answer) => Reply::from_line(answer.as_bytes()),
+            Err(error) => {
+                self.is_lost = true;
+                self.slots = Err(explain(&error));
+                None
+            }
+        }
     }
 
     /// Takes a step, unless the server has dropped out. Returns its result if it succeeds.

@@ -1,11 +1,14 @@
 //! Reads the keys of a whole cluster as they were at one moment.
 //!
 //! ```text
-//!   running servers ──▶ cut ──▶ pulled_copy ──▶ shares, pulled_share, pulled_keys, bodies
+//!   running servers ──▶ moment, cut ──▶ pulled_copy ──▶ shares, pulled_share, pulled_keys, bodies
 //!   the folders of `backup --cluster` ──▶ backup_source ──▶ stored
 //! ```
 //!
 //! In both ways, `saved_applications` first reads whose keys the copies have.
+//!
+//! A copy that is pulled is of one `moment`, and each slot comes from its primary. The rest of this
+//! comment is about folders, and about a pull that gets no moment.
 //!
 //! A server's copy has all slots that it holds, so a slot is usually in several copies. In a cluster with
 //! transactions the servers take the steps of a [`cut`], and each says which slots are whole in its copy.
@@ -23,6 +26,7 @@
 pub mod backup_source;
 mod bodies;
 pub mod cut;
+mod moment;
 pub mod pulled_copy;
 mod pulled_keys;
 pub mod pulled_share;

@@ -1,14 +1,14 @@
-//! Reads all keys of a cluster or a standalone server as they were at a cut (R49, R75).
+//! Reads all keys of a cluster or a standalone server as they were at one [`moment`] (R75, R128).
 //!
-//! A server that has all slots is read alone, because only one copy keeps the order of all writes.
-//! Otherwise each slot comes from one server, and all are read at the same time. A server holds its
-//! copy for as long as its connection lasts.
+//! Each slot comes from one server, and all are read at the same time. After a cut (R49), a server
+//! that has all slots is read alone, because only one copy keeps the order of all writes. A server
+//! holds its copy for as long as its connection lasts.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::time::Duration;
 
-use client::{Client, Error, Limits};
+use client::{Client, Config, Limits};
 use indicatif::ProgressBar;
 
 use crate::connections::redis_connection::RedisConnection;
@@ -23,6 +23,7 @@ use terminal::progress;
 
 use super::bodies::Bodies;
 use super::cut::{self, Part};
+use super::moment::{self, Held, servers_of};
 use super::pulled_share::{Delivery, Holder, Share};
 use super::saved_applications;
 use super::shares::{bits_of, share_out};
@@ -59,22 +60,29 @@ pub struct PulledCopy {
     position: u64,
     /// Why servers have not taken part.
     problems: Vec<String>,
-    /// A note if the copy keeps less of the order of writes than its cluster could.
+    /// A note if the copy is not of one moment.
     order_note: Option<String>,
     /// The owners of its databases at the cut. The keys have the numbers that it names.
     pub contents: Contents,
-    /// The plain clients' libraries of functions just after the cut, if all keys are read.
+    /// The plain clients' libraries of functions, if all keys are read.
     libraries: Vec<Vec<u8>>,
 }
 
 impl PulledCopy {
-    /// Has the servers of `client` make a cut, to read the keys that begin with `prefix`.
+    /// Has the servers of `client` hold a moment, to read the keys that begin with `prefix`.
     pub fn open(client: &mut Client, extent: Extent<'_>, prefix: &[u8]) -> Result<Self, String> {
         let sign = progress::bar(progress::WAIT, "the servers are choosing a moment", None);
         sign.enable_steady_tick(Duration::from_millis(100));
         server_info::adopt_limits(client).map_err(|error| explain(&error))?;
-        let mut problems = Vec::new();
-        let (holders, order_note) = hold_cut(client, &mut problems)?;
+        let Held { mut holders, problems, order_note } = moment::hold(client)?;
+        let whole: Vec<&Slots> = holders.iter().flat_map(|holder| &holder.part.slots).collect();
+        let shares = share_out(&whole).ok_or_else(|| problems.join("\n"))?;
+        let contents = read_contents(&mut holders, &shares, extent)?;
+        let mut libraries = Vec::new();
+        if prefix.is_empty() && !matches!(extent, Extent::Application(_)) {
+            libraries = read_libraries(&mut holders, &shares, client.config())
+                .map_err(|why| format!("cannot read the libraries of functions: {why}"))?;
+        }
         let mut copy = Self {
             unread: VecDeque::new(),
             bodies: Bodies::default(),
@@ -87,31 +95,20 @@ impl PulledCopy {
             position: 0,
             problems,
             order_note,
-            contents: Contents::default(),
-            libraries: Vec::new(),
+            contents,
+            libraries,
         };
-        // A server that has taken part in the cut is known to answer.
-        let has_libraries = prefix.is_empty() && !matches!(extent, Extent::Application(_));
-        if let Some(holder) = holders.first().filter(|_| has_libraries) {
-            let connection = RedisConnection::to(holder.part.address(), client.config());
-            let read = connection.and_then(|mut connection| connection.libraries());
-            copy.libraries =
-                read.map_err(|error| format!("cannot read the libraries of functions: {error}"))?;
-        }
-        copy.assign(holders, extent, client.config().limits)?;
+        copy.assign(holders, shares, client.config().limits)?;
         Ok(copy)
     }
 
     /// Begins to read each server's slots, and releases those without any.
     fn assign(
         &mut self,
-        mut holders: Vec<Holder>,
-        extent: Extent<'_>,
+        holders: Vec<Holder>,
+        shares: Vec<Slots>,
         limits: Limits,
     ) -> Result<(), String> {
-        let whole: Vec<&Slots> = holders.iter().flat_map(|holder| &holder.part.slots).collect();
-        let shares = share_out(&whole).ok_or_else(|| self.problems.join("\n"))?;
-        self.contents = read_contents(&mut holders, &shares, extent)?;
         for (mut holder, slots) in holders.into_iter().zip(shares) {
             if slots.is_empty() {
                 self.release(holder.part);
@@ -212,6 +209,21 @@ fn read_contents(
     saved_applications::of_cut(&mut parts, only)
 }
 
+/// Reads the plain clients' libraries of functions. Servers before version 0.1.15 tell only the
+/// present ones.
+fn read_libraries(
+    holders: &mut [Holder],
+    shares: &[Slots],
+    config: &Config,
+) -> Result<Vec<Vec<u8>>, String> {
+    if let Some(old) = holders.iter().find(|holder| !holder.knows_applications) {
+        let connection = RedisConnection::to(old.part.address(), config);
+        return connection.and_then(|mut it| it.libraries()).map_err(|error| error.to_string());
+    }
+    let mut parts: Vec<_> = holders.iter_mut().map(|holder| &mut holder.part).zip(shares).collect();
+    saved_applications::plain_libraries(&mut parts)
+}
+
 /// Tells all servers that a backup is saved, after it was pulled without that. Returns why some
 /// have not noted it.
 ///
@@ -229,41 +241,6 @@ pub fn confirm_backup(client: &mut Client) -> Result<Vec<String>, String> {
     let outcomes = at_once(&mut Vec::from_iter(servers), confirm);
     let problems: Vec<String> = outcomes.iter().filter_map(|it| it.clone().err()).collect();
     if problems.len() == outcomes.len() { Err(problems.join("\n")) } else { Ok(problems) }
-}
-
-/// Has the servers make a cut and hold it. Also returns a note on the order of its writes.
-/// `problems` is told why some have not taken part.
-fn hold_cut(
-    client: &mut Client,
-    problems: &mut Vec<String>,
-) -> Result<(Vec<Holder>, Option<String>), String> {
-    let mut parts = Vec::new();
-    let mut infos = Vec::new();
-    for server in servers_of(client).map_err(|error| explain(&error))? {
-        // A step has minutes, which a server that hangs would take.
-        match Client::new(vec![server.clone()], client.config().clone()).info() {
-            Ok(info) => {
-                parts.push(Part::new(&server, cut::PULL.to_owned(), client.config(), &info));
-                infos.push(info);
-            }
-            Err(error) => problems.push(explain(&error)),
-        }
-    }
-    let order_note = cut::find_moment(&mut parts).map_err(|why| {
-        problems.push(why);
-        problems.join("\n")
-    })?;
-    let times = at_once(&mut parts, |part| part.ask("hold").map(End));
-    problems.extend(parts.iter().filter_map(|part| part.slots.clone().err()));
-    let holders = parts.into_iter().zip(times).zip(infos).filter_map(|((part, time), info)| {
-        Some(Holder {
-            part,
-            cut_at: time?,
-            is_new: server_info::is_at_least(&info, [0, 1, 14]),
-            knows_applications: server_info::is_at_least(&info, [0, 1, 15]),
-        })
-    });
-    Ok((holders.collect(), order_note))
 }
 
 impl Source for PulledCopy {
@@ -302,13 +279,4 @@ impl Source for PulledCopy {
         let note = |why| format!("{why}; other servers have copies of all its slots");
         self.problems.iter().map(note).chain(self.order_note.clone()).collect()
     }
-}
-
-/// Returns the servers that hold data.
-fn servers_of(client: &mut Client) -> Result<BTreeSet<String>, Error> {
-    if server_info::figure::<String>(&client.info()?, "cluster").is_none() {
-        // A standalone server may not know the address at which it is reached.
-        return Ok(client.server().into_iter().map(str::to_owned).collect());
-    }
-    Ok(client.keyrange_read()?.iter().map(|range| range.server.to_string()).collect())
 }

@@ -30,16 +30,27 @@ pub(super) fn of_cut(
     parts: &mut [(&mut Part, &Slots)],
     only: Option<&str>,
 ) -> Result<Contents, String> {
-    read(only, |keys| {
-        let mut values = Values::new();
-        for (part, slots) in parts.iter_mut() {
-            let own: Vec<_> = keys.iter().filter(|key| is_in(slots, key)).collect();
-            for keys in own.chunks(KEY_COUNT_MAX) {
-                ask(part, keys, &mut values)?;
-            }
+    read(only, |keys| ask_all(parts, keys))
+}
+
+/// Reads the sources of the plain clients' libraries from a held cut.
+pub(super) fn plain_libraries(parts: &mut [(&mut Part, &Slots)]) -> Result<Vec<Vec<u8>>, String> {
+    match ask_all(parts, &[LibraryKeys::of(None).libraries])?.values().next() {
+        Some(value) => sources_of(value).ok_or_else(|| "they are damaged".to_owned()),
+        None => Ok(Vec::new()),
+    }
+}
+
+/// Asks each server for those of the system keys that lie in its slots.
+fn ask_all(parts: &mut [(&mut Part, &Slots)], keys: &[Vec<u8>]) -> Result<Values, String> {
+    let mut values = Values::new();
+    for (part, slots) in parts.iter_mut() {
+        let own: Vec<_> = keys.iter().filter(|key| is_in(slots, key)).collect();
+        for keys in own.chunks(KEY_COUNT_MAX) {
+            ask(part, keys, &mut values)?;
         }
-        Ok(values)
-    })
+    }
+    Ok(values)
 }
 
 /// Asks a server for system keys. An answer has the values of the first ones.

@@ -1,0 +1,211 @@
+//! Tells an operator in sentences what is wrong with the slots and the servers, and what to do.
+
+use std::collections::BTreeMap;
+
+use super::{Move, ServerStatus, SlotsStatus, Status};
+use crate::coordinator::Coordinator;
+use crate::map::listed::Standing;
+use crate::types::{ServerId, Time, Version, millis};
+
+impl Status {
+    /// Notes that a server has said that its memory is full. The coordinator knows only that it is
+    /// full, and has blamed its disk.
+    #[doc(hidden)]
+    pub fn note_full_memory(&mut self, id: ServerId, has_full_disk: bool) {
+        let Some(server) = self.servers.iter_mut().find(|server| server.id == id) else { return };
+        server.is_memory_full = server.is_full;
+        if !has_full_disk {
+            let wrong_hint = hint_of_full_disk(server);
+            self.hints.retain(|hint| *hint != wrong_hint);
+        }
+    }
+
+    /// Takes back the blame of the disk for the full servers that have named no cause yet. A server
+    /// reports at once that it is full, but the host asks for its figures only now and then.
+    #[doc(hidden)]
+    pub fn note_unknown_causes(&mut self, has_full_disk: impl Fn(ServerId) -> bool) {
+        for server in self.servers.iter_mut().filter(|it| it.is_full && !it.is_memory_full) {
+            server.is_cause_unknown = !has_full_disk(server.id);
+            let hint = hint_of_full_disk(server);
+            if let Some(hint) =
+                self.hints.iter_mut().find(|it| **it == hint && server.is_cause_unknown)
+            {
+                hint.insert_str(0, "the memory or ");
+            }
+        }
+    }
+}
+
+fn hint_of_full_disk(ServerStatus { id, address, .. }: &ServerStatus) -> String {
+    format!(
+        "the disk of {id} ({address}) is full, so it refuses puts: make room, or let one more server join. If the disk stays full and the others have room, they take its copies"
+    )
+}
+
+impl Coordinator {
+    pub(super) fn hints(
+        &self,
+        now: Time,
+        servers: &[ServerStatus],
+        slots: &SlotsStatus,
+    ) -> Vec<String> {
+        let is_starting = self.is_starting(now);
+        let (seen_count, count) = self.witness_counts(now);
+        let is_stopped = !self.is_half_seen(now) && !is_starting;
+        let mut hints = Vec::new();
+        if self.map.version() == Version(0) {
+            hints.push("no server has registered yet".to_owned());
+        } else if !self.is_founded() {
+            let (count, wait) = (self.map.replica_count(), millis(self.settings.gather_max));
+            hints.push(format!(
+                "the cluster is new: it begins to serve when {count} servers are connected, or {wait} ms after the first"
+            ));
+        } else if slots.without_primary > 0 {
+            hints.push(self.hint_of_refused(slots.without_primary));
+        }
+        if slots.refusing_writes > 0 {
+            hints.push(format!(
+                "writes to {} slots are refused: fewer than {} servers have a complete copy, as `ecs --min-copies` requires",
+                slots.refusing_writes, self.settings.min_copies
+            ));
+        }
+        if is_starting {
+            hints.push(format!(
+                "the ECS has just started: {seen_count} of {count} servers are connected so far"
+            ));
+        }
+        if is_stopped {
+            hints.push(format!(
+                "only {seen_count} of {count} servers are seen: the ECS changes nothing by itself until half are"
+            ));
+        }
+        let shown = servers.iter().filter(|server| server.is_seen || !is_starting);
+        hints.extend(shown.filter_map(|server| self.hint_about(now, server, servers, is_stopped)));
+        hints.extend(self.hot_hints());
+        let ring_count = self.map.ring().servers().len();
+        if (1..self.map.replica_count()).contains(&ring_count) {
+            let replica_count = self.map.replica_count();
+            hints.push(format!(
+                "each slot should have {replica_count} copies, but the ring has too few servers ({ring_count}): start more"
+            ));
+        }
+        hints
+    }
+
+    fn hint_of_refused(&self, count: usize) -> String {
+        let mut former: BTreeMap<ServerId, usize> = BTreeMap::new();
+        for (_, slot) in self.map.slots().filter(|(_, slot)| slot.primary.is_none()) {
+            for server in &slot.former {
+                *former.entry(*server).or_default() += 1;
+            }
+        }
+        let holders: Vec<_> =
+            former.iter().map(|(server, count)| format!("{server} ({count})")).collect();
+        format!(
+            "{count} slots cannot be read or written: no complete copy is left; last held by {}. Start those again if they still have their disks. Otherwise `kvclient cluster recover` shows what is left, and recovers it if you agree",
+            holders.join(", ")
+        )
+    }
+
+    fn hint_about(
+        &self,
+        now: Time,
+        server: &ServerStatus,
+        servers: &[ServerStatus],
+        is_stopped: bool,
+    ) -> Option<String> {
+        let ServerStatus { id, address, .. } = server;
+        if server.has_failed {
+            return Some(hint_of_failed(server));
+        }
+        if server.is_full && server.is_seen {
+            return Some(hint_of_full_disk(server));
+        }
+        if self.was_removed_when_full(*id) {
+            return Some(format!(
+                "{id} ({address}) is off the ring because its memory or its disk was full; it joins again when it has room for twice its share"
+            ));
+        }
+        let has_its_place = |other: &ServerStatus| {
+            other.address == *address || (server.name.is_some() && other.name == server.name)
+        };
+        let is_replaced = || servers.iter().any(|other| other.is_seen && has_its_place(other));
+        match server.standing {
+            Standing::Serving if server.is_seen && server.is_stopping => {
+                Some(format!("{id} ({address}) is stopping"))
+            }
+            Standing::Serving if !server.is_seen && is_stopped => Some(format!(
+                "{id} ({address}) is not seen: start it, or run `kvclient cluster leave {}` if it will never come back",
+                self.name_for_commands(now, *id)
+            )),
+            Standing::Serving if !server.is_seen => {
+                let after_ms = millis(self.settings.rejoin_grace);
+                Some(format!(
+                    "{id} ({address}) is not seen: after {after_ms} ms it is taken off the ring"
+                ))
+            }
+            Standing::Away if !server.is_seen && server.primary > 0 => Some(format!(
+                "{id} ({address}) is away and holds the only complete copy of {} slots, which wait for it: start it",
+                server.primary
+            )),
+            Standing::Away if !server.is_seen && is_replaced() => Some(format!(
+                "{id} ({address}) is replaced by a new server, and leaves this list when all copies are made"
+            )),
+            Standing::Away if !server.is_seen => Some(format!(
+                "{id} ({address}) is away; it joins again when it is started. If it will never come back, run `kvclient cluster leave {}`",
+                self.name_for_commands(now, *id)
+            )),
+            Standing::Standby if server.is_seen && !self.grows_by_itself() => {
+                Some(format!("{id} ({address}) waits on standby for `join`"))
+            }
+            Standing::Serving | Standing::Away | Standing::Standby | Standing::Leaving => None,
+        }
+    }
+
+    /// Returns a hint for each server that is seen and was given up as a learner since its last promotion. Others may not reach its
+    /// `--advertise` address, although the ECS hears it. The ECS cannot know the cause, but it knows which servers should send the
+    /// copies, and to which address.
+    pub(super) fn hints_of_unreached(
+        &self,
+        servers: &[ServerStatus],
+        moves: &[Move],
+    ) -> Vec<String> {
+        let is_stuck = |server: &&ServerStatus| {
+            server.is_seen && self.peers.get(server.id).is_some_and(|peer| peer.strikes > 0)
+        };
+        let hint = |server: &ServerStatus| {
+            let copies = moves.iter().find(|copies| copies.to == server.id)?;
+            let from: Vec<String> = copies
+                .from
+                .iter()
+                .filter_map(|source| servers.iter().find(|server| server.id == source.server))
+                .map(|source| format!("{} ({})", source.id, source.address))
+                .collect();
+            (!from.is_empty()).then(|| {
+                format!(
+                    "{} does not get its copies in time from {}: check that they can reach its --advertise address {}. Their logs say more",
+                    server.id,
+                    from.join(", "),
+                    server.address
+                )
+            })
+        };
+        servers.iter().filter(is_stuck).filter_map(hint).collect()
+    }
+}
+
+/// Returns advice about a failed disk. It must hold even if several disks fail.
+fn hint_of_failed(server: &ServerStatus) -> String {
+    let ServerStatus { id, address, primary, backup, .. } = server;
+    let then = match primary + backup {
+        0 => "If it fails again, start it with an empty folder on another disk: one server at a time, and keep the old folder \
+             until all slots have all copies"
+            .to_owned(),
+        count => format!(
+            "Do not replace the disk: {count} slots have no other complete copy"
+        ),
+    };
+    format!(
+        "a write to the disk of {id} ({address}) failed: start the server again on the same folder, and it reads its data back. {then}"
+    )
+}

@@ -1,0 +1,124 @@
+//! Whether a history works, by what its recorder has last told the servers.
+//!
+//! A recorder that is gone tells nothing, so the age of its newest moment grows. `docs/alerts.yml`
+//! has the same two limits as this file.
+
+use serde::{Deserialize, Serialize};
+
+use super::Status;
+
+/// A history does not work if its newest moment is older.
+const AGE_MAX_S: u64 = 5 * 60;
+
+/// For so long the end of a chain is reported.
+const CHAIN_END_SHOWN_S: u64 = 60 * 60;
+
+/// The state of a history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HistoryStatus {
+    /// The age of the newest moment that can be restored, or else of the recorder's first request.
+    pub age_s: u64,
+    /// The time of that moment, in milliseconds since 1970. `None` before the first.
+    pub restorable_at_ms: Option<u64>,
+    /// The seconds since a chain has ended last.
+    pub chain_ended_ago_s: Option<u64>,
+}
+
+impl HistoryStatus {
+    /// Reads the fields of a server's `info`, which `number` returns by name. `None` if the server
+    /// knows of no history.
+    #[must_use]
+    pub fn from_info(number: impl Fn(&str) -> Option<u64>) -> Option<Self> {
+        Some(Self {
+            age_s: number("history_age_s")?,
+            restorable_at_ms: number("history_restorable_at_ms"),
+            chain_ended_ago_s: number("history_chain_ended_ago_s"),
+        })
+    }
+
+    /// Returns the state after so many seconds without news.
+    #[must_use]
+    pub fn after(self, seconds: u64) -> Self {
+        Self {
+            age_s: self.age_s.saturating_add(seconds),
+            chain_ended_ago_s: self.chain_ended_ago_s.map(|ago_s| ago_s.saturating_add(seconds)),
+            ..self
+        }
+    }
+
+    /// Returns whether no moment has come for too long.
+    #[must_use]
+    pub fn is_old(self) -> bool {
+        self.age_s > AGE_MAX_S
+    }
+
+    /// Returns a clause with the age of the newest moment.
+    #[must_use]
+    pub fn summary(self) -> String {
+        let age = rounded(self.age_s);
+        match self.restorable_at_ms {
+            Some(_) => format!("the history's newest moment is {age} old"),
+            None => format!("the history has no moment yet, {age} after its start"),
+        }
+    }
+
+    /// Returns a clause about the end of a chain, if that is recent.
+    #[must_use]
+    pub fn recent_chain_end(self) -> Option<String> {
+        let ago_s = self.chain_ended_ago_s.filter(|ago_s| *ago_s < CHAIN_END_SHOWN_S)?;
+        Some(format!("a chain of the history ended {} ago", rounded(ago_s)))
+    }
+}
+
+impl Status {
+    /// Adds the state of the history, with its hints. The server with the newest moment counts,
+    /// because the recorder may not reach all.
+    #[doc(hidden)]
+    pub fn add_history(&mut self, reports: impl IntoIterator<Item = HistoryStatus>) {
+        self.history = reports.into_iter().min_by_key(|report| report.age_s);
+        let Some(history) = self.history else { return };
+        if history.is_old() {
+            self.hints.push(format!(
+                "{}: start the recorder, or read its log. If you have stopped it for good, run `kvclient backup --end-history`",
+                history.summary()
+            ));
+        }
+        if let Some(end) = history.recent_chain_end() {
+            self.hints.push(format!(
+                "{end}, so some times cannot be restored: the recorder's log says why"
+            ));
+        }
+    }
+}
+
+/// Returns a time in the largest unit of which it has at least two.
+fn rounded(seconds: u64) -> String {
+    let units = [(24 * 60 * 60, "days"), (60 * 60, "hours"), (60, "minutes")];
+    let (unit_s, name) =
+        units.into_iter().find(|(unit_s, _)| seconds >= 2 * unit_s).unwrap_or((1, "s"));
+    format!("{} {name}", seconds / unit_s)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_history_is_old_after_five_minutes_and_the_end_of_a_chain_is_shown_for_an_hour() {
+        let new = HistoryStatus { age_s: 0, restorable_at_ms: Some(1), chain_ended_ago_s: Some(0) };
+        for (seconds, age, is_old, is_end_shown) in [
+            (119, "119 s", false, true),
+            (300, "5 minutes", false, true),
+            (301, "5 minutes", true, true),
+            (3599, "59 minutes", true, true),
+            (3600, "60 minutes", true, false),
+            (172_800, "2 days", true, false),
+        ] {
+            let later = new.after(seconds);
+            assert_eq!(later.summary(), format!("the history's newest moment is {age} old"));
+            assert_eq!(later.is_old(), is_old, "{seconds}");
+            assert_eq!(later.recent_chain_end().is_some(), is_end_shown, "{seconds}");
+        }
+    }
+}

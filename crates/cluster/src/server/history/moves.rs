@@ -1,0 +1,44 @@
+//! Lets moves wait between the tries of a moment (R128).
+//!
+//! A moment is void if any slot is changing its members or its primary, and in a rebalance some
+//! slot nearly always is. So a primary that is asked for a moment requests no hand-over or
+//! promotion for a while, and the next try finds all slots at rest. Transfers go on meanwhile, and
+//! so do failovers and stops.
+
+use std::time::Duration;
+
+use crate::types::Time;
+
+/// How long moves wait at most. A recorder tries again after half a second.
+const WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// The shortest time between the beginnings of two waits. Moments that stay void for another reason
+/// must not keep a cluster from making its missing copies.
+const WAIT_EVERY_MIN: Duration = Duration::from_secs(4);
+
+/// The time for which a primary's moves wait.
+#[derive(Debug, Default)]
+pub(super) struct MovesWait {
+    until: Time,
+    /// No wait begins before this time.
+    next_at: Time,
+}
+
+impl MovesWait {
+    /// Begins a wait, unless the last one is too recent.
+    pub(super) fn begin(&mut self, now: Time) {
+        if now >= self.next_at {
+            self.until = now + WAIT_MAX;
+            self.next_at = now + WAIT_EVERY_MIN;
+        }
+    }
+
+    /// Ends the wait, because the recorder has stored a valid moment.
+    pub(super) fn end(&mut self) {
+        self.until = Time::default();
+    }
+
+    pub(super) fn lasts_at(&self, now: Time) -> bool {
+        now < self.until && !mutant!("moves that go on between the tries of a moment")
+    }
+}

@@ -1,0 +1,48 @@
+//! Why a command fails, as the text that its client gets.
+
+use std::borrow::Cow;
+
+/// The reply to a command for another type than its key has.
+pub const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
+
+/// Why a command failed: the text of the error reply, with its first word in capitals.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure(pub Cow<'static, str>);
+
+/// The result of a command.
+pub type Outcome<T> = Result<T, Failure>;
+
+impl Failure {
+    /// An argument or a value is no integer of 64 bits.
+    pub const NOT_AN_INTEGER: Self =
+        Self(Cow::Borrowed("ERR value is not an integer or out of range"));
+    /// A command's options are wrong.
+    pub const SYNTAX: Self = Self(Cow::Borrowed("ERR syntax error"));
+    /// The key has another type.
+    pub const WRONG_TYPE: Self = Self(Cow::Borrowed(WRONG_TYPE));
+    /// A string would pass for the head of a collection (R51).
+    pub const RESERVED_VALUE: Self =
+        Self(Cow::Borrowed("ERR this value begins with bytes that are reserved for the servers"));
+    /// A request changes more than [`CHANGES_LEN_MAX`](crate::CHANGES_LEN_MAX) bytes.
+    pub const TOO_MANY_BYTES: Self = Self(Cow::Borrowed(
+        "ERR too many bytes change together: at most 512 MiB; split the request",
+    ));
+    /// A server is too old for collections and databases (R48).
+    pub const NO_COLLECTIONS: Self = Self(Cow::Borrowed(
+        "ERR collections and databases need Ringcask 0.1.6 or later on all servers",
+    ));
+}
+
+impl From<&'static str> for Failure {
+    #[inline]
+    fn from(text: &'static str) -> Self {
+        Self(text.into())
+    }
+}
+
+impl From<String> for Failure {
+    #[inline]
+    fn from(text: String) -> Self {
+        Self(text.into())
+    }
+}

@@ -1,0 +1,54 @@
+//! The stored forms of Redis's types: lists, hashes, sets, sorted sets, streams and large strings
+//! as records (R52). Nothing here knows a command or a connection.
+//!
+//! ```text
+//! a command ─▶ Database::open ─▶ Collection ─▶ its trees ─▶ Database::save
+//!                   │ the head                    │ pages        │ the head and the changed pages
+//!                   └─────────────────────────────┴──────────────┴─▶ Keys, which `redis` implements
+//! ```
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `keys`, `value`, `failure` | the records that a command gives; one of them; the errors |
+//! | `collection` | opens a key's head, and saves it with the changed pages |
+//! | `source` | reads pages for a command, and counts its memory |
+//! | `tree/` | the B-tree in those pages |
+//! | `list` | lists, and the buffers at their ends |
+//! | `members`, `scores` | hashes, sets and sorted sets |
+//! | `deadlines` | the expiry of hash fields |
+//! | `string` | large strings in pages, and access to parts of any string |
+//! | `hyperloglog/` | a string that estimates a number of distinct elements |
+//! | `payload` | converts values for `DUMP` and `RESTORE` |
+//! | `small` | lists a collection without pages, for a backup |
+//! | `stream/` | streams and their groups |
+//!
+//! Only `redis` uses this crate. Its small functions are `#[inline]`, because they would otherwise
+//! be calls across the crates' border.
+
+#![allow(
+    clippy::len_without_is_empty,
+    reason = "an empty stream or string may exist, so commands ask `exists`"
+)]
+
+#[macro_use]
+extern crate mutant;
+
+pub mod collection;
+mod deadlines;
+mod failure;
+pub mod hyperloglog;
+mod keys;
+pub mod list;
+pub mod members;
+pub mod payload;
+pub mod scores;
+pub mod small;
+mod source;
+pub mod stream;
+pub mod string;
+pub mod tree;
+mod value;
+
+pub use failure::{Failure, Outcome, WRONG_TYPE};
+pub use keys::{CHANGES_LEN_MAX, Keys, Saved, Settings, check_level};
+pub use value::{PresentValue, Written};

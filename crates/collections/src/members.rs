@@ -1,0 +1,263 @@
+//! What hashes, sets and sorted sets have in common: a map from members to values.
+//!
+//! The key of an entry is an *order* and then the member. Numbers have their highest byte first.
+//!
+//! | tree | meta | order | value |
+//! |---|---|---|---|
+//! | `main` of a compact hash | none | 6 bytes: one more than the last field had, or 0 | the field's |
+//! | `main` of a compact set | none | 8 bytes: the member as an integer, plus 2^63 | none |
+//! | `main` of another hash or set | 1 | the first 6 bytes of the member's MD5 | as above |
+//! | `second` of a sorted set | none if compact, or 1 | the first 6 bytes of the member's MD5 | the score |
+//! | `main` of a sorted set | | 8 bytes: the score (see `scores`) | none |
+//!
+//! A collection is compact until it first passes the limits that Redis has by default. So a small hash
+//! keeps its fields in the order of their insertion, and a small set of integers is sorted.
+
+use std::ops::{ControlFlow, Range};
+
+use hashring::Token;
+use resp::parse_integer;
+use smallvec::SmallVec;
+
+use super::collection::{Collection, Kind};
+use super::tree::{Meta, Order, Tree};
+
+/// Bytes of an order that is a hash or a sequence number. It is a cursor, so it must fit into a float.
+pub const ORDER_LEN: usize = 6;
+
+/// Most members of a compact hash or set.
+const COMPACT_COUNT_MAX: usize = 512;
+
+/// Longest member or value of a compact hash or sorted set.
+pub(crate) const COMPACT_ITEM_LEN_MAX: usize = 64;
+
+/// Most bytes of all fields and values of a compact hash, since it is searched from its beginning.
+pub const COMPACT_LEN_MAX: usize = 8 << 10;
+
+/// The meta bytes of a collection that is not compact.
+pub(crate) const LARGE: [u8; 1] = [1];
+
+/// Every position.
+pub const ALL: Range<usize> = 0..usize::MAX;
+
+/// The key of an entry. That of a usual member needs no allocation.
+pub(crate) type Key = SmallVec<[u8; 64]>;
+
+/// Returns the key of a member with this order.
+#[inline]
+pub(crate) fn key_with(order: &[u8], member: &[u8]) -> Key {
+    let mut key = Key::from_elem(0, order.len() + member.len());
+    let (first, rest) = key.split_at_mut(order.len());
+    first.copy_from_slice(order);
+    rest.copy_from_slice(member);
+    key
+}
+
+/// Returns the key of a member that is ordered by its hash.
+#[inline]
+pub fn hashed(member: &[u8]) -> Key {
+    key_with(Token::of_key(member).0.to_be_bytes().split_at(ORDER_LEN).0, member)
+}
+
+/// Returns the number in an order.
+#[inline]
+pub fn number_in(order: &[u8]) -> u64 {
+    order.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
+}
+
+/// Returns the order of a number below 2^48.
+#[inline]
+pub fn order_of(number: u64) -> [u8; ORDER_LEN] {
+    let [_, _, order @ ..] = number.to_be_bytes();
+    order
+}
+
+/// Returns the order and the member of a key.
+#[inline]
+pub fn parts(key: &[u8], order_len: usize) -> (&[u8], &[u8]) {
+    key.split_at(order_len.min(key.len()))
+}
+
+impl<'d> Collection<'d> {
+    /// Returns whether it has never passed the limits of the compact form.
+    #[inline]
+    pub fn is_compact(&self) -> bool {
+        self.meta.is_empty()
+    }
+
+    /// Returns the tree in which members are found by their names.
+    #[inline]
+    pub fn map(&self) -> &Tree<'d> {
+        if self.kind == Kind::SortedSet { &self.second } else { &self.main }
+    }
+
+    /// Returns a member's key in the map. `None` means that it is no member.
+    pub(crate) fn key_of(&self, member: &[u8]) -> Option<Key> {
+        match (self.kind, self.is_compact()) {
+            (Kind::Hash, true) => {
+                let mut found = None;
+                self.main.scan(ALL, Order::Ascending, |key, _| {
+                    found = (parts(key, ORDER_LEN).1 == member).then(|| Key::from_slice(key));
+                    if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+                });
+                found
+            }
+            (Kind::Set, true) => {
+                Some(key_with(&(parse_integer(member)? ^ i64::MIN).to_be_bytes(), member))
+            }
+            _ => Some(hashed(member)),
+        }
+    }
+
+    /// Returns a member's value, which is empty in a set and the score in a sorted set.
+    pub fn value_of(&self, member: &[u8]) -> Option<Vec<u8>> {
+        if self.has_expired(member) {
+            return None;
+        }
+        self.map().find(&self.key_of(member)?).1
+    }
+
+    /// Gives that value to `look`, for a command that needs nothing else of the collection. `look`
+    /// must not use the database.
+    pub fn look_up_once(&self, member: &[u8], look: &mut dyn FnMut(&[u8])) {
+        if !self.has_expired(member)
+            && let Some(key) = self.key_of(member)
+        {
+            self.map().look_up_once(&key, look);
+        }
+    }
+
+    /// Stores a member of a hash or a set, and returns whether it is new. A field keeps its deadline.
+    pub fn put_member(&mut self, member: &[u8], value: &[u8]) -> bool {
+        if self.has_expired(member) {
+            self.discard_expired(member);
+        }
+        let key = match self.kind {
+            Kind::Hash if self.is_compact() => self.key_in_sequence(member, value),
+            _ => self.key_of(member),
+        };
+        let key = key.unwrap_or_else(|| {
+            self.expand();
+            hashed(member)
+        });
+        let mut is_new = false;
+        self.main.update(&key, |old| {
+            is_new = old.is_none();
+            // A set that gets a member again has not changed, so it does not abort a transaction.
+            if is_new || self.kind != Kind::Set { Some(value) } else { None }
+        });
+        if self.is_compact() && self.main.len() > COMPACT_COUNT_MAX {
+            self.expand();
+        }
+        is_new
+    }
+
+    /// Returns a field's key in a compact hash, unless this value makes the hash too long for that form.
+    fn key_in_sequence(&self, field: &[u8], value: &[u8]) -> Option<Key> {
+        let (mut found, mut next, mut len) = (None, 0, field.len() + value.len());
+        self.main.pass(ALL, |key, other_value| {
+            let (order, other) = parts(key, ORDER_LEN);
+            next = number_in(order) + 1;
+            match other == field {
+                true => found = Some(Key::from_slice(key)),
+                false => len += other.len() + other_value.len(),
+            }
+        });
+        let fits = len <= COMPACT_LEN_MAX && field.len().max(value.len()) <= COMPACT_ITEM_LEN_MAX;
+        fits.then(|| found.unwrap_or_else(|| key_with(&order_of(next), field)))
+    }
+
+    /// Orders a compact hash or set by the hashes of its members.
+    fn expand(&mut self) {
+        let mut entries = Vec::new();
+        // Expired fields move too, because the second tree still has them.
+        self.main.each(ALL, Order::Ascending, |key, value| {
+            let (member, value) = self.member_in(key, value);
+            entries.push((hashed(member), value.to_vec()));
+        });
+        entries.sort_unstable();
+        self.main.remove_range(ALL);
+        self.meta = Meta::from_slice(&LARGE);
+        for (key, value) in entries {
+            self.main.put(&key, &value);
+        }
+    }
+
+    /// Removes a member, and returns whether it was one.
+    pub fn remove_member(&mut self, member: &[u8]) -> bool {
+        if self.has_expired(member) {
+            return false;
+        }
+        let Some(key) = self.key_of(member) else { return false };
+        self.clear_deadline(member);
+        let key = match self.kind {
+            Kind::SortedSet => self.second.remove(&key).map(|score| key_with(&score, member)),
+            _ => Some(key),
+        };
+        key.and_then(|key| self.main.remove(&key)).is_some()
+    }
+
+    /// Shows the members and their values to `visit` in the order of the map, until it has seen
+    /// enough. All large collections have the same order there.
+    pub fn scan_members(&self, mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>) {
+        self.map().scan(ALL, Order::Ascending, |key, value| match self.kind {
+            Kind::SortedSet => visit(parts(key, ORDER_LEN).1, value),
+            Kind::Hash if self.has_expired(parts(key, ORDER_LEN).1) => ControlFlow::Continue(()),
+            _ => visit(self.member_in(key, value).0, value),
+        });
+    }
+
+    /// Shows all members and their values to `visit`, which must count what it collects.
+    pub fn pass_members(&self, mut visit: impl FnMut(&[u8], &[u8])) {
+        self.scan_members(|member, value| {
+            visit(member, value);
+            ControlFlow::Continue(())
+        });
+    }
+
+    /// Returns the member and its value in an entry of the main tree.
+    pub fn member_in<'e>(&self, key: &'e [u8], value: &'e [u8]) -> (&'e [u8], &'e [u8]) {
+        let order_len = match self.kind {
+            Kind::SortedSet => size_of::<f64>(),
+            Kind::Set if self.is_compact() => size_of::<i64>(),
+            _ => ORDER_LEN,
+        };
+        let (order, member) = parts(key, order_len);
+        (member, if self.kind == Kind::SortedSet { order } else { value })
+    }
+
+    /// Gives the members at some positions to `visit`, which collects them with their values.
+    /// Expired fields have positions, but are skipped.
+    pub fn each_member(
+        &self,
+        range: Range<usize>,
+        order: Order,
+        mut visit: impl FnMut(&[u8], &[u8]),
+    ) {
+        if self.expired_count() > 0 {
+            // Only live fields count towards the limit of a reply.
+            return self.main.scan(range, order, |key, value| {
+                let (_, field) = parts(key, ORDER_LEN);
+                if !self.has_expired(field) {
+                    self.collect(key.len() + value.len());
+                    visit(field, value);
+                }
+                ControlFlow::Continue(())
+            });
+        }
+        self.main.each(range, order, |key, value| {
+            let (member, value) = self.member_in(key, value);
+            visit(member, value);
+        });
+    }
+
+    /// Returns the members at some positions, with their values.
+    pub fn members(&self, range: Range<usize>) -> Vec<(Vec<u8>, Vec<u8>)> {
+        let mut all = Vec::new();
+        self.each_member(range, Order::Ascending, |member, value| {
+            self.hold_item(0);
+            all.push((member.into(), value.into()));
+        });
+        all
+    }
+}

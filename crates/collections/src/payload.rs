@@ -1,0 +1,255 @@
+//! Converts between stored values and the elements of Redis's payloads.
+
+use rdb::{Counters, Element, PayloadWriter};
+
+use super::collection::{Collection, Database, Kind};
+use super::members::ALL;
+use super::scores;
+use super::stream::entries::Stream;
+use super::stream::group::{Consumer, Group, Pending};
+use super::stream::id::Id;
+use super::tree::{Order, put_bytes, take_bytes};
+use crate::failure::{Failure, Outcome};
+
+/// The error for a payload that contradicts itself.
+pub const BAD_FORMAT: &str = "ERR Bad data format";
+
+const KINDS: [(Kind, rdb::Kind); 5] = [
+    (Kind::List, rdb::Kind::List),
+    (Kind::Hash, rdb::Kind::Hash),
+    (Kind::Set, rdb::Kind::Set),
+    (Kind::SortedSet, rdb::Kind::SortedSet),
+    (Kind::Stream, rdb::Kind::Stream),
+];
+
+impl From<rdb::Error> for Failure {
+    fn from(error: rdb::Error) -> Self {
+        match error {
+            rdb::Error::Checksum | rdb::Error::Version { .. } => {
+                "ERR DUMP payload version or checksum are wrong".into()
+            }
+            rdb::Error::TooLong { .. } | rdb::Error::Unwritable { .. } => {
+                format!("ERR {error}").into()
+            }
+            _ => BAD_FORMAT.into(),
+        }
+    }
+}
+
+fn stored_id(id: rdb::Id) -> Id {
+    Id::new(id.ms, id.sequence)
+}
+
+fn dumped_id(id: Id) -> rdb::Id {
+    rdb::Id::from_bytes(id.to_bytes())
+}
+
+/// Returns the type of a payload's collection, or `None` for a string.
+pub fn kind_of(kind: rdb::Kind) -> Option<Kind> {
+    KINDS.into_iter().find(|(_, dumped)| *dumped == kind).map(|(stored, _)| stored)
+}
+
+/// Checks the length of an unpacked value. It may be longer than its payload.
+pub fn check_len(value: &[u8], len_max: usize) -> Outcome<()> {
+    if value.len() > len_max {
+        return Err(format!("ERR a value has at most {len_max} bytes").into());
+    }
+    Ok(())
+}
+
+/// Returns the payload of a key's value, if it has one.
+pub fn dump(db: &Database<'_>, key: &[u8]) -> Outcome<Option<Vec<u8>>> {
+    if let Some(value) = db.string(key)? {
+        db.collect(value.len())?;
+        let mut writer = PayloadWriter::new(rdb::Kind::String);
+        writer.add(&Element::Bytes(value))?;
+        return Ok(Some(writer.finish()?));
+    }
+    let collection = db.open_any(key, &KINDS.map(|(stored, _)| stored))?;
+    let mut writer = match KINDS.into_iter().find(|(stored, _)| *stored == collection.kind) {
+        Some((_, dumped)) if collection.exists() => PayloadWriter::new(dumped),
+        _ => return Ok(None),
+    };
+    let mut added = Ok(());
+    let mut add = |element| {
+        if added.is_ok() {
+            added = writer.add(&element);
+        }
+    };
+    match collection.kind {
+        Kind::List => collection.main.each(ALL, Order::Ascending, |_, value| {
+            add(Element::Bytes(value.into()));
+        }),
+        Kind::Set => collection.each_member(ALL, Order::Ascending, |member, _| {
+            add(Element::Bytes(member.into()));
+        }),
+        Kind::SortedSet => collection.each_member(ALL, Order::Ascending, |member, score| {
+            add(Element::Scored { member: member.into(), score: scores::decode(score) });
+        }),
+        Kind::Hash => {
+            collection.second.expect_ascending(collection.len());
+            collection.each_member(ALL, Order::Ascending, |name, value| {
+                let expires_at_ms = collection.deadline_of(name);
+                add(Element::Field { name: name.into(), value: value.into(), expires_at_ms });
+            });
+        }
+        Kind::Stream => dump_stream(&Stream::open(db, key)?, &mut add),
+        Kind::String => unreachable!("no string is opened as a collection"),
+    }
+    db.check()?;
+    added?;
+    Ok(Some(writer.finish()?))
+}
+
+fn dump_stream(stream: &Stream<'_>, add: &mut dyn FnMut(Element)) {
+    stream.trees.main.each(ALL, Order::Ascending, |key, mut fields| {
+        let words = std::iter::from_fn(|| take_bytes(&mut fields)).map(Vec::from).collect();
+        add(Element::Entry { id: dumped_id(Id::ending(key)), words });
+    });
+    add(Element::Counters(Counters {
+        last_id: dumped_id(stream.last_id),
+        deleted_id: dumped_id(stream.deleted_id),
+        added_count: Some(stream.added_count),
+    }));
+    for group in stream.groups() {
+        add(Element::Group(rdb::Group {
+            name: group.name.clone(),
+            last_id: dumped_id(group.last_id),
+            read_count: group.read_count,
+        }));
+        for Consumer { name, seen_at_ms, .. } in stream.consumers(&group) {
+            add(Element::Consumer { group: group.name.clone(), name, seen_at_ms });
+        }
+        for pending in stream.pending_at(&group, stream.all_pending(&group, None)) {
+            add(Element::Pending(rdb::Pending {
+                group: group.name.clone(),
+                id: dumped_id(pending.id),
+                consumer: pending.consumer,
+                delivered_at_ms: pending.delivered_at_ms,
+                delivery_count: pending.delivery_count,
+            }));
+        }
+    }
+}
+
+/// A collection that is being built from a payload. Nothing is stored before it is saved.
+pub enum Restored<'d> {
+    /// A list, a hash, a set or a sorted set.
+    Plain(Collection<'d>),
+    /// A stream.
+    Stream(Stream<'d>),
+}
+
+impl<'d> Restored<'d> {
+    /// Begins with an empty collection.
+    pub fn new(empty: Collection<'d>) -> Self {
+        if empty.kind != Kind::Stream {
+            return Self::Plain(empty);
+        }
+        Self::Stream(Stream {
+            trees: empty,
+            exists: true,
+            last_id: Id::MIN,
+            deleted_id: Id::MIN,
+            added_count: 0,
+            wake_count: 0,
+        })
+    }
+
+    /// Adds an element.
+    ///
+    /// # Errors
+    /// It is too long, or has come before.
+    pub fn add(&mut self, element: Element, len_max: usize) -> Outcome<()> {
+        match self {
+            Self::Plain(collection) => add_to_collection(collection, element, len_max),
+            Self::Stream(stream) => add_to_stream(stream, element, len_max),
+        }
+    }
+
+    /// Stores it with this expiry.
+    pub fn save(self, db: &Database<'_>, expires_at_ms: Option<u64>) -> Outcome<()> {
+        match self {
+            Self::Plain(mut collection) => {
+                collection.expires_at_ms = expires_at_ms;
+                db.save(collection)
+            }
+            Self::Stream(mut stream) => {
+                stream.trees.expires_at_ms = expires_at_ms;
+                stream.save(db)
+            }
+        }
+    }
+}
+
+fn add_to_collection(
+    collection: &mut Collection<'_>,
+    element: Element,
+    len_max: usize,
+) -> Outcome<()> {
+    let count_before = collection.len();
+    let is_new = match element {
+        Element::Bytes(value) if collection.kind == Kind::List => {
+            check_len(&value, len_max)?;
+            collection.main.insert_at(count_before, &value);
+            true
+        }
+        Element::Bytes(member) => {
+            check_len(&member, len_max)?;
+            collection.put_member(&member, &[])
+        }
+        Element::Scored { member, score } => {
+            check_len(&member, len_max)?;
+            collection.put_score(&member, score);
+            collection.len() > count_before
+        }
+        Element::Field { name, value, expires_at_ms } => {
+            check_len(&name, len_max)?;
+            check_len(&value, len_max)?;
+            let is_new = collection.put_member(&name, &value);
+            if let Some(at_ms) = expires_at_ms {
+                collection.set_deadline(&name, at_ms);
+            }
+            is_new
+        }
+        _ => return Err(BAD_FORMAT.into()),
+    };
+    if is_new { Ok(()) } else { Err(BAD_FORMAT.into()) }
+}
+
+fn add_to_stream(stream: &mut Stream<'_>, element: Element, len_max: usize) -> Outcome<()> {
+    match element {
+        Element::Entry { id, words } => {
+            let mut fields = Vec::new();
+            words.iter().for_each(|word| put_bytes(word, &mut fields));
+            check_len(&fields, len_max)?;
+            stream.trees.main.put(&id.to_bytes(), &fields);
+        }
+        Element::Counters(Counters { last_id, deleted_id, added_count }) => {
+            stream.last_id = stored_id(last_id);
+            stream.deleted_id = stored_id(deleted_id);
+            stream.added_count = added_count.unwrap_or(stream.len() as u64);
+        }
+        Element::Group(rdb::Group { name, last_id, read_count })
+            if stream.group(&name).is_none() =>
+        {
+            stream.put_group(&Group { name, last_id: stored_id(last_id), read_count })?;
+        }
+        Element::Consumer { group, name, seen_at_ms } => {
+            let group = stream.group(&group).ok_or(BAD_FORMAT)?;
+            stream.put_consumer(&group, &Consumer::active(&name, seen_at_ms))?;
+        }
+        Element::Pending(rdb::Pending { group, id, consumer, delivered_at_ms, delivery_count }) => {
+            let group = stream.group(&group).ok_or(BAD_FORMAT)?;
+            // An entry that `XNACK` has released comes without a consumer, but needs one here.
+            if consumer.is_empty() && stream.consumer(&group, &consumer).is_none() {
+                stream.see_consumer(&group, &consumer, delivered_at_ms)?;
+            }
+            let pending = Pending { id: stored_id(id), delivered_at_ms, delivery_count, consumer };
+            stream.put_pending(&group, &pending);
+        }
+        Element::ProducerIds => {}
+        _ => return Err(BAD_FORMAT.into()),
+    }
+    Ok(())
+}

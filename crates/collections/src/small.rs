@@ -1,0 +1,44 @@
+//! Lists the elements of a collection that lies wholly in its head, without opening it.
+
+use crate::members::{ORDER_LEN, parts};
+use crate::tree::{Head, Kind};
+
+/// Bytes of the order of a score, or of an integer in a compact set.
+const NUMBER_LEN: usize = 8;
+
+/// A collection that has elements, but no pages, buffers or expiring fields.
+pub struct SmallCollection(Head);
+
+impl SmallCollection {
+    /// Returns the collection whose head is `value`, if that is a small one.
+    #[must_use]
+    pub fn parse(value: &[u8]) -> Option<Self> {
+        let head = Head::parse(value)?;
+        let [main, _] = &head.roots;
+        let is_plain = head.expiry.is_none() && head.buffers.count() == 0;
+        (is_plain && main.leaf_entries()?.len() > 0).then_some(Self(head))
+    }
+
+    /// Returns its type.
+    #[must_use]
+    pub fn kind(&self) -> Kind {
+        self.0.kind
+    }
+
+    /// Gives each member to `visit`, with its value or its [score](crate::scores::decode). The
+    /// elements of a list are values without members.
+    pub fn each(&self, mut visit: impl FnMut(&[u8], &[u8])) {
+        let [main, _] = &self.0.roots;
+        for (key, value) in main.leaf_entries().into_iter().flatten() {
+            match self.0.kind {
+                Kind::Set if self.0.meta.is_empty() => visit(parts(key, NUMBER_LEN).1, value),
+                Kind::Set | Kind::Hash => visit(parts(key, ORDER_LEN).1, value),
+                Kind::SortedSet => {
+                    let (score, member) = parts(key, NUMBER_LEN);
+                    visit(member, score);
+                }
+                Kind::List | Kind::Stream | Kind::String => visit(key, value),
+            }
+        }
+    }
+}

@@ -1,0 +1,262 @@
+//! Large strings in pages, and access to the parts of any string (R91).
+//!
+//! Such a string is cut into *chunks* of equal length. They are the entries of a tree, by their
+//! numbers, so its head and pages are those of a collection. `names/paged_string.rs` has the bytes.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use names::{StringLayout, is_head, is_paged_string};
+
+use crate::collection::{Collection, Database, Head, Kind};
+use crate::failure::{Failure, Outcome};
+use crate::source::DAMAGED;
+use crate::tree::put_number;
+use crate::value::PresentValue;
+
+/// The bytes of a chunk, which fill a leaf. Each field of a `BITFIELD` may lie in another chunk, and a
+/// Bloom filter sets up to 20 at once.
+pub const CHUNK_LEN: u16 = 1000;
+
+/// An edited string of up to so many bytes stays one record. A dense HyperLogLog does.
+pub const PLAIN_LEN_MAX: u16 = 16_000;
+
+/// A string of which a command reads only what it needs.
+pub trait Parts {
+    /// Returns whether the key has a value. A key without one has an empty string.
+    fn exists(&self) -> bool;
+
+    /// Returns the length of the string.
+    fn len(&self) -> usize;
+
+    /// Returns the bytes in `range`, as far as the string has them.
+    fn read(&self, range: Range<usize>) -> Cow<'_, [u8]>;
+}
+
+/// Bytes that a command writes into a string. The string grows by zeros if it is too short.
+#[derive(Debug)]
+pub struct Patch<'c> {
+    /// Where the bytes go.
+    pub offset: usize,
+    /// The new bytes.
+    pub bytes: Cow<'c, [u8]>,
+}
+
+/// A string in pages that is open.
+pub struct OpenString<'d, 'k> {
+    database: &'d Database<'k>,
+    chunks: Collection<'d>,
+    layout: StringLayout,
+    exists: bool,
+}
+
+/// What a key has.
+enum Stored {
+    Nothing,
+    Plain(Vec<u8>),
+    /// A head, unless it is damaged.
+    Paged(Option<Head>),
+    Collection,
+}
+
+/// Returns the part of `range` that a string of `len` bytes has.
+#[inline]
+pub fn within(range: Range<usize>, len: usize) -> Range<usize> {
+    let end = range.end.min(len);
+    range.start.min(end)..end
+}
+
+impl Parts for Option<PresentValue<'_>> {
+    fn exists(&self) -> bool {
+        self.is_some()
+    }
+
+    fn len(&self) -> usize {
+        self.map_or(0, |current| current.value.len())
+    }
+
+    fn read(&self, range: Range<usize>) -> Cow<'_, [u8]> {
+        let value = self.map_or(&[][..], |current| current.value);
+        value.get(within(range, value.len())).unwrap_or_default().into()
+    }
+}
+
+impl Patch<'_> {
+    /// Returns the offset behind its last byte.
+    #[inline]
+    pub fn end(&self) -> usize {
+        self.offset + self.bytes.len()
+    }
+
+    /// Writes it into `part`, which has a string's bytes from `offset` on, as far as they overlap.
+    pub fn copy_into(&self, offset: usize, part: &mut [u8]) {
+        let from = self.bytes.get(offset.saturating_sub(self.offset)..).unwrap_or_default();
+        let to = part.get_mut(self.offset.saturating_sub(offset)..).unwrap_or_default();
+        let len = from.len().min(to.len());
+        to.split_at_mut(len).0.copy_from_slice(from.split_at(len).0);
+    }
+}
+
+fn key_of(chunk_number: usize) -> [u8; 4] {
+    u32::try_from(chunk_number).unwrap_or(u32::MAX).to_be_bytes()
+}
+
+impl<'k> Database<'k> {
+    /// Returns a key's value if that is a string.
+    pub fn string(&self, key: &[u8]) -> Outcome<Option<Vec<u8>>> {
+        match self.find_string(key)? {
+            (Stored::Nothing | Stored::Collection, _) => Ok(None),
+            (Stored::Plain(value), _) => Ok(Some(value)),
+            (Stored::Paged(head), _) => self.open_head(key, head, None)?.read_all().map(Some),
+        }
+    }
+
+    /// Opens a key's string. If that is one record or none, it moves into pages when it is saved.
+    ///
+    /// # Errors
+    /// `WRONGTYPE`, if the key has a collection.
+    pub fn open_string(&self, key: &[u8]) -> Outcome<OpenString<'_, 'k>> {
+        let (stored, expires_at_ms) = self.find_string(key)?;
+        let value = match stored {
+            Stored::Collection => return Err(Failure::WRONG_TYPE),
+            Stored::Paged(head) => return self.open_head(key, head, expires_at_ms),
+            Stored::Nothing => None,
+            Stored::Plain(value) => Some(value),
+        };
+        let mut string = OpenString {
+            database: self,
+            chunks: self.collection(
+                &self.settings.name(key),
+                Head::new(Kind::String),
+                expires_at_ms,
+            ),
+            layout: StringLayout { len: 0, chunk_len: self.settings.chunk_len.into() },
+            exists: value.is_some(),
+        };
+        if let Some(value) = value {
+            string.chunks.hold_item(value.len());
+            string.write(&Patch { offset: 0, bytes: value.into() })?;
+        }
+        Ok(string)
+    }
+
+    /// Returns what a key has, and when that expires.
+    fn find_string(&self, key: &[u8]) -> Outcome<(Stored, Option<u64>)> {
+        let mut found = (Stored::Nothing, None);
+        self.look(&self.settings.name(key), &mut |PresentValue { value, expires_at_ms }| {
+            let stored = if is_paged_string(value) {
+                Stored::Paged(Head::parse(value))
+            } else if is_head(value) {
+                Stored::Collection
+            } else {
+                Stored::Plain(value.to_vec())
+            };
+            found = (stored, expires_at_ms);
+        })?;
+        Ok(found)
+    }
+
+    fn open_head(
+        &self,
+        key: &[u8],
+        head: Option<Head>,
+        expires_at_ms: Option<u64>,
+    ) -> Outcome<OpenString<'_, 'k>> {
+        let head = head.ok_or(DAMAGED)?;
+        let layout = StringLayout::parse(&head.meta).ok_or(DAMAGED)?;
+        let chunks = self.collection(&self.settings.name(key), head, expires_at_ms);
+        Ok(OpenString { database: self, chunks, layout, exists: true })
+    }
+
+    /// Counts bytes of a string that the command is about to read or write.
+    fn expect_string(&self, len: usize) -> Outcome<()> {
+        let expected = self.access.keyspace.borrow_mut().expect_string(len);
+        self.access.note(expected);
+        self.check()
+    }
+}
+
+impl OpenString<'_, '_> {
+    /// Returns when the string expires.
+    #[inline]
+    pub fn expires_at_ms(&self) -> Option<u64> {
+        self.chunks.expires_at_ms
+    }
+
+    /// Returns the whole string.
+    #[inline]
+    pub fn read_all(&self) -> Outcome<Vec<u8>> {
+        let value = self.read(0..self.layout.len).into_owned();
+        self.database.check().map(|()| value)
+    }
+
+    /// Writes bytes into the string.
+    pub fn write(&mut self, patch: &Patch<'_>) -> Outcome<()> {
+        self.database.expect_string(patch.bytes.len())?;
+        self.layout.len = self.layout.len.max(patch.end());
+        if patch.bytes.is_empty() {
+            return Ok(());
+        }
+        let chunk_len = self.layout.chunk_len;
+        for number in patch.offset / chunk_len..patch.end().div_ceil(chunk_len) {
+            let key = key_of(number);
+            let start = number * chunk_len;
+            let is_covered = patch.offset <= start && start + chunk_len <= patch.end();
+            let old = if is_covered { None } else { self.chunks.main.find(&key).1 };
+            let mut chunk = old.unwrap_or_default();
+            chunk.resize(chunk_len, 0);
+            patch.copy_into(start, &mut chunk);
+            match chunk.iter().rposition(|byte| *byte != 0) {
+                Some(last) => self.chunks.main.put(&key, chunk.split_at(last + 1).0),
+                None => self.chunks.main.remove(&key),
+            };
+            self.database.check()?;
+        }
+        Ok(())
+    }
+
+    /// Stores the changed pages and the head. The head is written even if no byte has changed, as a
+    /// string in one record would be.
+    pub fn save(mut self) -> Outcome<()> {
+        let mut meta = Vec::new();
+        put_number(self.layout.len as u64, &mut meta);
+        put_number(self.layout.chunk_len as u64, &mut meta);
+        self.chunks.meta = meta.into();
+        self.database.save(self.chunks)
+    }
+}
+
+impl Parts for OpenString<'_, '_> {
+    fn exists(&self) -> bool {
+        self.exists
+    }
+
+    fn len(&self) -> usize {
+        self.layout.len
+    }
+
+    /// After a failure it returns nothing, and the database has the command's error.
+    fn read(&self, range: Range<usize>) -> Cow<'_, [u8]> {
+        let Self { database, layout, .. } = *self;
+        let range = within(range, layout.len);
+        let len = range.len();
+        if len == 0 || database.expect_string(len).and_then(|()| database.collect(len)).is_err() {
+            return Cow::default();
+        }
+        let tree = &self.chunks.main;
+        let mut part = vec![0; len];
+        let first = range.start / layout.chunk_len;
+        let last = (range.end - 1) / layout.chunk_len;
+        let (first_rank, first_chunk) = tree.find(&key_of(first));
+        if first < last {
+            let (last_rank, last_chunk) = tree.find(&key_of(last));
+            let end_rank = last_rank + usize::from(last_chunk.is_some());
+            tree.pass(first_rank..end_rank, |key, chunk| {
+                layout.copy_chunk(key, chunk, range.start, &mut part);
+            });
+        } else if let Some(chunk) = first_chunk {
+            layout.copy_chunk(&key_of(first), &chunk, range.start, &mut part);
+        }
+        part.into()
+    }
+}

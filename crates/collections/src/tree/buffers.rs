@@ -1,0 +1,110 @@
+//! The outermost elements of a long list, as its head stores them (R97).
+//!
+//! ```text
+//! length | the left buffer | length | the right buffer
+//! buffer: { length | element } …        the outermost element first
+//! ```
+
+use super::node::{put_bytes, take_bytes};
+
+/// The elements at one end of a list.
+#[derive(Debug, Default)]
+pub(crate) struct Buffer {
+    bytes: Vec<u8>,
+    count: usize,
+}
+
+/// The elements at both ends of a list.
+#[derive(Debug, Default)]
+pub(crate) struct Buffers {
+    pub(crate) left: Buffer,
+    pub(crate) right: Buffer,
+}
+
+impl Buffer {
+    /// Takes a buffer from the front of `head`, if it has whole elements.
+    fn take(head: &mut &[u8]) -> Option<Self> {
+        let bytes = take_bytes(head)?;
+        let mut rest = bytes;
+        let mut count = 0;
+        while !rest.is_empty() {
+            take_bytes(&mut rest)?;
+            count += 1;
+        }
+        Some(Self { bytes: bytes.to_vec(), count })
+    }
+
+    #[inline]
+    pub(crate) fn count(&self) -> usize {
+        self.count
+    }
+
+    /// Returns its bytes in a head.
+    #[inline]
+    pub(crate) fn len(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// Returns its elements, the outermost first.
+    #[inline]
+    pub(crate) fn elements(&self) -> impl Iterator<Item = &[u8]> {
+        let mut rest = &self.bytes[..];
+        std::iter::from_fn(move || take_bytes(&mut rest))
+    }
+
+    /// Adds an element on the outside.
+    pub(crate) fn push_outer(&mut self, element: &[u8]) {
+        let mut bytes = Vec::with_capacity(size_of::<u32>() + element.len() + self.len());
+        put_bytes(element, &mut bytes);
+        bytes.extend_from_slice(&self.bytes);
+        self.bytes = bytes;
+        self.count += 1;
+    }
+
+    /// Adds an element on the inside.
+    #[inline]
+    pub(crate) fn push_inner(&mut self, element: &[u8]) {
+        put_bytes(element, &mut self.bytes);
+        self.count += 1;
+    }
+
+    /// Removes up to `count_max` of the outermost elements, and gives them to `take`. Returns how many.
+    pub(crate) fn pop(&mut self, count_max: usize, mut take: impl FnMut(&[u8])) -> usize {
+        let count = count_max.min(self.count);
+        let mut rest = &self.bytes[..];
+        for _ in 0..count {
+            take(take_bytes(&mut rest).unwrap_or_default());
+        }
+        self.bytes.drain(..self.bytes.len() - rest.len());
+        self.count -= count;
+        count
+    }
+}
+
+impl Buffers {
+    /// Returns the buffers at the end of a head, if they are whole.
+    #[inline]
+    pub(super) fn parse(mut rest: &[u8]) -> Option<Self> {
+        let left = Buffer::take(&mut rest)?;
+        let right = Buffer::take(&mut rest)?;
+        rest.is_empty().then_some(Self { left, right })
+    }
+
+    #[inline]
+    pub(super) fn write(&self, out: &mut Vec<u8>) {
+        put_bytes(&self.left.bytes, out);
+        put_bytes(&self.right.bytes, out);
+    }
+
+    /// Returns the number of their elements.
+    #[inline]
+    pub(crate) fn count(&self) -> usize {
+        self.left.count + self.right.count
+    }
+
+    /// Returns the bytes of their elements in a head.
+    #[inline]
+    pub(super) fn len(&self) -> usize {
+        self.left.len() + self.right.len()
+    }
+}

@@ -1,0 +1,355 @@
+//! Changes a tree.
+//!
+//! A node that grows too large is split in the middle. At either end of the tree only the new entry is
+//! split off, so lists and streams fill their pages. A node that shrinks below a quarter of its size
+//! joins a neighbour if both fit into one page. A root that is too large moves into a page of its own,
+//! and comes back when it fits again.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use names::Subtree;
+
+use super::node::{Child, Entry, Node};
+use super::{Path, Place, Step, Tree, part_of};
+
+/// The end of the tree at which an entry is added.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum End {
+    Front,
+    Back,
+}
+
+/// What becomes of the entry at the end of a path, when a new one is stored there.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Present {
+    Stays,
+    IsReplaced,
+}
+
+/// A child whose place is taken, with its node if that is still known.
+#[derive(Clone, Copy)]
+struct Replaced<'n> {
+    child: Child,
+    node: Option<&'n Node>,
+}
+
+/// The pages that a removal takes as a whole.
+#[derive(Default)]
+struct Dropped {
+    subtrees: Vec<Subtree>,
+    page_count: usize,
+    /// Their numbers, as long as they are too few for a cut.
+    pages: Vec<u64>,
+}
+
+/// Returns whether a node that shrinks to `len` bytes falls below a quarter of its size.
+fn has_become_small(old: &Node, len: usize, len_max: usize) -> bool {
+    len < len_max / 4 && old.len() >= len_max / 4
+}
+
+impl Tree<'_> {
+    /// Stores a key's value, and returns the old one.
+    pub fn put(&mut self, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+        let mut old = None;
+        self.update(key, |present| {
+            old = present.map(<[u8]>::to_vec);
+            Some(value)
+        });
+        old
+    }
+
+    /// Gives a key's value to `decide`, and stores the value that this returns, if any.
+    pub fn update<V: AsRef<[u8]>>(
+        &mut self,
+        key: &[u8],
+        decide: impl FnOnce(Option<&[u8]>) -> Option<V>,
+    ) {
+        let Some(path) = self.path_to(Place::Key(key)) else { return };
+        let old = path.value_of(key);
+        let present = if old.is_some() { Present::IsReplaced } else { Present::Stays };
+        if let Some(value) = decide(old) {
+            self.insert(path, Entry { key, value: value.as_ref() }, present);
+        }
+    }
+
+    /// Removes a key, and returns its value.
+    pub fn remove(&mut self, key: &[u8]) -> Option<Vec<u8>> {
+        let path = self.path_to(Place::Key(key))?;
+        let old = path.value_of(key)?.to_vec();
+        self.remove_at(path);
+        Some(old)
+    }
+
+    /// Inserts a value into a list, before the one at `index` or at the end.
+    pub fn insert_at(&mut self, index: usize, value: &[u8]) {
+        if let Some(path) = self.path_to(Place::Index(index)) {
+            self.insert(path, Entry { key: &[], value }, Present::Stays);
+        }
+    }
+
+    /// Replaces a value of a list.
+    pub fn set_at(&mut self, index: usize, value: &[u8]) {
+        if let Some(path) = self.path_to(Place::Index(index)) {
+            self.insert(path, Entry { key: &[], value }, Present::IsReplaced);
+        }
+    }
+
+    fn insert(&mut self, path: Path, new: Entry<'_>, present: Present) {
+        self.pages.has_changed.set(true);
+        let Step { node: ref leaf, index } = path.leaf;
+        let is_replacing = present == Present::IsReplaced && index < leaf.entry_count();
+        if is_replacing && leaf.entry(index).value == new.value {
+            return;
+        }
+        let end = match path.rank {
+            _ if is_replacing => None,
+            rank if rank == self.len() => Some(End::Back),
+            0 => Some(End::Front),
+            _ => None,
+        };
+        let replaced = index..index + usize::from(is_replacing);
+        self.edit_leaf(path, replaced, Some(new), end);
+    }
+
+    /// Puts an entry, or nothing, in place of some in the leaf at the end of a path. Changes the nodes
+    /// above it as far as needed.
+    fn edit_leaf(
+        &mut self,
+        mut path: Path,
+        indexes: Range<usize>,
+        new: Option<Entry<'_>>,
+        end: Option<End>,
+    ) {
+        let mut changed = path.leaf.node;
+        let removed_len = if indexes.is_empty() { 0 } else { changed.len_of(indexes.start) };
+        let len = changed.len() - removed_len + new.map_or(0, |entry| entry.stored_len());
+        // What `changed` has been, unless it is edited in place. A split compares its parts with that.
+        let mut old = None;
+        if len > self.pages.len_max_of_leaf(changed.entry_count() + 1) {
+            old = Some(Arc::clone(&changed));
+        } else {
+            self.release_below(path.inner.last());
+        }
+        Arc::make_mut(&mut changed).splice(indexes, new);
+        while let Some(Step { node: mut parent, index }) = path.inner.pop() {
+            let child = parent.child(index);
+            if changed.is_overfull(self.pages.len_max(&changed)) {
+                let replaced = Replaced { child, node: old.as_deref() };
+                changed = Arc::new(parent.spliced(index..index + 1, 0, |above| {
+                    self.store(above, parent.entry(index).key, changed, Some(replaced), end);
+                }));
+                old = Some(parent);
+                continue;
+            }
+            let count = self.pages.store(Some(child.page), changed).count;
+            if count == child.count {
+                return;
+            }
+            self.release_below(path.inner.last());
+            Arc::make_mut(&mut parent).set_count(index, count);
+            changed = parent;
+            old = None;
+        }
+        while !self.fits_the_head(&changed) {
+            let mut above = Node::with_capacity(changed.level + 1, 0, 0);
+            self.store(&mut above, &[], changed, None, end);
+            changed = Arc::new(above);
+        }
+        self.root = changed;
+    }
+
+    /// Drops the references to the node below a step, or to the root. An edit then copies that node
+    /// only while another command reads it. The caller must store it again.
+    fn release_below(&mut self, step: Option<&Step>) {
+        if let Some(Step { node, index }) = step {
+            self.pages.release(node.child(*index).page);
+        } else {
+            let root = std::mem::replace(&mut self.root, Node::empty());
+            self.pages.release_cached(self.root_number, &root);
+        }
+    }
+
+    fn fits_the_head(&self, root: &Node) -> bool {
+        match root.level {
+            0 => root.len() <= self.pages.leaf_len_max,
+            _ => !root.is_overfull(self.pages.len_max(root)),
+        }
+    }
+
+    /// Stores a node in as many pages as it needs, and appends them to its parent, the first with
+    /// this key. It takes the place of an old child. A part that equals that is not written again.
+    fn store(
+        &self,
+        parent: &mut Node,
+        key: &[u8],
+        node: Arc<Node>,
+        old: Option<Replaced<'_>>,
+        end: Option<End>,
+    ) {
+        let mut parts = Vec::new();
+        self.split(key.to_vec(), Arc::unwrap_or_clone(node), end, &mut parts);
+        let same = parts.iter().position(|(_, part)| old.is_some_and(|old| old.node == Some(part)));
+        let mut page = old.filter(|_| same.is_none()).map(|old| old.child.page);
+        for (index, (key, part)) in parts.into_iter().enumerate() {
+            let child = match old {
+                Some(old) if same == Some(index) => old.child,
+                _ => self.pages.store(page.take(), Arc::new(part)),
+            };
+            parent.push_child(&key, child);
+        }
+    }
+
+    fn split(&self, key: Vec<u8>, node: Node, end: Option<End>, parts: &mut Vec<(Vec<u8>, Node)>) {
+        if !node.is_overfull(self.pages.len_max(&node)) {
+            return parts.push((key, node));
+        }
+        let index = end.map(|end| if end == End::Front { 1 } else { usize::MAX });
+        let (first, later_key, later) = node.split(index);
+        drop(node);
+        self.split(key, first, None, parts);
+        self.split(later_key, later, None, parts);
+    }
+
+    /// Removes the entries at some positions. It reads no leaf that goes as a whole.
+    pub fn remove_range(&mut self, range: Range<usize>) {
+        let Some(range) = part_of(&range, &(0..self.len())) else { return };
+        let mut dropped = Dropped::default();
+        self.root = Arc::new(self.remove_below(&self.root, &range, &mut dropped));
+        self.free(dropped);
+        self.end_removal();
+    }
+
+    /// Does the same for entries that the command has read, so that their leaves are in memory.
+    pub(crate) fn remove_read(&mut self, range: Range<usize>) {
+        if range.len() != 1 || range.end > self.len() {
+            self.remove_range(range);
+        } else if let Some(path) = self.path_to(Place::Index(range.start)) {
+            self.remove_at(path);
+        }
+    }
+
+    /// Removes the entry at the end of a path.
+    fn remove_at(&mut self, path: Path) {
+        let Step { node: ref leaf, index } = path.leaf;
+        if index >= leaf.entry_count() {
+            return self.pages.source.note_damage();
+        }
+        let len = leaf.len() - leaf.len_of(index);
+        let len_max = self.pages.len_max_of_leaf(leaf.entry_count() - 1);
+        if !path.inner.is_empty() && (len == 0 || has_become_small(leaf, len, len_max)) {
+            // The leaf goes, or may join a neighbour.
+            return self.remove_range(path.rank..path.rank + 1);
+        }
+        self.edit_leaf(path, index..index + 1, None, None);
+        self.end_removal();
+    }
+
+    /// Drops the levels that the tree no longer needs.
+    fn end_removal(&mut self) {
+        while let Some((page, only)) = self.only_child(&self.root) {
+            self.pages.free(page);
+            self.root = only;
+        }
+        if self.root.entry_count() == 0 {
+            self.root = Node::empty();
+        }
+        self.pages.has_changed.set(true);
+    }
+
+    /// Returns the root's child, if that is the only one and can take its place.
+    fn only_child(&self, root: &Node) -> Option<(u64, Arc<Node>)> {
+        if root.level == 0 || root.entry_count() != 1 {
+            return None;
+        }
+        let child = root.child(0);
+        let node = self.pages.load(child, root.level)?;
+        self.fits_the_head(&node).then_some((child.page, node))
+    }
+
+    /// Returns a node without the elements at some positions.
+    fn remove_below(&self, node: &Node, range: &Range<usize>, dropped: &mut Dropped) -> Node {
+        let indexes = node.indexes_of(range);
+        if node.level == 0 {
+            return node.spliced(indexes, 0, |_| ());
+        }
+        if node.level > 1 && range.len() > 1 {
+            self.pages.read_ahead(node.children_from(indexes.start).take(indexes.len()));
+        }
+        let mut shrunk_pages = Vec::new();
+        let mut rest = node.spliced(indexes.clone(), 0, |rest| {
+            for index in indexes {
+                let entry = node.entry(index);
+                let child = entry.child();
+                let part = part_of(range, &node.positions(index)).unwrap_or_default();
+                if part.len() == child.count {
+                    dropped.subtrees.push(Subtree { level: node.level - 1, page: child.page });
+                    self.count_below(child, node.level, dropped);
+                    continue;
+                }
+                let Some(old) = self.pages.load(child, node.level) else {
+                    rest.push_child(entry.key, child);
+                    continue;
+                };
+                let changed = self.remove_below(&old, &part, dropped);
+                if has_become_small(&old, changed.len(), self.pages.len_max(&changed)) {
+                    shrunk_pages.push(child.page);
+                }
+                rest.push_child(entry.key, self.pages.store(Some(child.page), Arc::new(changed)));
+            }
+        });
+        for page in shrunk_pages {
+            let Some(index) = rest.children_from(0).position(|child| child.page == page) else {
+                continue;
+            };
+            let with_previous = || self.join(&rest, index.checked_sub(1)?);
+            if let Some(joined) = self.join(&rest, index).or_else(with_previous) {
+                rest = joined;
+            }
+        }
+        rest
+    }
+
+    /// Counts a child of a node on `level`, and all pages below it.
+    fn count_below(&self, child: Child, level: u8, dropped: &mut Dropped) {
+        if level > 1
+            && let Some(node) = self.pages.load_once(child, level)
+        {
+            if node.level > 1 {
+                self.pages.read_ahead(node.children_from(0));
+            }
+            node.children_from(0).for_each(|below| self.count_below(below, node.level, dropped));
+        }
+        dropped.page_count += 1;
+        if dropped.page_count < self.pages.cut_count_min.get() {
+            dropped.pages.push(child.page);
+        }
+    }
+
+    /// Deletes a few pages, and leaves many to the sweep (R64).
+    fn free(&self, Dropped { subtrees, page_count, pages }: Dropped) {
+        if page_count < self.pages.cut_count_min.get() {
+            pages.into_iter().for_each(|page| self.pages.free(page));
+        } else {
+            self.pages.count.set(self.pages.count.get().saturating_sub(page_count as u64));
+            self.pages.cut_off.borrow_mut().extend(subtrees);
+        }
+    }
+
+    /// Joins child number `index` and the next one, if they fit into one page. Returns their parent.
+    fn join(&self, node: &Node, index: usize) -> Option<Node> {
+        if index + 1 >= node.entry_count() {
+            return None;
+        }
+        let first = node.entry(index);
+        let next = node.entry(index + 1);
+        let later = self.pages.load(next.child(), node.level)?;
+        let joined = self.pages.load(first.child(), node.level)?.joined(next.key, &later);
+        if joined.is_overfull(self.pages.len_max(&joined)) {
+            return None;
+        }
+        self.pages.free(next.child().page);
+        let child = self.pages.store(Some(first.child().page), Arc::new(joined));
+        Some(node.spliced(index..index + 2, 0, |parent| parent.push_child(first.key, child)))
+    }
+}

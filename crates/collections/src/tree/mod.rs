@@ -1,0 +1,217 @@
+//! A counted B-tree in pages, which holds the elements of all collections (R52).
+//!
+//! Its entries have a key and a value, and are ordered by key. Inner nodes count the elements below
+//! each child, so an entry is also found by its position. A list has only empty keys.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `mod` | finds a key |
+//! | `scan` | reads ranges |
+//! | `edit` | inserts and removes, and splits and joins nodes |
+//! | `node` | the bytes of a node |
+//! | `node_cache` | keeps inner nodes ready for a search |
+//! | `head` | the bytes of a collection's head, which has the roots |
+//! | `buffers` | the bytes of the elements that a list's head has besides |
+//! | `pages` | loads pages, and collects their changes |
+//! | `page_map` | finds them by their numbers |
+//!
+//! **No function returns an error.** If a page cannot be read, or memory is refused, the `Source`
+//! has failed. No page is loaded from then on, so each function returns at once, and the caller must
+//! discard the result. So a loop must not wait for the tree to shrink or grow.
+//!
+//! **Owns** the stored form of heads and pages. `edit` splits and joins pages.
+//!
+//! **May call** only the `Source` of pages that it is given.
+
+mod buffers;
+mod edit;
+mod head;
+mod node;
+mod node_cache;
+mod page_map;
+mod pages;
+mod scan;
+#[cfg(test)]
+mod tests;
+
+use std::cell::Cell;
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+
+pub(crate) use buffers::{Buffer, Buffers};
+pub use head::{Head, Kind, Meta};
+pub use node::put_bytes;
+pub(crate) use node::{Node, put_number, take_bytes, take_number};
+pub(crate) use node_cache::{NodeCache, ROOT_NUMBERS};
+pub(crate) use pages::{Pages, Source};
+pub(crate) use scan::RESULT_LEN_MAX;
+
+/// Searches in the order of their keys read ahead if they look for one entry in so many. They then
+/// need a good part of all leaves.
+const DENSE_SHARE: usize = 32;
+
+/// The levels of a tree with millions of entries.
+const USUAL_LEVEL_COUNT: usize = 6;
+
+/// The direction of a scan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// From the first entry on.
+    Ascending,
+    /// From the last entry on.
+    Descending,
+}
+
+/// Where an entry is.
+#[derive(Clone, Copy, Debug)]
+enum Place<'k> {
+    Key(&'k [u8]),
+    Index(usize),
+}
+
+/// A node on a path, and the index of the entry that the path takes there.
+struct Step {
+    node: Arc<Node>,
+    index: usize,
+}
+
+/// The nodes from the root to a place. Any other change of the tree makes a path useless.
+struct Path {
+    inner: SmallVec<[Step; USUAL_LEVEL_COUNT]>,
+    leaf: Step,
+    /// The number of entries before the place.
+    rank: usize,
+}
+
+impl Path {
+    /// Returns the value at the path's end, if that has this key.
+    fn value_of(&self, key: &[u8]) -> Option<&[u8]> {
+        self.leaf.node.value_at(self.leaf.index, key)
+    }
+}
+
+/// A tree. Its root is no page: it is stored in the collection's head.
+pub struct Tree<'s> {
+    pub(crate) root: Arc<Node>,
+    /// One of the [`ROOT_NUMBERS`].
+    root_number: u64,
+    pages: Rc<Pages<'s>>,
+    /// Whether a search announces the pages behind those that it needs.
+    is_reading_ahead: Cell<bool>,
+}
+
+impl Place<'_> {
+    /// Returns the index of the child to which it belongs, or of a leaf's first entry that is not
+    /// before it.
+    fn index_in(self, node: &Node) -> usize {
+        match (self, node.level) {
+            (Self::Key(key), 0) => node.place_of(key),
+            (Self::Key(key), _) => node.child_of(key),
+            (Self::Index(index), 0) => index.min(node.entry_count()),
+            (Self::Index(index), _) => node.child_at(index),
+        }
+    }
+
+    /// Returns it within a child that has `start` elements before it.
+    fn after(self, start: usize) -> Self {
+        if let Self::Index(index) = self { Self::Index(index - start) } else { self }
+    }
+}
+
+impl<'s> Tree<'s> {
+    #[inline]
+    pub(crate) fn new(root: Arc<Node>, root_number: u64, pages: &Rc<Pages<'s>>) -> Self {
+        Self { root, root_number, pages: Rc::clone(pages), is_reading_ahead: false.into() }
+    }
+
+    /// Returns the number of entries.
+    #[inline]
+    pub fn len(&self) -> usize {
+        self.root.count()
+    }
+
+    /// Returns whether it is more than its root.
+    #[inline]
+    pub fn has_pages(&self) -> bool {
+        self.root.level > 0
+    }
+
+    /// Returns how many entries the leaf at a position has. It reads no leaf.
+    pub(crate) fn leaf_count_at(&self, mut position: usize) -> usize {
+        let mut node = Arc::clone(&self.root);
+        while node.level > 0 {
+            let index = node.child_at(position);
+            if node.level == 1 {
+                return node.child(index).count;
+            }
+            position -= node.count_before(index);
+            let Some(below) = self.pages.load(node.child(index), node.level) else { return 0 };
+            node = below;
+        }
+        node.entry_count()
+    }
+
+    /// Returns the number of entries with lower keys, and the key's value if it has one.
+    #[inline]
+    pub fn find(&self, key: &[u8]) -> (usize, Option<Vec<u8>>) {
+        let Some(path) = self.path_to(Place::Key(key)) else { return (0, None) };
+        (path.rank, path.value_of(key).map(<[u8]>::to_vec))
+    }
+
+    /// Gives a key's value to `look`, if it has one, for a command that needs nothing else of the
+    /// tree. `look` must not use the source.
+    pub fn look_up_once(&self, key: &[u8], look: &mut dyn FnMut(&[u8])) {
+        let mut below: Option<Arc<Node>> = None;
+        loop {
+            let node = below.as_ref().unwrap_or(&self.root);
+            if node.level == 0 {
+                return node.value_at(node.place_of(key), key).map_or((), look);
+            }
+            let child = node.child(node.child_of(key));
+            if node.level == 1 && self.pages.loaded(child.page).is_none() {
+                return self.pages.look_up(child, key, look);
+            }
+            let Some(node) = self.pages.load_once(child, node.level) else { return };
+            below = Some(node);
+        }
+    }
+
+    /// Returns the path to a place, unless a page cannot be read.
+    fn path_to(&self, place: Place<'_>) -> Option<Path> {
+        let mut rank = 0;
+        let mut inner = SmallVec::new();
+        let mut node = Arc::clone(&self.root);
+        loop {
+            let index = place.after(rank).index_in(&node);
+            rank += node.count_before(index);
+            if node.level == 0 {
+                return Some(Path { inner, leaf: Step { node, index }, rank });
+            }
+            if mutant!("a rank counted from the leaves") && matches!(place, Place::Key(_)) {
+                self.each(0..rank, Order::Ascending, |_, _| ());
+            }
+            let child = node.child(index);
+            if self.is_reading_ahead.get() && self.pages.loaded(child.page).is_none() {
+                self.pages.read_ahead(node.children_from(index));
+            }
+            let below = self.pages.load(child, node.level)?;
+            inner.push(Step { node, index });
+            node = below;
+        }
+    }
+
+    /// Says that `count` keys will be searched for in ascending order.
+    #[inline]
+    pub fn expect_ascending(&self, count: usize) {
+        self.is_reading_ahead.set(count > DENSE_SHARE && count > self.len() / DENSE_SHARE);
+    }
+}
+
+/// Returns which of the positions `all` are in `range`, counted from the first of them.
+fn part_of(range: &Range<usize>, all: &Range<usize>) -> Option<Range<usize>> {
+    let (start, end) = (range.start.max(all.start), range.end.min(all.end));
+    (start < end).then(|| start - all.start..end - all.start)
+}

@@ -1,0 +1,607 @@
+//! A node of the tree, in the form in which it is stored.
+//!
+//! ```text
+//! level 1 | { key length | value length | key | value } …
+//! ```
+//!
+//! Numbers take 7 bits of each byte, the lowest first. A leaf has level 0 and the tree's entries. An
+//! inner node has one entry for each child, whose value is the child's page and its number of elements.
+//! The key is above all keys of the child before, and not above any of its own. That of a first child
+//! means nothing. The sweep reads inner nodes too (`names/cut.rs`).
+//!
+//! In memory a node also has the offsets of its entries, so a search is binary. An inner node has the
+//! sums of its children's counts, and the beginnings of their keys. It is built once, from the left,
+//! and only a child's count changes in place. A leaf's entries do too.
+
+use std::cmp::Ordering;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// An inner node has room for so many children, however long their keys are.
+const CHILD_COUNT_MIN: usize = 4;
+
+/// An inner node with longer entries than this still has as many children, while it is at most so
+/// many times as large. Otherwise long keys, as of pending entries, would double a tree's height.
+const CHILD_LEN: usize = 20;
+const STRETCH_MAX: usize = 4;
+
+/// The bytes of a list's inner entry, for a guess of how many a node has. Few others are shorter.
+const USUAL_ENTRY_LEN: usize = 4;
+
+/// Most entries for which room is made on such a guess.
+const GUESSED_COUNT_MAX: usize = 128;
+
+/// A leaf in memory has space for so many more bytes, so that the next edit need not move it.
+const SPARE_LEN: usize = 256;
+
+/// The spare bytes end here. A full leaf fits, and glibc is slower with larger blocks.
+const SPARE_END: usize = 1032;
+
+thread_local! {
+    /// Threads do not share it, because they would contend for its reference count.
+    static EMPTY: Arc<Node> = Arc::default();
+}
+
+/// A leaf or an inner node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Node {
+    pub(super) level: u8,
+    bytes: Vec<u8>,
+    /// The offset at which each entry ends. A record is far shorter than 4 GiB.
+    ends: Vec<u32>,
+    /// The number of elements up to and with each child. A leaf has none of these.
+    sums: Vec<usize>,
+    links: Vec<Link>,
+}
+
+/// What a search needs of an inner node's entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Link {
+    /// The [prefix](prefix_of) of its key.
+    prefix: u64,
+    page: u64,
+}
+
+/// An entry of a node.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Entry<'n> {
+    pub(super) key: &'n [u8],
+    pub(super) value: &'n [u8],
+}
+
+/// What an inner node knows of a child.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Child {
+    pub(super) page: u64,
+    pub(super) count: usize,
+}
+
+/// Appends a number.
+#[inline]
+pub(crate) fn put_number(mut number: u64, out: &mut Vec<u8>) {
+    while number >= 0x80 {
+        out.push(number.to_le_bytes()[0] | 0x80);
+        number >>= 7;
+    }
+    out.push(number.to_le_bytes()[0]);
+}
+
+/// Overwrites `place` with a number that has just so many bytes.
+#[inline]
+fn overwrite_number(number: usize, place: &mut [u8]) {
+    let last = place.len().saturating_sub(1);
+    for (index, digit) in place.iter_mut().enumerate() {
+        *digit = (number >> (7 * index)).to_le_bytes()[0] & 0x7f | u8::from(index < last) << 7;
+    }
+}
+
+/// Returns how many bytes [`put_number`] appends.
+fn number_len(number: u64) -> usize {
+    (number | 1).ilog2() as usize / 7 + 1
+}
+
+/// Takes a number from the front of `bytes`.
+#[inline(always)]
+pub(crate) fn take_number(bytes: &mut &[u8]) -> Option<u64> {
+    let (number, rest) = match **bytes {
+        [low @ ..0x80, ref rest @ ..] => (low.into(), rest),
+        [low, high @ ..0x80, ref rest @ ..] => (u64::from(low & 0x7f) | u64::from(high) << 7, rest),
+        _ => long_number(bytes)?,
+    };
+    *bytes = rest;
+    Some(number)
+}
+
+/// Returns the number at the front of `bytes`, and the rest.
+fn long_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let mut number = 0;
+    for (index, byte) in bytes.iter().enumerate().take(u64::BITS.div_ceil(7) as usize) {
+        number |= u64::from(byte & 0x7f) << (7 * index);
+        if *byte < 0x80 {
+            return Some((number, bytes.split_at(index + 1).1));
+        }
+    }
+    None
+}
+
+/// Appends bytes behind their length.
+#[inline]
+pub fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+    put_number(bytes.len() as u64, out);
+    out.extend_from_slice(bytes);
+}
+
+/// Takes what [`put_bytes`] has written from the front of `bytes`.
+#[inline]
+pub(crate) fn take_bytes<'b>(bytes: &mut &'b [u8]) -> Option<&'b [u8]> {
+    let len = take_len(bytes)?;
+    bytes.split_off(..len)
+}
+
+#[inline(always)]
+fn take_len(bytes: &mut &[u8]) -> Option<usize> {
+    take_number(bytes)?.try_into().ok()
+}
+
+/// Takes an entry from the front of `bytes`.
+#[inline(always)]
+fn take_entry<'b>(bytes: &mut &'b [u8]) -> Option<Entry<'b>> {
+    let key_len = take_len(bytes)?;
+    let value_len = take_len(bytes)?;
+    let key = bytes.split_off(..key_len)?;
+    let value = bytes.split_off(..value_len)?;
+    Some(Entry { key, value })
+}
+
+#[allow(clippy::cast_possible_truncation, reason = "a node has a few records' bytes at most")]
+fn to_end(offset: usize) -> u32 {
+    offset as u32
+}
+
+/// Returns the first eight bytes of a key as a number, with zeros for those that it lacks. `bytes`
+/// begins with the key. Keys with different prefixes are ordered as these are.
+#[inline(always)]
+fn prefix_of(bytes: &[u8], key_len: usize) -> u64 {
+    if let Some(first) = bytes.first_chunk() {
+        let behind_key = if key_len < first.len() { u64::MAX >> (8 * key_len) } else { 0 };
+        return u64::from_be_bytes(*first) & !behind_key;
+    }
+    let key = bytes.iter().take(key_len).enumerate();
+    key.map(|(index, byte)| u64::from(*byte) << (56 - 8 * index)).sum()
+}
+
+fn guessed_count(entries: &[u8]) -> usize {
+    entries.len().div_ceil(USUAL_ENTRY_LEN).min(GUESSED_COUNT_MAX)
+}
+
+/// Returns the memory for a leaf whose entries have `len` bytes, and for its level.
+fn leaf_capacity(len: usize) -> usize {
+    (len + SPARE_LEN).min(SPARE_END).max(len + 1)
+}
+
+impl Entry<'_> {
+    /// Returns its bytes in a node.
+    #[inline]
+    pub(super) fn stored_len(&self) -> usize {
+        let lens = [self.key.len(), self.value.len()];
+        lens.into_iter().map(|len| number_len(len as u64) + len).sum()
+    }
+
+    /// Overwrites `place`, which has its [length](Self::stored_len).
+    fn overwrite(&self, mut place: &mut [u8]) {
+        for len in [self.key.len(), self.value.len()] {
+            let (digits, rest) = place.split_at_mut(number_len(len as u64));
+            overwrite_number(len, digits);
+            place = rest;
+        }
+        let (key, value) = place.split_at_mut(self.key.len());
+        key.copy_from_slice(self.key);
+        value.copy_from_slice(self.value);
+    }
+
+    /// Returns the child of an inner node's entry. One that cannot be read has no page.
+    #[inline(always)]
+    pub(super) fn child(&self) -> Child {
+        let mut rest = self.value;
+        let both = take_number(&mut rest).zip(take_len(&mut rest));
+        both.map_or_else(Child::default, |(page, count)| Child { page, count })
+    }
+}
+
+impl Node {
+    /// Returns a leaf without entries, and allocates nothing.
+    #[inline]
+    pub(super) fn empty() -> Arc<Self> {
+        EMPTY.with(Arc::clone)
+    }
+
+    /// Returns a node without entries, with room for `count` that have `len` bytes in all.
+    pub(super) fn with_capacity(level: u8, count: usize, len: usize) -> Self {
+        let child_count = if level > 0 { count } else { 0 };
+        Self {
+            level,
+            bytes: Vec::with_capacity(len),
+            ends: Vec::with_capacity(count),
+            sums: Vec::with_capacity(child_count),
+            links: Vec::with_capacity(child_count),
+        }
+    }
+
+    /// Returns the node of these bytes, if they are whole entries.
+    #[inline]
+    pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
+        match *bytes {
+            [] => None,
+            [level] => (level == 0).then(Self::default),
+            [0, ref entries @ ..] => Self::parse_leaf(entries),
+            [level, ref entries @ ..] => Self::parse_inner(level, entries),
+        }
+    }
+
+    fn parse_leaf(entries: &[u8]) -> Option<Self> {
+        let mut ends = Vec::with_capacity(guessed_count(entries));
+        let mut rest = entries;
+        while !rest.is_empty() {
+            take_entry(&mut rest)?;
+            ends.push(to_end(entries.len() - rest.len()));
+        }
+        let mut bytes = Vec::with_capacity(leaf_capacity(entries.len()));
+        bytes.extend_from_slice(entries);
+        Some(Self { bytes, ends, ..Self::default() })
+    }
+
+    fn parse_inner(level: u8, entries: &[u8]) -> Option<Self> {
+        let mut node = Self::with_capacity(level, guessed_count(entries), entries.len());
+        node.bytes.extend_from_slice(entries);
+        let mut rest = entries;
+        while !rest.is_empty() {
+            let entry = take_entry(&mut rest)?;
+            node.note_child(entry.key, entry.child(), entries.len() - rest.len());
+        }
+        Some(node)
+    }
+
+    /// Gives a key's value in a stored leaf to `look`, if it has one. Returns how many entries the
+    /// leaf has, unless the bytes are no leaf.
+    pub(super) fn look_up(leaf: &[u8], key: &[u8], look: &mut dyn FnMut(&[u8])) -> Option<usize> {
+        let mut rest = leaf.strip_prefix(&[0])?;
+        let mut count = 0;
+        while !rest.is_empty() {
+            let entry = take_entry(&mut rest)?;
+            // Keys in one leaf often begin alike. Few end alike.
+            if entry.key.last() == key.last() && entry.key == key {
+                look(entry.value);
+            }
+            count += 1;
+        }
+        Some(count)
+    }
+
+    /// Returns whether it is stored as these bytes.
+    #[inline]
+    pub(crate) fn is_stored_as(&self, bytes: &[u8]) -> bool {
+        bytes.split_first() == Some((&self.level, &self.bytes))
+    }
+
+    /// Returns the bytes as which it is stored.
+    #[inline]
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(self.stored_len());
+        self.write(&mut out);
+        out
+    }
+
+    /// Does the same in the node's own memory, unless somebody else has the node too.
+    pub(crate) fn into_bytes(self: Arc<Self>) -> Vec<u8> {
+        match Arc::try_unwrap(self) {
+            Ok(Self { level, mut bytes, .. }) => {
+                bytes.reserve_exact(1);
+                bytes.insert(0, level);
+                bytes
+            }
+            Err(shared) => shared.to_bytes(),
+        }
+    }
+
+    #[inline]
+    pub(super) fn write(&self, out: &mut Vec<u8>) {
+        out.push(self.level);
+        out.extend_from_slice(&self.bytes);
+    }
+
+    #[inline]
+    pub(super) fn stored_len(&self) -> usize {
+        1 + self.bytes.len()
+    }
+
+    /// Returns the bytes of its entries.
+    #[inline]
+    pub(super) fn len(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// Returns the keys and values of a leaf, or `None` for an inner node.
+    #[inline]
+    pub(crate) fn leaf_entries(&self) -> Option<impl ExactSizeIterator<Item = (&[u8], &[u8])>> {
+        let entries = (0..self.entry_count()).map(|index| self.entry(index));
+        (self.level == 0).then(|| entries.map(|entry| (entry.key, entry.value)))
+    }
+
+    #[inline]
+    pub(super) fn entry_count(&self) -> usize {
+        self.ends.len()
+    }
+
+    /// Returns the number of elements below it.
+    #[inline]
+    pub(super) fn count(&self) -> usize {
+        self.count_before(self.entry_count())
+    }
+
+    /// Returns the number of elements below the entries before one.
+    #[inline]
+    pub(super) fn count_before(&self, index: usize) -> usize {
+        if self.level == 0 {
+            return index;
+        }
+        self.sums.get(index.wrapping_sub(1)).copied().unwrap_or(0)
+    }
+
+    /// Returns the positions of an entry's elements among those below this node.
+    #[inline]
+    pub(super) fn positions(&self, index: usize) -> Range<usize> {
+        self.count_before(index)..self.count_before(index + 1)
+    }
+
+    #[inline(always)]
+    fn offset_of(&self, index: usize) -> usize {
+        self.ends.get(index.wrapping_sub(1)).map_or(0, |end| *end as usize)
+    }
+
+    #[inline(always)]
+    fn entry_at(&self, offset: usize) -> Entry<'_> {
+        self.bytes.get(offset..).and_then(|mut rest| take_entry(&mut rest)).unwrap_or_default()
+    }
+
+    /// Returns an entry, or an empty one behind the last.
+    #[inline]
+    pub(super) fn entry(&self, index: usize) -> Entry<'_> {
+        self.entry_at(self.offset_of(index))
+    }
+
+    /// Returns the value of a leaf's entry, if that has this key.
+    #[inline]
+    pub(super) fn value_at(&self, index: usize, key: &[u8]) -> Option<&[u8]> {
+        let entry = self.entry(index);
+        if index < self.entry_count() && entry.key == key { Some(entry.value) } else { None }
+    }
+
+    /// Returns a child of an inner node. One behind the last has no page.
+    #[inline]
+    pub(super) fn child(&self, index: usize) -> Child {
+        let child = |link: &Link| Child { page: link.page, count: self.positions(index).len() };
+        self.links.get(index).map_or_else(Child::default, child)
+    }
+
+    /// Returns its children from one on. A leaf has none.
+    #[inline]
+    pub(super) fn children_from(&self, index: usize) -> impl Iterator<Item = Child> {
+        (index..self.sums.len()).map(|index| self.child(index))
+    }
+
+    /// Returns the index of a leaf's first entry whose key is not before this one.
+    #[inline]
+    pub(super) fn place_of(&self, key: &[u8]) -> usize {
+        self.search(0, key).unwrap_or_else(|index| index)
+    }
+
+    /// Returns the index of the child to which a key belongs.
+    pub(super) fn child_of(&self, key: &[u8]) -> usize {
+        let prefix = prefix_of(key, key.len());
+        let later = self.links.get(1..).unwrap_or_default();
+        let low = 1 + later.partition_point(|link| link.prefix < prefix);
+        if self.links.get(low).is_none_or(|link| link.prefix != prefix) {
+            return low - 1;
+        }
+        self.search(low, key).unwrap_or_else(|index| index - 1)
+    }
+
+    /// Searches the entries from index `low` on, with the result of [`slice::binary_search`].
+    #[inline(always)]
+    fn search(&self, mut low: usize, key: &[u8]) -> Result<usize, usize> {
+        let prefix = prefix_of(key, key.len());
+        let mut high = self.entry_count();
+        while low < high {
+            let middle = (low + high) / 2;
+            let mut rest = self.bytes.get(self.offset_of(middle)..).unwrap_or_default();
+            let key_len = take_len(&mut rest).unwrap_or(0);
+            let _value_len = take_len(&mut rest);
+            // Most keys differ in their prefixes, which is too soon for `memcmp` to pay.
+            let by_prefix = prefix_of(rest, key_len).cmp(&prefix);
+            match by_prefix.then_with(|| rest.get(..key_len).unwrap_or_default().cmp(key)) {
+                Ordering::Less => low = middle + 1,
+                Ordering::Equal => return Ok(middle),
+                Ordering::Greater => high = middle,
+            }
+        }
+        Err(low)
+    }
+
+    /// Returns the index of the child that has the element at a position, or of the last.
+    #[inline]
+    pub(super) fn child_at(&self, position: usize) -> usize {
+        self.sums.partition_point(|sum| *sum <= position).min(self.sums.len().saturating_sub(1))
+    }
+
+    /// Returns the indexes of the entries that have elements at these positions.
+    #[inline]
+    pub(super) fn indexes_of(&self, positions: &Range<usize>) -> Range<usize> {
+        let end = positions.end.min(self.count());
+        if positions.start >= end {
+            0..0
+        } else if self.level == 0 {
+            positions.start..end
+        } else {
+            self.child_at(positions.start)..self.child_at(end - 1) + 1
+        }
+    }
+
+    /// Returns the bytes of an entry.
+    #[inline]
+    pub(super) fn len_of(&self, index: usize) -> usize {
+        self.offset_of(index + 1) - self.offset_of(index)
+    }
+
+    /// Puts an entry, or nothing, in place of some entries of a leaf.
+    pub(super) fn splice(&mut self, indexes: Range<usize>, new: Option<Entry<'_>>) {
+        let start = self.offset_of(indexes.start);
+        let old_end = self.offset_of(indexes.end);
+        let new_end = start + new.map_or(0, |entry| entry.stored_len());
+        if new_end != old_end {
+            self.move_entries(indexes.end, new_end);
+        }
+        if let (Some(entry), Some(place)) = (new, self.bytes.get_mut(start..new_end)) {
+            entry.overwrite(place);
+        }
+        match new {
+            Some(_) if indexes.is_empty() => self.ends.insert(indexes.start, to_end(new_end)),
+            Some(_) => drop(self.ends.splice(indexes, [to_end(new_end)])),
+            None => drop(self.ends.drain(indexes)),
+        }
+    }
+
+    /// Moves the entries from `index` on, so that they begin at `offset`.
+    fn move_entries(&mut self, index: usize, offset: usize) {
+        let moved = self.offset_of(index)..self.len();
+        let len = offset + moved.len();
+        if len > self.bytes.capacity() {
+            self.bytes.reserve_exact(leaf_capacity(len) - moved.end);
+        }
+        self.bytes.resize(len.max(moved.end), 0);
+        let added_len = to_end(offset).wrapping_sub(to_end(moved.start));
+        self.bytes.copy_within(moved, offset);
+        self.bytes.truncate(len);
+        for end in self.ends.get_mut(index..).unwrap_or_default() {
+            *end = end.wrapping_add(added_len);
+        }
+    }
+
+    /// Appends a child to an inner node.
+    pub(super) fn push_child(&mut self, key: &[u8], child: Child) {
+        let numbers = [child.page, child.count as u64];
+        let value_len: usize = numbers.into_iter().map(number_len).sum();
+        put_number(key.len() as u64, &mut self.bytes);
+        put_number(value_len as u64, &mut self.bytes);
+        self.bytes.extend_from_slice(key);
+        for number in numbers {
+            put_number(number, &mut self.bytes);
+        }
+        self.note_child(key, child, self.len());
+    }
+
+    /// Takes note of the next child, whose entry ends at the offset `end`.
+    #[inline]
+    fn note_child(&mut self, key: &[u8], child: Child, end: usize) {
+        self.sums.push(self.count().saturating_add(child.count));
+        self.links.push(Link { prefix: prefix_of(key, key.len()), page: child.page });
+        self.ends.push(to_end(end));
+    }
+
+    /// Changes the number of elements below a child.
+    pub(super) fn set_count(&mut self, index: usize, count: usize) {
+        let old_count = self.positions(index).len();
+        let len = number_len(count as u64);
+        if len != number_len(old_count as u64) {
+            let entry = self.entry(index);
+            let child = Child { count, ..entry.child() };
+            *self = self.spliced(index..index + 1, 0, |node| node.push_child(entry.key, child));
+            return;
+        }
+        // The count ends its entry.
+        let end = self.offset_of(index + 1);
+        if let Some(digits) = self.bytes.get_mut(end.saturating_sub(len)..end) {
+            overwrite_number(count, digits);
+        }
+        for sum in self.sums.get_mut(index..).unwrap_or_default() {
+            *sum = sum.wrapping_sub(old_count).wrapping_add(count);
+        }
+    }
+
+    /// Appends some entries of another node of its level.
+    pub(super) fn extend_from(&mut self, other: &Self, indexes: Range<usize>) {
+        let Some(ends) = other.ends.get(indexes.clone()).filter(|ends| !ends.is_empty()) else {
+            return;
+        };
+        let offsets = other.offset_of(indexes.start)..other.offset_of(indexes.end);
+        let added_count = self.count().wrapping_sub(other.count_before(indexes.start));
+        let added_len = to_end(self.bytes.len()).wrapping_sub(to_end(offsets.start));
+        self.bytes.extend_from_slice(other.bytes.get(offsets).unwrap_or_default());
+        self.ends.extend(ends.iter().map(|end| end.wrapping_add(added_len)));
+        self.links.extend_from_slice(other.links.get(indexes.clone()).unwrap_or_default());
+        let sums = other.sums.get(indexes).unwrap_or_default();
+        self.sums.extend(sums.iter().map(|sum| sum.wrapping_add(added_count)));
+    }
+
+    /// Returns a copy that has what `fill` appends in place of some entries. `added_len` is about
+    /// how many bytes that adds.
+    pub(super) fn spliced(
+        &self,
+        indexes: Range<usize>,
+        added_len: usize,
+        fill: impl FnOnce(&mut Self),
+    ) -> Self {
+        let len = self.len() + added_len + CHILD_LEN;
+        let mut node = Self::with_capacity(self.level, self.entry_count() + 1, len);
+        node.extend_from(self, 0..indexes.start);
+        fill(&mut node);
+        node.extend_from(self, indexes.end..self.entry_count());
+        node
+    }
+
+    fn part(&self, indexes: Range<usize>) -> Self {
+        let len = self.offset_of(indexes.end) - self.offset_of(indexes.start);
+        let mut node = Self::with_capacity(self.level, indexes.len(), len);
+        node.extend_from(self, indexes);
+        node
+    }
+
+    /// Returns whether it has more than `len_max` bytes, and can be split.
+    pub(super) fn is_overfull(&self, len_max: usize) -> bool {
+        let count_min = match self.level {
+            0 => 1,
+            _ if self.len() > STRETCH_MAX * len_max => CHILD_COUNT_MIN,
+            _ => CHILD_COUNT_MIN.max(len_max / CHILD_LEN),
+        };
+        self.len() > len_max && self.entry_count() > count_min
+    }
+
+    /// Returns its entries as two nodes, with the key that separates them. The second begins at
+    /// number `index`, or has about half of the bytes.
+    pub(super) fn split(&self, index: Option<usize>) -> (Self, Vec<u8>, Self) {
+        let count = self.entry_count();
+        assert!(count > 1, "an overfull node has two entries");
+        let is_in_first_half =
+            |index: &usize| self.offset_of(*index) + self.offset_of(index + 1) < self.len();
+        let half = || match self.level {
+            0 => (0..count).take_while(is_in_first_half).count(),
+            _ => count / 2,
+        };
+        let index = index.unwrap_or_else(half).clamp(1, count - 1);
+        let before = self.entry(index - 1).key;
+        let first = self.entry(index).key;
+        let common_len = before.iter().zip(first).take_while(|(a, b)| a == b).count();
+        let shortest = first.get(..=common_len).filter(|_| self.level == 0);
+        (self.part(0..index), shortest.unwrap_or(first).to_vec(), self.part(index..count))
+    }
+
+    /// Returns a node with its entries and those of the next, which `key` has separated from it.
+    pub(super) fn joined(&self, key: &[u8], next: &Self) -> Self {
+        let end = self.entry_count();
+        self.spliced(end..end, key.len() + next.len(), |node| {
+            if self.level > 0 {
+                node.push_child(key, next.entry(0).child());
+            }
+            node.extend_from(next, usize::from(self.level > 0)..next.entry_count());
+        })
+    }
+}

@@ -1,0 +1,80 @@
+//! Keeps inner nodes with their offsets and sums, so that a search need not decode them again.
+//!
+//! A kept node is used only if the stored page has the same bytes. So nothing is ever invalidated,
+//! and a change that is not committed does no harm. Each page has one place, which it takes from
+//! whatever was there. All places together hold about 2 MiB, and 8 MiB at most.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use names::PagesId;
+
+use super::node::Node;
+
+/// The inner pages of half a million elements of 100 bytes.
+const PLACE_COUNT: usize = 2048;
+
+/// Only long keys make an inner node larger.
+const KEPT_LEN_MAX: usize = 1024;
+
+/// The numbers under which the two roots of a head are kept. No page has them.
+pub(crate) const ROOT_NUMBERS: [u64; 2] = [u64::MAX, u64::MAX - 1];
+
+static PLACES: [Mutex<Option<Arc<Node>>>; PLACE_COUNT] = [const { Mutex::new(None) }; PLACE_COUNT];
+
+/// The inner nodes that this process has used lately.
+pub(crate) struct NodeCache;
+
+fn place_of(id: PagesId, number: u64) -> MutexGuard<'static, Option<Arc<Node>>> {
+    // Ids are random, and a collection's pages have successive numbers.
+    let index = id.0.wrapping_add(number.into()) % PLACE_COUNT as u128;
+    let place = usize::try_from(index).ok().and_then(|index| PLACES.get(index));
+    let Some(place) = place else { unreachable!("it is a remainder") };
+    place.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl NodeCache {
+    /// Returns the node of a page's bytes, if they are one.
+    pub(crate) fn parse(id: PagesId, number: u64, bytes: &[u8]) -> Option<Arc<Node>> {
+        if bytes == [0] {
+            return Some(Node::empty());
+        }
+        let is_inner = bytes.first().is_some_and(|level| *level > 0);
+        if is_inner
+            && let Some(kept) = &*place_of(id, number)
+            && kept.is_stored_as(bytes)
+        {
+            return Some(Arc::clone(kept));
+        }
+        let node = Arc::new(Node::parse(bytes)?);
+        Self::keep(id, number, &node);
+        Some(node)
+    }
+
+    /// Keeps a node that a page has, or is about to get.
+    #[inline]
+    pub(crate) fn keep(id: PagesId, number: u64, node: &Arc<Node>) {
+        if node.level > 0 && node.len() <= KEPT_LEN_MAX {
+            *place_of(id, number) = Some(Arc::clone(node));
+        }
+    }
+
+    /// Drops a page's node, so that a command can edit it without a copy.
+    #[inline]
+    pub(crate) fn release(id: PagesId, number: u64) {
+        *place_of(id, number) = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_is_decoded_again_only_when_its_bytes_have_changed() {
+        // No other test's page has this place for long, so one of a few tries finds it unchanged.
+        let parse = |count: u8| NodeCache::parse(PagesId(7), 1, &[1, 0, 2, 9, count]).unwrap();
+        assert!((0..9).any(|_| Arc::ptr_eq(&parse(5), &parse(5))));
+        assert_eq!([parse(5).count(), parse(6).count(), parse(5).count()], [5, 6, 5]);
+        assert!(NodeCache::parse(PagesId(7), 1, &[1, 0, 2, 9]).is_none());
+    }
+}

@@ -1,0 +1,57 @@
+//! Waits until a connection's [relaxed writes](super::relaxed_writes) are synced, by asking all
+//! primaries (R145).
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use cluster::router::Router;
+use cluster::{Epoch, Map, ServerId, SlotId};
+
+use super::handle::ServerHandle;
+use super::questions::{about, ask, read_binary};
+use super::relaxed_writes::{QUESTION_WAIT_MAX, State, digest_of, digest_of_map};
+
+/// Waits until the writes are synced at all members, at most for `limit` if there is one. Returns
+/// whether they are.
+pub(super) fn await_syncs(server: &ServerHandle, limit: Option<Duration>) -> bool {
+    let writes = &server.relaxed_writes;
+    let digest = match writes.state() {
+        State::Synced => return true,
+        State::InDoubt => return false,
+        State::Open(digest) => digest,
+    };
+    let begun_at = Instant::now();
+    loop {
+        let map = server.node.map();
+        if digest_of_map(&map) != digest {
+            writes.set(State::InDoubt);
+            return false;
+        }
+        let left = limit.map(|limit| limit.saturating_sub(begun_at.elapsed()));
+        if have_all_synced(server, &map, left.unwrap_or(QUESTION_WAIT_MAX)) {
+            writes.set(State::Synced);
+            return true;
+        }
+        if limit.is_some_and(|limit| begun_at.elapsed() >= limit) || server.node.is_ending() {
+            return false;
+        }
+        std::thread::sleep(Router::RETRY_PAUSE);
+    }
+}
+
+/// Asks all primaries once. Returns whether each has committed what it had answered, and has the
+/// terms of this map.
+fn have_all_synced(server: &ServerHandle, map: &Map, wait: Duration) -> bool {
+    let mut led = BTreeMap::<ServerId, Vec<(SlotId, Epoch)>>::new();
+    for (slot, listed) in map.slots() {
+        if let Some(primary) = listed.primary_id() {
+            led.entry(primary).or_default().push((slot, listed.term));
+        }
+    }
+    let wait_ms = u64::try_from(wait.min(QUESTION_WAIT_MAX).as_millis()).unwrap_or(0);
+    let slots = led.values().filter_map(|terms| Some(terms.first()?.0));
+    let answers = ask(server, slots, &about(0, b"syncedterms", &[wait_ms]));
+    let digests =
+        answers.into_iter().map(|answer| read_binary::<Option<u64>>(&answer.ok()?).ok()?);
+    digests.eq(led.into_values().map(|terms| Some(digest_of(terms))))
+}

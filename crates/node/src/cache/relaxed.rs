@@ -1,0 +1,53 @@
+//! Knows which databases are *relaxed*: their writes are answered before they are synced. This
+//! server marks its clients' writes to them (R137), and waits for the commit of such writes on
+//! behalf of `WAITAOF` (R145).
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use cluster::{Epoch, Feature, SlotId};
+use eviction::Databases;
+
+use crate::clock;
+use crate::node::Node;
+
+/// Pause between two checks whether writes are committed: a fraction of a sync.
+const CHECK_EVERY: Duration = Duration::from_micros(200);
+
+#[doc(hidden)]
+impl Node {
+    /// Sets the relaxed databases. A standalone server ignores the setting. So does a cluster below
+    /// format level 8, which may have got the setting from a restore.
+    pub fn set_relaxed_databases(&self, databases: Databases) {
+        let applies = !self.is_standalone() && self.map().allows(Feature::RelaxedDatabases);
+        self.cache.relaxed.store(if applies { databases.0 } else { 0 }, Relaxed);
+    }
+
+    /// Returns the databases whose writes this server marks as relaxed.
+    #[inline]
+    pub fn relaxed_databases(&self) -> Databases {
+        Databases(self.cache.relaxed.load(Relaxed))
+    }
+
+    pub(crate) fn has_relaxed_databases(&self) -> bool {
+        self.relaxed_databases() != Databases::default()
+    }
+
+    /// Waits until the writes that this server has answered early are committed, at most for
+    /// `limit`. Returns the slots that this server leads, with their terms, or `None` if the time
+    /// ran out.
+    pub fn await_early_replies(&self, limit: Duration) -> Option<Vec<(SlotId, Epoch)>> {
+        let begun_at = clock::now();
+        let mut open: Vec<_> = self.inspect(|core| core.machine().early_reply_points().collect());
+        loop {
+            let terms = self.inspect(|core| {
+                open.retain(|(slot, lsn)| !core.machine().has_committed(*slot, *lsn));
+                open.is_empty().then(|| core.machine().led_terms().collect())
+            });
+            if terms.is_some() || clock::since(begun_at) >= limit {
+                return terms;
+            }
+            clock::sleep(CHECK_EVERY);
+        }
+    }
+}

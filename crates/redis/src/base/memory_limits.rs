@@ -1,0 +1,256 @@
+//! The memory that clients can make a server hold, besides keys and the buffers of sockets (R78).
+//!
+//! | what | is limited by |
+//! |---|---|
+//! | a run: what it reads, changes and replies, and Lua's heap | [`request_len_max`] |
+//! | queued commands, watched keys, subscriptions, blocked commands and names of connections | one budget for all connections, of which an application has a share (R123) |
+//! | a flush, and reading or changing the functions | a [`MemoryTurn`] |
+//!
+//! All of them also get no more than the rest of the server has left ([`SPARE`]).
+//!
+//! Nothing waits for the first two, because a client may hold it for ever. What does not fit gets `OOM`.
+
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use applications::Share;
+use spare::{Pool, RUN_LEN_MIN, SPARE};
+
+use crate::base::failure::{Failure, Outcome};
+
+/// Longest reply to a request: about this long, since it may end with a large value.
+pub const REPLY_LEN_MAX: usize = 512 << 20;
+
+/// The error of a request that is too large for the free memory.
+pub const NO_MEMORY: &str =
+    "OOM this request needs more memory than --max-memory leaves; split the request";
+
+const NO_CLIENT_MEMORY: &str = "OOM transactions, watched keys and subscriptions hold all the memory \
+                                that --buffer-bytes and --max-memory allow";
+
+const NO_SHARE: &str = "OOM this application's transactions, watched keys and subscriptions hold its \
+                        share of the memory that --buffer-bytes and --max-memory allow";
+
+/// A claim of this size is not counted, so ordinary transactions pass whatever others hold.
+const UNCOUNTED_LEN_MAX: usize = 16 << 10;
+
+/// The limit is one of the process, like the pool of Lua states.
+static REQUEST_LEN_MAX: AtomicUsize = AtomicUsize::new(usize::MAX);
+
+/// Sets the memory that one request may count. The server calls this as its free memory changes.
+pub fn limit_requests(len: usize) {
+    REQUEST_LEN_MAX.store(len, Relaxed);
+}
+
+/// Returns the memory that one request may count if other clients hold none.
+#[must_use]
+pub fn lone_request_len_max() -> usize {
+    REQUEST_LEN_MAX.load(Relaxed)
+}
+
+/// Returns the memory that one request may count now.
+#[must_use]
+pub fn request_len_max() -> usize {
+    lone_request_len_max().min(SPARE.left_for(Pool::Runs))
+}
+
+/// Returns whether a request may count `len` bytes now.
+#[inline]
+#[must_use]
+pub fn fits_request(len: usize) -> bool {
+    len <= lone_request_len_max() && (len <= RUN_LEN_MIN || len <= request_len_max())
+}
+
+/// Checks that a request may count `len` bytes.
+pub(crate) fn check_request(len: usize) -> Outcome<()> {
+    if fits_request(len) { Ok(()) } else { Err(NO_MEMORY.into()) }
+}
+
+/// Lets one connection at a time do work of megabytes that gains nothing from running in parallel.
+#[derive(Debug, Default)]
+pub(crate) struct MemoryTurn(Mutex<()>);
+
+impl MemoryTurn {
+    /// Waits for the turn, which lasts until the result is dropped.
+    pub(crate) fn take(&self) -> MutexGuard<'_, ()> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The memory that connections hold from one command to the next.
+#[derive(Debug)]
+pub(crate) struct ClientBudget {
+    /// What all connections of the server hold.
+    whole: Arc<Whole>,
+    /// The part of that which an application holds. `None` for plain clients, who have no share.
+    application_len: Option<AtomicUsize>,
+}
+
+#[derive(Debug)]
+struct Whole {
+    len_max: usize,
+    held_len: AtomicUsize,
+}
+
+impl Default for ClientBudget {
+    fn default() -> Self {
+        Self::new(usize::MAX)
+    }
+}
+
+impl ClientBudget {
+    /// Returns the plain clients' budget at a new server.
+    pub(crate) fn new(len_max: usize) -> Self {
+        Self { whole: Arc::new(Whole { len_max, held_len: 0.into() }), application_len: None }
+    }
+
+    /// Returns the budget of a new application at the same server.
+    pub(crate) fn for_application(&self) -> Self {
+        Self { whole: Arc::clone(&self.whole), application_len: Some(0.into()) }
+    }
+
+    /// Returns what all connections of the server hold.
+    pub(crate) fn held_len(&self) -> usize {
+        self.whole.held_len.load(Relaxed)
+    }
+
+    fn len_max(&self) -> usize {
+        self.whole.len_max.min(lone_request_len_max()).min(SPARE.left_for(Pool::Sessions))
+    }
+
+    /// Returns what the application holds, and may hold.
+    pub(crate) fn share(&self) -> Share {
+        self.share_with(self.application_len.as_ref().map_or(0, |len| len.load(Relaxed)))
+    }
+
+    fn share_with(&self, own_len: usize) -> Share {
+        Share::of(self.len_max() as u64, self.held_len() as u64, own_len as u64)
+    }
+
+    fn take(&self, len: usize) -> Outcome<()> {
+        if let Some(own) = &self.application_len {
+            let grown = |held| self.share_with(held).admits(len as u64).then_some(held + len);
+            own.fetch_update(Relaxed, Relaxed, grown).or(Err(NO_SHARE))?;
+        }
+        let len_max = self.len_max();
+        let grown = |held_len: usize| Some(held_len + len).filter(|sum| *sum <= len_max);
+        if self.whole.held_len.fetch_update(Relaxed, Relaxed, grown).is_err() {
+            self.lessen_application(len);
+            return Err(Failure::from(NO_CLIENT_MEMORY));
+        }
+        SPARE.add(Pool::Sessions, len);
+        Ok(())
+    }
+
+    fn give_back(&self, len: usize) {
+        self.whole.held_len.fetch_sub(len, Relaxed);
+        self.lessen_application(len);
+        SPARE.remove(Pool::Sessions, len);
+    }
+
+    fn lessen_application(&self, len: usize) {
+        if let Some(own) = &self.application_len {
+            own.fetch_sub(len, Relaxed);
+        }
+    }
+}
+
+/// What one part of a connection holds of the [`ClientBudget`]. Dropping it gives that back.
+#[derive(Debug, Default)]
+pub(crate) struct Claim {
+    len: usize,
+    /// `None` until the claim is first counted.
+    budget: Option<Arc<ClientBudget>>,
+}
+
+fn counted_len(len: usize) -> usize {
+    len.saturating_sub(UNCOUNTED_LEN_MAX)
+}
+
+impl Claim {
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(crate) fn is_counted(&self) -> bool {
+        counted_len(self.len) > 0
+    }
+
+    /// Adds `more_len` bytes, if the budget has them.
+    pub(crate) fn grow(&mut self, more_len: usize, budget: &Arc<ClientBudget>) -> Outcome<()> {
+        let added_len = counted_len(self.len + more_len) - counted_len(self.len);
+        if added_len > 0 {
+            if self.budget.as_ref().is_some_and(|own| Arc::ptr_eq(own, budget)) {
+                budget.take(added_len)?;
+            } else {
+                // After a login to another application, all of the claim moves to the new budget.
+                budget.take(counted_len(self.len) + added_len)?;
+                if let Some(old) = self.budget.replace(Arc::clone(budget)) {
+                    old.give_back(counted_len(self.len));
+                }
+            }
+        }
+        self.len += more_len;
+        Ok(())
+    }
+
+    /// Gives `less_len` bytes back.
+    pub(crate) fn shrink(&mut self, less_len: usize) {
+        let freed_len = counted_len(self.len) - counted_len(self.len - less_len);
+        if let Some(budget) = &self.budget {
+            budget.give_back(freed_len);
+        }
+        self.len -= less_len;
+    }
+
+    /// Counts `new_len` bytes in place of `old_len`, if the budget has them.
+    pub(crate) fn replace(
+        &mut self,
+        old_len: usize,
+        new_len: usize,
+        budget: &Arc<ClientBudget>,
+    ) -> Outcome<()> {
+        self.grow(new_len.saturating_sub(old_len), budget)?;
+        self.shrink(old_len.saturating_sub(new_len));
+        Ok(())
+    }
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        self.shrink(self.len);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn claims_get_the_whole_budget_and_not_one_byte_more_while_small_ones_always_pass() {
+        let budget = Arc::new(ClientBudget::new(100));
+        let [mut large, mut small] = [Claim::default(), Claim::default()];
+        assert!(large.grow(UNCOUNTED_LEN_MAX + 100, &budget).is_ok());
+        assert!(large.grow(1, &budget).is_err());
+        assert!(small.grow(UNCOUNTED_LEN_MAX, &budget).is_ok());
+        assert!(small.grow(1, &budget).is_err());
+        large.shrink(1);
+        assert!(small.grow(1, &budget).is_ok());
+        drop((large, small));
+        assert_eq!(budget.held_len(), 0);
+    }
+
+    #[test]
+    fn a_claim_that_grows_after_a_login_counts_for_the_new_application_r123() {
+        let plain = ClientBudget::new(100);
+        let [first, second] = [(); 2].map(|()| Arc::new(plain.for_application()));
+        let mut claim = Claim::default();
+        assert!(claim.grow(UNCOUNTED_LEN_MAX + 20, &first).is_ok());
+        assert!(claim.grow(41, &second).is_err());
+        assert!(claim.grow(40, &second).is_ok());
+        assert_eq!((first.share().held, second.share().held, plain.held_len()), (0, 60, 60));
+        drop(claim);
+        assert_eq!((second.share(), plain.held_len()), (Share { held: 0, limit: 75 }, 0));
+    }
+}

@@ -1,0 +1,25 @@
+//! What all other folders use, and what needs none of them.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `failure`, `refusals` | the errors that several commands reply with; those of a refused request |
+//! | `flag`, `key_indexes` | the flags of a command's row; the positions of its keys |
+//! | `memory_limits` | the memory of requests, and what connections hold |
+//! | `change` | what a command does to a key |
+//! | `run_time` | the time of one run of a request |
+//! | `digits` | the text of numbers |
+//! | `glob` | patterns such as `user:*` |
+//!
+//! **Owns** the process's limit of a request's memory.
+//!
+//! **May call** nothing in this crate.
+
+pub(crate) mod change;
+pub(crate) mod digits;
+pub(crate) mod failure;
+pub(crate) mod flag;
+pub(crate) mod glob;
+pub(crate) mod key_indexes;
+pub mod memory_limits;
+pub(crate) mod refusals;
+pub(crate) mod run_time;

@@ -1,0 +1,50 @@
+//! The errors that a client gets when its request is refused.
+
+use records::Refusal;
+
+use crate::base::failure::{CROSS_SLOT, Failure, RESULT_GONE};
+use crate::base::memory_limits::NO_MEMORY;
+
+/// Returns why a command was refused. Nothing was done.
+#[must_use]
+pub fn refusal_text(refusal: Refusal) -> &'static str {
+    match refusal {
+        // What passes by itself.
+        Refusal::NotResponsible | Refusal::WriteLock | Refusal::Stopped | Refusal::Failed => {
+            "TRYAGAIN the key's server is changing"
+        }
+        Refusal::Locked | Refusal::NeedsLocks | Refusal::Left(_) | Refusal::Occupied => {
+            "TRYAGAIN a transaction keeps a key locked"
+        }
+
+        // The request is too large for a cluster.
+        Refusal::CrossSlot => CROSS_SLOT,
+        Refusal::TooManyKeys => "ERR in a cluster at most 1024 keys at once",
+        Refusal::TooManyBytes => "ERR too many bytes change together: in a cluster at most 15 MiB",
+        Refusal::SlotOverflow => {
+            "ERR too many bytes change together: in a cluster at most 15 MiB in one slot; split the request, or use fewer keys with one tag"
+        }
+        Refusal::TooMuchUsed => {
+            "ERR in a cluster, the keys of a request and the values that it reads have at most 1 GiB; split the request"
+        }
+
+        // The state of the servers, and what is left.
+        Refusal::Busy => "TRYAGAIN too many writes wait",
+        Refusal::Broken => "ERR the disk failed; the server's log says more",
+        Refusal::FewCopies => {
+            "NOREPLICAS fewer servers have a complete copy than --min-copies asks for"
+        }
+        Refusal::Full => {
+            "OOM the memory or the disk is full at a server that has the key; deletes go on"
+        }
+        Refusal::NoMemory => NO_MEMORY,
+        Refusal::TooLarge => {
+            "ERR in a cluster, the values of keys that are used together have at most 64 MiB"
+        }
+        Refusal::OldRequest => RESULT_GONE,
+    }
+}
+
+pub(crate) fn failure(refusal: Refusal) -> Failure {
+    refusal_text(refusal).into()
+}

@@ -1,0 +1,18 @@
+//! Keys on their way to a backup, and back from an import or a restore.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `copy_reads` | reads a key for a backup |
+//! | `small` | encodes a collection that needs no further read |
+//! | `piece_body` | the bytes of a piece of a key |
+//! | `pieces` | the commands that store such a piece |
+//!
+//! **Owns** the form in which keys are copied.
+//!
+//! **May call** `requests/` and `execution/` to run its reads, the crate `collections`, and
+//! `base/`.
+
+pub mod copy_reads;
+pub mod piece_body;
+pub mod pieces;
+mod small;

@@ -1,0 +1,61 @@
+//! Encodes a piece as the body of its frame in the file of a backup.
+//!
+//! Servers encode the keys that have one piece, so that the client only adds a checksum to each.
+//! A body is a sequence of MessagePack values:
+//!
+//! ```text
+//! the name of its part; database; key; expiry or 0; its number; whether it is its key's last; rows, as arrays of bytes
+//! ```
+
+use rmp::encode::{self, ByteBuf};
+
+use crate::copies::pieces::Part;
+
+/// What a body has before its rows.
+#[derive(Clone, Copy, Debug)]
+pub struct PieceHead<'k> {
+    /// The key's database.
+    pub database: u8,
+    /// The key, as its user knows it.
+    pub key: &'k [u8],
+    /// When the key expires, in Unix milliseconds.
+    pub end_ms: Option<u64>,
+    /// The piece's place among those of its key, from 1.
+    pub number: u64,
+    /// Whether the key has no further piece.
+    pub is_last: bool,
+}
+
+/// A buffer for one body at a time.
+#[derive(Debug, Default)]
+pub struct PieceBody(ByteBuf);
+
+impl PieceBody {
+    /// Begins a new body in the place of the last.
+    pub fn begin(&mut self, head: PieceHead<'_>, part: Part) {
+        let out = &mut self.0;
+        out.as_mut_vec().clear();
+        let Ok(()) = encode::write_bin(out, part.name().as_bytes());
+        let Ok(_) = encode::write_uint(out, head.database.into());
+        let Ok(()) = encode::write_bin(out, head.key);
+        let Ok(_) = encode::write_uint(out, head.end_ms.unwrap_or(0));
+        let Ok(_) = encode::write_uint(out, head.number);
+        let Ok(()) = encode::write_bool(out, head.is_last);
+    }
+
+    /// Adds a row.
+    pub fn add_row(&mut self, words: &[impl AsRef<[u8]>]) {
+        // A row with more words would pass the limit of a body, and is refused there.
+        let word_count = u32::try_from(words.len()).unwrap_or(u32::MAX);
+        let Ok(_) = encode::write_array_len(&mut self.0, word_count);
+        for word in words {
+            let Ok(()) = encode::write_bin(&mut self.0, word.as_ref());
+        }
+    }
+
+    /// Returns the body.
+    #[must_use]
+    pub fn bytes(&self) -> &[u8] {
+        self.0.as_slice()
+    }
+}

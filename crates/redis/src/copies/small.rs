@@ -1,0 +1,38 @@
+//! Lists the elements of a collection that lies wholly in its head. A backup sends those with the key,
+//! and needs no command for them.
+
+use collections::collection::Kind;
+use collections::scores;
+use collections::small::SmallCollection;
+
+use crate::call::CallContext;
+use crate::copies::piece_body::{PieceBody, PieceHead};
+use crate::copies::pieces::Part;
+
+/// Encodes the collection whose head is `value` as one piece. Returns `false` for a stream, and for
+/// a value with pages or expiring fields.
+pub fn encode_small_collection(
+    piece: PieceHead<'_>,
+    value: &[u8],
+    cx: CallContext,
+    body: &mut PieceBody,
+) -> bool {
+    let Some(collection) = SmallCollection::parse(value) else { return false };
+    let part = match collection.kind() {
+        Kind::List => Part::List,
+        Kind::Set => Part::Set,
+        Kind::Hash => Part::Hash,
+        Kind::SortedSet => Part::SortedSet,
+        Kind::Stream | Kind::String => return false,
+    };
+    body.begin(piece, part);
+    collection.each(|member, value| match collection.kind() {
+        Kind::Set => body.add_row(&[member]),
+        Kind::Hash => body.add_row(&[member, value]),
+        Kind::SortedSet => {
+            body.add_row(&[member, cx.digits().format(scores::decode(value)).as_ref()])
+        }
+        _ => body.add_row(&[value]),
+    });
+    true
+}

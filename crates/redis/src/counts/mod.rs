@@ -1,0 +1,17 @@
+//! The counters behind `INFO`, the status and the metrics. `connection/stats.rs` feeds them.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `hits` | the keys that reads find and miss, and the commands inside scripts and transactions |
+//! | `database_counts` | requests and errors by stored database |
+//! | `error_counts` | error replies by their first word |
+//! | `rate` | commands in a second |
+//!
+//! **Owns** the process's counts of hits.
+//!
+//! **May call** nothing in this crate.
+
+pub(crate) mod database_counts;
+pub(crate) mod error_counts;
+pub(crate) mod hits;
+pub(crate) mod rate;

@@ -1,0 +1,18 @@
+//! Where commands come in, from clients and from other servers. It is the only folder that knows
+//! all of them.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `receive` | checks a client's command, and answers it or makes a request of it |
+//! | `peer_requests` | answers what another server has sent to all |
+//! | `families` | puts the rows of all commands into one table |
+//!
+//! **Owns** the table of commands.
+//!
+//! **May call** `commands/` and `server_commands/` for their rows, `connection/` for the session,
+//! `blocking/` to wait, `execution/` for requests, `peers/` and `pubsub/` for other servers, and
+//! `base/`. It reaches the server through `host/`.
+
+mod families;
+mod peer_requests;
+pub(crate) mod receive;

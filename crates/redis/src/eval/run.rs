@@ -1,0 +1,94 @@
+//! `EVAL` and `FCALL`: reads their arguments, and runs the script on a keyspace.
+
+use resp::Writer;
+
+use super::calls::ScriptCalls;
+use super::shebang::Shebang;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag;
+use crate::call::{Call, CallContext};
+use crate::execution::keyspace::Keyspace;
+use crate::script::cache::{NO_SCRIPT, ScriptCache};
+use crate::script::owner::Owner;
+use crate::script::{Script, Stop, check_syntax};
+
+/// Runs a call's script and appends its reply. What a script did before an error stays, as in
+/// Redis, but not if it broke a limit.
+pub(crate) fn eval(
+    call: &Call<'_>,
+    keyspace: &mut Keyspace<'_>,
+    out: &mut Writer<'_>,
+) -> Outcome<()> {
+    let script = script_of(call)?;
+    let is_read_only = is_read_only(call)?;
+    let out = out.buffer();
+    let begin = out.len();
+    keyspace.set_savepoint();
+    let cx = &call.cx;
+    let ran =
+        script.run(&mut ScriptCalls { keyspace, cx, is_read_only, database: cx.database }, out);
+    keyspace.end_savepoint(ran.as_ref().is_err_and(|stop| stop.is_undone));
+    if let Err(Stop { text, .. }) = ran {
+        out.truncate(begin);
+        Writer::new(out, cx.protocol).error(text);
+    }
+    Ok(())
+}
+
+/// Returns a call's script with its keys and its other arguments.
+fn script_of<'a>(call: &'a Call<'a>) -> Outcome<Script<'a>> {
+    let function = call.command.is(Flag::Function).then(|| call.arg(1));
+    let count = match call.integer(2) {
+        Err(_) if function.is_some() => return Err("ERR Bad number of keys provided".into()),
+        count => count?,
+    };
+    if count < 0 {
+        return Err("ERR Number of keys can't be negative".into());
+    }
+    let count = usize::try_from(count).unwrap_or(usize::MAX);
+    let Some((keys, args)) = call.args_from(3).split_at_checked(count) else {
+        return Err("ERR Number of keys can't be greater than number of args".into());
+    };
+    Ok(Script {
+        source: call.source(),
+        sha: call.script.as_ref().map(|script| &*script.sha),
+        function,
+        keys,
+        args,
+        protocol: call.cx.protocol,
+        digits: call.cx.digits(),
+        redis_version: call.cx.redis_version(),
+    })
+}
+
+/// Returns whether a call's script may only read, by its command or by its first line.
+fn is_read_only(call: &Call<'_>) -> Outcome<bool> {
+    let is_read = call.command.is(Flag::ReadOnly);
+    if call.command.is(Flag::Function) {
+        return Ok(is_read);
+    }
+    let Some(shebang) = Shebang::of(call.source(), &call.cx)? else { return Ok(is_read) };
+    if is_read && !shebang.is_read_only {
+        return Err("ERR Can not execute a script with write flag using *_ro command.".into());
+    }
+    Ok(shebang.is_read_only)
+}
+
+/// Checks a source's first line, and that it can be compiled in the time of a script.
+pub(crate) fn check(source: &[u8], cx: &CallContext) -> Outcome<()> {
+    Shebang::of(source, cx)?;
+    check_syntax(source, Owner::of(cx.numbering))
+}
+
+impl ScriptCache {
+    /// Gives a call its script, if it runs one.
+    pub(crate) fn attach(&self, call: &mut Call<'_>) -> Outcome<()> {
+        let unknown = || Failure::from(NO_SCRIPT);
+        if call.command.is(Flag::Hashed) {
+            call.script = Some(self.get(call.arg(1)).ok_or_else(unknown)?);
+        } else if call.runs_script() {
+            call.script = Some(self.add_evaluated(call.arg(1)));
+        }
+        Ok(())
+    }
+}

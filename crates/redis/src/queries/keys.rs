@@ -1,0 +1,109 @@
+//! What `SCAN` and `KEYS` do alike inside a request and outside: read their arguments, and walk
+//! the keys of all servers.
+
+use std::ops::ControlFlow;
+
+use resp::{Writer, parse_integer};
+
+use crate::base::failure::{Failure, Outcome};
+use crate::call::Call;
+use crate::execution::request::Request;
+use crate::host::{CURSOR_END, KeyPage};
+use crate::queries::Inquiry;
+
+/// Keys that `SCAN` looks at if it is not told otherwise.
+const COUNT_DEFAULT: usize = 10;
+
+/// Keys that are fetched together. `FLUSHALL` deletes them with one sync.
+pub(crate) const PAGE_COUNT: usize = 20_000;
+
+/// Keys whose types are asked for together.
+const TYPED_COUNT_MAX: usize = 256;
+
+/// The arguments of `SCAN`.
+pub(crate) struct ScanOptions<'a> {
+    pub(crate) cursor: u64,
+    pub(crate) count: usize,
+    pub(crate) pattern: Option<&'a [u8]>,
+    pub(crate) kind: Option<&'a [u8]>,
+}
+
+impl<'a> ScanOptions<'a> {
+    pub(crate) fn parse(call: &'a Call<'_>) -> Outcome<Self> {
+        let cursor = parse_cursor(call.arg(1)).ok_or(Failure::from("ERR invalid cursor"))?;
+        let mut parsed = Self { cursor, count: COUNT_DEFAULT, pattern: None, kind: None };
+        let mut options = call.args_from(2).iter();
+        while let Some(option) = options.next() {
+            let value = options.next().ok_or(Failure::SYNTAX)?;
+            match option.to_ascii_lowercase().as_slice() {
+                b"count" => {
+                    let number = parse_integer(value).ok_or(Failure::NOT_AN_INTEGER)?;
+                    let number = usize::try_from(number).ok().filter(|number| *number > 0);
+                    parsed.count = number.ok_or(Failure::SYNTAX)?;
+                }
+                b"match" => parsed.pattern = Some(value),
+                b"type" => parsed.kind = Some(value),
+                _ => return Err(Failure::SYNTAX),
+            }
+        }
+        Ok(parsed)
+    }
+}
+
+/// Parses a cursor as C's `strtoul` does: no digits are 0, and a minus sign leads past the end.
+pub(crate) fn parse_cursor(text: &[u8]) -> Option<u64> {
+    match text {
+        [] => Some(0),
+        [b'-', digits @ ..] if digits.iter().all(u8::is_ascii_digit) => Some(CURSOR_END),
+        text => std::str::from_utf8(text).ok()?.parse().ok(),
+    }
+}
+
+/// Gives all keys of a database from a cursor on to `take`, page by page, with the number of keys on the page that
+/// the user may not read.
+pub(crate) fn walk(
+    cx: &mut Inquiry<'_>,
+    (database, mut cursor, count): (u8, u64, usize),
+    mut take: impl FnMut(KeyPage, usize) -> ControlFlow<()>,
+) -> Outcome<()> {
+    cx.check_database(database)?;
+    while cursor < CURSOR_END {
+        let mut page = cx.servers.keys_from(database, cursor, count)?;
+        cursor = if page.next == 0 { CURSOR_END } else { page.next };
+        let all_count = page.keys.len();
+        page.keys.retain(|key| cx.may_read(key));
+        let hidden_count = all_count - page.keys.len();
+        if take(page, hidden_count).is_break() {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Keeps the keys that have a type. One whose value cannot be read stays: it must not hide the others.
+pub(crate) fn keep_type(
+    keys: &mut Vec<Vec<u8>>,
+    kind: &[u8],
+    call: &Call<'_>,
+    mut execute: impl FnMut(Vec<Request<'_>>) -> Vec<Vec<u8>>,
+) -> Outcome<()> {
+    let command = call.cx.table.find(b"type").ok_or(Failure::SYNTAX)?;
+    // A request takes several times the memory of its key.
+    let ask = |keys: &[Vec<u8>]| {
+        execute(keys.iter().map(|key| Request::of(Call::of(command, [&**key], call.cx))).collect())
+    };
+    let replies: Vec<_> = keys.chunks(TYPED_COUNT_MAX).flat_map(ask).collect();
+    let mut replies = replies.into_iter();
+    keys.retain(|_| replies.next().is_some_and(|reply| !is_other_type(&reply, kind)));
+    Ok(())
+}
+
+/// Returns whether a reply to `TYPE` names another type than `kind`.
+pub(crate) fn is_other_type(reply: &[u8], kind: &[u8]) -> bool {
+    reply.strip_prefix(b"+").is_some_and(|name| !name.trim_ascii_end().eq_ignore_ascii_case(kind))
+}
+
+pub(crate) fn write_keys(keys: &[impl AsRef<[u8]>], out: &mut Writer<'_>) {
+    out.array(keys.len());
+    keys.iter().for_each(|key| out.bulk(key));
+}

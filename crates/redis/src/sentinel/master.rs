@@ -1,0 +1,197 @@
+//! Decides which server Sentinel clients use. It has no I/O.
+//!
+//! The *master* is the server that has been ready for the longest, among those that answer (R72).
+//! Each server states that time itself, so all who hear the same servers name the same one. A server
+//! that starts or recovers is the youngest, and takes no clients from the master.
+
+use std::time::{Duration, Instant};
+
+use super::address::{HostPort, SentinelAddresses};
+use super::application_master::Homes;
+
+/// What a server says about itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Candidate {
+    /// The `run_id` of its `INFO`.
+    pub(crate) run_id: u128,
+    pub(crate) addresses: SentinelAddresses,
+    /// In milliseconds since 1970-01-01 UTC; `None` if it is not ready.
+    pub(crate) ready_since_ms: Option<u64>,
+    /// Whether it takes more clients.
+    pub(crate) has_room: bool,
+    pub(crate) homes: Homes,
+}
+
+impl Candidate {
+    /// Returns `<run id> <IP address> <ready since, or -> <server> <sentinel> <room, or full>`, and
+    /// then its [`Homes`]. Older servers write and read only the first three words, or six.
+    pub(crate) fn to_text(&self) -> String {
+        let SentinelAddresses { ip_address, server, sentinel } = &self.addresses;
+        let since = self.ready_since_ms.map_or("-".to_owned(), |ms| ms.to_string());
+        let room = if self.has_room { "room" } else { "full" };
+        let homes = self.homes.to_text();
+        format!("{} {ip_address} {since} {server} {sentinel} {room} {homes}", self.run_id)
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let mut words = text.split(' ');
+        let run_id = words.next()?.parse().ok()?;
+        let ip_address = words.next()?.parse().ok()?;
+        let ready_since_ms = words.next()?.parse().ok();
+        let mut next_address = || words.next().and_then(HostPort::parse);
+        let addresses = match (next_address(), next_address()) {
+            (Some(server), Some(sentinel)) => SentinelAddresses { ip_address, server, sentinel },
+            _ => ip_address.into(),
+        };
+        let has_room = words.next() != Some("full");
+        Some(Self { run_id, addresses, ready_since_ms, has_room, homes: Homes::parse(words) })
+    }
+}
+
+/// Returns the master, if any server is ready.
+pub(crate) fn choose<'c>(candidates: impl Iterator<Item = &'c Candidate>) -> Option<&'c Candidate> {
+    let ready = candidates.filter(|it| it.ready_since_ms.is_some());
+    ready.min_by_key(|it| (it.ready_since_ms, it.run_id))
+}
+
+/// Returns the server for one more client: the master, or while that is full the next with room.
+pub(crate) fn choose_with_room(candidates: &[Candidate]) -> Option<&Candidate> {
+    choose(candidates.iter().filter(|it| it.has_room)).or_else(|| choose(candidates.iter()))
+}
+
+/// Since when this server is ready.
+///
+/// When another server fails, this one lacks its leases until the failover. So it stays ready for
+/// `lapse_max` after the last check that has passed. One that hangs makes no checks.
+#[derive(Debug)]
+pub(crate) struct Readiness {
+    lapse_max: Duration,
+    state: State,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Starting,
+    Ready { since_ms: u64, checked_at: Instant },
+    Stopping,
+}
+
+impl Readiness {
+    pub(crate) fn new(lapse_max: Duration) -> Self {
+        Self { lapse_max, state: State::Starting }
+    }
+
+    /// Notes a check that has passed. `now_ms` is the time of day.
+    pub(crate) fn note_ready(&mut self, now: Instant, now_ms: u64) {
+        if self.state != State::Stopping {
+            let since_ms = self.since_ms(now).unwrap_or(now_ms);
+            self.state = State::Ready { since_ms, checked_at: now };
+        }
+    }
+
+    pub(crate) fn note_stop(&mut self) {
+        self.state = State::Stopping;
+    }
+
+    pub(crate) fn since_ms(&self, now: Instant) -> Option<u64> {
+        let State::Ready { since_ms, checked_at } = self.state else { return None };
+        (now.saturating_duration_since(checked_at) <= self.lapse_max).then_some(since_ms)
+    }
+}
+
+/// The master that this server has named last, and when the look-up began that has found it.
+#[derive(Debug, Default)]
+pub(crate) struct Named(Option<(HostPort, Instant)>);
+
+impl Named {
+    /// Takes the result of a look-up, and returns the old master if that is a change. Look-ups
+    /// overlap, so one that began before the last is ignored.
+    pub(crate) fn update(&mut self, master: &HostPort, begun_at: Instant) -> Option<HostPort> {
+        if self.0.as_ref().is_some_and(|(_, last_at)| begun_at < *last_at) {
+            return None;
+        }
+        let (old, _) = self.0.replace((master.clone(), begun_at))?;
+        (old != *master).then_some(old)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use super::*;
+
+    const LAPSE_MAX_MS: u64 = 3000;
+
+    fn address(server: u8) -> SocketAddr {
+        (std::net::Ipv6Addr::LOCALHOST, u16::from(server)).into()
+    }
+
+    #[test]
+    fn the_master_changes_only_when_it_stops_or_fails_r72() {
+        let start = Instant::now();
+        let mut servers = [0; 3].map(|_| Readiness::new(Duration::from_millis(LAPSE_MAX_MS)));
+        // Each server passes its check (`r`), fails it (`-`), or begins to stop (`s`).
+        for (now_ms, checks, master) in [
+            (0, "---", None),
+            (1, "-rr", Some(1)),
+            (2, "rrr", Some(1)),
+            (2 + LAPSE_MAX_MS, "r-r", Some(1)),
+            (3 + LAPSE_MAX_MS, "r-r", Some(2)),
+            (4 + LAPSE_MAX_MS, "rrr", Some(2)),
+            (5 + LAPSE_MAX_MS, "rrs", Some(0)),
+            (6 + LAPSE_MAX_MS, "srr", Some(1)),
+            (7 + 2 * LAPSE_MAX_MS, "r-r", None),
+        ] {
+            let now = start + Duration::from_millis(now_ms);
+            let mut heard = Vec::new();
+            for ((server, check), id) in servers.iter_mut().zip(checks.chars()).zip(0_u8..) {
+                match check {
+                    'r' => server.note_ready(now, now_ms),
+                    's' => server.note_stop(),
+                    _ => {}
+                }
+                let ready_since_ms = server.since_ms(now);
+                let own = Candidate {
+                    run_id: id.into(),
+                    addresses: address(id).into(),
+                    ready_since_ms,
+                    has_room: id > 0,
+                    homes: Homes::default(),
+                };
+                heard.push(Candidate::parse(&own.to_text()).unwrap());
+            }
+            let chosen = choose(heard.iter());
+            assert_eq!(
+                chosen.map(|it| it.addresses.ip_address),
+                master.map(address),
+                "at {now_ms}"
+            );
+            assert_eq!(choose(heard.iter().rev()), chosen);
+        }
+    }
+
+    #[test]
+    fn a_new_client_gets_the_oldest_server_with_room_r72() {
+        let old = Candidate::parse("1 [::1]:1 20").unwrap();
+        assert_eq!((&old.addresses, old.has_room), (&address(1).into(), true));
+        for (rooms, chosen) in [(["room"; 2], 1), (["full", "room"], 2), (["full"; 2], 1)] {
+            let texts = [0, 1].map(|it| format!("{} [::1]:1 {it} a:1 b:2 {}", it + 1, rooms[it]));
+            let all = texts.map(|text| Candidate::parse(&text).unwrap());
+            assert_eq!(choose_with_room(&all).map(|it| it.run_id), Some(chosen));
+        }
+    }
+
+    #[test]
+    fn a_change_is_announced_once_and_a_slow_look_up_does_not_take_it_back() {
+        let start = Instant::now();
+        let mut named = Named::default();
+        for (begun_s, master, old) in [(0, 1, None), (2, 2, Some(1)), (1, 1, None), (3, 2, None)] {
+            let begun_at = start + Duration::from_secs(begun_s);
+            assert_eq!(
+                named.update(&address(master).into(), begun_at),
+                old.map(|old| address(old).into())
+            );
+        }
+    }
+}

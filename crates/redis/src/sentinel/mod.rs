@@ -1,0 +1,17 @@
+//! Decides what Sentinel clients are told, without I/O. `peers/sentinel.rs` asks the servers.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `master` | decides which server Sentinel clients use |
+//! | `application_master` | decides the same for an application's name |
+//! | `address` | the addresses that clients are told |
+//! | `channels` | the channels to which they subscribe |
+//!
+//! **Owns** the choice of a master.
+//!
+//! **May call** nothing in this crate.
+
+pub(crate) mod address;
+pub(crate) mod application_master;
+pub(crate) mod channels;
+pub(crate) mod master;

@@ -1,0 +1,237 @@
+//! `APP`, which only Ringcask has: adds, changes and lists applications (R116, R126).
+//!
+//! `kvclient app` sends these commands. Options and descriptions are JSON. No password travels, and
+//! no reply has a digest. Each command may be repeated.
+
+use applications::changes::{self, Age, Facts};
+use applications::{Description, Error, Grant, Options, Stage, check_name};
+use eviction::Settings;
+use resp::{Arg, Writer};
+
+use super::confirmation::{Needed, await_servers};
+use super::remove::remove;
+use super::reports;
+use crate::base::digits::count;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::flag::Flag::{Admin, NoScript};
+use crate::base::flag::{Flag, Group, Origin};
+use crate::call::Call;
+use crate::command::Run::Session;
+use crate::command::{Command, command};
+use crate::connection::session::Context;
+use crate::events::letters;
+use crate::peers::requests::PASSWORD_COUNTS;
+use crate::{cache, functions};
+
+pub(crate) const ORIGIN: Origin = Group::Server.since("7.4.0");
+
+/// The flags of every subcommand.
+pub(crate) const MANAGES: &[Flag] = &[Flag::ManagesApplications, Flag::Secret, Flag::NoMulti];
+
+#[rustfmt::skip]
+pub(crate) static COMMANDS: &[Command] = &[
+    command("app|addpassword", 4, &[Admin, NoScript], (0, 0, 0), Session(add_password), ORIGIN, "Gives an application a further password, by its digest").with_all(MANAGES),
+    command("app|addresses", 2, &[Admin, NoScript], (0, 0, 0), Session(super::addresses::addresses), ORIGIN, "Returns where Redis clients and Sentinel clients reach the servers").with_all(MANAGES),
+    command("app|connections", 3, &[Admin, NoScript], (0, 0, 0), Session(connections), ORIGIN, "Counts the connections of each password of an application").with_all(MANAGES),
+    command("app|dropnew", 3, &[Admin, NoScript], (0, 0, 0), Session(|call, cx, out| drop_password(call, cx, out, Age::New)), ORIGIN, "Ends the newer of an application's two passwords").with_all(MANAGES),
+    command("app|dropold", 3, &[Admin, NoScript], (0, 0, 0), Session(|call, cx, out| drop_password(call, cx, out, Age::Old)), ORIGIN, "Ends the older of an application's two passwords").with_all(MANAGES),
+    command("app|largest", 3, &[Admin, NoScript], (0, 0, 0), Session(reports::largest), ORIGIN, "Lists the largest collections of an application").with_all(MANAGES),
+    command("app|list", 2, &[Admin, NoScript], (0, 0, 0), Session(list), ORIGIN, "Describes all applications").with_all(MANAGES),
+    command("app|remove", 3, &[Admin, NoScript], (0, 0, 0), Session(remove), ORIGIN, "Removes an application with its keys").with_all(MANAGES),
+    command("app|reserve", 4, &[Admin, NoScript], (0, 0, 0), Session(reserve), ORIGIN, "Reserves the name and the databases of an application").with_all(MANAGES),
+    command("app|set", 4, &[Admin, NoScript], (0, 0, 0), Session(set), ORIGIN, "Changes an application").with_all(MANAGES),
+    command("app|setpasswords", -4, &[Admin, NoScript], (0, 0, 0), Session(set_passwords), ORIGIN, "Replaces the passwords of an application, by their digests").with_all(MANAGES),
+    command("app|slowlog", 3, &[Admin, NoScript], (0, 0, 0), Session(reports::slow_log), ORIGIN, "Lists the slow commands of an application at all servers").with_all(MANAGES),
+    command("app|stats", 2, &[Admin, NoScript], (0, 0, 0), Session(reports::stats), ORIGIN, "Returns the data, connections and requests of all applications").with_all(MANAGES),
+    command("app|use", 3, &[Admin, NoScript], (0, 0, 0), Session(use_application), ORIGIN, "Makes the connection one of an application").with_all(MANAGES),
+];
+
+/// Returns the reply to a change that was refused.
+pub(super) fn refused(error: Error) -> Failure {
+    format!("ERR {error}").into()
+}
+
+/// Returns the name of an application in argument 1.
+pub(crate) fn name_in<'c>(call: &'c Call<'_>) -> Outcome<&'c str> {
+    let name = str::from_utf8(call.arg(1)).map_err(|_not_utf8| refused(Error::InvalidName))?;
+    check_name(name).map_err(refused)?;
+    Ok(name)
+}
+
+/// Returns the options in argument 2.
+fn options_in(call: &Call<'_>) -> Outcome<Options> {
+    let unreadable = |why| format!("ERR the options cannot be read: {:.200}", format!("{why}"));
+    let mut options: Options = serde_json::from_slice(call.arg(2)).map_err(unreadable)?;
+    if let Some(given) = &mut options.event_letters {
+        let parsed = letters::parse(given.as_bytes()).map_err(|why| format!("ERR {why}"))?;
+        *given = String::from_utf8_lossy(&parsed).into_owned();
+    }
+    Ok(options)
+}
+
+/// Changes the stored settings, and returns the new ones.
+pub(super) fn change(
+    cx: &mut Context<'_>,
+    mut change: impl FnMut(&mut Settings, &mut Facts<'_>) -> Result<(), Error>,
+) -> Outcome<Settings> {
+    cache::settings::try_change(cx, |settings, servers| {
+        let plain_letters = letters::all().filter(|it| servers.caches().has_event_letter(*it));
+        let event_letters: String = plain_letters.map(char::from).collect();
+
+        // A database that cannot be counted may have keys. Its error then is the true cause.
+        let mut uncounted = None;
+        let is_empty = &mut |database| {
+            uncounted.is_none()
+                && servers.key_count(database).inspect_err(|it| uncounted = Some(it.clone()))
+                    == Ok(0)
+        };
+        let pinned = servers.pinned();
+        let facts = &mut Facts {
+            new_id: changes::next_id(settings),
+            pinned,
+            event_letters: &event_letters,
+            is_empty,
+        };
+        let changed = change(settings, facts);
+        uncounted.map_or(changed.map_err(refused), Err)
+    })
+}
+
+pub(super) fn log_change(name: &str, what: &str, cx: &Context<'_>) {
+    log::info!("the application {name} {what}, by user {}", cx.session.registration.info.user);
+}
+
+fn describe(name: &str, settings: &Settings) -> Outcome<Description> {
+    let entry =
+        settings.applications.get(name).ok_or_else(|| refused(Error::Unknown(name.to_owned())))?;
+    Ok(Description::of(name, entry, settings))
+}
+
+/// Writes the JSON of descriptions. Their numbers and names can always be written.
+fn write_json(json: serde_json::Result<Vec<u8>>, out: &mut Writer<'_>) {
+    out.bulk(json.unwrap_or_default());
+}
+
+/// `APP LIST`.
+fn list(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let settings = cache::settings::read(cx.connection, call.cx)?;
+    write_json(serde_json::to_vec(&Description::all(&settings)), out);
+    Ok(())
+}
+
+/// `APP RESERVE name options`.
+fn reserve(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let name = name_in(call)?;
+    let options = options_in(call)?;
+    if cx.session.shared.appearance.sentinel_names.iter().any(|taken| taken == name) {
+        return Err(refused(Error::ReservedName(name.to_owned(), "a master for Sentinel clients")));
+    }
+    let settings = change(cx, |settings, facts| changes::reserve(settings, name, &options, facts))?;
+    let description = describe(name, &settings)?;
+    if description.stage == Stage::Adding && options.adopted.is_some() {
+        functions::copy_shared(name, cx)?;
+    }
+    write_json(serde_json::to_vec(&description), out);
+    Ok(())
+}
+
+/// `APP SET name options`.
+fn set(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let name = name_in(call)?;
+    let options = options_in(call)?;
+    let mut settings = change(cx, |settings, facts| changes::set(settings, name, &options, facts))?;
+    let Description { databases, reserved, rule, .. } = describe(name, &settings)?;
+    let policy = rule.policy.name();
+    log_change(
+        name,
+        &format!("has maxmemory {}, {policy} and the databases {databases:?}", rule.len_max),
+        cx,
+    );
+    await_servers(settings.revision, Needed::All, cx)?;
+
+    // No connection can write into the databases that were given up any more.
+    if options.database_count.is_some() && !reserved.is_empty() {
+        settings = change(cx, |it, facts| changes::release_reserved(it, name, &reserved, facts))?;
+    }
+    write_json(serde_json::to_vec(&describe(name, &settings)?), out);
+    Ok(())
+}
+
+/// Changes an application's passwords, and replies when all servers go by that.
+fn change_passwords(
+    call: &Call<'_>,
+    cx: &mut Context<'_>,
+    out: &mut Writer<'_>,
+    change_entry: impl Fn(&mut Settings, &str) -> Result<(), Error>,
+) -> Outcome<()> {
+    let name = name_in(call)?;
+    let settings = change(cx, |settings, _| change_entry(settings, name))?;
+    let password_count = describe(name, &settings)?.password_count;
+    log_change(name, &format!("has {password_count} of 2 passwords"), cx);
+    await_servers(settings.revision, Needed::All, cx)?;
+    out.simple("OK");
+    Ok(())
+}
+
+/// `APP ADDPASSWORD name digest`.
+fn add_password(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let digest = String::from_utf8_lossy(call.arg(2));
+    change_passwords(call, cx, out, |settings, name| changes::add_password(settings, name, &digest))
+}
+
+/// `APP SETPASSWORDS name digest [digest]`.
+fn set_passwords(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let digests = call.args_from(2).iter().map(|it| String::from_utf8_lossy(it).into_owned());
+    let digests: Vec<_> = digests.collect();
+    change_passwords(call, cx, out, |settings, name| {
+        changes::set_passwords(settings, name, &digests)
+    })
+}
+
+/// `APP DROPOLD name` and `APP DROPNEW name`.
+fn drop_password(
+    call: &Call<'_>,
+    cx: &mut Context<'_>,
+    out: &mut Writer<'_>,
+    age: Age,
+) -> Outcome<()> {
+    change_passwords(call, cx, out, |settings, name| changes::drop_password(settings, name, age))
+}
+
+/// `APP CONNECTIONS name`: a count for each password, the oldest first.
+fn connections(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let mut settings = cache::settings::read(cx.connection, call.cx)?;
+    let entry = changes::entry_mut(&mut settings, name_in(call)?).map_err(refused)?;
+    let digests: Vec<Arg<'_>> = entry.passwords.iter().map(|it| it.as_bytes().into()).collect();
+    let own = cx.session.shared.applications.password_counts(&digests).into_iter().map(count);
+    let counts = cx.servers().exchange().add_peers(own.collect(), PASSWORD_COUNTS, &digests);
+    out.array(counts.len());
+    counts.into_iter().for_each(|count| out.integer(count));
+    Ok(())
+}
+
+/// `APP USE name`. It goes by the stored settings, which this server may be about to read.
+fn use_application(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
+    let name = name_in(call)?;
+    let mut settings = cache::settings::read(cx.connection, call.cx)?;
+    let id = changes::entry_mut(&mut settings, name).map_err(refused)?.id;
+    let stats = &cx.session.shared.cache;
+    cx.connection.wait(&mut || stats.await_read(settings.revision));
+    let entered = cx.session.enter_application(Grant { name: name.to_owned(), id, digest: None });
+    entered.or(Err("ERR the application is changing; log in and try again"))?;
+    out.simple("OK");
+    Ok(())
+}
+
+/// Stores the `notify-keyspace-events` of the connection's application, and waits until the servers
+/// announce these events.
+pub(crate) fn set_event_letters(letters: &[u8], cx: &mut Context<'_>) -> Outcome<()> {
+    let Some(application) = cx.session.application().cloned() else { return Ok(()) };
+    let letters = String::from_utf8_lossy(letters).into_owned();
+    let settings = change(cx, |settings, _| {
+        changes::entry_mut(settings, &application.name)?.event_letters.clone_from(&letters);
+        Ok(())
+    })?;
+    // Programs set their letters when they start, which must work while a server is down.
+    await_servers(settings.revision, Needed::Serving, cx)
+}

@@ -1,0 +1,18 @@
+//! `APP`: adds, changes, removes and describes applications (R116 to R127).
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `commands` | the rows, and the changes of the stored settings |
+//! | `remove`, `addresses`, `reports` | the longer subcommands |
+//! | `confirmation` | waits until all servers go by a change |
+//!
+//! **Owns** the arguments and replies of `APP`.
+//!
+//! **May call** `applications/`, `cache/` to change the stored settings, `functions/`, and `peers/`
+//! to count.
+
+mod addresses;
+pub(crate) mod commands;
+pub(super) mod confirmation;
+mod remove;
+mod reports;

@@ -1,0 +1,333 @@
+//! Lives through seeds, tells of each that fails, and sums up.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::{Duration, Instant};
+
+use cluster::{
+    APPLICATION_MUTANTS, CACHE_MUTANTS, COLLECTION_MUTANTS, EXPIRY_MUTANTS, FEED_MUTANTS,
+    FORM_MUTANTS, GROUP_COMMIT_MUTANTS, GROUP_MUTANTS, HISTORY_MUTANTS, LINEAGE_MUTANTS, MUTANTS,
+    Planted, RELAXED_MUTANTS, REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
+};
+use indicatif::{ProgressBar, ProgressStyle};
+
+use crate::args::{Args, Storage};
+use crate::plan::{Plan, Under};
+use crate::report::Report;
+use crate::{Outcome, pool, run, say};
+
+/// Lines of a failing run's story that are shown; `--trace` shows all.
+const TOLD_COUNT_MAX: usize = 40;
+
+/// Runs what the arguments ask for.
+pub fn run(args: &Args) -> Outcome {
+    let mutant = args.mutant.as_deref().map(known_mutant).transpose()?;
+    let seeds = seeds(args)?;
+    let thread_count = args.thread_count().min(seeds.len());
+    let bar = bar(seeds.len() as u64);
+    let begun_at = now();
+    let mut sum = Sum::default();
+    let mut failure_left = args.failures;
+    let live = |seed: &u64| timed(|| live(*seed, args, mutant));
+    pool::each(&seeds, thread_count, live, |seed, (report, real)| {
+        bar.inc(1);
+        sum.add(&report, real);
+        bar.suspend(|| tell(*seed, &report, args));
+        if let Some(path) = &args.operations {
+            sum.error =
+                fs::write(path, &report.history).err().map(|e| format!("{}: {e}", path.display()));
+        }
+        failure_left -= u64::from(report.violation.is_some());
+        failure_left > 0
+    });
+    bar.finish_and_clear();
+    sum.tell(begun_at.elapsed());
+    match sum.error {
+        Some(error) => Err(error),
+        None => Ok(sum.violations == 0),
+    }
+}
+
+/// Returns the present moment: how long runs really take is a figure of the simulator.
+pub fn now() -> Instant {
+    Instant::now()
+}
+
+/// Does something, and returns how long it took.
+pub fn timed<T>(work: impl FnOnce() -> T) -> (T, Duration) {
+    let begun_at = now();
+    let done = work();
+    (done, begun_at.elapsed())
+}
+
+/// Returns the plan of a seed, as it is asked for.
+pub fn plan(seed: u64, args: &Args) -> Plan {
+    let plan = plan_of_mode(seed, args);
+    let plan = if args.has_relaxed && !plan.has_relaxed { plan.relaxed() } else { plan };
+    let plan =
+        if args.has_recorder && plan.recorder.is_none() { plan.with_recorder() } else { plan };
+    // No comparison may raise a false alarm. The tests of planted defects have none.
+    let compares = args.mutant.is_none() && args.command.is_none() && seed % 7 == 6;
+    Plan { has_comparisons: plan.has_comparisons || compares, ..plan }
+}
+
+fn plan_of_mode(seed: u64, args: &Args) -> Plan {
+    if args.is_standalone {
+        let plan = Plan::standalone(seed);
+        return Plan {
+            has_lists: plan.has_lists || args.has_lists,
+            has_crowds: args.has_crowds,
+            ..plan
+        };
+    }
+    if args.has_rot {
+        return Plan::with_rot(seed);
+    }
+    if args.has_images {
+        return Plan::with_images(seed);
+    }
+    if args.has_forms {
+        return Plan::with_pinned(seed);
+    }
+    if args.has_applications {
+        return Plan::with_applications(seed);
+    }
+    if args.has_clearings {
+        return Plan::with_clearings(seed);
+    }
+    let storage = match args.storage {
+        Storage::Model => Under::Model,
+        Storage::Bitcask => Under::Engine,
+    };
+    // Other defects are planted without transactions, zones and restarts, so that their seeds
+    // outlast changes of those.
+    let is_planting = args.mutant.is_some() || args.command.is_some();
+    let plan = match (args.is_elastic, args.has_group) {
+        (true, _) => Plan::elastic(seed),
+        (_, true) => Plan::with_group(seed),
+        _ if args.has_caches => return Plan { storage, ..Plan::with_caches(seed) },
+        _ if args.has_events => return Plan { storage, ..Plan::with_events(seed) },
+        _ if args.has_close_deadlines => {
+            return Plan { storage, ..Plan::with_close_deadlines(seed) };
+        }
+        _ if args.has_restarts => Plan::restarted(seed),
+        _ if args.has_transactions || args.has_lists => Plan::new(seed),
+        _ if args.has_crowds => return Plan { storage, ..Plan::with_crowds(seed) },
+        _ if args.has_recorder && storage == Under::Model && !args.has_pairs => {
+            return Plan::with_history(seed);
+        }
+        _ if args.has_relaxed && !args.has_pairs && storage == Under::Model => {
+            return Plan::with_relaxed(seed);
+        }
+        _ if seed % 20 == 10 && !is_planting => Plan::restarted(seed),
+        _ => Plan::any(seed),
+    };
+    let plan = if seed % 4 == 3 && !is_planting { plan.with_restarts() } else { plan };
+    let has_transactions =
+        args.has_transactions || args.has_lists || plan.has_transactions && !is_planting;
+    let needs_zones = args.mutant.as_ref().is_some_and(|name| name.contains("zone"));
+    let zones = if is_planting && !needs_zones { None } else { plan.zones };
+    let plan =
+        Plan { has_transactions, zones, has_lists: args.has_lists || plan.has_lists, ..plan };
+    let plan = Plan { has_crowds: args.has_crowds, ..plan };
+    Plan { storage, has_pairs: args.has_pairs && !plan.strain.is_load_alone, ..plan }
+}
+
+/// Returns the name as the crate knows it.
+fn known_mutant(name: &str) -> Result<&'static str, String> {
+    let known = [
+        MUTANTS,
+        GROUP_MUTANTS,
+        TRANSACTION_MUTANTS,
+        COLLECTION_MUTANTS,
+        STANDALONE_MUTANTS,
+        GROUP_COMMIT_MUTANTS,
+        FEED_MUTANTS,
+        CACHE_MUTANTS,
+        REPAIR_MUTANTS,
+        LINEAGE_MUTANTS,
+        FORM_MUTANTS,
+        APPLICATION_MUTANTS,
+        EXPIRY_MUTANTS,
+        HISTORY_MUTANTS,
+        RELAXED_MUTANTS,
+    ];
+    let known = known.into_iter().flatten().map(|(known, _)| *known);
+    known.clone().find(|known| *known == name).ok_or_else(|| {
+        let names: Vec<_> = known.collect();
+        format!("no mutant {name:?}; there are:\n  {}", names.join("\n  "))
+    })
+}
+
+fn seeds(args: &Args) -> Result<Vec<u64>, String> {
+    let mut seeds: Vec<u64> = match (args.seed, args.fresh) {
+        (Some(seed), _) => vec![seed],
+        (None, Some(count)) => {
+            let draw = std::env::var("RINGCASK_DRAW").ok().and_then(|text| text.parse().ok());
+            // Far from the small numbers that everybody tries.
+            let first = draw
+                .map_or_else(fastrand::Rng::new, fastrand::Rng::with_seed)
+                .u64(1 << 32..1 << 62);
+            (first..first + count).collect()
+        }
+        (None, None) => (args.seeds.0..args.seeds.1).collect(),
+    };
+    if let Some(path) = &args.file {
+        let text = fs::read_to_string(path).map_err(|e| format!("{}: {e}", path.display()))?;
+        let words = text.lines().filter_map(|line| line.split('#').next()).map(str::trim);
+        for word in words.filter(|word| !word.is_empty()) {
+            seeds.push(word.parse().map_err(|e| format!("{}: {word:?}: {e}", path.display()))?);
+        }
+    }
+    Ok(seeds)
+}
+
+fn live(seed: u64, args: &Args, mutant: Option<&'static str>) -> Report {
+    let _planted = mutant.map(Planted::new);
+    let is_traced = args.is_traced || args.operations.is_some();
+    run::run_told(&Plan { is_traced, ..plan(seed, args) })
+}
+
+/// Returns a bar that shows itself on a terminal only.
+pub fn bar(count: u64) -> ProgressBar {
+    let style = "{elapsed_precise} {wide_bar} {pos}/{len} {per_sec} {msg}";
+    let bar = ProgressBar::new(count);
+    match ProgressStyle::with_template(style) {
+        Ok(style) => bar.with_style(style),
+        Err(_) => bar,
+    }
+}
+
+/// Tells a run that failed, or that shall be told.
+fn tell(seed: u64, report: &Report, args: &Args) {
+    let skipped = match (&report.violation, args.is_traced) {
+        (None, false) => return,
+        (_, true) => 0,
+        (Some(_), false) => report.trace.len().saturating_sub(TOLD_COUNT_MAX),
+    };
+    if skipped > 0 {
+        say(&format!("… {skipped} lines before this"));
+    }
+    report.trace.iter().skip(skipped).for_each(|line| say(line));
+    report.faults.iter().for_each(|fault| say(&format!("  fault: {fault}")));
+    let Some(violation) = &report.violation else { return };
+    let mutant = args.mutant.as_ref().map(|name| format!(" --mutant {name:?}")).unwrap_or_default();
+    let storage = match args.storage {
+        Storage::Model => String::new(),
+        Storage::Bitcask => format!(" --storage {}", args.storage.word()),
+    };
+    say(&format!("seed {seed} FAILED: {violation}"));
+    let pairs = if args.has_pairs { " --pairs" } else { "" };
+    let clearings = if args.has_clearings { " --clearings" } else { "" };
+    let pinned = if args.has_forms { " --pinned" } else { "" };
+    let applications = if args.has_applications { " --applications" } else { "" };
+    let transactions = if args.has_transactions { " --transactions" } else { "" };
+    let lists = if args.has_lists { " --lists" } else { "" };
+    let crowds = if args.has_crowds { " --crowds" } else { "" };
+    let caches = if args.has_caches { " --caches" } else { "" };
+    let events = if args.has_events { " --events" } else { "" };
+    let deadlines = if args.has_close_deadlines { " --deadlines" } else { "" };
+    let rot = if args.has_rot { " --rot" } else { "" };
+    let images = if args.has_images { " --images" } else { "" };
+    let history = if args.has_recorder { " --history" } else { "" };
+    let restarts = if args.has_restarts { " --restarts" } else { "" };
+    let relaxed = if args.has_relaxed { " --relaxed" } else { "" };
+    let ecs = if args.has_group { " --ecs" } else { "" };
+    let standalone = if args.is_standalone { " --standalone" } else { "" };
+    let elastic = if args.is_elastic { " --elastic" } else { "" };
+    say(&format!(
+        "again: cargo run --release -p sim --example simulate -- --seed {seed}{mutant}{storage}{pairs}{transactions}{lists}{crowds}{events}{caches}{deadlines}{rot}{images}{history}{restarts}{ecs}{elastic}{clearings}{pinned}{applications}{relaxed}{standalone} --trace\n"
+    ));
+}
+
+/// What all runs came to.
+#[derive(Default)]
+struct Sum {
+    runs: u64,
+    violations: u64,
+    all: Report,
+    /// Real and virtual time of the runs that passed; one that failed is lived through twice.
+    real: Duration,
+    lived: u64,
+    /// Violations by their words without their numbers, each with the seeds.
+    kinds: BTreeMap<String, Vec<u64>>,
+    error: Option<String>,
+}
+
+impl Sum {
+    fn add(&mut self, report: &Report, real: Duration) {
+        self.runs += 1;
+        self.all.add(report);
+        if report.violation.is_none() {
+            self.real += real;
+            self.lived += report.lived;
+        }
+        if let Some(violation) = &report.violation {
+            self.violations += 1;
+            self.kinds.entry(kind_of(&violation.what)).or_default().push(report.seed);
+        }
+    }
+
+    fn tell(&self, elapsed: Duration) {
+        let all = &self.all;
+        let lived = all.lived as f64 / 1e9;
+        let share = |part: u64, whole: u64| 100.0 * part as f64 / whole.max(1) as f64;
+        let runs = self.runs.max(1) as f64;
+        let (begun, done) = all.during;
+        let lines = [
+            ("seeds", format!("{} in {:.1} s", self.runs, elapsed.as_secs_f64())),
+            ("virtual time", format!("{lived:.0} s")),
+            (
+                "a core's real time",
+                format!("1 / {:.0}", self.lived as f64 / 1e9 / self.real.as_secs_f64()),
+            ),
+            ("operations begun during faults", begun.to_string()),
+            ("… completed during faults", format!("{:.2} %", share(done, begun))),
+            ("… outcome unknown", format!("{:.2} %", share(all.info, begun))),
+            ("commands of pipelines", all.routed.to_string()),
+            ("transactions", all.transactions.to_string()),
+            ("events heard", all.events.to_string()),
+            ("keys evicted", all.evictions.to_string()),
+            ("requests that shared a group", all.members.to_string()),
+            ("writes answered before their syncs", all.promises.to_string()),
+            ("… and lost in a power cut", all.lost_promises.to_string()),
+            ("reads by permits", all.permitted.to_string()),
+            ("changes of members a run", format!("{:.1}", all.changes as f64 / runs)),
+            (
+                "decisions to grow, shrink or level a run",
+                format!("{:.1}", all.elastic as f64 / runs),
+            ),
+            ("healed after the faults in", format!("{:.2} s", all.healed_in as f64 / 1e9 / runs)),
+            ("slots that lost their last copy", all.excused.to_string()),
+            ("disks restored from images", all.restores.to_string()),
+            ("… from the middle of a copy", all.unfinished_restores.to_string()),
+            ("folders aside", all.folders_aside.to_string()),
+            ("slots served from an old image", all.forks.to_string()),
+            ("… whose loss no commit point showed", all.undecidable.to_string()),
+            ("deleted values that came back, and were logged", all.revived.to_string()),
+            ("moments of a history", all.moments.to_string()),
+            ("… restored from a base and compared", all.restored_moments.to_string()),
+            ("void moments", all.void_moments.to_string()),
+            ("chains that ended", all.chain_ends.to_string()),
+            ("violations", self.violations.to_string()),
+        ];
+        say("| | |\n|---|---|");
+        lines.iter().for_each(|(name, value)| say(&format!("| {name} | {value} |")));
+        for (kind, seeds) in &self.kinds {
+            say(&format!("{:6} × {kind}  seeds {:?}", seeds.len(), &seeds[..seeds.len().min(5)]));
+        }
+    }
+}
+
+/// Returns the first words of a violation, without those that have numbers and so differ from seed to seed.
+pub fn kind_of(what: &str) -> String {
+    /// Enough to tell kinds apart.
+    const LEN_MAX: usize = 90;
+    let words = what.lines().next().unwrap_or_default().split_whitespace();
+    let is_rule = |word: &str| word.starts_with('R') && word.ends_with(':');
+    let bare = |word| match word {
+        word if is_rule(word) || !word.contains(|c: char| c.is_ascii_digit()) => word,
+        _ => "_",
+    };
+    words.map(bare).collect::<Vec<_>>().join(" ").chars().take(LEN_MAX).collect()
+}

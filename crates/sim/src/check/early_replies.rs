@@ -1,0 +1,421 @@
+//! What must hold of writes that are answered before their syncs (R137 to R146).
+//!
+//! A record is *promised* from the moment at which its primary's reply point passes it. Later it is
+//! either committed, or *lost*: a primary's commit point passes it, and it was never published.
+//!
+//! | rule | what must hold | when |
+//! |---|---|---|
+//! | R138, R140 | it changes keys of one relaxed database, and is no vote or flush | a record is promised |
+//! | R139, R142 | every member has written it | the same, and a member is added |
+//! | R143 | the promises that a member has not synced are from two stretches of 0.1 s | a record is promised |
+//! | R141 | its primary has no permit, and lists no keys | while it is promised |
+//! | R137 | its write was marked | a put is answered |
+//! | R140 | a power cut or damage has taken it from each member, and nothing behind it was kept | it is lost |
+//!
+//! Only the reply point is taken from the state machine. A reply that goes beyond it meets the usual
+//! checks, and so does every read: a promised record counts as committed for them. Before the checks
+//! of the end, the replies that built on a lost record become *unknown*. All others stay as they are.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bitcask::reserved::is_clearing;
+use cluster::coordinator::Entry;
+use cluster::{Durability, ListMark, ListState, Lsn, Record, Reply, ServerId, SlotId};
+
+use crate::hosts::asks::{Attempt, Owner};
+use crate::hosts::disk::Ends;
+use crate::queue::{MS, Nanos};
+use crate::workloads::transactions::is_ledger;
+use crate::world::World;
+use crate::{tell, words};
+
+/// A slot may lose the writes of two syncs, and of this time during each. Clocks may be 1 % slow.
+const STRETCH_MAX: Nanos = 102 * MS;
+const STRETCH_COUNT_MAX: usize = 2;
+
+/// The promises of one slot.
+#[derive(Debug, Default)]
+pub struct Promises {
+    /// The records that are neither committed nor lost yet, by their lsns.
+    open: BTreeMap<Lsn, Promise>,
+    lost: BTreeSet<Lsn>,
+    /// The highest commit point that any primary has had.
+    settled_upto: Lsn,
+    /// The written records that each server has lost with its power, with a failed sync, or to damage.
+    wiped: BTreeSet<(usize, Lsn)>,
+    /// A list of the slot's keys that waits.
+    listing: Option<Listing>,
+    /// Who was answered by a record that was only promised then.
+    recipients: Vec<(Lsn, Recipient)>,
+}
+
+/// The records of one lsn that a reply point has passed.
+#[derive(Debug)]
+struct Promise {
+    records: Vec<Record>,
+    at: Nanos,
+    /// The primary, and the incarnation of its process.
+    node: usize,
+    boot: u32,
+}
+
+/// A list of keys, which must have all that was promised when it began.
+#[derive(Debug)]
+struct Listing {
+    mark: ListMark,
+    upto: Lsn,
+    node: usize,
+    boot: u32,
+}
+
+/// What a reply was for.
+#[derive(Debug)]
+enum Recipient {
+    /// The operation of a sequential client that was under way at this time.
+    Operation { client: usize, at: Nanos },
+    /// A command of the workload of pipelines.
+    Command(usize),
+    /// Requests of the workload of transactions.
+    Requests(Vec<usize>),
+}
+
+impl Promises {
+    /// Returns the records that are promised, and neither committed nor lost, in their order.
+    pub fn records(&self) -> impl DoubleEndedIterator<Item = &Record> {
+        self.open.values().flat_map(|promise| &promise.records)
+    }
+
+    /// Returns the lsn of a key's newest such record.
+    pub fn newest(&self, key: &[u8]) -> Option<Lsn> {
+        let mut newest_first = self.records().rev();
+        newest_first.find(|it| *it.key == *key && !it.is_request_only()).map(|it| it.lsn)
+    }
+
+    /// Returns whether a key has such a record with this lsn.
+    pub fn has(&self, lsn: Lsn, key: &[u8]) -> bool {
+        self.records().any(|record| record.lsn == lsn && *record.key == *key)
+    }
+
+    /// Returns whether such a record, from `floor` on, leaves a key without a value.
+    pub fn has_end(&self, key: &[u8], floor: Lsn, now_ms: u64) -> bool {
+        self.records().any(|it| *it.key == *key && it.lsn >= floor && it.is_over(now_ms))
+    }
+
+    /// Returns whether the records of an lsn were promised and then lost.
+    pub fn is_lost(&self, lsn: Lsn) -> bool {
+        self.lost.contains(&lsn)
+    }
+
+    /// Returns whether a primary with this commit point, and without early replies, changes nothing.
+    fn is_idle(&self, commit: Lsn) -> bool {
+        self.open.is_empty() && self.listing.is_none() && commit <= self.settled_upto
+    }
+
+    /// Returns the promised record that a reply builds on, if there is one.
+    fn basis_of(&self, attempt: &Attempt, reply: &Reply) -> Option<Lsn> {
+        // A record's request number may be packed with its reply, so only the client is compared.
+        let client = attempt.request().map(|(client, _)| client);
+        let is_of_client = |record: &&Record| record.request.map(|it| it.client) == client;
+        match reply {
+            Reply::Refused(_) | Reply::Unknown => None,
+            Reply::Stored(lsn)
+            | Reply::Replaced(lsn)
+            | Reply::Value(Some((_, lsn)))
+            | Reply::ConditionFailed(Some(lsn)) => self.open.contains_key(lsn).then_some(*lsn),
+            Reply::Deleted | Reply::Updated { has_written: true, .. } | Reply::Answered { .. }
+                if client.is_some() =>
+            {
+                self.records().rfind(is_of_client).map(|record| record.lsn)
+            }
+            _ => self.newest(&attempt.key),
+        }
+    }
+}
+
+fn at(slot: SlotId) -> usize {
+    usize::from(slot.index())
+}
+
+impl World {
+    /// Returns the promises of a slot.
+    pub fn promises(&self, slot: SlotId) -> &Promises {
+        &self.promises[at(slot)]
+    }
+
+    /// Returns the newest record of a key that is committed or promised.
+    pub fn newest_acknowledged(&self, slot: SlotId, key: &[u8]) -> Option<Lsn> {
+        self.truth[at(slot)].newest(key).max(self.promises(slot).newest(key))
+    }
+
+    /// Follows the reply points and commit points of the slots that a server leads, after its step.
+    pub fn check_promises_at(&mut self, node: usize) {
+        if !self.plan.has_relaxed {
+            return;
+        }
+        for slot in (0..self.plan.slots).filter_map(SlotId::new) {
+            let host = &self.servers[node];
+            let Some(machine) = host.machine.as_ref() else { return };
+            if machine.map().slot(slot).primary != Some((host.id, machine.incarnation())) {
+                continue;
+            }
+            let early = machine.early_reply_points().find(|(of, _)| *of == slot);
+            if early.is_none() && self.promises(slot).is_idle(host.disk.commit_point(slot)) {
+                continue;
+            }
+            let members: Vec<_> = machine.map().slot(slot).members().collect();
+            self.settle_promises(node, slot, &members);
+            if let Some((_, reply_point)) = early {
+                self.add_promises(node, slot, reply_point, &members);
+            }
+            self.check_published_reads(node, slot);
+        }
+    }
+
+    /// Returns whether faults beyond the promises have taken data from a slot.
+    fn has_given_up_data(&self, slot: SlotId) -> bool {
+        let truth = &self.truth[at(slot)];
+        truth.is_excused || truth.was_recovered() || self.forks.is_forked(slot)
+    }
+
+    /// Ends the promises that a primary's commit point has passed.
+    fn settle_promises(&mut self, node: usize, slot: SlotId, members: &[ServerId]) {
+        let commit = self.servers[node].disk.commit_point(slot);
+        let promises = &mut self.promises[at(slot)];
+        promises.settled_upto = promises.settled_upto.max(commit);
+        while let Some(first) = self.promises[at(slot)].open.first_entry()
+            && *first.key() <= commit
+        {
+            let record = &first.remove().records[0];
+            if self.truth[at(slot)].is_committed(record) {
+                continue;
+            }
+            tell!(self, "slot {} loses the promised {}", slot.index(), words::record(record));
+            self.promises[at(slot)].lost.insert(record.lsn);
+            self.tally.lost_promises += 1;
+            if let Some(why) = self.objection_to_loss(slot, record.lsn, members) {
+                let (slot, record) = (slot.index(), words::record(record));
+                self.fail(format!(
+                    "R140: an acknowledged write is lost, {why}: slot {slot} {record}"
+                ));
+            }
+        }
+    }
+
+    /// Returns why these members must not go on without a promised record.
+    fn objection_to_loss(&self, slot: SlotId, lsn: Lsn, members: &[ServerId]) -> Option<String> {
+        if self.has_given_up_data(slot) {
+            return None;
+        }
+        let mut nodes = members.iter().map(|id| self.node_of(*id));
+        if let Some(node) = nodes.find(|node| !self.has_lost(*node, slot, lsn)) {
+            return Some(format!("although no power cut took it from s{}", node + 1));
+        }
+        let later = self.truth[at(slot)].committed_above(lsn).next()?;
+        Some(format!("although the later {} is kept", later.lsn))
+    }
+
+    /// Returns whether a fault has taken a record from a server's disk after it was written.
+    fn has_lost(&self, node: usize, slot: SlotId, lsn: Lsn) -> bool {
+        self.promises(slot).wiped.contains(&(node, lsn))
+            || self.forks.may_have_lost(node, slot, lsn)
+    }
+
+    /// Returns a member that has never written one of these records.
+    fn member_without(
+        &self,
+        slot: SlotId,
+        records: &[Record],
+        members: impl Iterator<Item = ServerId>,
+    ) -> Option<usize> {
+        members.map(|id| self.node_of(id)).find(|node| {
+            let disk = &self.servers[*node].disk;
+            let is_written = |it: &Record| disk.holds(slot, it, false) && !disk.is_staged(slot, it);
+            !records.iter().all(is_written) && !self.has_lost(*node, slot, records[0].lsn)
+        })
+    }
+
+    /// Adds the records that a primary's reply point has passed.
+    fn add_promises(&mut self, node: usize, slot: SlotId, upto: Lsn, members: &[ServerId]) {
+        // A replaced primary has no lease, so its reply point promises nothing.
+        let promises = self.promises(slot);
+        let above = promises.open.keys().next_back().copied().unwrap_or(promises.settled_upto);
+        if upto <= above || self.forks.is_forked(slot) {
+            return;
+        }
+        let host = &self.servers[node];
+        let boot = host.boot;
+        let new: Vec<Record> = host.disk.records(slot, above, upto).into_iter().cloned().collect();
+        for records in new.chunk_by(|a, b| a.lsn == b.lsn) {
+            let first = words::record(&records[0]);
+            tell!(self, "s{} slot {} promises {first}", node + 1, slot.index());
+            if let Some(why) = self.objection_to_promise(node, slot, records, members) {
+                self.fail(format!("{why}: s{} slot {} {first}", node + 1, slot.index()));
+            }
+            let promise = Promise { records: records.to_vec(), at: self.now, node, boot };
+            self.promises[at(slot)].open.insert(records[0].lsn, promise);
+            self.tally.promises += 1;
+        }
+        self.risk_strike_after_early_reply(slot);
+    }
+
+    /// Returns why a primary must not answer before these records of one lsn are committed.
+    fn objection_to_promise(
+        &self,
+        node: usize,
+        slot: SlotId,
+        records: &[Record],
+        members: &[ServerId],
+    ) -> Option<String> {
+        // What they change.
+        let keys = || records.iter().filter(|it| !it.is_request_only()).map(|it| &*it.key);
+        let databases: BTreeSet<u8> = keys().filter_map(names::key_in).map(|it| it.0).collect();
+        if keys().any(|key| is_ledger(key) || is_clearing(key)) {
+            return Some("R140: a vote, a decision or a flush is answered early".to_owned());
+        }
+        if databases.len() > 1 || databases.iter().any(|it| !self.plan.is_relaxed(*it)) {
+            return Some("R138: a write beyond one relaxed database is answered early".to_owned());
+        }
+
+        // Who has them. The ECS may have removed a member, or added a learner, before the primary knows.
+        let listed = self.ecs.map.slot(slot);
+        let is_primary = listed.primary_id() == Some(self.servers[node].id);
+        let counting = || listed.members().filter(|id| is_primary || members.contains(id));
+        if let Some(other) = self.member_without(slot, records, counting()) {
+            return Some(format!("R139: a write is answered before s{} has written it", other + 1));
+        }
+
+        // How much the slot may lose.
+        let mut nodes = counting().map(|id| self.node_of(id));
+        let slow = nodes.find(|node| self.unsynced_stretches(*node, slot) > STRETCH_COUNT_MAX)?;
+        Some(format!("R143: a write is answered while s{} has not synced those of 0.2 s", slow + 1))
+    }
+
+    /// Returns how many stretches of time cover the promises that a member has not synced, and one
+    /// that is made now.
+    fn unsynced_stretches(&self, node: usize, slot: SlotId) -> usize {
+        let disk = &self.servers[node].disk;
+        let is_unsynced = |promise: &&Promise| {
+            let record = &promise.records[0];
+            !disk.holds(slot, record, true) && !self.has_lost(node, slot, record.lsn)
+        };
+        let unsynced = self.promises(slot).open.values().filter(is_unsynced);
+        let mut stretch_ends = Vec::new();
+        for at in unsynced.map(|promise| promise.at).chain([self.now]) {
+            if stretch_ends.last().is_none_or(|end| at > *end) {
+                stretch_ends.push(at + STRETCH_MAX);
+            }
+        }
+        stretch_ends.len()
+    }
+
+    /// Checks that nobody may read only the published records of a primary that has promised more.
+    fn check_published_reads(&mut self, node: usize, slot: SlotId) {
+        let host = &self.servers[node];
+        let Some(machine) = host.machine.as_ref() else { return };
+        let now = host.local(self.now);
+        let promises = &mut self.promises[at(slot)];
+        let is_own = |it: &(&Lsn, &Promise)| (it.1.node, it.1.boot) == (node, host.boot);
+        let promised_upto = promises.open.iter().rfind(is_own).map(|(lsn, _)| *lsn);
+        let has_permit = promised_upto.is_some() && machine.permits().snapshot(slot, now).is_some();
+
+        // One list at a time begins behind a promise, and is watched until it ends.
+        promises.listing.take_if(|it| (it.node, it.boot) != (node, host.boot));
+        if promises.listing.is_none()
+            && let Some(upto) = promised_upto
+            && let Some(mark) = machine.mark_list(now, slot, &*host.disk)
+        {
+            promises.listing = Some(Listing { mark, upto, node, boot: host.boot });
+        }
+        let state = promises.listing.as_ref().map(|it| machine.list_state(now, &it.mark));
+        let ended = promises.listing.take_if(|_| state != Some(ListState::Waits));
+        let is_short = ended.is_some_and(|it| it.upto > host.disk.commit_point(slot));
+
+        let (server, slot) = (node + 1, slot.index());
+        if has_permit {
+            self.fail(format!("R141: a permit hides acknowledged writes: s{server} slot {slot}"));
+        }
+        if is_short && state == Some(ListState::Ready) {
+            self.fail(format!("R141: a count misses acknowledged writes: s{server} slot {slot}"));
+        }
+    }
+
+    /// Checks that the members which the ECS adds have all that was promised. Call it before the
+    /// ECS's map has the decision.
+    pub fn check_new_members(&mut self, entry: &Entry) {
+        let complaint = entry.delta.slots.iter().find_map(|(slot, new)| {
+            let old = self.ecs.map.slot(*slot);
+            let added = || new.members().filter(|id| old.learner_id() == Some(*id));
+            let mut open = self.promises(*slot).open.values();
+            let node = open.find_map(|it| self.member_without(*slot, &it.records, added()))?;
+            let (server, slot) = (node + 1, slot.index());
+            Some(format!("R142: a new member lacks an acknowledged write: s{server} slot {slot}"))
+        });
+        complaint.into_iter().for_each(|complaint| self.fail(complaint));
+    }
+
+    /// Returns the pending records that a server has written, or none if no database is relaxed.
+    pub fn written_records(&self, node: usize) -> BTreeSet<(SlotId, Lsn)> {
+        if !self.plan.has_relaxed {
+            return BTreeSet::new();
+        }
+        let disk = &self.servers[node].disk;
+        let of_slot = |slot| {
+            let pending =
+                disk.records(slot, disk.commit_point(slot), Lsn(u64::MAX - 1)).into_iter();
+            pending.filter(move |it| !disk.is_staged(slot, it)).map(move |it| (slot, it.lsn))
+        };
+        disk.slots().into_iter().flat_map(of_slot).collect()
+    }
+
+    /// Notes which of the records that a server had written a power cut has taken.
+    pub fn note_power_cut(&mut self, node: usize, before: &BTreeSet<(SlotId, Lsn)>) {
+        for (slot, lsn) in before.difference(&self.written_records(node)) {
+            self.promises[at(*slot)].wiped.insert((node, *lsn));
+        }
+    }
+
+    /// Notes that damage has taken a record off a server's disk. The promise needs one disk that
+    /// keeps it.
+    pub fn note_destroyed(&mut self, node: usize, slot: SlotId, lsn: Lsn) {
+        self.promises[at(slot)].wiped.insert((node, lsn));
+    }
+
+    /// Notes whom a server answers by a record that is only promised.
+    pub fn note_early_reply(&mut self, number: usize, reply: &Reply) {
+        let attempt = &self.attempts[number];
+        let slot = attempt.slot;
+        if self.promises(slot).open.is_empty() {
+            return;
+        }
+        let basis = self.promises(slot).basis_of(attempt, reply);
+        let recipient = match attempt.owner {
+            Owner::Client(client) => Some(Recipient::Operation { client, at: attempt.sent_at }),
+            Owner::Router { .. } => Some(Recipient::Command(attempt.number as usize)),
+            Owner::Transactions(_) => Some(Recipient::Requests(self.requests_of_attempt(number))),
+            _ => None,
+        };
+        let is_put = matches!(reply, Reply::Stored(_) | Reply::Replaced(_));
+        if is_put && basis.is_some() && attempt.durability == Durability::Synced {
+            self.fail(format!("R137: a write without a mark is answered early: op {number}"));
+        }
+        self.check_early_sweep(number, reply);
+        self.promises[at(slot)].recipients.extend(basis.zip(recipient));
+    }
+
+    /// Makes the outcome of everything unknown whose reply built on a lost record. Call it when all
+    /// clients have their replies.
+    pub fn retract_lost_replies(&mut self) {
+        for promises in &mut self.promises {
+            let recipients = std::mem::take(&mut promises.recipients).into_iter();
+            for (_, recipient) in recipients.filter(|(lsn, _)| promises.is_lost(*lsn)) {
+                match recipient {
+                    Recipient::Operation { client, at } => self.history.retract(client as u32, at),
+                    Recipient::Command(id) => self.pipelines.retract(id),
+                    Recipient::Requests(numbers) => self.transactions.retract(&numbers),
+                }
+            }
+        }
+        let promises = &self.promises;
+        self.transactions.retract_readers(|slot, lsn| promises[at(slot)].is_lost(lsn));
+    }
+}

@@ -1,0 +1,252 @@
+//! What must hold of the moments in the recorder's folder.
+//!
+//! | checked | when |
+//! |---|---|
+//! | each moment, from each base, has what was committed at its instant (R128 to R134) | a file gets its name |
+//! | so has a moment that needs no file (R135) | the recorder calls it restorable |
+//! | no write was answered early and not committed at its instant (R146) | the same |
+//! | a folder that lacks a file has no wrong moment (R135) | now and then |
+//! | no file is missing, and a moment older than `keep` stays (R134) | files are deleted |
+//!
+//! A moment's *instant* is when its taker sends the first release. The changes of an open vote count
+//! as committed if its home slot has the commit record. For a slot that an old image has served,
+//! the primary's records stand for the committed ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use cluster::history::{Moment, is_recorded};
+use cluster::txn::committed_edits;
+use cluster::{Bytes, Record, Role, SlotId};
+use history::{Audit, Catalog, FileName, Kind, MemoryFolder, Plan, live_records};
+
+use crate::queue::{MS, Nanos};
+use crate::world::World;
+
+/// A recorder makes the times of its moments rise, so they may be a little ahead of the clocks.
+const TIME_AHEAD_MAX_MS: u64 = 100;
+
+/// Values with their deadlines, by slot and name.
+type Values = BTreeMap<(SlotId, Bytes), (Bytes, Option<u64>)>;
+
+/// What was committed at an instant.
+#[derive(Debug)]
+struct Committed {
+    at: Nanos,
+    values: Values,
+    /// The slots with a copy that has changed unnoticed. Nobody knows what they have.
+    forged: BTreeSet<SlotId>,
+    /// A relaxed write that was answered, and not committed yet.
+    promised: Option<Record>,
+}
+
+/// A moment that can be restored.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Restorable {
+    /// Its instant.
+    pub(super) at: Nanos,
+    /// A bit for each database whose keys it lacks.
+    pub(super) left_out: u64,
+}
+
+/// What is known of the recorder's moments.
+#[derive(Debug, Default)]
+pub(super) struct Moments {
+    /// The id of the moment that the recorder has asked for last, and its records after its instant.
+    asked_id: u64,
+    asked: Option<Arc<Committed>>,
+    /// What each increment that ends at a moment must restore.
+    expected: BTreeMap<FileName, Arc<Committed>>,
+    /// The pairs of a base and an increment that have been checked.
+    checked: BTreeSet<(FileName, FileName)>,
+    pub(super) restorable: Option<Restorable>,
+    /// The latest time of day that a moment has had.
+    latest_ms: u64,
+    /// A bit for each database that has been a cache.
+    ever_left_out: u64,
+    /// Whether the recorder has died among its deletions, and not yet done the rest.
+    has_unfinished_deletion: bool,
+}
+
+impl Moments {
+    pub(super) fn note_asked(&mut self, id: u64) {
+        self.asked_id = id;
+        self.asked = None;
+    }
+}
+
+impl Committed {
+    fn is_live(&self, expires_at_ms: Option<u64>) -> bool {
+        expires_at_ms.is_none_or(|at_ms| at_ms > self.at / MS)
+    }
+
+    /// Checks that a moment restores these values, and no others.
+    fn check(&self, folder: &MemoryFolder, plan: &Plan) -> Result<(), String> {
+        if let Some(record) = &self.promised {
+            let record = crate::words::record(record);
+            return Err(format!("R146: a moment lacks an acknowledged write: {record}"));
+        }
+        let records = live_records(folder, plan).map_err(|fault| format!("R135: {fault}"))?;
+        let value_of = |record: &Record| Some((record.value.clone()?, record.expires_at_ms));
+        let differs = |place: &&(SlotId, Bytes)| {
+            let is_wanted = is_recorded(&place.1, plan.left_out);
+            let expected = self.values.get(*place).filter(|it| is_wanted && self.is_live(it.1));
+            let restored = records.get(*place).and_then(value_of).filter(|it| self.is_live(it.1));
+            expected != restored.as_ref() && !self.forged.contains(&place.0)
+        };
+        let Some(place) = self.values.keys().chain(records.keys()).find(differs) else {
+            return Ok(());
+        };
+        Err(format!(
+            "R130: a moment differs from what was committed at its instant\n\
+             at {} µs slot {} had {} as {:?}, and {} from {} has {:?}",
+            self.at / 1_000,
+            place.0.index(),
+            place.1.escape_ascii(),
+            self.values.get(place).map(|(value, at_ms)| (value.escape_ascii().to_string(), at_ms)),
+            plan.moment.increment,
+            plan.moment.base,
+            records.get(place).map(crate::words::record),
+        ))
+    }
+}
+
+/// Checks a moment's files, and returns how to read it.
+fn plan_of(audit: &mut Audit<'_>, moment: history::Moment) -> Result<Plan, String> {
+    audit.plan(moment).ok_or_else(|| format!("R135: a moment has bad files\n{:?}", audit.faults()))
+}
+
+impl World {
+    /// Notes what is committed now, if the recorder still waits for this moment.
+    pub(super) fn note_instant(&mut self, id: u64) {
+        if id != self.recording.moments.asked_id {
+            return;
+        }
+        let slots = || self.ecs.map.slots().map(|(slot, _)| slot);
+        let mut values = Values::new();
+        for slot in slots() {
+            for Record { key, value, expires_at_ms, .. } in self.newest_committed(slot) {
+                values.extend(value.map(|value| ((slot, key), (value, expires_at_ms))));
+            }
+        }
+        let read = |slot: SlotId, key: &[u8]| {
+            Ok::<_, Infallible>(values.get(&(slot, key.into())).map(|(value, _)| value.to_vec()))
+        };
+        let edits: Vec<_> = slots().map(|it| (it, committed_edits(it, read).unwrap())).collect();
+        for (slot, edits) in edits {
+            for edit in edits {
+                match edit.value {
+                    Some(value) => values.insert((slot, edit.key), (value, edit.expires_at_ms)),
+                    None => values.remove(&(slot, edit.key)),
+                };
+            }
+        }
+        let forged = slots().filter(|slot| self.forks.is_forged(*slot)).collect();
+        let unforked = slots().filter(|slot| !self.forks.is_forked(*slot));
+        let promised = unforked.flat_map(|slot| self.promises(slot).records()).next().cloned();
+        let committed = Committed { at: self.now, values, forged, promised };
+        self.recording.moments.asked = Some(Arc::new(committed));
+    }
+
+    /// Returns the newest committed record of each key that no clearing has ended.
+    fn newest_committed(&self, slot: SlotId) -> Vec<Record> {
+        if self.forks.is_forked(slot) {
+            let primaries = self.servers.iter().filter_map(|host| {
+                let status = host.machine.as_ref()?.slot_status(host.local(self.now), slot);
+                (status.role == Role::Primary).then_some((status.epoch, host))
+            });
+            let primary = primaries.max_by_key(|(epoch, _)| *epoch);
+            return primary.map(|(_, host)| host.disk.published(slot)).unwrap_or_default();
+        }
+        let truth = &self.truth[usize::from(slot.index())];
+        truth.newest_records().filter(|it| truth.newest(&it.key) == Some(it.lsn)).cloned().collect()
+    }
+
+    /// Notes a moment that the recorder gets, and the databases that it is told to leave out.
+    pub(super) fn note_moment(&mut self, moment: &Moment, left_out: u64) {
+        let moments = &mut self.recording.moments;
+        moments.latest_ms = moments.latest_ms.max(moment.at_ms);
+        moments.ever_left_out |= left_out;
+    }
+
+    /// Checks the moments that a new increment or base has made restorable.
+    pub(super) fn check_new_files(&mut self) {
+        let checked = self.check_new_moments().and_then(|()| self.check_folder_with_gap());
+        checked.unwrap_or_else(|text| self.fail(text));
+    }
+
+    fn check_new_moments(&mut self) -> Result<(), String> {
+        let (moments, folder) = (&mut self.recording.moments, &self.recording.host.folder);
+        let mut audit = Audit::begin(folder).unwrap();
+        if let Some(fault) = audit.faults().first().filter(|_| !moments.has_unfinished_deletion) {
+            return Err(format!("R135: the folder has a fault\n{fault}"));
+        }
+        let newest = audit.catalog.files.keys().rfind(|name| !name.is_base());
+        if let Some(name @ FileName { kind: Kind::Moment { .. }, .. }) = newest
+            && !moments.expected.contains_key(name)
+        {
+            let asked = moments.asked.clone().ok_or("R128: a moment has no instant")?;
+            moments.expected.insert(*name, asked);
+        }
+        for moment in audit.catalog.moments() {
+            if moments.checked.insert((moment.base, moment.increment)) {
+                let plan = plan_of(&mut audit, moment)?;
+                if plan.left_out & !moments.ever_left_out != 0 {
+                    return Err("R131: a moment lacks a database that was no cache".to_owned());
+                }
+                let expected = &moments.expected[&moment.increment];
+                expected.check(folder, &plan)?;
+                moments.restorable = Some(Restorable { at: expected.at, left_out: plan.left_out });
+                self.tally.restored_moments += 1;
+            }
+        }
+        Ok(())
+    }
+
+    /// Now and then reads a copy of the folder in which one file has not arrived.
+    fn check_folder_with_gap(&mut self) -> Result<(), String> {
+        let recording = &mut self.recording;
+        if recording.rng.u8(..8) > 0 {
+            return Ok(());
+        }
+        let mut folder = recording.host.folder.clone();
+        let late = recording.rng.choice(recording.host.folder.files.keys()).unwrap();
+        folder.files.remove(late);
+        let mut audit = Audit::begin(&folder).unwrap();
+        let Some(moment) = audit.catalog.newest_moments().pop() else { return Ok(()) };
+        recording.moments.expected[&moment.increment].check(&folder, &plan_of(&mut audit, moment)?)
+    }
+
+    /// Checks the moment that the recorder calls restorable. If it has no file, the last one stands
+    /// for it.
+    pub(super) fn check_restorable(&mut self) {
+        self.tally.moments += 1;
+        self.check_moment_without_file().unwrap_or_else(|text| self.fail(text));
+    }
+
+    fn check_moment_without_file(&mut self) -> Result<(), String> {
+        let (moments, folder) = (&mut self.recording.moments, &self.recording.host.folder);
+        let asked = moments.asked.as_ref().ok_or("R128: a moment has no instant")?;
+        if moments.restorable.is_some_and(|newest| newest.at == asked.at) {
+            return Ok(());
+        }
+        let mut audit = Audit::begin(folder).unwrap();
+        let moment = audit.catalog.newest_moments().pop().ok_or("R135: no moment is restorable")?;
+        let plan = plan_of(&mut audit, moment)?;
+        moments.restorable = Some(Restorable { at: asked.at, left_out: plan.left_out });
+        asked.check(folder, &plan)
+    }
+
+    /// Checks that the files which are left reach back as far as they must.
+    pub(super) fn check_deletion(&mut self, is_unfinished: bool) {
+        let recording = &mut self.recording;
+        recording.moments.has_unfinished_deletion = is_unfinished;
+        let keep_ms = recording.plan.config(Vec::new()).keep.as_millis() as u64;
+        let since_ms = recording.moments.latest_ms + TIME_AHEAD_MAX_MS - keep_ms;
+        let moments = Catalog::read(&recording.host.folder).unwrap().newest_moments();
+        if moments.iter().all(|moment| moment.time_ms() > since_ms) {
+            self.fail("R134: the recorder deletes a moment that it must keep".to_owned());
+        }
+    }
+}

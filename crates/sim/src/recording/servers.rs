@@ -1,0 +1,160 @@
+//! What a server's host does with the requests of a recorder and of a moment's taker.
+//!
+//! As in a real server, the state machine admits a read, the storage chooses its entries a little
+//! later, and reads them later still. Writes and merges come between these steps.
+//!
+//! No commit may wait for a moment longer than 50 ms (R128). A simulated server usually ticks half as
+//! often as a real one, so during a pause it gets the real one's ticks.
+
+use cluster::history::{Answer, Job, PAUSE_USUAL, Reply, Request, TakerEvent};
+use history::Ticket;
+use node::PreparedHistory;
+
+use crate::hosts::node::put;
+use crate::queue::{MS, Nanos, What};
+use crate::tell;
+use crate::world::World;
+
+/// The id of the simulated cluster.
+pub(super) const CLUSTER: u128 = 1;
+
+/// The time between two ticks of a real server.
+const TICK: Nanos = 10 * MS;
+
+/// Who waits for the reply to a request.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Asker {
+    Recorder {
+        boot: u32,
+        ticket: Ticket,
+    },
+    /// The taker of the moment with this id.
+    Taker(u64),
+}
+
+/// What a server's host has to do.
+#[derive(Debug)]
+pub(super) enum Work {
+    Request(Asker, Request),
+    /// A job that the state machine has left to the host.
+    Job(Asker, Job),
+    /// The reads of a page whose entries the engine has chosen.
+    Reads(Asker, PreparedHistory),
+    /// The links for the moment with this id are open.
+    BeginTaking(u64),
+    Taker(u64, TakerEvent),
+    TickOfPause,
+}
+
+/// Work for one incarnation of a server.
+#[derive(Debug)]
+pub(super) struct Task {
+    boot: u32,
+    work: Work,
+}
+
+impl World {
+    /// Plans work for a server's present incarnation.
+    pub(super) fn plan_work(&mut self, at: Nanos, node: usize, work: Work) {
+        let index = put(&mut self.recording.tasks, Task { boot: self.servers[node].boot, work });
+        self.queue.push(at, What::History { node, index });
+    }
+
+    /// Lets a server do a task. If it has ended since, whoever waits learns of that.
+    pub fn do_history_task(&mut self, node: usize, index: usize) {
+        let Task { boot, work } = self.recording.tasks[index].take().unwrap();
+        let is_alive = self.is_alive(node, boot);
+        match work {
+            Work::Request(asker, _) | Work::Job(asker, _) | Work::Reads(asker, _) if !is_alive => {
+                self.send_history_reply(node, asker, None);
+            }
+            Work::BeginTaking(id) | Work::Taker(id, _) if !is_alive => self.end_taking(id, None),
+            Work::TickOfPause if !is_alive => {}
+            Work::Request(asker, Request::Take(take)) => self.open_links(node, asker, take),
+            Work::Request(asker, request) => self.answer_history(node, asker, request),
+            Work::Job(asker, job) => self.do_job(node, asker, job),
+            Work::Reads(asker, prepared) => {
+                let reply = prepared.finish(self.servers[node].disk.engine().unwrap());
+                self.send_history_reply(node, asker, Some(reply));
+            }
+            Work::BeginTaking(id) => self.begin_taking(id),
+            Work::Taker(id, event) => self.step_taker(id, event),
+            Work::TickOfPause => self.tick_pause(node),
+        }
+    }
+
+    pub(super) fn send_history_reply(&mut self, node: usize, asker: Asker, reply: Option<Reply>) {
+        tell!(self, "s{} answers {asker:?}: {reply:?}", node + 1);
+        match asker {
+            Asker::Recorder { boot, ticket } => self.answer_recorder(boot, ticket, reply),
+            Asker::Taker(id) => self.answer_taker(id, node, reply),
+        }
+    }
+
+    fn answer_history(&mut self, node: usize, asker: Asker, request: Request) {
+        tell!(self, "s{} ◀ {asker:?}: {request:?}", node + 1);
+        let (boot, limits) = (self.servers[node].boot, self.recording.plan.limits);
+        let is_pause = matches!(request, Request::Pause(_));
+        if let Request::Stored(stored) = &request {
+            self.note_stored(node, stored);
+        }
+        let mut answer = None;
+        self.run_machine(node, |machine, now, storage, actions| {
+            machine.limit_history(limits);
+            answer = Some(machine.answer_history(now, request, CLUSTER, storage, actions));
+        });
+        self.check_permits(node);
+        match answer.filter(|_| self.is_alive(node, boot)) {
+            None => self.send_history_reply(node, asker, None),
+            Some(Answer::Now(reply)) => {
+                if is_pause && reply == Reply::Done {
+                    self.recording.paused_at.insert(node, self.now);
+                    let at = self.now + self.recording.rng.u64(..TICK);
+                    self.plan_work(at, node, Work::TickOfPause);
+                }
+                self.send_history_reply(node, asker, Some(reply));
+            }
+            Some(Answer::Later(job)) => {
+                let at = self.now + self.recording.rng.u64(..2 * MS);
+                self.plan_work(at, node, Work::Job(asker, job));
+            }
+        }
+    }
+
+    fn do_job(&mut self, node: usize, asker: Asker, job: Job) {
+        let disk = &mut self.servers[node].disk;
+        // The engine's usual merges are too rare to meet a kept entry.
+        if disk.engine().is_some() && self.recording.rng.u8(..8) == 0 {
+            disk.merge();
+        }
+        if let Some(store) = disk.engine() {
+            let prepared = PreparedHistory::new(store, job);
+            let at = self.now + self.recording.rng.u64(..5 * MS);
+            return self.plan_work(at, node, Work::Reads(asker, prepared));
+        }
+        let reply = disk.model_mut().unwrap().do_history_job(job);
+        self.send_history_reply(node, asker, Some(reply));
+    }
+
+    fn is_paused(&self, node: usize) -> bool {
+        let machine = self.servers[node].machine.as_ref();
+        machine.is_some_and(|machine| machine.is_paused() && !machine.has_stopped())
+    }
+
+    /// Gives a paused server a tick, and checks that its pause does not last too long until the next.
+    fn tick_pause(&mut self, node: usize) {
+        if self.is_paused(node) {
+            self.give_tick(node);
+        }
+        if !self.is_paused(node) {
+            return;
+        }
+        // Its clock may be 1 % slow.
+        let next_at = self.now + TICK * 94 / 100;
+        let waited = next_at - self.recording.paused_at[&node];
+        if waited > PAUSE_USUAL.as_nanos() as Nanos {
+            self.fail(format!("R128: the commits of s{} wait {} µs", node + 1, waited / 1_000));
+        }
+        self.plan_work(next_at, node, Work::TickOfPause);
+    }
+}

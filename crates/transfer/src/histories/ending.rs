@@ -1,0 +1,56 @@
+//! Tells the servers that a recorder was stopped on purpose, so that its silence raises no alarm.
+
+use std::collections::BTreeSet;
+
+use client::{Client, Coordinator};
+use cluster::history::{END_REQUEST, Reply};
+use serde::Deserialize;
+use terminal::advice::explain;
+
+use super::recording::explain_answer;
+use crate::connections::server_info::figure;
+use crate::threads::at_once;
+
+/// A server in the reply to `members`.
+#[derive(Deserialize)]
+struct Member {
+    address: String,
+    seen: String,
+}
+
+/// Has each server forget the history's times. Returns why some have not.
+pub fn end_history(client: &mut Client) -> Vec<String> {
+    let mut servers = match all_servers(client) {
+        Ok(servers) => Vec::from_iter(servers),
+        Err(why) => return vec![why],
+    };
+    let config = client.config();
+    let tell = |server: &mut String| match Coordinator::new(server.clone(), config.clone())
+        .ask(END_REQUEST)
+    {
+        Ok(answer) if Reply::from_line(answer.as_bytes()) == Some(Reply::Done) => None,
+        Ok(answer) => Some(explain_answer(server, &answer)),
+        Err(error) => Some(explain(&error)),
+    };
+    at_once(&mut servers, tell).into_iter().flatten().collect()
+}
+
+/// Returns the servers' addresses. A recorder also reports to those that have no slots.
+fn all_servers(client: &mut Client) -> Result<BTreeSet<String>, String> {
+    let info = client.info().map_err(|error| explain(&error))?;
+    let server = client.server().unwrap_or_default().to_owned();
+    if figure::<String>(&info, "cluster").is_none() {
+        return Ok([server].into());
+    }
+    let mut link = Coordinator::new(server.clone(), client.config().clone());
+    let answer = link.ask("members").map_err(|error| explain(&error))?;
+    let members: Vec<Member> = answer
+        .strip_prefix("members_success ")
+        .and_then(|json| serde_json::from_str(json).ok())
+        .ok_or_else(|| explain_answer(&server, &answer))?;
+    Ok(members
+        .into_iter()
+        .filter(|member| member.seen != "left")
+        .map(|member| member.address)
+        .collect())
+}

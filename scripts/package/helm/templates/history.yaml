@@ -1,0 +1,55 @@
+{{- if (.Values.history).enabled }}
+{{- $history := .Values.history }}
+{{- if include "ringcask.lacksConfirm" . }}
+{{- fail "A history needs an image of 0.1.15 or later." }}
+{{- end }}
+{{- if and (not (kindIs "invalid" .Values.ecs.maxFormatLevel)) (lt (int .Values.ecs.maxFormatLevel) 8) }}
+{{- fail "A history needs format level 8. Raise ecs.maxFormatLevel, or remove it." }}
+{{- end }}
+{{- /* It has the labels of a job, so the network policy admits it and no service or monitor selects it. */}}
+{{- $labels := dict "app.kubernetes.io/name" "ringcask-job" "ringcask/release" .Release.Name "app.kubernetes.io/component" "history" }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ include "ringcask.name" . }}-history
+  labels: {{- include "ringcask.selector" (list . "history") | nindent 4 }}
+spec:
+  # The servers take one recorder at a time.
+  replicas: 1
+  serviceName: {{ include "ringcask.name" . }}-pods
+  # Otherwise a pod that fails to start would not be replaced by an upgrade.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{ toJson $labels }}
+  template:
+    metadata:
+      labels: {{ toJson $labels }}
+    spec:
+      {{- include "ringcask.pod" . | nindent 6 }}
+      nodeSelector: {{ (.Values.jobs).nodeSelector | default dict | toJson }}
+      tolerations: {{ (.Values.jobs).tolerations | default list | toJson }}
+      containers:
+        - name: recorder
+          {{- include "ringcask.container" . | nindent 10 }}
+          command: [kvclient, backup, --to=/data/history, --follow]
+          args:
+            - --keep={{ $history.keep | default "7d" }}
+            - --every={{ $history.every | default "10s" }}
+            {{- if $history.withCaches }}
+            - --with-caches
+            {{- end }}
+          env:
+            {{- include "ringcask.clientEnv" . | nindent 12 }}
+            {{- include "ringcask.serviceEnv" . | nindent 12 }}
+          resources: {{ $history.resources | default dict | toJson }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: tmp, mountPath: /tmp}
+            - {name: tls, mountPath: /tls, readOnly: true}
+      volumes:
+        # A restore builds its moment here.
+        - name: tmp
+          emptyDir: {}
+        {{- include "ringcask.authorityVolume" . | nindent 8 }}
+  volumeClaimTemplates: {{- include "ringcask.claim" (merge (dict) ($history.storage | default dict) (dict "size" "50Gi")) | nindent 4 }}
+{{- end }}

@@ -1,0 +1,127 @@
+//! docs/guide/back-up.md: a history takes back the flush of Sidekiq's busy queue, and brings a lost
+//! site back from object storage.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use harness::addresses::Address;
+use harness::binaries::top;
+use harness::resp::Resp;
+use harness::{eventually, eventually_some};
+
+use super::backups::assert_restored;
+use super::page::Page;
+use super::production::{Home, Production};
+use super::shell::Shell;
+use super::site::Site;
+use crate::operations::history::watching::now_ms;
+use crate::operations::moving::Running;
+
+/// Starts a program of Sidekiq for the application at `address`.
+fn sidekiq(shell: &Shell<'_>, address: &Address, words: &str) -> Running {
+    let jobs = top().join("tests/manual/recipes/sidekiq_jobs.rb");
+    shell.start(&format!("env 'REDIS_URL={}' {words} {}", address.url, jobs.display()))
+}
+
+/// Returns the numbers in a file that a program of Sidekiq appends to.
+fn numbers_in(shell: &Shell<'_>, file: &str) -> BTreeSet<usize> {
+    let text = fs::read_to_string(shell.path(file)).unwrap_or_default();
+    text.lines().map(|line| line.parse().unwrap()).collect()
+}
+
+/// Returns the numbers of the jobs that wait, the oldest first.
+fn waiting_jobs(client: &mut Resp) -> Vec<usize> {
+    let jobs = client.words("LRANGE queue:default 0 -1");
+    let number_of = |line: &str| {
+        let job: serde_json::Value = serde_json::from_str(line).ok()?;
+        job["args"][0].as_u64()?.try_into().ok()
+    };
+    jobs.lines().rev().filter_map(number_of).collect()
+}
+
+/// Waits until `folder` has a moment with all writes so far, and returns the time of its newest.
+fn wait_for_moment(shell: &Shell<'_>, folder: &str) -> u64 {
+    // A moment that has begun a little earlier may get a later time.
+    let since_ms = now_ms() + 100;
+    eventually_some("there is a new moment", || {
+        let entries = fs::read_dir(shell.path(folder)).into_iter().flatten();
+        let names: Vec<_> =
+            entries.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
+        let mut whole = names.iter().filter(|name| !name.ends_with(".part"));
+        let moments = whole.clone().filter(|name| name.contains(".moment"));
+        let newest_ms = moments.map(|name| name[28..41].parse().unwrap()).max()?;
+        (newest_ms > since_ms && whole.any(|name| name.contains(".base"))).then_some(newest_ms)
+    })
+}
+
+pub(super) fn take_back_a_flush_and_survive_the_site(site: &mut Site) {
+    let page = Page::of_guide("back-up");
+    let mut shell = site.production.shell();
+    let mut commands = page.section("Keep a history").commands();
+    let recorder = shell.start(&format!("{} --every 1s", commands.pop_front().unwrap()));
+    let recorder = recorder.says("can be restored");
+    shell.run_all(commands);
+
+    shell.run_through(&mut page.section("Back up to object storage").commands(), "age-keygen");
+    let mut commands = page.section("The site is lost").commands();
+    let shipper = shell.start(&commands.pop_front().unwrap());
+    take_back_a_flush(site, &mut shell, &page);
+
+    // Only the key and the remote are left, and the upload ends at any point.
+    let last_jobs = waiting_jobs(&mut site.production.connect_to(Home::Application("mail")));
+    wait_for_moment(&shell, "bucket/history");
+    drop((shipper, recorder));
+    fs::remove_dir_all(shell.path("past")).unwrap();
+    let new = Production::start();
+    new.log_in(&mut shell);
+    shell.run_all(commands);
+    assert_restored(site, &new);
+    let restored_jobs = waiting_jobs(&mut new.connect_to(Home::Application("mail")));
+    // The killed producer's last push and the worker's last pop may have come after the reading.
+    assert!(restored_jobs.contains(last_jobs.last().unwrap()), "{restored_jobs:?} {last_jobs:?}");
+}
+
+fn take_back_a_flush(site: &Site, shell: &mut Shell<'_>, page: &Page) {
+    let live = Address::printed_in(&shell.run("kvclient app add mail --queue"));
+    let producer = sidekiq(shell, &live, "ruby");
+    let worker = sidekiq(shell, &live, "JOB_LOG=done JOB_SECONDS=0.5 sidekiq -c 2 -r");
+    eventually("jobs come and go", || {
+        numbers_in(shell, "done").len() > 3 && !numbers_in(shell, "enqueued").is_empty()
+    });
+    let last_saved = *numbers_in(shell, "enqueued").last().unwrap();
+    wait_for_moment(shell, "past");
+    let time = shell.run("date +%T.%3N");
+    let client = &mut site.production.connect_by(&live).unwrap();
+    assert_eq!(client.last_of("FLUSHALL"), "+OK");
+    wait_for_moment(shell, "past");
+
+    // The moment before has a backlog without a gap, and the live queue gets none of it.
+    let mut commands = page.section("Somebody flushed a queue at 14:03").commands();
+    let restore = commands.pop_front().unwrap().replace("14:03", time.trim());
+    let old = Address::printed_in(&shell.run(&restore));
+    let backlog = waiting_jobs(&mut site.production.connect_by(&old).unwrap());
+    let last = *backlog.last().unwrap();
+    assert!(last >= last_saved && (backlog[0]..=last).eq(backlog.iter().copied()), "{backlog:?}");
+    assert!(waiting_jobs(client).iter().all(|job| *job > last));
+    assert!(!numbers_in(shell, "done").contains(&last), "the flush has lost no job");
+
+    shell.run_until(&mut commands, "app remove");
+    let second_worker = sidekiq(shell, &old, "JOB_LOG=done-later JOB_SECONDS=0 sidekiq -r");
+    eventually("each job until that moment has run", || {
+        let done = &numbers_in(shell, "done") | &numbers_in(shell, "done-later");
+        (0..=last).all(|job| done.contains(&job))
+    });
+    drop(second_worker);
+    shell.run_all(commands.into_iter().map(|command| command + " --yes"));
+    assert!(site.production.connect_by(&old).is_err(), "the copy is removed");
+
+    // The live programs have gone on. The producer would end at its first error.
+    let counts = || ["enqueued", "done"].map(|file| numbers_in(shell, file).len());
+    let [enqueued_count, done_count] = counts();
+    eventually("the live queue works", || {
+        let [enqueued, done] = counts();
+        enqueued > enqueued_count + 20 && done > done_count
+    });
+    drop((worker, producer));
+    site.wait_for_neighbours();
+}

@@ -1,0 +1,204 @@
+//! A backup in one file is of one moment (R128), or says that it is not (R49).
+
+use std::io::{Read as _, Write as _};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::thread;
+use std::time::Duration;
+
+use harness::oracle::End;
+use harness::resp::Resp;
+use harness::{Cluster, Launch, Server, Setup, eventually};
+
+use super::site::{FLAGS, Site, execute};
+
+/// How late a server hears of a pause and of its release. The first try does not wait so long.
+const DELAY: Duration = Duration::from_millis(70);
+
+/// How the frames of a pause and a release begin, behind their length.
+const MOMENT_TAG: &[u8] = b"\r\n\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01";
+
+/// The writes that are acknowledged before a late server hears a step.
+const WRITES_PER_STEP: usize = 20;
+
+const NOTE: &str = "not of one moment";
+
+/// A relay in front of a server, which notes the steps of a backup and may delay them.
+struct Relay {
+    address: SocketAddr,
+    target: OnceLock<SocketAddr>,
+    /// The first words of the steps, such as `cut hold`.
+    steps: Mutex<Vec<String>>,
+    is_late: AtomicBool,
+    /// How many writes the test's client has made.
+    write_count: Arc<AtomicUsize>,
+}
+
+impl Relay {
+    fn start(write_count: &Arc<AtomicUsize>) -> Arc<Self> {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let relay = Arc::new(Self {
+            address: listener.local_addr().unwrap(),
+            target: OnceLock::new(),
+            steps: Mutex::default(),
+            is_late: AtomicBool::new(false),
+            write_count: Arc::clone(write_count),
+        });
+        let own = Arc::clone(&relay);
+        thread::spawn(move || {
+            for near in listener.incoming().flatten() {
+                let Ok(far) = TcpStream::connect(own.target.wait()) else { continue };
+                let ends = [near.try_clone().unwrap(), far.try_clone().unwrap()];
+                let own = Arc::clone(&own);
+                thread::spawn(move || pass(ends, |bytes| own.hear(bytes)));
+                thread::spawn(move || pass([far, near], |_| {}));
+            }
+        });
+        relay
+    }
+
+    /// Looks at bytes on their way to the server.
+    fn hear(&self, bytes: &[u8]) {
+        let is_late = self.is_late.load(Ordering::Relaxed);
+        if bytes.starts_with(b"cut ") || bytes.starts_with(b"history ") {
+            let line = String::from_utf8_lossy(bytes);
+            let words: Vec<_> = line.split_whitespace().take(2).collect();
+            self.steps.lock().unwrap().push(words.join(" "));
+            if is_late {
+                await_writes(&self.write_count);
+            }
+        } else if is_late && bytes.windows(MOMENT_TAG.len()).any(|it| it == MOMENT_TAG) {
+            wait_out(DELAY);
+        }
+    }
+
+    fn count(&self, step: &str) -> usize {
+        self.steps.lock().unwrap().iter().filter(|it| it.starts_with(step)).count()
+    }
+}
+
+fn pass([mut from, mut to]: [TcpStream; 2], hear: impl Fn(&[u8])) {
+    to.set_nodelay(true).unwrap_or_default();
+    let mut bytes = vec![0; 64 << 10];
+    while let Ok(len @ 1..) = from.read(&mut bytes) {
+        hear(&bytes[..len]);
+        if to.write_all(&bytes[..len]).is_err() {
+            break;
+        }
+    }
+    to.shutdown(Shutdown::Both).unwrap_or_default();
+}
+
+fn wait_out(delay: Duration) {
+    thread::sleep(delay);
+}
+
+fn await_writes(write_count: &AtomicUsize) {
+    let enough = write_count.load(Ordering::Relaxed) + WRITES_PER_STEP;
+    eventually("the client writes", || write_count.load(Ordering::Relaxed) >= enough);
+}
+
+/// Starts a cluster whose servers are all behind relays, which the harness does not know.
+fn start_relayed(setup: Setup, relays: &[Arc<Relay>]) -> Cluster {
+    let mut cluster = setup.with_servers(&FLAGS).start_only();
+    for relay in relays {
+        let index = cluster.start_server(Launch::new(&["--advertise", &relay.address.to_string()]));
+        relay.target.set(cluster.servers[index].address()).unwrap();
+    }
+    eventually("all servers lead slots", || {
+        let status = cluster.status();
+        let primary_count = status.servers.iter().filter(|server| server.primary > 0).count();
+        primary_count == relays.len() && status.slots.complete == 16 && status.moves.is_empty()
+    });
+    cluster
+}
+
+/// Pulls a backup while a client writes one key after the other, and one server hears each step
+/// late. Checks that it has a prefix of these writes, and returns the servers' relays.
+fn pull_with_late_server(setup: Setup, server_count: usize) -> Vec<Arc<Relay>> {
+    let write_count = Arc::new(AtomicUsize::new(0));
+    let relays: Vec<_> = (0..server_count).map(|_| Relay::start(&write_count)).collect();
+    let cluster = start_relayed(setup, &relays);
+    let server = &cluster.servers[0];
+    // The first moment is asked of the server with the lowest address.
+    let late = relays.iter().max_by_key(|relay| relay.address.to_string()).unwrap();
+    late.is_late.store(true, Ordering::Relaxed);
+
+    let site = Site::new();
+    let is_over = AtomicBool::new(false);
+    let earlier_count = thread::scope(|scope| {
+        let _end = End(&is_over);
+        scope.spawn(|| {
+            let mut redis = Resp::connect(server.address());
+            for number in (0..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
+                assert_eq!(redis.last_of(&format!("SET k{number} v")), "+OK");
+                write_count.fetch_add(1, Ordering::Relaxed);
+            }
+        });
+        await_writes(&write_count);
+        let earlier_count = write_count.load(Ordering::Relaxed);
+        let said = site.run(server, "backup --to file").stderr;
+        assert!(said.starts_with("saved "), "{said}");
+        earlier_count
+    });
+    drop(cluster);
+
+    let target = &Server::start(&FLAGS);
+    site.run(target, "restore --cluster file");
+    let keys = Resp::connect(target.address()).words("KEYS *");
+    let numbers = keys.lines().filter_map(|line| line.strip_prefix('k')?.parse().ok());
+    let mut numbers: Vec<usize> = numbers.collect();
+    numbers.sort_unstable();
+    assert!(numbers.iter().copied().eq(0..numbers.len()), "{numbers:?}");
+    assert!((earlier_count..write_count.load(Ordering::Relaxed)).contains(&numbers.len()));
+    relays
+}
+
+fn assert_all_are_read_at_one_moment(server_count: usize) {
+    let relays = pull_with_late_server(Setup::steady(0), server_count);
+    assert!(relays.iter().all(|it| it.count("cut values") > 0 && it.count("cut seal") == 0));
+    let try_count: usize = relays.iter().map(|relay| relay.count("history ")).sum();
+    assert!(try_count > 1, "the first pause is too short for the late server");
+}
+
+#[test]
+fn a_backup_of_three_servers_is_in_order_and_read_from_all_although_one_is_late_r128() {
+    assert_all_are_read_at_one_moment(3);
+}
+
+#[test]
+fn a_backup_of_six_servers_is_in_order_and_read_from_all_although_one_is_late_r128() {
+    assert_all_are_read_at_one_moment(6);
+}
+
+#[test]
+fn below_level_8_a_server_with_all_slots_is_read_alone_and_keeps_the_order_r49() {
+    let relays = pull_with_late_server(Setup::steady(0).with_ecs(&["--max-format-level=7"]), 3);
+    assert_eq!(relays.iter().filter(|relay| relay.count("cut values") > 0).count(), 1);
+}
+
+#[test]
+fn below_level_8_a_backup_and_a_dump_of_several_servers_say_that_they_are_no_moment_r49() {
+    let cluster = Setup::steady(2).with_ecs(&["--replicas=1", "--max-format-level=7"]).start();
+    for words in ["backup --to file", "export dump.rdb"] {
+        let said = Site::new().run(&cluster.servers[0], words).stderr;
+        assert!(said.contains(NOTE) && said.contains("below format level 8"), "{said}");
+    }
+}
+
+#[test]
+#[ignore = "heavy: waits for all tries"]
+fn a_backup_without_a_moment_reads_replicas_and_says_if_it_is_out_of_order_r49() {
+    let pairs: String = (0..100).map(|number| format!(" k{number} v")).collect();
+    for (replicas, has_note) in [("--replicas=3", false), ("--replicas=2", true)] {
+        let cluster = Setup::steady(3).with_servers(&FLAGS).with_ecs(&[replicas]).start();
+        let server = &cluster.servers[0];
+        execute(server, &format!("MSET{pairs}"));
+        let mut other_backup = server.connect();
+        assert_eq!(other_backup.ask("cut pull"), "cut_success null");
+        let said = Site::new().run(server, "backup --to file").stderr;
+        assert!(said.contains("another backup") && said.contains("saved 100 keys"), "{said}");
+        assert_eq!(said.contains(NOTE) && said.contains("in 8 tries"), has_note, "{said}");
+    }
+}
