@@ -16,6 +16,7 @@ mod redis_clusters;
 mod relay;
 mod safety;
 mod scans;
+mod slot_order;
 mod source_load;
 
 use harness::binaries::binary;

@@ -12,6 +12,7 @@
 //!
 //! `store` has two exceptions. Too few pieces for a transaction are sent singly, and not repeated.
 //! Plain strings are left to the client library, because a server may speak only the line protocol.
+//! But if many of one slot follow each other, they become a transaction (`slot_streak`).
 //!
 //! **Owns** the connections to the cluster, and the keys that wait for them.
 //!
@@ -23,6 +24,7 @@ mod kept_keys;
 pub mod libraries;
 pub(crate) mod link;
 pub mod pieces;
+mod slot_streak;
 pub(crate) mod staging;
 pub mod store;
 pub(crate) mod target;

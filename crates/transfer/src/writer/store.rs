@@ -12,7 +12,7 @@
 //! several lines for one key counts, so the pipeline is emptied before a batch of pieces is sent, and a string waits for a batch
 //! that has its key. The strings of a backup join the pieces around them, with which they share a transaction. Those that
 //! expire travel as pieces, which have deadlines, unless they come from a text. All keys of an application travel as pieces,
-//! because the pipeline reaches only the plain database 0.
+//! because the pipeline reaches only the plain database 0. So does the rest of a long [`SlotStreak`].
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -23,6 +23,7 @@ use std::time::Duration;
 use client::{
     Answer, Client, Condition, Error, Interrupt, Limits, Outcome, Pipeline, PutOptions, Stored,
 };
+use hashring::SlotId;
 use indicatif::ProgressBar;
 use protocol::TOO_MANY_CONNECTIONS;
 use terminal::advice::explain;
@@ -34,6 +35,7 @@ use super::kept_keys::KeptKeys;
 use super::libraries::Libraries;
 use super::link::Link;
 use super::pieces::{self, Existing, PieceWriter, Written};
+use super::slot_streak::SlotStreak;
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::shown;
 use crate::connections::redis_connection::knows;
@@ -105,6 +107,7 @@ pub fn store(
         pipeline,
         writer,
         takes_strings_as_pieces: has_pieces && may_ask_for_keys(&link),
+        streak: SlotStreak::default(),
         limits,
         is_key_dropped: false,
         unfit: Tally::default(),
@@ -168,6 +171,7 @@ struct Import<'c> {
     writer: Option<PieceWriter>,
     /// Whether the server speaks Redis's protocol, and lets the user ask if any key exists.
     takes_strings_as_pieces: bool,
+    streak: SlotStreak,
     limits: Limits,
     /// Whether the other pieces of the present key are not sent.
     is_key_dropped: bool,
@@ -238,10 +242,10 @@ impl Import<'_> {
                         || self.needs_deadline(&place, &entry)
                         || self.joins_batch(&place) =>
                 {
-                    self.send_piece(&place, entry.into());
+                    self.send_piece(&place, entry.into(), None);
                 }
-                Found::Entry(entry) => self.send(place, &entry),
-                Found::Piece(piece) => self.send_piece(&place, piece),
+                Found::Entry(entry) => self.send_string(place, entry),
+                Found::Piece(piece) => self.send_piece(&place, piece, None),
                 Found::Bad(why) => self.refused(&place, &why, false),
                 // A restore passes over the keys that are not selected.
                 Found::Nothing if matches!(place, Place::Part(_)) => {}
@@ -291,6 +295,17 @@ impl Import<'_> {
         has_collection && matches!(place, Place::Part(_)) && self.existing == Existing::Replace
     }
 
+    /// Sends an entry through the pipeline, unless it would wait there for many others of its slot.
+    fn send_string(&mut self, place: Place, entry: Entry) {
+        self.streak.add(&entry.key);
+        match self.streak.slot_if_long() {
+            Some(slot) if self.takes_strings_as_pieces => {
+                self.send_piece(&place, entry.into(), Some(slot));
+            }
+            _ => self.send(place, &entry),
+        }
+    }
+
     /// Sends an entry when there is room for it.
     fn send(&mut self, place: Place, entry: &Entry) {
         if self.writer.as_ref().is_some_and(|writer| writer.has_key(&entry.key)) {
@@ -323,7 +338,7 @@ impl Import<'_> {
     }
 
     /// Adds a piece to the batch, unless its key is left out.
-    fn send_piece(&mut self, place: &Place, piece: Piece) {
+    fn send_piece(&mut self, place: &Place, piece: Piece, streak_slot: Option<SlotId>) {
         if piece.number == 1 {
             let is_over = piece.end.is_some_and(|end| self.time_left(end).is_none());
             self.counts.expired += u64::from(is_over);
@@ -349,7 +364,7 @@ impl Import<'_> {
             if self.existing == Existing::Keep {
                 self.kept.send(&piece);
             }
-            if let Err(error) = writer.add(place.clone(), piece) {
+            if let Err(error) = writer.add(place.clone(), piece, streak_slot) {
                 self.refused(place, &error, true);
             }
         }

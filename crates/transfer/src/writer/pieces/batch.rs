@@ -1,6 +1,7 @@
 //! Joins pieces into writes, and decides over which connection and in which order they are sent.
 
 use foldhash::HashMap;
+use hashring::SlotId;
 
 use crate::keys::entry::{End, Place};
 use crate::keys::piece::{LEN_GOAL, Part, Piece, ROW_COUNT_MAX, Row, len_of};
@@ -40,6 +41,8 @@ pub(super) struct Write {
     pub(super) is_first: bool,
     pub(super) is_last: bool,
     pub(super) parts: Vec<(Part, Vec<Row>)>,
+    /// The slot, if the write is a string of a long streak of keys in that slot.
+    streak_slot: Option<SlotId>,
     /// How many earlier writes of the batch have its key.
     round: usize,
     row_count: usize,
@@ -76,7 +79,7 @@ impl Batch {
         self.writes.len() < WRITE_COUNT_MAX && self.memory_len < MEMORY_LEN_MAX
     }
 
-    pub(super) fn add(&mut self, place: Place, piece: Piece) {
+    pub(super) fn add(&mut self, place: Place, piece: Piece, streak_slot: Option<SlotId>) {
         let Piece { database, key, end, number, is_last, part, rows } = piece;
         self.has_collection |= part != Part::String;
         let is_first = number == 1;
@@ -107,6 +110,7 @@ impl Batch {
             is_first,
             is_last,
             parts: vec![(part, rows)],
+            streak_slot,
             round: *count,
             row_count,
             len,
@@ -146,16 +150,21 @@ impl Write {
 }
 
 /// Returns how many of a connection's next writes make a bulk transaction, if they are enough. They
-/// are different whole keys of one database.
+/// are different whole keys of one database. A streak has a transaction of its own, however short.
 pub(super) fn bulk_count(writes: &[Write]) -> Option<usize> {
     let first = writes.first()?;
     let mut len = 0;
     let fits = |write: &&Write| {
         len += write.len;
         let is_alike = (write.round, write.database) == (first.round, first.database);
-        is_alike && write.is_whole_key() && len <= BULK_LEN_MAX
+        let is_in_streak = first.streak_slot.is_none_or(|slot| write.streak_slot == Some(slot));
+        is_alike && is_in_streak && write.is_whole_key() && len <= BULK_LEN_MAX
     };
     let count = writes.iter().take(BULK_COUNT_MAX).take_while(fits).count();
+    if first.streak_slot.is_some() {
+        // A string above the limit of bytes goes alone.
+        return Some(count.max(1));
+    }
     (count >= BULK_COUNT_MIN).then_some(count)
 }
 
@@ -185,7 +194,7 @@ mod tests {
     fn batch_of(pieces: impl IntoIterator<Item = Piece>) -> Batch {
         let mut batch = Batch::default();
         for piece in pieces {
-            batch.add(Place::Line(1), piece);
+            batch.add(Place::Line(1), piece, None);
         }
         batch
     }
@@ -221,10 +230,23 @@ mod tests {
     }
 
     #[test]
+    fn each_streak_has_bulk_transactions_of_its_own() {
+        let mut batch = Batch::default();
+        for (key, slot_key) in [("a", b"1"), ("b", b"1"), ("c", b"2")] {
+            batch.add(Place::Line(1), piece(key, Part::String, 1), Some(SlotId::of_key(slot_key)));
+        }
+        assert_eq!(bulk_count(&batch.writes[2..]), Some(1));
+        for (len, count) in [(BULK_LEN_MAX - 1, 2), (BULK_LEN_MAX, 1), (BULK_LEN_MAX + 1, 1)] {
+            batch.writes[0].len = len;
+            assert_eq!(bulk_count(&batch.writes), Some(count));
+        }
+    }
+
+    #[test]
     fn a_batch_and_a_flight_end_at_their_limits() {
         let mut batch = batch_of((1..WRITE_COUNT_MAX).map(|n| piece(&n.to_string(), Part::Set, 1)));
         assert!(batch.has_room());
-        batch.add(Place::Line(1), piece("last", Part::Set, 1));
+        batch.add(Place::Line(1), piece("last", Part::Set, 1), None);
         assert!(!batch.has_room());
         assert_eq!(flight_count(&batch.writes), FLIGHT_COUNT_MAX);
         for (spare_len, has_room) in [(1, true), (0, false)] {

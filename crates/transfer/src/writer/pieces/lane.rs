@@ -148,7 +148,15 @@ impl Lane {
             let bulk = store_in_bulk(connection, writes, limits)?;
             connection.set_timeout(timeout)?;
             match bulk {
-                Bulk::Executed(all) => Ok(Some(all)),
+                Bulk::Executed(mut all) => {
+                    for written in &mut all {
+                        // What a repetition replaces may be the values of its own first try.
+                        if let Written::Stored { has_replaced } = written {
+                            *has_replaced &= !was_sent;
+                        }
+                    }
+                    Ok(Some(all))
+                }
                 // An earlier try may have stored what single writes would now call refused.
                 Bulk::Refused(why) if was_sent => Err(io::Error::other(why)),
                 Bulk::Refused(_) | Bulk::Overtaken => Ok(None),

@@ -24,6 +24,8 @@ mod requests;
 use std::thread::{self, JoinHandle};
 use std::{io, mem, panic};
 
+use hashring::SlotId;
+
 use crate::connections::routes::Routes;
 use crate::keys::entry::Place;
 use crate::keys::piece::Piece;
@@ -108,14 +110,20 @@ impl PieceWriter {
     }
 
     /// Adds a piece for which there is room, and whose database has a route. After an error nothing of it is done.
-    pub(crate) fn add(&mut self, place: Place, piece: Piece) -> io::Result<()> {
+    /// Successive pieces with the same `streak_slot` make a bulk transaction, however few they are.
+    pub(crate) fn add(
+        &mut self,
+        place: Place,
+        piece: Piece,
+        streak_slot: Option<SlotId>,
+    ) -> io::Result<()> {
         if self.lanes.is_empty() && self.sent.is_none() {
             let open = || Lane::open(&self.link, self.routes.clone(), self.existing);
             self.lanes.push(open()?);
             // A server that is short of connections gets fewer.
             self.lanes.extend((1..LANE_COUNT).map_while(|_| open().ok()));
         }
-        self.batch.add(place, piece);
+        self.batch.add(place, piece, streak_slot);
         Ok(())
     }
 
