@@ -94,3 +94,45 @@ fn an_import_of_strings_of_one_slot_outlasts_a_lost_connection() {
     assert!(!ended.stderr.contains("replaced"), "{ended:?}");
     assert_values(&mut Resp::connect(cluster.servers[0].address()), &keys);
 }
+
+#[test]
+fn a_restore_that_keeps_keys_outlasts_a_lost_connection_and_its_late_try_brings_no_key_back() {
+    let home = folder();
+    let [lines, backup] = ["in.jsonl", "backup"].map(|name| home.path().join(name));
+    let keys = write_one_slot(&lines);
+    let cluster = Setup::steady(3).with_servers(&["--sync=never"]).start();
+    cluster.wait_until_settled();
+    let server = &cluster.servers[0];
+    kvclient(server, &["import", lines.to_str().unwrap()]).succeeded();
+    kvclient(server, &["backup", "--to", backup.to_str().unwrap()]).succeeded();
+    let mut client = Resp::connect(server.address());
+
+    // Each round has half of the keys already. So in one, the transaction's first key exists, and
+    // no try writes it.
+    for parity in [0, 1] {
+        client.words("FLUSHALL");
+        let own: Vec<_> = keys.iter().skip(parity).step_by(2).collect();
+        let missing: Vec<_> = keys.iter().filter(|key| !own.contains(key)).cloned().collect();
+        for key in &own {
+            client.words(&format!("SET {key} own"));
+        }
+        let relay = Relay::to(server.address());
+        let mut command = Command::new(binary("kvclient"));
+        command.args(["-s", &relay.address.to_string(), "restore", "--cluster", "--keep-existing"]);
+        command.arg(&backup);
+        let restore = move || run(&mut command);
+        let (held, restore) = relay.hold("MULTI", "EXEC", || thread::spawn(restore));
+        held.cut();
+        let ended = restore.join().unwrap();
+        assert_eq!(ended.stdout, "stored 150 records, kept 150 existing keys\n", "{ended:?}");
+        assert_values(&mut client, &missing);
+
+        client.words(&format!("DEL {}", missing.join(" ")));
+        held.deliver();
+        client.send_together(&Vec::from_iter(keys.iter().map(|key| format!("GET {key}"))));
+        for key in &keys {
+            let expected: &[u8] = if own.contains(&key) { b"$3\r\nown\r\n" } else { b"$-1\r\n" };
+            assert_eq!(client.reply(), expected, "{key}");
+        }
+    }
+}

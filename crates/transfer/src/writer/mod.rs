@@ -8,7 +8,8 @@
 //!
 //! Everything in Redis's protocol goes over a `link`, which repeats a transaction at the next server
 //! after a lost reply. A try that commits late would undo what has followed it. So each transaction
-//! watches a key that it writes: a move's checkpoint, or the first of its keys.
+//! watches a key that it writes: a move's checkpoint, or the first of its keys. One that keeps
+//! existing keys watches all of them.
 //!
 //! `store` has two exceptions. Too few pieces for a transaction are sent singly, and not repeated.
 //! Plain strings are left to the client library, because a server may speak only the line protocol.

@@ -3,8 +3,8 @@
 //! The client's pipeline sends one write of a slot at a time, so that a server can recognise a
 //! repetition (R24). The more keys such a source has, the fewer slots are in the pipeline's window,
 //! until each key waits for a sync of its own. An import therefore sends the rest of a long streak
-//! as one bulk transaction. That is repeated after a lost connection, as the pipeline's writes are.
-//! It stays within the slot, because a transaction of several slots writes its values twice.
+//! in bulk transactions. These are repeated after a lost connection, as the pipeline's writes are.
+//! Each stays within the slot, because a transaction of several slots writes its values twice.
 
 use hashring::SlotId;
 

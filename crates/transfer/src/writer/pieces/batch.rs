@@ -168,6 +168,13 @@ pub(super) fn bulk_count(writes: &[Write]) -> Option<usize> {
     (count >= BULK_COUNT_MIN).then_some(count)
 }
 
+/// Returns the size of the next bulk transaction of a restore that keeps existing keys. That runs
+/// beside clients, so it locks few keys at a time, and only for a streak.
+pub(super) fn keeping_bulk_count(writes: &[Write]) -> Option<usize> {
+    writes.first()?.streak_slot?;
+    Some(bulk_count(writes)?.min(flight_count(writes)))
+}
+
 /// Returns how many of a connection's next writes are sent together. They have one database and
 /// different keys. Their replies fit into the sockets, and come within the time limit.
 pub(super) fn flight_count(writes: &[Write]) -> usize {
@@ -240,6 +247,17 @@ mod tests {
             batch.writes[0].len = len;
             assert_eq!(bulk_count(&batch.writes), Some(count));
         }
+    }
+
+    #[test]
+    fn beside_existing_keys_only_a_streak_has_bulk_transactions_and_they_are_small() {
+        let pieces = (0..BULK_COUNT_MIN).map(|n| piece(&n.to_string(), Part::String, 1));
+        let mut writes = batch_of(pieces).writes;
+        assert_eq!(keeping_bulk_count(&writes), None);
+        for write in &mut writes {
+            write.streak_slot = Some(SlotId::of_key(b"1"));
+        }
+        assert_eq!(keeping_bulk_count(&writes), Some(FLIGHT_COUNT_MAX));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::iter::repeat;
 use client::{Interrupt, Limits};
 use resp::Reply;
 
-use super::batch::{Write, bulk_count, flight_count};
+use super::batch::{Write, bulk_count, flight_count, keeping_bulk_count};
 use super::requests::{Bulk, read, store_in_bulk};
 use crate::connections::redis_connection::RedisConnection;
 use crate::connections::routes::{Route, Routes};
@@ -60,8 +60,11 @@ impl Lane {
     /// Stores writes. Returns the last write of each complete key, and the first failure of each other.
     pub(super) fn store<'w>(&mut self, mut writes: &'w [Write]) -> Outcomes<'w> {
         let mut outcomes = Vec::new();
-        // A restore that keeps keys runs beside clients, so it locks few keys at a time.
-        let mut may_use_bulk = self.existing == Existing::Replace;
+        let bulk_count = match self.existing {
+            Existing::Replace => bulk_count,
+            Existing::Keep => keeping_bulk_count,
+        };
+        let mut may_use_bulk = true;
         while !writes.is_empty() {
             if may_use_bulk && let Some(count) = bulk_count(writes) {
                 let (bulk, rest) = writes.split_at(count);
@@ -141,11 +144,12 @@ impl Lane {
     fn send_bulk(&mut self, writes: &[Write]) -> Option<Vec<Written>> {
         let timeout = self.link.config.timeout;
         let limits = self.limits;
+        let existing = self.existing;
         let mut is_repeated = false;
         let sent = self.exchange(writes.first()?.database, |connection| {
             let was_sent = std::mem::replace(&mut is_repeated, true);
             connection.set_timeout(timeout.saturating_mul(BULK_TIMEOUT_FACTOR))?;
-            let bulk = store_in_bulk(connection, writes, limits)?;
+            let bulk = store_in_bulk(connection, writes, existing, limits)?;
             connection.set_timeout(timeout)?;
             match bulk {
                 Bulk::Executed(mut all) => {

@@ -6,8 +6,8 @@ use client::Limits;
 use redis::pieces::write_commands;
 use resp::Reply;
 
-use super::Written;
 use super::batch::Write;
+use super::{Existing, Written};
 use crate::connections::redis_connection::{RedisConnection, error_of, refused};
 use crate::keys::command_len::{command_len_goal, encoded_len, split};
 use crate::keys::entry::End;
@@ -88,6 +88,12 @@ impl Write {
         self.commands(key, limits, add);
     }
 
+    /// Gives `add` the command that stores a string unless its key exists.
+    fn keeping_command(&self, limits: Limits, add: &mut dyn FnMut(&[&[u8]])) {
+        assert!(self.is_string(), "only SET takes NX");
+        self.commands(&self.key, limits, &mut |words| add(&[words, &[b"NX"]].concat()));
+    }
+
     /// Adds a request that stores it under `key`. Returns the number of its replies.
     pub(super) fn add_as(
         &self,
@@ -113,8 +119,8 @@ impl Write {
     /// Adds a request that stores it unless its key exists. It has one reply.
     pub(super) fn add_unless_exists(&self, limits: Limits, connection: &mut RedisConnection) {
         if self.is_string() {
-            return self.commands(&self.key, limits, &mut |words| {
-                connection.add(&[words, &[b"NX"]].concat());
+            return self.keeping_command(limits, &mut |words| {
+                connection.add(words);
             });
         }
         let mut args = Vec::new();
@@ -138,17 +144,24 @@ pub(super) enum Bulk {
     Overtaken,
 }
 
-/// Stores whole keys in one transaction.
+/// Stores whole keys in one transaction. If existing keys are kept, they must be strings.
 ///
 /// After an error it is safe to repeat. Each try watches the first key and replaces it, so a try
-/// cannot commit behind a later one.
+/// cannot commit behind a later one. A try that keeps keys may write any of them or none, so it
+/// watches all. A late one would otherwise bring back a key that a client has deleted since.
 pub(super) fn store_in_bulk(
     connection: &mut RedisConnection,
     writes: &[Write],
+    existing: Existing,
     limits: Limits,
 ) -> io::Result<Bulk> {
-    let Some(first) = writes.first() else { return Ok(Bulk::Executed(Vec::new())) };
-    if let Err(why) = final_refusal(connection.call(&[b"WATCH", &first.key], |_| Some(())))? {
+    let watched_count = match existing {
+        Existing::Replace => 1,
+        Existing::Keep => writes.len(),
+    };
+    let mut watch: Vec<&[u8]> = vec![b"WATCH"];
+    watch.extend(writes.iter().take(watched_count).map(|write| write.key.as_slice()));
+    if let Err(why) = final_refusal(connection.call(&watch, |_| Some(())))? {
         return Ok(Bulk::Refused(why.to_string()));
     }
     let mut transaction = match Transaction::begin(connection)? {
@@ -158,7 +171,11 @@ pub(super) fn store_in_bulk(
     let mut ranges = Vec::new();
     for write in writes {
         let start = transaction.command_count();
-        write.replacing_commands(&write.key, limits, &mut |words| transaction.add(words));
+        let add = &mut |words: &[&[u8]]| transaction.add(words);
+        match existing {
+            Existing::Replace => write.replacing_commands(&write.key, limits, add),
+            Existing::Keep => write.keeping_command(limits, add),
+        }
         ranges.push(start..transaction.command_count());
     }
     transaction.execute(|reply, _| {
@@ -198,6 +215,10 @@ pub(super) fn read(connection: &mut RedisConnection, reply_count: usize) -> io::
 
 /// Returns the outcome of a write whose commands have these replies in a transaction.
 fn outcome_of(replies: &[Reply<'_>]) -> Written {
+    // The reply of `SET NX` to a key that exists.
+    if matches!(replies, [Reply::Null]) {
+        return Written::Kept;
+    }
     // A key's first write begins with `DEL` or `EXISTS`.
     let has_replaced = replies.first() == Some(&Reply::Integer(1));
     replies.iter().find_map(error_of).map_or(Written::Stored { has_replaced }, after_error)
