@@ -157,7 +157,8 @@ impl Core {
     /// Steps the search, and reports a change of leader to the state machine.
     fn search_leader(&mut self, event: SearchEvent, address: &EcsAddress) -> Vec<Deferred> {
         let Some(mut links) = self.ecs.links.take() else { return Vec::new() };
-        let (mut actions, mut deferred) = (Vec::new(), Vec::new());
+        let mut actions = Vec::new();
+        let mut deferred = Vec::new();
         // Update the open connections, and then step the search.
         match &event {
             SearchEvent::Announced(id, announcement) => {
@@ -257,7 +258,8 @@ impl Node {
     /// the known nodes.
     fn step_search(self: &Arc<Self>, event: SearchEvent) -> bool {
         let Some(ecs) = &self.ecs else { return false };
-        let (mut deferred, mut must_store) = (Vec::new(), false);
+        let mut deferred = Vec::new();
+        let mut must_store = false;
         self.run_without_sync(|core| deferred = core.search_leader(event, &ecs.address));
         for work in deferred {
             match work {

@@ -61,7 +61,8 @@ impl HeartbeatState {
     /// renewals.
     pub(crate) fn new(terms: Terms, interval: Duration) -> (Self, Receiver<()>) {
         let (ticker, wakeups) = bounded(1);
-        let (heartbeats, senders) = (Heartbeats::new(interval), BTreeMap::new());
+        let heartbeats = Heartbeats::new(interval);
+        let senders = BTreeMap::new();
         let state = Mutex::new(State { heartbeats, senders, accepted_count: 0 });
         (Self { terms, interval, state, ticker }, wakeups)
     }

@@ -188,7 +188,8 @@ impl Session {
     /// Returns the command with its arguments, whose number is right.
     #[inline(always)]
     pub(crate) fn parse<'a>(&mut self, mut args: Vec<Arg<'a>>) -> Result<Call<'a>, Rejection> {
-        let (arg_count, name) = (args.len(), args.first().map_or(&[][..], |name| name));
+        let arg_count = args.len();
+        let name = args.first().map_or(&[][..], |name| name);
         let last = self.last_command.filter(|last| last.name.as_bytes().eq_ignore_ascii_case(name));
         let command = match last {
             Some(last) => last,

@@ -193,7 +193,8 @@ impl World {
             self.promises[at(slot)].lost.insert(record.lsn);
             self.tally.lost_promises += 1;
             if let Some(why) = self.objection_to_loss(slot, record.lsn, members) {
-                let (slot, record) = (slot.index(), words::record(record));
+                let slot = slot.index();
+                let record = words::record(record);
                 self.fail(format!(
                     "R140: an acknowledged write is lost, {why}: slot {slot} {record}"
                 ));
@@ -330,7 +331,8 @@ impl World {
         let ended = promises.listing.take_if(|_| state != Some(ListState::Waits));
         let is_short = ended.is_some_and(|it| it.upto > host.disk.commit_point(slot));
 
-        let (server, slot) = (node + 1, slot.index());
+        let server = node + 1;
+        let slot = slot.index();
         if has_permit {
             self.fail(format!("R141: a permit hides acknowledged writes: s{server} slot {slot}"));
         }
@@ -347,7 +349,8 @@ impl World {
             let added = || new.members().filter(|id| old.learner_id() == Some(*id));
             let mut open = self.promises(*slot).open.values();
             let node = open.find_map(|it| self.member_without(*slot, &it.records, added()))?;
-            let (server, slot) = (node + 1, slot.index());
+            let server = node + 1;
+            let slot = slot.index();
             Some(format!("R142: a new member lacks an acknowledged write: s{server} slot {slot}"))
         });
         complaint.into_iter().for_each(|complaint| self.fail(complaint));

@@ -93,7 +93,8 @@ impl World {
     /// those from before the step count too.
     pub fn watch_floors(&mut self, node: usize, had_many_tombstones: bool) {
         let Some(plan) = &self.plan.recorder else { return };
-        let (chains, disk) = (&mut self.recording.chains, &mut self.servers[node].disk);
+        let chains = &mut self.recording.chains;
+        let disk = &mut self.servers[node].disk;
         chains.was_any_full |= disk.is_full();
         let touched = disk.step().touched;
         let slots = SlotId::all().take(self.plan.slots.into());

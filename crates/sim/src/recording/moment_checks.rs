@@ -177,7 +177,8 @@ impl World {
     }
 
     fn check_new_moments(&mut self) -> Result<(), String> {
-        let (moments, folder) = (&mut self.recording.moments, &self.recording.host.folder);
+        let moments = &mut self.recording.moments;
+        let folder = &self.recording.host.folder;
         let mut audit = Audit::begin(folder).unwrap();
         if let Some(fault) = audit.faults().first().filter(|_| !moments.has_unfinished_deletion) {
             return Err(format!("R135: the folder has a fault\n{fault}"));
@@ -226,7 +227,8 @@ impl World {
     }
 
     fn check_moment_without_file(&mut self) -> Result<(), String> {
-        let (moments, folder) = (&mut self.recording.moments, &self.recording.host.folder);
+        let moments = &mut self.recording.moments;
+        let folder = &self.recording.host.folder;
         let asked = moments.asked.as_ref().ok_or("R128: a moment has no instant")?;
         if moments.restorable.is_some_and(|newest| newest.at == asked.at) {
             return Ok(());

@@ -130,7 +130,8 @@ impl World {
         let Some(every) = recording.plan.fault_every.filter(|_| !self.faults.is_over) else {
             return;
         };
-        let (host, rng) = (&mut recording.host, &mut recording.rng);
+        let host = &mut recording.host;
+        let rng = &mut recording.rng;
         self.queue.push(self.now + rng.u64(..2 * every), What::Recorder(Happening::Fault));
         if recording.plan.has_caches {
             host.left_out ^= 1 << [0, self.plan.shared_database()][rng.usize(..2)];
@@ -196,7 +197,8 @@ impl World {
     /// Draws when a message between the recorder and a server arrives, unless it is lost.
     fn draw_arrival(&mut self) -> Option<Nanos> {
         let at = self.now + self.history_delay();
-        let (plan, rng) = (self.recording.plan, &mut self.recording.rng);
+        let plan = self.recording.plan;
+        let rng = &mut self.recording.rng;
         if self.faults.is_over {
             return Some(at);
         }

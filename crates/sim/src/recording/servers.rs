@@ -93,7 +93,8 @@ impl World {
 
     fn answer_history(&mut self, node: usize, asker: Asker, request: Request) {
         tell!(self, "s{} ◀ {asker:?}: {request:?}", node + 1);
-        let (boot, limits) = (self.servers[node].boot, self.recording.plan.limits);
+        let boot = self.servers[node].boot;
+        let limits = self.recording.plan.limits;
         let is_pause = matches!(request, Request::Pause(_));
         if let Request::Stored(stored) = &request {
             self.note_stored(node, stored);

@@ -101,7 +101,8 @@ impl World {
             }
         }
         let taking = self.recording.takings.get_mut(&id).unwrap();
-        let (node, deadline) = (taking.node, taking.taker.as_ref().unwrap().deadline());
+        let node = taking.node;
+        let deadline = taking.taker.as_ref().unwrap().deadline();
         if std::mem::replace(&mut taking.deadline, deadline) != deadline {
             // The server's clock may be 1 % slow.
             let wait = deadline.since(self.servers[node].local(self.now)).as_nanos() as Nanos;
@@ -141,7 +142,8 @@ impl World {
         }
         let delay = if link.node == from { 0 } else { delay };
         link.last_request_at = link.last_request_at.max(self.now + delay);
-        let (at, node) = (link.last_request_at, link.node);
+        let at = link.last_request_at;
+        let node = link.node;
         self.plan_work(at, node, Work::Request(Asker::Taker(id), request));
     }
 
@@ -150,7 +152,8 @@ impl World {
         let delay = self.link_delay();
         let peer = self.servers[from].id;
         let Some(taking) = self.recording.takings.get_mut(&id) else { return };
-        let (node, boot) = (taking.node, taking.boot);
+        let node = taking.node;
+        let boot = taking.boot;
         let Some(link) = taking.links.get_mut(&peer) else { return };
         if self.net.is_blocked(from, node) || self.servers[node].boot != boot {
             taking.links.remove(&peer);

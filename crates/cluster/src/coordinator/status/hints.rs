@@ -56,7 +56,8 @@ impl Coordinator {
         if self.map.version() == Version(0) {
             hints.push("no server has registered yet".to_owned());
         } else if !self.is_founded() {
-            let (count, wait) = (self.map.replica_count(), millis(self.settings.gather_max));
+            let count = self.map.replica_count();
+            let wait = millis(self.settings.gather_max);
             hints.push(format!(
                 "the cluster is new: it begins to serve when {count} servers are connected, or {wait} ms after the first"
             ));

@@ -95,7 +95,8 @@ impl Coordinator {
             _ => None,
         };
         let moves = self.copies(&ring);
-        let (before, after) = (owned(self.map.ring()), owned(&ring));
+        let before = owned(self.map.ring());
+        let after = owned(&ring);
         let count = |counts: &BTreeMap<ServerId, usize>, server| {
             counts.get(server).copied().unwrap_or_default()
         };

@@ -279,7 +279,8 @@ fn deliver(
     cx: &CallContext,
 ) -> Outcome<()> {
     let now_ms = cx.now_ms;
-    let (extent, mut ids) = (stream.extent(cx.has_redis_74_replies), Vec::new());
+    let extent = stream.extent(cx.has_redis_74_replies);
+    let mut ids = Vec::new();
     stream.trees.main.pass(range, |key, _| ids.push(Id::ending(key)));
     for id in ids {
         group.read_count = extent.read_count_with(&group, id);
