@@ -262,7 +262,8 @@ fn thousands_of_small_keys_share_transactions_and_a_refused_one_costs_only_itsel
     assert_eq!(import("").succeeded().stdout, "stored 5,000 records\n");
     let mut connection = Resp::connect(server.address());
     let stats = connection.last_of("AUTH app app-word,INFO commandstats");
-    assert!(stats.contains("cmdstat_multi:calls=4,"), "{stats}");
+    // One for each connection, and one that finds out whether the user may send any.
+    assert!(stats.contains("cmdstat_multi:calls=5,"), "{stats}");
     connection.words("DEL k7");
     let ended = import(r#"{"key":"other","list":["a"]}"#);
     assert_refused(

@@ -7,6 +7,7 @@ use std::thread;
 
 use harness::binaries::binary;
 use harness::resp::Resp;
+use harness::secrets::Secrets;
 use harness::tool::run;
 use harness::{Setup, figure, folder, kvclient};
 use hashring::SlotId;
@@ -86,7 +87,7 @@ fn an_import_of_strings_of_one_slot_outlasts_a_lost_connection() {
     let relay = Relay::to(cluster.servers[0].address());
     let mut command = Command::new(binary("kvclient"));
     command.args(["-s", &relay.address.to_string(), "import"]).arg(&path);
-    let (held, import) = relay.hold("MULTI", "EXEC", || thread::spawn(move || run(&mut command)));
+    let (held, import) = relay.hold("WATCH", "EXEC", || thread::spawn(move || run(&mut command)));
     held.cut();
     held.deliver();
     let ended = import.join().unwrap();
@@ -121,7 +122,7 @@ fn a_restore_that_keeps_keys_outlasts_a_lost_connection_and_its_late_try_brings_
         command.args(["-s", &relay.address.to_string(), "restore", "--cluster", "--keep-existing"]);
         command.arg(&backup);
         let restore = move || run(&mut command);
-        let (held, restore) = relay.hold("MULTI", "EXEC", || thread::spawn(restore));
+        let (held, restore) = relay.hold("WATCH", "EXEC", || thread::spawn(restore));
         held.cut();
         let ended = restore.join().unwrap();
         assert_eq!(ended.stdout, "stored 150 records, kept 150 existing keys\n", "{ended:?}");
@@ -135,4 +136,17 @@ fn a_restore_that_keeps_keys_outlasts_a_lost_connection_and_its_late_try_brings_
             assert_eq!(client.reply(), expected, "{key}");
         }
     }
+}
+
+#[test]
+fn a_user_without_transactions_imports_strings_of_one_slot() {
+    let secrets = Secrets::new(&["app read write deny=multi"]);
+    let server = secrets.server("USERS");
+    let keys = write_one_slot(Path::new(&secrets.path("in.jsonl")));
+    let words = format!("kvclient -s {} --user app import in.jsonl", server.address());
+    let ended = run(secrets.command(&words).env("RINGCASK_PASSWORD", "app-word"));
+    assert_eq!(ended.succeeded().stdout, STORED);
+    let mut client = Resp::connect(server.address());
+    client.words("AUTH app app-word");
+    assert_values(&mut client, &keys);
 }

@@ -106,7 +106,7 @@ pub fn store(
         source,
         pipeline,
         writer,
-        takes_strings_as_pieces: has_pieces && may_ask_for_keys(&link),
+        takes_strings_as_pieces: has_pieces && allows_string_pieces(&link),
         streak: SlotStreak::default(),
         limits,
         is_key_dropped: false,
@@ -145,8 +145,11 @@ pub fn store(
     import.finish(path, read, failures)
 }
 
-fn may_ask_for_keys(link: &Link) -> bool {
-    link.connect().is_ok_and(|mut connection| knows(&mut connection, &[b"EXISTS", b"-"]))
+/// Returns whether the user may ask for any key in a transaction, as the piece of a string does.
+fn allows_string_pieces(link: &Link) -> bool {
+    let requests: [&[&[u8]]; 3] = [&[b"MULTI"], &[b"EXISTS", b"-"], &[b"EXEC"]];
+    let Ok(mut connection) = link.connect() else { return false };
+    requests.iter().all(|words| knows(&mut connection, words))
 }
 
 /// How many lines had which outcome.
@@ -169,7 +172,7 @@ struct Import<'c> {
     scope: Scope,
     routes: Routes,
     writer: Option<PieceWriter>,
-    /// Whether the server speaks Redis's protocol, and lets the user ask if any key exists.
+    /// Whether the server speaks Redis's protocol, and lets the user send a string as a piece.
     takes_strings_as_pieces: bool,
     streak: SlotStreak,
     limits: Limits,
