@@ -11,6 +11,7 @@
 //! | 6 | 0.1.13 | repairs of single records, comparisons of copies, limits of memory, and the turns of blocked clients |
 //! | 7 | 0.1.14 | marks of copies that are absent, ahead or different |
 //! | 8 | 0.1.15 | reports of slots that wait, copies that are set aside, and applications |
+//! | 9 | 0.1.16 | two copies for every write |
 //!
 //! Older programs ignore unknown names in JSON, so they would drop a map's level. Wherever a change
 //! with a level is stored or pushed, it has a [`Guarded`] form, on which they fail and show why:
@@ -51,8 +52,10 @@ impl Level {
     pub const COPY_MARKS: Self = Self(7);
     /// Reports of slots that wait, copies that are set aside, and applications.
     pub const VERDICTS: Self = Self(8);
+    /// Two copies for every write.
+    pub const SAFE_DEFAULTS: Self = Self(9);
     /// The highest that this version knows.
-    pub const OWN: Self = Self::VERDICTS;
+    pub const OWN: Self = Self::SAFE_DEFAULTS;
 
     pub(crate) fn is_base(&self) -> bool {
         *self == Self::BASE
@@ -71,6 +74,7 @@ impl fmt::Display for Level {
             Self::REPAIRS => f.write_str(", which needs Ringcask 0.1.13 or later"),
             Self::COPY_MARKS => f.write_str(", which needs Ringcask 0.1.14 or later"),
             Self::VERDICTS => f.write_str(", which needs Ringcask 0.1.15 or later"),
+            Self::SAFE_DEFAULTS => f.write_str(", which needs Ringcask 0.1.16 or later"),
             _ => Ok(()),
         }
     }
@@ -147,7 +151,7 @@ mod tests {
         // Versions before 0.1.5 parse it like this.
         let error = serde_json::from_str::<Delta>(&written(Level::TRANSACTIONS)).unwrap_err();
         assert!(error.to_string().contains("needs Ringcask 0.1.5 or later"), "{error}");
-        let error = serde_json::from_str::<Guarded>(&written(Level(9))).unwrap_err();
-        assert!(error.to_string().starts_with("it has format level 9"), "{error}");
+        let error = serde_json::from_str::<Guarded>(&written(Level(10))).unwrap_err();
+        assert!(error.to_string().starts_with("it has format level 10"), "{error}");
     }
 }
