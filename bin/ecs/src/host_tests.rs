@@ -106,7 +106,7 @@ fn nobody_is_told_before_it_is_durable_and_those_who_wait_share_a_sync() {
         register(line, index);
     }
     wait_until("both registered", || {
-        fixture.host.peek_leader(|it, _| it.map().servers().len()) == Some(3)
+        fixture.host.peek_leader(|it, _| it.map().known_servers().len()) == Some(3)
     });
     let mut operator = fixture.line("status\n");
     assert!(has_nothing(&mut first) && has_nothing(&mut others[0]) && has_nothing(&mut others[1]));

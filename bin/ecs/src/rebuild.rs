@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use cluster::coordinator::WholeMap;
 use cluster::lines::REPLICA_COUNT_MAX;
 use cluster::lines::Secret;
-use cluster::{Map, ServerId, Standing, Version};
+use cluster::{Map, Version};
 use process::read_secret;
 
 use crate::args::Rebuild;
@@ -92,7 +92,7 @@ pub(crate) fn rebuild(args: &Rebuild, out: &mut dyn Write) -> Result<(), Error> 
             "made {} of cluster {cluster:032x}: map {}, {} servers; start `ecs --dir {}` at the address that the servers know",
             args.dir.display(),
             map.version(),
-            map.servers().len(),
+            map.servers().count(),
             args.dir.display()
         ),
     );
@@ -211,8 +211,7 @@ fn check_asked(map: &Map, maps: &[(&str, WholeMap)], is_loss_accepted: bool) -> 
     let is_asked = |address: &str| maps.iter().any(|(asked, _)| *asked == address);
     let left_out: Vec<_> = map
         .servers()
-        .iter()
-        .filter(|(id, server)| !is_asked(&server.address) && !has_left(map, **id, server.standing))
+        .filter(|(_, server)| !is_asked(&server.address))
         .map(|(id, server)| format!("{id} ({})", server.address))
         .collect();
     if left_out.is_empty() || is_loss_accepted {
@@ -224,9 +223,4 @@ fn check_asked(map: &Map, maps: &[(&str, WholeMap)], is_loss_accepted: bool) -> 
             left_out.join(", ")
         ),
     })
-}
-
-/// Returns whether a server has left the ring and holds nothing.
-fn has_left(map: &Map, id: ServerId, standing: Standing) -> bool {
-    standing == Standing::Leaving && !map.slots().any(|(_, slot)| slot.is_holder(id))
 }

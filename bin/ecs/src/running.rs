@@ -252,7 +252,7 @@ fn log_start(stored: &Stored, args: &Serve, own_address: &str) {
     log::info!(
         "cluster {cluster:032x}: map {}, {} servers, {} slots, {} copies of each, folder {dir}",
         map.version(),
-        map.servers().len(),
+        map.servers().count(),
         map.slot_count(),
         map.replica_count(),
     );

@@ -94,7 +94,7 @@ impl ServerQueries {
 
     /// Notes the host names of a map's servers.
     pub(crate) fn note_names(&self, map: &Map) {
-        let hosts = map.servers().values().filter_map(|server| {
+        let hosts = map.servers().filter_map(|(_, server)| {
             Some((server.address.clone(), server.names.own.as_ref()?.host.clone()))
         });
         *self.hosts.lock().unwrap_or_else(PoisonError::into_inner) = hosts.collect();

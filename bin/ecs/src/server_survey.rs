@@ -154,8 +154,9 @@ fn ask_every(server_count: usize) -> Duration {
 fn connected_runs(host: &Host) -> Vec<Run> {
     let runs = host.peek_leader(|coordinator, now| {
         host.queries.note_names(coordinator.map());
-        let run =
-            |(id, address)| Some((id, coordinator.map().servers().get(&id)?.incarnation, address));
+        let run = |(id, address)| {
+            Some((id, coordinator.map().known_servers().get(&id)?.incarnation, address))
+        };
         coordinator.witnesses(now).into_iter().filter_map(run).collect()
     });
     runs.unwrap_or_default()

@@ -186,7 +186,7 @@ impl Node {
     /// Returns whether a single voter may still have servers that a larger group would refuse.
     pub(crate) fn waits_for_legacy_servers(&self, now: Time) -> bool {
         let (Some(leader), Some(state)) = (&self.leader, self.state()) else { return false };
-        let start = (!state.map.servers().is_empty()).then_some(leader.since);
+        let start = (!state.map.known_servers().is_empty()).then_some(leader.since);
         let is_recent =
             leader.legacy_seen_at.or(start).is_some_and(|at| now.since(at) < LEGACY_WAIT);
         state.members.has_single_voter() && (is_recent || self.servers.values().any(|it| *it))

@@ -302,7 +302,11 @@ impl Ring {
                 slot: slot.index(),
                 token: format!("{:032x}", arc.last.0),
                 server: server.to_string(),
-                address: map.servers().get(server).map(|s| s.address.clone()).unwrap_or_default(),
+                address: map
+                    .known_servers()
+                    .get(server)
+                    .map(|s| s.address.clone())
+                    .unwrap_or_default(),
                 slots: if len == 0 { slot_count } else { len },
             }
         });
@@ -318,7 +322,7 @@ fn ranges(host: &Host, verb: &str) -> Reply {
         let arcs = if verb == "keyrange" { map.arcs_for_writes() } else { map.arcs_for_reads() };
         let mut ranges = Vec::new();
         for (arc, servers) in arcs {
-            let addresses = servers.iter().filter_map(|id| map.servers().get(id));
+            let addresses = servers.iter().filter_map(|id| map.known_servers().get(id));
             let addresses =
                 addresses.filter_map(|server| server.address.parse::<SocketAddr>().ok());
             ranges.extend(addresses.map(|server| Range { arc, server }));

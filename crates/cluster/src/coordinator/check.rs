@@ -14,10 +14,10 @@ use crate::types::{Epoch, SlotId};
 pub(super) fn broken_rule(map: &Map, delta: &Delta) -> Option<&'static str> {
     let after_servers = |id| {
         let changed = delta.servers.iter().find(|(changed, _)| *changed == id);
-        changed.map(|(_, server)| server).or_else(|| map.servers().get(&id))
+        changed.map(|(_, server)| server).or_else(|| map.known_servers().get(&id))
     };
     for (id, server) in &delta.servers {
-        let before = map.servers().get(id).map_or_else(Default::default, |s| s.incarnation);
+        let before = map.known_servers().get(id).map_or_else(Default::default, |s| s.incarnation);
         if server.changed != delta.to || server.incarnation < before {
             return Some(
                 "a server's incarnation never falls, and its entry names the version that changed it",

@@ -72,7 +72,9 @@ impl Coordinator {
     }
 
     fn command_join(&self, now: Time, server: ServerId, draft: &mut Draft<'_>) -> Option<Answer> {
-        let Some(known) = self.map.servers().get(&server) else { return Some(Answer::NoServer) };
+        let Some(known) = self.map.known_servers().get(&server) else {
+            return Some(Answer::NoServer);
+        };
         match known.standing {
             Standing::Serving => Some(Answer::Already),
             Standing::Standby | Standing::Leaving | Standing::Away => {
@@ -86,7 +88,9 @@ impl Coordinator {
     }
 
     fn command_leave(&self, server: ServerId, draft: &mut Draft<'_>) -> Option<Answer> {
-        let Some(known) = self.map.servers().get(&server) else { return Some(Answer::NoServer) };
+        let Some(known) = self.map.known_servers().get(&server) else {
+            return Some(Answer::NoServer);
+        };
         match known.standing {
             Standing::Leaving => Some(Answer::Already),
             Standing::Serving | Standing::Standby | Standing::Away => {
@@ -97,7 +101,9 @@ impl Coordinator {
     }
 
     fn command_retire(&self, server: ServerId, draft: &mut Draft<'_>) -> Option<Answer> {
-        let Some(known) = self.map.servers().get(&server) else { return Some(Answer::NoServer) };
+        let Some(known) = self.map.known_servers().get(&server) else {
+            return Some(Answer::NoServer);
+        };
         match known.standing {
             Standing::Leaving => Some(Answer::Already),
             Standing::Standby if !self.holds(server) => {

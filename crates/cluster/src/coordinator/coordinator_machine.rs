@@ -408,6 +408,6 @@ impl Coordinator {
 
     /// Returns a server with its newest incarnation.
     pub(super) fn life(&self, server: ServerId) -> Option<Life> {
-        self.map.servers().get(&server).map(|known| (server, known.incarnation))
+        self.map.known_servers().get(&server).map(|known| (server, known.incarnation))
     }
 }

@@ -78,7 +78,7 @@ impl Coordinator {
         server: ServerId,
         draft: &mut Draft<'_>,
     ) -> Option<Answer> {
-        if !self.map.servers().contains_key(&server) {
+        if !self.map.known_servers().contains_key(&server) {
             return Some(Answer::NoServer);
         }
         for (id, slot) in self.map.slots() {

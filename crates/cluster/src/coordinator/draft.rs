@@ -44,7 +44,7 @@ impl<'a> Draft<'a> {
     }
 
     pub(super) fn server(&self, id: ServerId) -> Option<&Server> {
-        self.servers.get(&id).or_else(|| self.map.servers().get(&id))
+        self.servers.get(&id).or_else(|| self.map.known_servers().get(&id))
     }
 
     pub(super) fn slot(&self, id: SlotId) -> &Slot {
@@ -65,7 +65,7 @@ impl<'a> Draft<'a> {
     }
 
     pub(super) fn set_server(&mut self, id: ServerId, server: Server) {
-        if self.map.servers().get(&id) != Some(&server) {
+        if self.map.known_servers().get(&id) != Some(&server) {
             self.servers.insert(id, server);
         }
     }

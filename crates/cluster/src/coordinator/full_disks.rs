@@ -33,7 +33,7 @@ const ROOM_FACTOR: u64 = 2;
 /// Returns the copies that may have been lost before this coordinator began. The map does not say
 /// who had them, so any server counts that should have one, or is away.
 pub(super) fn possibly_lost_copies(map: &Map) -> BTreeSet<(SlotId, ServerId)> {
-    let away = map.servers().iter().filter(|(_, server)| server.standing == Standing::Away);
+    let away = map.known_servers().iter().filter(|(_, server)| server.standing == Standing::Away);
     let away: Vec<_> = away.map(|(id, _)| *id).collect();
     let mut lost = BTreeSet::new();
     for (id, slot) in map.slots().filter(|(_, it)| it.members().count() < map.replica_count()) {
@@ -176,7 +176,7 @@ impl Coordinator {
 
     /// Returns whether a server was taken off the ring because its disk was full.
     pub(super) fn was_removed_when_full(&self, server: ServerId) -> bool {
-        let standing = self.map.servers().get(&server).map(|server| server.standing);
+        let standing = self.map.known_servers().get(&server).map(|server| server.standing);
         self.removed_when_full.contains(&server) && standing == Some(Standing::Standby)
     }
 }

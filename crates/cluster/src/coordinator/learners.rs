@@ -94,11 +94,12 @@ impl Coordinator {
     pub(super) fn witness_counts(&self, now: Time) -> (usize, usize) {
         // A server that is leaving, or going back to standby, counts for as long as it holds a slot.
         let holds = |id| self.map.slots().any(|(_, slot)| slot.is_holder(id));
-        let servers = self.map.servers().iter().filter(|(id, server)| match server.standing {
-            Standing::Serving => true,
-            Standing::Leaving | Standing::Standby => holds(**id),
-            Standing::Away => false,
-        });
+        let servers =
+            self.map.known_servers().iter().filter(|(id, server)| match server.standing {
+                Standing::Serving => true,
+                Standing::Leaving | Standing::Standby => holds(**id),
+                Standing::Away => false,
+            });
         let (mut count, mut seen_count) = (0, 0);
         for (id, _) in servers {
             count += 1;
@@ -117,20 +118,21 @@ impl Coordinator {
 
     /// Returns how long a server may be silent before it counts as absent.
     pub(super) fn unseen_after(&self) -> Duration {
-        self.settings.unseen_after + patience(self.map.servers().len())
+        self.settings.unseen_after + patience(self.map.known_servers().len())
     }
 
     /// Returns whether a server was silent for longer than `limit`. In large clusters it may be silent for longer.
     pub(super) fn is_unheard(&self, now: Time, server: ServerId, limit: Duration) -> bool {
         let heard_at = self.peers.get(server).and_then(|peer| peer.heard_at).unwrap_or_default();
         let from = heard_at.max(self.started_at.unwrap_or(now) + self.settings.grace);
-        from + limit + patience(self.map.servers().len()) <= now
+        from + limit + patience(self.map.known_servers().len()) <= now
     }
 
     /// Takes servers off the ring that have been absent for too long.
     fn without_absent(&self, now: Time) -> Option<Entry> {
         let mut draft = Draft::new(&self.map);
-        let serving = self.map.servers().iter().filter(|(_, s)| s.standing == Standing::Serving);
+        let serving =
+            self.map.known_servers().iter().filter(|(_, s)| s.standing == Standing::Serving);
         let (seen, unseen): (Vec<_>, Vec<_>) =
             serving.map(|(id, _)| *id).partition(|id| self.is_seen(now, *id));
         let is_absent = |id: &ServerId| self.is_unheard(now, *id, self.settings.rejoin_grace);
@@ -152,7 +154,7 @@ impl Coordinator {
     fn leaving_holders(&self, now: Time) -> Vec<ServerId> {
         let holds = |id| self.map.slots().any(|(_, slot)| slot.is_holder(id));
         let is_leaving = |s: &Server| matches!(s.standing, Standing::Leaving | Standing::Standby);
-        let leaving = self.map.servers().iter().filter(|(_, s)| is_leaving(s));
+        let leaving = self.map.known_servers().iter().filter(|(_, s)| is_leaving(s));
         let ids = leaving.map(|(id, _)| *id);
         ids.filter(|id| self.is_seen(now, *id) && holds(*id)).collect()
     }

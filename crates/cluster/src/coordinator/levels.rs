@@ -75,7 +75,7 @@ impl Coordinator {
 
     fn counted_servers(&self) -> impl Iterator<Item = (ServerId, &Server)> {
         let holds = |id| self.map.slots().any(|(_, slot)| slot.is_holder(id));
-        let servers = self.map.servers().iter().map(|(id, server)| (*id, server));
+        let servers = self.map.known_servers().iter().map(|(id, server)| (*id, server));
         servers.filter(move |(id, server)| server.standing != Standing::Leaving || holds(*id))
     }
 

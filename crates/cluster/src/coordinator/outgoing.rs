@@ -86,7 +86,7 @@ impl Coordinator {
             }
             chosen.insert(primary);
         }
-        let servers = self.map.servers();
+        let servers = self.map.known_servers();
         let (before, after) = (
             servers.range(..self.push_state.next_server),
             servers.range(self.push_state.next_server..),

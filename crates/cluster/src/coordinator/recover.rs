@@ -96,7 +96,7 @@ impl Coordinator {
     /// Returns the connected servers with their addresses. The host asks them for their copies.
     #[must_use]
     pub fn witnesses(&self, now: Time) -> Vec<(ServerId, String)> {
-        let seen = self.map.servers().iter().filter(|(id, _)| self.is_seen(now, **id));
+        let seen = self.map.known_servers().iter().filter(|(id, _)| self.is_seen(now, **id));
         seen.map(|(id, server)| (*id, server.address.clone())).collect()
     }
 
@@ -116,7 +116,7 @@ impl Coordinator {
             unserved.iter().filter(|(_, slot)| has_copy(slot)).count()
         };
         let holder = |id: ServerId, (slots, bytes): (usize, u64)| {
-            let address = self.map.servers().get(&id).map(|server| server.address.clone());
+            let address = self.map.known_servers().get(&id).map(|server| server.address.clone());
             Holder { server: id, address: address.unwrap_or_default(), slots, bytes }
         };
         let mut recovery = Recovery {
@@ -185,7 +185,7 @@ impl Coordinator {
         now: Time,
         surviving: &'a SurvivingCopies,
     ) -> impl Iterator<Item = ServerId> + 'a {
-        self.map.servers().keys().copied().filter(move |id| {
+        self.map.known_servers().keys().copied().filter(move |id| {
             !self.is_seen(now, *id) && !self.has_left(now, *id) && !surviving.lost.contains(id)
         })
     }
@@ -256,7 +256,7 @@ impl Coordinator {
                 away.join(" ")
             ));
         }
-        let seen = self.map.servers().keys().filter(|id| self.is_seen(now, **id));
+        let seen = self.map.known_servers().keys().filter(|id| self.is_seen(now, **id));
         let silent: Vec<_> = seen.filter(|id| !surviving.copies.contains_key(id)).collect();
         match silent.first() {
             Some(id) => Err(format!("{id} did not report its copies; try again")),
@@ -309,7 +309,7 @@ impl Coordinator {
         (connection, server): (ConnectionId, ServerId),
         actions: &mut Vec<Action>,
     ) -> bool {
-        let standing = self.map.servers().get(&server).map(|known| known.standing);
+        let standing = self.map.known_servers().get(&server).map(|known| known.standing);
         if standing != Some(Standing::Leaving) || !self.is_given_up(server) {
             return false;
         }

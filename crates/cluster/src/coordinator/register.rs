@@ -99,12 +99,12 @@ impl Coordinator {
 
     /// Returns whether a server may bring data of its own. It may if no slot has begun yet, or if all slots began with this data.
     fn may_bring(&self, server: ServerId, brings: Epoch) -> bool {
-        let is_known = self.map.servers().contains_key(&server);
+        let is_known = self.map.known_servers().contains_key(&server);
         brings == Epoch(0) || is_known || self.map.slots().all(|(_, slot)| slot.epoch == Epoch(0))
     }
 
     fn has_room_for(&self, server: ServerId) -> bool {
-        let servers = self.map.servers();
+        let servers = self.map.known_servers();
         servers.len() < SERVER_COUNT_MAX || servers.contains_key(&server)
     }
 
@@ -125,7 +125,7 @@ impl Coordinator {
             return None;
         }
         self.note_contact((connection, said.server), said.version, now, actions);
-        if self.map.servers().get(&said.server).is_some_and(|known| known.life != said.life) {
+        if self.map.known_servers().get(&said.server).is_some_and(|known| known.life != said.life) {
             self.note_new_life(now, said.server);
             self.note_unvouched(now, said.server);
         }
@@ -148,7 +148,7 @@ impl Coordinator {
 
     /// Returns the decision that follows from a registration, if any.
     fn registered(&self, now: Time, said: &Registration) -> Option<Entry> {
-        let servers = self.map.servers();
+        let servers = self.map.known_servers();
         let known = servers.get(&said.server);
         let is_same = known.is_some_and(|known| known.life == said.life);
         // A forgotten server may come back. Its incarnations were never above the map's version.

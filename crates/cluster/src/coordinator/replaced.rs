@@ -40,7 +40,7 @@ impl Coordinator {
     /// its place and no slot needs it. An address counts only for servers without a host name: those
     /// with one may swap their addresses.
     pub(super) fn has_successor(&self, now: Time, id: ServerId) -> bool {
-        let servers = self.map.servers();
+        let servers = self.map.known_servers();
         let Some(place) = servers.get(&id).map(Server::place) else { return false };
         let mut others = servers.iter().filter(|(other, _)| **other != id);
         others.any(|(other, server)| self.is_seen(now, *other) && server.place() == place)
@@ -50,7 +50,7 @@ impl Coordinator {
 
     /// Returns the servers that are off the ring and absent, while another is seen at their address.
     fn replaced_servers(&self, now: Time) -> Vec<ServerId> {
-        let servers = self.map.servers();
+        let servers = self.map.known_servers();
         let is_absent = |(id, server): &(&ServerId, &Server)| {
             matches!(server.standing, Standing::Away | Standing::Standby)
                 && !self.is_seen(now, **id)
@@ -70,7 +70,8 @@ impl Coordinator {
 
     /// Returns whether every slot has all its copies. A cluster with few addresses has fewer.
     fn has_all_copies(&self) -> bool {
-        let servers = self.map.servers().values().filter(|server| server.is_on_ring_or_away());
+        let servers =
+            self.map.known_servers().values().filter(|server| server.is_on_ring_or_away());
         let addresses: BTreeSet<_> = servers.map(Server::place).collect();
         let copy_count = self.map.replica_count().min(addresses.len());
         self.map.slots().all(|(_, slot)| slot.members().count() >= copy_count)

@@ -102,7 +102,7 @@ impl Coordinator {
     fn requested(&self, now: Time, request: &Request) -> Option<Entry> {
         let asker = (request.server, request.incarnation);
         let mut draft = Draft::new(&self.map);
-        let standing = self.map.servers().get(&asker.0).map(|server| server.standing);
+        let standing = self.map.known_servers().get(&asker.0).map(|server| server.standing);
         if standing == Some(Standing::Away) && !request.changes.contains(&Change::Leave) {
             // It was only silent. No other server has registered with its id.
             self.join(asker.0, &mut draft);

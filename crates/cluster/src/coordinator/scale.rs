@@ -100,7 +100,7 @@ impl Coordinator {
     fn explain(&self, step: &Step) -> String {
         if let Step::Lack { fullest, .. } = step
             && self.map.ring().zones().is_some()
-            && self.map.servers().keys().any(|id| self.zone_of(*id) != self.zone_of(*fullest))
+            && self.map.known_servers().keys().any(|id| self.zone_of(*id) != self.zone_of(*fullest))
         {
             return format!("{step} that would help zone {}", self.zone_of(*fullest));
         }
@@ -166,7 +166,7 @@ impl Coordinator {
         }
         // A server that has never told its free space is judged by the byte limits alone.
         let mut room: BTreeMap<_, _> =
-            self.map.servers().keys().map(|id| (*id, u64::MAX)).collect();
+            self.map.known_servers().keys().map(|id| (*id, u64::MAX)).collect();
         room.extend(reported);
         let known = self.known(now);
         if self.shortage(&known.ring_after(&step), &room).is_none() {
@@ -188,7 +188,7 @@ impl Coordinator {
                 !self.has_failed(id) && !self.is_full(id) && !self.was_removed_when_full(id);
             standing == Standing::Standby && self.is_seen(now, id) && is_well
         };
-        let servers = self.map.servers().iter();
+        let servers = self.map.known_servers().iter();
         let standbys = servers.filter(|(id, server)| is_fit(**id, server.standing));
         RingFacts {
             ring: self.map.ring(),

@@ -22,7 +22,7 @@ impl Coordinator {
     /// IP address or its host name. There are several only if the name is ambiguous.
     #[must_use]
     pub fn servers_called(&self, now: Time, name: &str, preference: Preference) -> Vec<ServerId> {
-        let servers = self.map.servers();
+        let servers = self.map.known_servers();
         let is_there = |server: &Server| {
             server.address == name
                 || server.names.own.as_ref().is_some_and(|own| own.to_string() == name)
@@ -60,12 +60,12 @@ impl Coordinator {
 
     /// Returns where a server listens, or its id if the map has forgotten it.
     pub(super) fn address_of(&self, id: ServerId) -> String {
-        self.map.servers().get(&id).map_or_else(|| id.to_string(), |it| it.address.clone())
+        self.map.known_servers().get(&id).map_or_else(|| id.to_string(), |it| it.address.clone())
     }
 
     /// Returns whether a server was told to leave, holds nothing, and has stopped.
     pub(super) fn has_left(&self, now: Time, id: ServerId) -> bool {
-        let standing = self.map.servers().get(&id).map(|server| server.standing);
+        let standing = self.map.known_servers().get(&id).map(|server| server.standing);
         standing == Some(Standing::Leaving) && !self.is_seen(now, id) && !self.holds(id)
     }
 }

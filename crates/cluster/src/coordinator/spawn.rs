@@ -456,7 +456,7 @@ impl Coordinator {
             holders.extend(slot.holders());
             holders.extend(&slot.former);
         }
-        let servers = self.map.servers().iter().map(|(id, server)| RegisteredServer {
+        let servers = self.map.known_servers().iter().map(|(id, server)| RegisteredServer {
             id: *id,
             address: server.address.clone(),
             standing: server.standing,

@@ -27,7 +27,7 @@ impl Coordinator {
     /// Returns the zone that a server is in. Below format level 3 the map has only its host.
     pub(super) fn zone_of(&self, server: ServerId) -> &str {
         let stated = self.peers.get(server).and_then(|peer| peer.zone.as_ref());
-        let listed = || self.map.servers().get(&server).map_or("", Server::zone_name);
+        let listed = || self.map.known_servers().get(&server).map_or("", Server::zone_name);
         stated.map_or_else(listed, Zone::as_str)
     }
 
@@ -57,7 +57,7 @@ impl Coordinator {
             return;
         }
         let mut draft = Draft::new(&self.map);
-        for id in self.map.servers().keys() {
+        for id in self.map.known_servers().keys() {
             self.draft_stated_zone(*id, &mut draft);
             self.draft_stated_names(*id, &mut draft);
         }
@@ -107,7 +107,7 @@ impl Coordinator {
         if self.misplaced_count() == 0 {
             return Ok(self.ring_with_present_zones());
         }
-        let address = |id| self.map.servers().get(&id).map_or("", |server| &server.address);
+        let address = |id| self.map.known_servers().get(&id).map_or("", |server| &server.address);
         for id in self.map.ring().servers() {
             if !self.is_seen(now, id) {
                 return Err(format!("{} is not seen: start it first", address(id)));

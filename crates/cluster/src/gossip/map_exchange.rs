@@ -8,7 +8,6 @@
 //! One map is fetched at a time, and each message carries the sender's version. So a change that the ECS sends to a few servers
 //! usually reaches all of them within a few round trips, and within O(log N) periods however many messages are lost.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::event::{Action, Seen};
@@ -28,20 +27,19 @@ impl Gossip {
             return;
         }
         self.version = Some(map.version());
-        let holders = holders_that_leave(map);
         let is_listed = |id: ServerId, server: &Server| match server.standing {
             Standing::Standby | Standing::Serving => true,
-            Standing::Leaving => holders.contains(&id),
+            Standing::Leaving => !map.has_left(id),
             Standing::Away => false,
         };
         let me = self.me;
-        for (id, server) in map.servers().iter().filter(|(id, _)| **id != me) {
+        for (id, server) in map.known_servers().iter().filter(|(id, _)| **id != me) {
             if before.is_none_or(|before| server.changed > before) && is_listed(*id, server) {
                 self.list(*id, server, map.version(), actions);
             }
         }
         let has_gone = |(id, member): (ServerId, &Member)| {
-            let listed = map.servers().get(&id).is_some_and(|server| is_listed(id, server));
+            let listed = map.known_servers().get(&id).is_some_and(|server| is_listed(id, server));
             let has_gone = !listed && member.listed_by <= map.version();
             swim::is_forgotten(has_gone).then_some(id)
         };
@@ -140,14 +138,4 @@ impl Gossip {
             self.send(server, Kind::News, actions);
         }
     }
-}
-
-fn holders_that_leave(map: &Map) -> BTreeSet<ServerId> {
-    let is_leaving = |id: &ServerId| {
-        map.servers().get(id).is_some_and(|server| server.standing == Standing::Leaving)
-    };
-    if !map.servers().keys().any(is_leaving) {
-        return BTreeSet::new();
-    }
-    map.slots().flat_map(|(_, slot)| slot.holders()).filter(is_leaving).collect()
 }

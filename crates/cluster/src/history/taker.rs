@@ -92,7 +92,7 @@ impl Taker {
     ) -> Self {
         let asked = Self::primaries(map);
         actions.extend(asked.iter().map(|id| TakerAction::Send(*id, Request::Pause(take))));
-        let servers = map.servers().iter().map(|(id, server)| (*id, server.address.clone()));
+        let servers = map.servers().map(|(id, server)| (id, server.address.clone()));
         Self {
             take,
             phase: Phase::Pausing,

@@ -28,7 +28,7 @@ use crate::map::json_map;
 use crate::map::level::Level;
 use crate::map::listed::{Server, Slot, Standing};
 use crate::map::marks::Marks;
-use crate::map::replica_sets::ReplicaSets;
+use crate::map::replica_sets::{ReplicaSet, ReplicaSets};
 use crate::types::{Epoch, ServerId, SlotId, Version};
 
 /// How many servers the map keeps. Above that, it forgets absent and left servers that hold nothing, the longest gone first. A
@@ -146,10 +146,10 @@ impl Map {
     /// Returns the other servers at a server's host name or address that have not left (R85).
     #[must_use]
     pub fn predecessors_of(&self, id: ServerId) -> Vec<ServerId> {
-        let Some(place) = self.servers().get(&id).map(|server| server.place()) else {
+        let Some(place) = self.known_servers().get(&id).map(|server| server.place()) else {
             return Vec::new();
         };
-        let others = self.servers().iter().filter(|(other, _)| **other != id);
+        let others = self.known_servers().iter().filter(|(other, _)| **other != id);
         let found = others.filter(|(_, it)| it.is_on_ring_or_away() && it.place() == place);
         found.map(|(other, _)| *other).collect()
     }
@@ -220,10 +220,26 @@ impl Map {
         self.replica_count
     }
 
-    /// Returns the servers, by id.
+    /// Returns the servers of the cluster, in the order of their ids. A server that is only down is
+    /// among them, and one that [has left](Self::has_left) is not.
+    pub fn servers(&self) -> impl Iterator<Item = (ServerId, &Server)> {
+        let known = self.servers.iter().map(|(id, server)| (*id, server));
+        known.filter(|(id, _)| !self.has_left(*id))
+    }
+
+    /// Returns all servers that the map remembers, by id. Some have left and will never answer, so
+    /// code that counts servers or waits for them uses [`servers`](Self::servers).
     #[must_use]
-    pub fn servers(&self) -> &BTreeMap<ServerId, Server> {
+    pub fn known_servers(&self) -> &BTreeMap<ServerId, Server> {
         &self.servers
+    }
+
+    /// Returns whether a server has left the ring for good, and holds no slot any more.
+    #[must_use]
+    pub fn has_left(&self, server: ServerId) -> bool {
+        let is_held = |set: &ReplicaSet| self.slot(set.newest).is_holder(server);
+        self.servers.get(&server).is_some_and(|known| known.standing == Standing::Leaving)
+            && !self.replica_sets().iter().any(is_held)
     }
 
     /// Returns the ring.
@@ -499,6 +515,21 @@ mod tests {
     }
 
     #[test]
+    fn the_list_of_servers_omits_only_those_that_have_left_and_hold_no_slot() {
+        use Standing::{Away, Leaving, Serving, Standby};
+        let changed = Version(1);
+        let standings = [(1, Serving), (2, Away), (3, Standby), (4, Leaving), (5, Leaving)];
+        let servers =
+            standings.map(|(id, standing)| (ServerId(id), Server { standing, ..server(changed) }));
+        let mut map = Map::new(SLOT_COUNT, 3);
+        map.servers = servers.into();
+        map.slots[0].backups = vec![ServerId(4)];
+        let listed: Vec<_> = map.servers().map(|(id, _)| id.0).collect();
+        assert_eq!(listed, [1, 2, 3, 4]);
+        assert!(map.has_left(ServerId(5)));
+    }
+
+    #[test]
     fn servers_that_are_gone_are_forgotten_when_there_are_too_many_the_oldest_first() {
         let mut map = maps().pop().unwrap();
         let first = map.version().0 + 1;
@@ -509,10 +540,10 @@ mod tests {
             let (from, to) = (Version(to - 1), Version(to));
             map.apply(&Delta { from, to, servers, ..Delta::default() }).unwrap();
         }
-        assert_eq!(map.servers().len(), SERVER_COUNT_KEPT);
-        let is_known = |to: u64| map.servers().contains_key(&ServerId(1000 + u128::from(to)));
+        assert_eq!(map.known_servers().len(), SERVER_COUNT_KEPT);
+        let is_known = |to: u64| map.known_servers().contains_key(&ServerId(1000 + u128::from(to)));
         assert!(
-            map.servers().contains_key(&A) && map.servers().contains_key(&B),
+            map.known_servers().contains_key(&A) && map.known_servers().contains_key(&B),
             "they hold slots"
         );
         assert!(!is_known(first) && !is_known(first + 1) && is_known(first + 2));

@@ -244,7 +244,7 @@ impl Map {
     ///
     /// A slot with too few copies keeps the marks of servers that may return to the ring.
     pub(crate) fn is_needless(&self, slot: SlotId, listed: &Slot, mark: &Mark) -> bool {
-        let standing = self.servers().get(&mark.server).map(|server| server.standing);
+        let standing = self.known_servers().get(&mark.server).map(|server| server.standing);
         let is_taken_off = matches!(standing, Some(Standing::Leaving | Standing::Standby));
         let is_replaced = is_taken_off && self.ideal(slot).iter().all(|id| listed.is_member(*id));
         mark.state == CopyState::Absent

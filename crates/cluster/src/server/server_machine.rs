@@ -60,7 +60,7 @@ impl Identity {
     pub fn can_verify_copies(server: ServerId, map: &Map) -> bool {
         let stays = |id: ServerId| {
             id != server
-                && map.servers().get(&id).is_some_and(|it| it.standing != Standing::Leaving)
+                && map.known_servers().get(&id).is_some_and(|it| it.standing != Standing::Leaving)
         };
         map.allows(Feature::Repairs)
             && map.slots().all(|(_, slot)| !slot.is_member(server) || slot.members().any(stays))

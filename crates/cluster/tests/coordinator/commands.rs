@@ -23,7 +23,7 @@ fn a_standby_server_is_asked_onto_the_ring_and_off_it() {
         (Command::ForceComplete(id(1)), Answer::Already, Standing::Serving),
     ] {
         assert_eq!(play.command(command), expected, "{command:?}");
-        assert_eq!(play.map().servers()[&id(2)].standing, standing, "{command:?}");
+        assert_eq!(play.map().known_servers()[&id(2)].standing, standing, "{command:?}");
     }
     play.settle();
     assert_eq!(play.machine.moves().count(), 0);
@@ -46,7 +46,7 @@ fn a_server_that_left_ends_and_joins_when_it_is_started_again() {
     let mut play = Play::with_servers(&[1, 2, 3, 4]);
     assert_eq!(play.command(Command::Leave(id(4))), Answer::Done);
     play.start(id(4));
-    let standing = |play: &Play| play.map().servers()[&id(4)].standing;
+    let standing = |play: &Play| play.map().known_servers()[&id(4)].standing;
     assert_eq!(standing(&play), Standing::Leaving, "it holds slots that others must take first");
     play.settle();
     assert!(play.map().slots().all(|(_, slot)| !slot.is_holder(id(4))));

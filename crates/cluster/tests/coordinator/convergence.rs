@@ -181,9 +181,9 @@ fn a_server_that_stays_away_loses_its_tokens_and_gets_them_back_when_it_returns(
     assert!(play.map().ring().contains(id(2)));
     play.wait(ms(1_000));
     assert!(!play.map().ring().contains(id(2)));
-    assert_eq!(play.map().servers()[&id(2)].standing, Standing::Away);
+    assert_eq!(play.map().known_servers()[&id(2)].standing, Standing::Away);
     play.start(id(2));
-    assert_eq!(play.map().servers()[&id(2)].standing, Standing::Serving);
+    assert_eq!(play.map().known_servers()[&id(2)].standing, Standing::Serving);
     assert!(play.map().ring().contains(id(2)));
     play.settle();
     assert_eq!(play.machine.moves().count(), 0);
@@ -207,10 +207,10 @@ fn a_server_that_was_only_silent_comes_back_with_its_next_request() {
     let mut play = Play::with_servers(&[1, 2, 3]);
     let connection = play.actors.get_mut(&id(2)).unwrap().connection.take();
     play.wait(ms(11_000));
-    assert_eq!(play.map().servers()[&id(2)].standing, Standing::Away);
+    assert_eq!(play.map().known_servers()[&id(2)].standing, Standing::Away);
     let request = play.request(id(2), Vec::new());
     play.step(Event::Received(connection.unwrap(), request));
-    assert_eq!(play.map().servers()[&id(2)].standing, Standing::Serving);
+    assert_eq!(play.map().known_servers()[&id(2)].standing, Standing::Serving);
 }
 
 #[test]
@@ -261,9 +261,9 @@ fn who_was_leaving_stays_where_the_others_are_gone_for_good() {
     assert_eq!(play.command(Command::Leave(id(1))), Answer::Done);
     play.cut(id(2));
     play.wait(ms(9_900));
-    assert_eq!(play.map().servers()[&id(1)].standing, Standing::Leaving, "it may come back");
+    assert_eq!(play.map().known_servers()[&id(1)].standing, Standing::Leaving, "it may come back");
     play.wait(ms(1_000));
-    assert_eq!(play.map().servers()[&id(1)].standing, Standing::Serving);
-    assert_eq!(play.map().servers()[&id(2)].standing, Standing::Away);
+    assert_eq!(play.map().known_servers()[&id(1)].standing, Standing::Serving);
+    assert_eq!(play.map().known_servers()[&id(2)].standing, Standing::Away);
     assert!(play.map().slots().all(|(slot, _)| play.map().ideal(slot) == [id(1)]));
 }

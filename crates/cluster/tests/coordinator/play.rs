@@ -134,7 +134,7 @@ impl Play {
         play.machine = Coordinator::restore(settings, Some(snapshot), entries).unwrap();
         play.maps.push(play.machine.map().clone());
         for name in names {
-            let known = &play.machine.map().servers()[&id(*name)];
+            let known = &play.machine.map().known_servers()[&id(*name)];
             let (life, incarnation) = (known.life, known.incarnation);
             let actor = Actor { incarnation, ..play.actor_of(id(*name), life, true, false) };
             play.actors.insert(id(*name), actor);
@@ -549,7 +549,7 @@ fn check_slot(before: &Map, after: &Map, id: SlotId, is_forced: bool) {
     holders.dedup();
     assert_eq!(holders.len(), count, "one place for each server: {new:?}");
     for holder in holders {
-        assert!(after.servers().contains_key(&holder));
+        assert!(after.known_servers().contains_key(&holder));
     }
     if new.primary != old.primary && new.primary.is_some() {
         assert_eq!(new.term, new.epoch, "R19");
@@ -569,7 +569,7 @@ fn check_slot(before: &Map, after: &Map, id: SlotId, is_forced: bool) {
         let was_ahead = old.marks.state_of(primary) == Some(cluster::CopyState::Ahead);
         let is_allowed = old.is_member(primary) || was_ahead || old.epoch == Epoch(0) || is_forced;
         assert!(is_allowed, "R17: {old:?} -> {new:?}");
-        assert_eq!(new.primary.unwrap().1, after.servers()[&primary].incarnation);
+        assert_eq!(new.primary.unwrap().1, after.known_servers()[&primary].incarnation);
     } else {
         assert!(new.backups.is_empty() && new.learner.is_none() && !new.former.is_empty());
     }

@@ -188,7 +188,7 @@ fn who_was_given_up_is_turned_away_and_loses_nothing() {
     play.start(gone[2]);
     for server in &gone {
         assert!(play.actor(*server).is_superseded, "{server}");
-        assert_eq!(play.map().servers()[server].standing, Standing::Leaving);
+        assert_eq!(play.map().known_servers()[server].standing, Standing::Leaving);
     }
     assert_eq!(play.notes.len(), 3, "{:?}", play.notes);
     accuse(&mut play, &left);

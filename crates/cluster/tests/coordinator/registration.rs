@@ -94,7 +94,7 @@ fn a_server_that_comes_back_with_another_address_is_the_same_server() {
         *address = "10.0.0.9:1".to_owned();
     }
     play.step(Event::Received(connection, said));
-    let known = &play.map().servers()[&id(2)];
+    let known = &play.map().known_servers()[&id(2)];
     assert_eq!((known.address.as_str(), known.incarnation), ("10.0.0.9:1", Incarnation(1)));
 }
 
@@ -112,21 +112,21 @@ fn of_two_connections_of_a_server_the_later_counts_and_late_registrations_find_n
     play.step(Event::Received(late, old));
     assert_eq!(play.map().version(), version);
     assert_eq!(play.closed.last(), Some(&late));
-    assert_eq!(play.map().servers()[&id(2)].incarnation, Incarnation(2));
+    assert_eq!(play.map().known_servers()[&id(2)].incarnation, Incarnation(2));
 }
 
 #[test]
 fn a_standby_server_waits_and_a_leaving_one_stays_leaving() {
     let mut play = Play::with_servers(&[1]);
     play.start_as(id(2), true, true);
-    assert_eq!(play.map().servers()[&id(2)].standing, Standing::Standby);
+    assert_eq!(play.map().known_servers()[&id(2)].standing, Standing::Standby);
     assert!(!play.map().ring().contains(id(2)));
     play.start_as(id(2), true, false);
-    assert_eq!(play.map().servers()[&id(2)].standing, Standing::Serving);
+    assert_eq!(play.map().known_servers()[&id(2)].standing, Standing::Serving);
     play.settle();
     play.ask(id(2), vec![cluster::Change::Leave]);
     play.start(id(2));
-    assert_eq!(play.map().servers()[&id(2)].standing, Standing::Leaving);
+    assert_eq!(play.map().known_servers()[&id(2)].standing, Standing::Leaving);
     assert!(!play.map().ring().contains(id(2)));
 }
 
@@ -156,7 +156,7 @@ fn nonsense_closes_the_connection_and_decides_nothing() {
             brings: cluster::Epoch(0),
         };
         play.step(Event::Received(connection, said));
-        assert_eq!(play.map().servers().len(), usize::from(is_taken));
+        assert_eq!(play.map().known_servers().len(), usize::from(is_taken));
         assert_eq!(play.closed.is_empty(), is_taken);
     }
 }
@@ -182,7 +182,7 @@ fn as_many_servers_as_the_limit_are_registered_and_not_one_more() {
         machine.step(now, Event::Connected(connection), &mut actions);
         machine.step(now, Event::Received(connection, said), &mut actions);
         machine.step(now, Event::Closed(connection), &mut actions);
-        assert_eq!(machine.map().servers().len() as u64, (name + 1).min(4096));
+        assert_eq!(machine.map().known_servers().len() as u64, (name + 1).min(4096));
     }
 }
 
@@ -208,8 +208,8 @@ fn a_server_that_was_forgotten_comes_back_in_a_life_that_it_never_had() {
     map.apply(&delta).unwrap();
     let mut play = Play::from_snapshot(small(), &cluster::coordinator::snapshot_of(&map), &[]);
     play.start(id(1));
-    assert_eq!(play.map().servers().len(), 2048, "one was forgotten");
-    assert!(!play.map().servers().contains_key(&id(10)));
+    assert_eq!(play.map().known_servers().len(), 2048, "one was forgotten");
+    assert!(!play.map().known_servers().contains_key(&id(10)));
     play.start(id(10));
     assert!(play.actor(id(10)).incarnation > Incarnation(1), "{:?}", play.actor(id(10)));
 }

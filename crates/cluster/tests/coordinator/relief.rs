@@ -42,7 +42,7 @@ fn copies_of_a_full_server_move_to_others_that_have_room_and_it_comes_back_r8() 
     assert_eq!(on_ring(&play), [1, 2, 3, 4], "one has no room for its share");
     pass(&mut play, Duration::from_secs(1), &enough);
     assert_eq!(on_ring(&play), [1, 3, 4]);
-    assert_eq!(play.map().servers()[&id(2)].standing, Standing::Standby);
+    assert_eq!(play.map().known_servers()[&id(2)].standing, Standing::Standby);
     play.settle();
     assert!(play.map().slots().all(|(_, slot)| !slot.is_holder(id(2))));
     let hints = play.machine.status(play.now, 1).hints;

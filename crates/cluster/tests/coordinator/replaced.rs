@@ -7,7 +7,7 @@ use crate::play::{Play, id, ms, small};
 
 /// Starts an empty server at the address of another.
 fn replace(play: &mut Play, old: u128, new: u128) {
-    play.addresses.insert(id(new), play.map().servers()[&id(old)].address.clone());
+    play.addresses.insert(id(new), play.map().known_servers()[&id(old)].address.clone());
     play.start(id(new));
 }
 
@@ -22,7 +22,7 @@ fn without_third(names: &[u128]) -> Play {
     play.remove_absent(id(3));
     play.wait(ms(12_000));
     play.settle();
-    assert_eq!(play.map().servers()[&id(3)].standing, Standing::Away);
+    assert_eq!(play.map().known_servers()[&id(3)].standing, Standing::Away);
     play
 }
 
@@ -92,7 +92,7 @@ fn a_replaced_server_with_the_only_copy_of_a_slot_is_not_forgotten_r85() {
     replace(&mut play, 3, 4);
     play.wait(ms(12_000));
     play.settle();
-    assert_eq!(play.map().servers()[&id(3)].standing, Standing::Away);
+    assert_eq!(play.map().known_servers()[&id(3)].standing, Standing::Away);
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn a_replaced_standby_is_forgotten_and_a_forgotten_server_can_join_again_r85() {
     assert_eq!(listed(&play), [1, 2, 3, 5]);
     play.cut(id(5));
     play.start(id(4));
-    assert_eq!(play.map().servers()[&id(4)].standing, Standing::Serving);
+    assert_eq!(play.map().known_servers()[&id(4)].standing, Standing::Serving);
 }
 
 /// Returns the servers that the third one's address means.

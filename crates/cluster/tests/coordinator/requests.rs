@@ -285,12 +285,12 @@ fn a_member_that_cannot_read_its_copy_is_taken_out_where_another_is_seen_r4() {
 fn a_leaving_server_gives_everything_away_and_the_last_one_stays() {
     let mut play = Play::with_servers(&[1, 2, 3, 4]);
     play.ask(id(2), vec![Change::Leave]);
-    assert_eq!(play.map().servers()[&id(2)].standing, Standing::Leaving);
+    assert_eq!(play.map().known_servers()[&id(2)].standing, Standing::Leaving);
     play.settle();
     assert!(play.map().slots().all(|(_, slot)| !slot.is_holder(id(2))));
     let mut play = Play::with_servers(&[1]);
     play.ask(id(1), vec![Change::Leave]);
-    assert_eq!(play.map().servers()[&id(1)].standing, Standing::Serving);
+    assert_eq!(play.map().known_servers()[&id(1)].standing, Standing::Serving);
 }
 
 #[test]

@@ -101,7 +101,7 @@ pub fn a_cluster_grows_and_shrinks_by_itself_one_server_in_each_cool_down() {
     }
     counts.dedup();
     assert_eq!(counts, [6, 5, 4, 3], "down to as many as there are copies");
-    let standing = |name| play.map().servers()[&id(name)].standing;
+    let standing = |name| play.map().known_servers()[&id(name)].standing;
     let standbys = (1..=6).filter(|name| standing(*name) == Standing::Standby).count();
     assert_eq!(standbys, 3, "who was drained waits again");
     assert_eq!(next(&play).step, "none");

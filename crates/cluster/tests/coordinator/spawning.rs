@@ -236,7 +236,7 @@ fn only_a_standby_that_holds_nothing_is_let_go_and_nobody_puts_it_on_the_ring_th
     assert_eq!(play.command(Command::Retire(id(1))), Answer::NotNow, "it is on the ring");
     assert_eq!(play.command(Command::Retire(id(2))), Answer::Done);
     assert_eq!(play.command(Command::Retire(id(2))), Answer::Already);
-    assert_eq!(play.map().servers()[&id(2)].standing, Standing::Leaving);
+    assert_eq!(play.map().known_servers()[&id(2)].standing, Standing::Leaving);
     assert!(play.log.last().unwrap().why.starts_with("elastic: retire"), "{:?}", play.log.last());
     let view = play.machine.spawn_view(play.now);
     let is_empty: Vec<_> = view.servers.iter().map(|seen| seen.is_empty).collect();

@@ -194,5 +194,5 @@ fn the_whole_map_is_read_back_and_a_coordinator_begins_from_it() {
     assert_eq!(begun.map(), play.map());
     play.machine = begun;
     play.start(ServerId(4));
-    assert!(play.map().version() > Version(0) && play.map().servers().len() == 4);
+    assert!(play.map().version() > Version(0) && play.map().known_servers().len() == 4);
 }

@@ -160,7 +160,7 @@ fn only_the_leave_that_gives_up_the_last_whole_copy_needs_consent_r114() {
             if let Some(loss) = plan.loss {
                 assert_eq!((loss.lost.server, loss.found[0].server), (B, C));
                 assert_eq!(loss.partial, [(0, 15)]);
-                assert_eq!(play.map().servers()[&B].standing, Standing::Serving);
+                assert_eq!(play.map().known_servers()[&B].standing, Standing::Serving);
                 assert_eq!(play.command(Command::LeaveWithLoss(B)), Answer::Done);
             }
             assert_eq!(play.command(Command::Leave(B)), Answer::Already);
@@ -208,7 +208,7 @@ fn recover_shows_the_waiting_slots_and_has_the_lost_servers_leave_r114() {
         assert_eq!((shown.refusal, shown.partial), (None, vec![(0, 15)]));
         assert_eq!(play.recover(without(&[A, B]), shown.number), Answer::Done);
         for server in [A, B] {
-            assert_eq!(play.map().servers()[&server].standing, Standing::Leaving);
+            assert_eq!(play.map().known_servers()[&server].standing, Standing::Leaving);
         }
         assert!(play.map().slots().all(|(_, at)| at.is_member(C) && at.former.is_empty()));
     }

@@ -49,7 +49,7 @@ fn status(play: &Play) -> Status {
 
 /// Returns the fewest zones in which any slot has members.
 fn zones_per_slot(play: &Play) -> usize {
-    let zone = |member| play.map().servers()[&member].zone_name();
+    let zone = |member| play.map().known_servers()[&member].zone_name();
     let slots = play.map().slots();
     slots.map(|(_, slot)| slot.members().map(zone).collect::<BTreeSet<_>>().len()).min().unwrap()
 }
@@ -169,7 +169,7 @@ fn a_stated_zone_enters_the_map_with_the_format_level_r48() {
     assert!(!play.machine.snapshot().contains("\"zone"));
     play.upgraded.push(id(2));
     play.start(id(2));
-    assert_eq!(play.map().servers()[&id(1)].zone_name(), "east");
+    assert_eq!(play.map().known_servers()[&id(1)].zone_name(), "east");
 }
 
 #[test]

@@ -136,7 +136,9 @@ fn nodes_whose_syncs_outlast_an_election_still_elect_and_decide() {
     bench.wait(20 * SECOND);
     bench.register(bench.leader().unwrap(), 1);
     bench.wait(20 * SECOND);
-    assert!([1, 2].iter().all(|at| bench.node(*at).state().unwrap().map.servers().len() == 1));
+    assert!(
+        [1, 2].iter().all(|at| bench.node(*at).state().unwrap().map.known_servers().len() == 1)
+    );
 }
 
 #[test]

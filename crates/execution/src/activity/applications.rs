@@ -13,7 +13,7 @@ use crate::context::server_context::ServerContext;
 /// Returns the address by which operators know this server.
 pub(super) fn own_address(context: &ServerContext, node: &Node) -> String {
     let map = node.map();
-    match map.servers().get(&node.identity().0) {
+    match map.known_servers().get(&node.identity().0) {
         Some(server) if node.cluster().is_some() => server.address.clone(),
         _ => context.facts.advertise.unwrap_or(context.facts.address).to_string(),
     }

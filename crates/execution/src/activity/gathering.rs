@@ -57,8 +57,7 @@ fn gather<T: DeserializeOwned>(
     // A server that is away or on standby has no data, and is not expected to answer.
     let map = node.map();
     let own = node.identity().0;
-    let expected =
-        map.servers().iter().filter(|(id, it)| **id != own && it.standing == Standing::Serving);
+    let expected = map.servers().filter(|(id, it)| *id != own && it.standing == Standing::Serving);
     let mut silent: BTreeSet<_> = expected.map(|(_, server)| server.address.clone()).collect();
     for json in ask(node, words) {
         if let Ok((address, more)) = serde_json::from_slice::<(String, Vec<T>)>(&json) {

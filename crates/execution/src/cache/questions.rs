@@ -104,7 +104,7 @@ fn confirmation(context: &ServerContext, node: &Node) -> Vec<u8> {
     [&node.identity().0.0.to_be_bytes()[..], &revision.to_be_bytes()].concat()
 }
 
-/// Returns the servers in the map that do not confirm a revision of the settings.
+/// Returns the servers of the cluster that do not confirm a revision of the settings.
 pub(crate) fn unconfirmed(
     context: &ServerContext,
     node: &Arc<Node>,
@@ -119,11 +119,10 @@ pub(crate) fn unconfirmed(
     let confirmed: BTreeMap<_, _> = answers.iter().filter_map(parse).collect();
     let primaries = node.live_primaries();
     let map = node.map();
-    let behind =
-        map.servers().iter().filter(|(id, _)| confirmed.get(id).is_none_or(|it| *it < revision));
+    let behind = map.servers().filter(|(id, _)| confirmed.get(id).is_none_or(|it| *it < revision));
     let describe = behind.map(|(id, server)| Unconfirmed {
         address: server.address.to_string(),
-        is_serving: confirmed.contains_key(id) || primaries.contains_key(id),
+        is_serving: confirmed.contains_key(&id) || primaries.contains_key(&id),
     });
     describe.collect()
 }

@@ -137,13 +137,13 @@ impl Status for ServerHandle {
     }
 
     fn peer_count(&self) -> usize {
-        self.node.map().servers().len().saturating_sub(1)
+        self.node.map().servers().count().saturating_sub(1)
     }
 
     fn members(&self) -> Vec<Member> {
         let map = self.node.map();
         let member = |id: ServerId| {
-            Some(Member { id: id.0, address: map.servers().get(&id)?.address.parse().ok()? })
+            Some(Member { id: id.0, address: map.known_servers().get(&id)?.address.parse().ok()? })
         };
         self.node.live_primaries().into_keys().filter_map(member).collect()
     }
@@ -153,7 +153,8 @@ impl Status for ServerHandle {
         let id = ServerId(member.id);
         // A standalone server's map has no names.
         let is_own = id == self.node.identity().0;
-        let names = if is_own { &self.context.facts.names } else { &map.servers().get(&id)?.names };
+        let names =
+            if is_own { &self.context.facts.names } else { &map.known_servers().get(&id)?.names };
         let endpoint = names.for_redis.as_ref().or(names.own.as_ref())?;
         Some(HostPort { host: endpoint.host.clone(), port: endpoint.port })
     }

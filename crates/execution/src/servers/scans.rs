@@ -36,7 +36,7 @@ pub(crate) fn page(
         // Each missing key may lie behind as many empty arcs as the page has met so far.
         let expected_empty_count = empty_count.saturating_mul(count - keys.len());
         if skipped.is_none()
-            && expected_empty_count >= map.servers().len()
+            && expected_empty_count >= map.servers().count()
             && map.allows(Feature::EmptySlots)
         {
             skipped = Some(empty_slots(server, database)?);

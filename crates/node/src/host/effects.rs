@@ -153,7 +153,7 @@ impl Node {
         }
         for (peer, cause) in &effects.accused {
             let map = self.map();
-            let address = map.servers().get(peer).map_or("", |server| &server.address);
+            let address = map.known_servers().get(peer).map_or("", |server| &server.address);
             log::warn!("asking the ECS to replace server {peer} at {address}: {cause}");
         }
         for notice in &effects.notices {
@@ -161,7 +161,7 @@ impl Node {
         }
         if let Some(version) = effects.version {
             log::debug!("map {version} is in force");
-            let server_count = self.map().servers().len();
+            let server_count = self.map().servers().count();
             let has_sole_copies = server_count == 1 || self.welcome.replica_count == 1;
             self.host.has_sole_copies.store(has_sole_copies, Ordering::Relaxed);
         }

@@ -75,7 +75,7 @@ impl Node {
     pub fn leave(self: &Arc<Self>) -> Result<(), &'static str> {
         let mut outcome = Ok(());
         self.run(|core| {
-            let mut servers = core.machine.map().servers().iter();
+            let mut servers = core.machine.map().known_servers().iter();
             let has_successor =
                 servers.any(|(id, server)| *id != self.id && server.standing == Standing::Serving);
             if !core.ecs.has_leader() {

@@ -63,7 +63,7 @@ impl Node {
     fn info_of(&self, core: &Core, slots: &SlotCounts) -> Vec<protocol::InfoPair<'static>> {
         let machine = core.machine();
         let now = clock::now();
-        let standing = machine.map().servers().get(&self.id).map(|server| server.standing);
+        let standing = machine.map().known_servers().get(&self.id).map(|server| server.standing);
         let standing = match standing {
             None => "unregistered",
             Some(Standing::Standby) => "standby",
@@ -120,7 +120,7 @@ impl Node {
 
 /// Returns `name/ip:port` for each server that has a host name, with commas between them.
 fn server_names(map: &Map) -> String {
-    let named = map.servers().values().filter_map(|server| {
+    let named = map.servers().filter_map(|(_, server)| {
         Some(format!("{}/{}", server.names.own.as_ref()?.host, server.address))
     });
     let named: Vec<String> = named.collect();

@@ -27,7 +27,7 @@ impl Node {
         let mut ranges = self.ranges.0.lock().unwrap_or_else(PoisonError::into_inner);
         let map = self.map();
         if ranges.version != map.version() {
-            let address = |id: &ServerId| map.servers().get(id)?.address.parse().ok();
+            let address = |id: &ServerId| map.known_servers().get(id)?.address.parse().ok();
             let text = |arcs: Vec<(hashring::Arc, Vec<ServerId>)>| {
                 let all = arcs.iter().flat_map(|(arc, members)| {
                     let servers = members.iter().filter_map(address);

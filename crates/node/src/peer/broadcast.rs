@@ -136,7 +136,7 @@ impl Node {
         let map = self.map();
         let until = Instant::now() + ANSWER_WAIT_MAX;
         let mut request = Request { has_messages: have_messages, ..Request::new(WORDS, words) };
-        let (sender, receiver) = bounded(map.servers().len());
+        let (sender, receiver) = bounded(map.known_servers().len());
         let mut awaited = BTreeSet::new();
         for to in self.others(&map) {
             let is_awaited = self.send_to(to, &map, &mut request, Some(&sender));
@@ -186,7 +186,7 @@ impl Node {
             let mut hints = BTreeSet::new();
             let mut audience = lock(&self.peers.broadcasts.audience);
             let servers: Vec<_> = if is_probe {
-                audience.retain(|id| map.servers().contains_key(&id));
+                audience.retain(|id| map.known_servers().contains_key(&id));
                 audience.to_probe().collect()
             } else {
                 hints = std::mem::take(&mut *lock(&self.peers.broadcasts.hints));
@@ -202,10 +202,12 @@ impl Node {
         }
     }
 
+    /// Returns the receivers of a broadcast. A server that has left is among them, because its
+    /// subscribers must hear messages until it has closed their connections.
     fn others<'m>(&self, map: &'m Map) -> impl Iterator<Item = ServerId> + use<'m> {
         let own = self.id;
         let is_ending = self.is_ending();
-        map.servers().keys().copied().filter(move |id| *id != own && !is_ending)
+        map.known_servers().keys().copied().filter(move |id| *id != own && !is_ending)
     }
 
     /// Sends a request to one server. Returns whether its answer is worth waiting for.

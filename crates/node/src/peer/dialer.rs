@@ -103,7 +103,7 @@ impl Node {
         let service = Arc::clone(&dialer);
         let of_failure = Arc::clone(&dialer);
         // Choose the name that TLS verifies, and the address, which may differ from the map's.
-        let name = self.map().servers().get(to).and_then(|server| server.names.own.clone());
+        let name = self.map().known_servers().get(to).and_then(|server| server.names.own.clone());
         let tls = match (&self.tls, &name) {
             (Some(tls), Some(name)) => Some(tls.for_host(&name.host)),
             (tls, _) => tls.clone(),

@@ -281,7 +281,7 @@ impl Node {
         matching: Matching,
     ) {
         let Route { to, map, lane, connection_number } = route;
-        let Some(server) = map.servers().get(&to) else { return reply_to.refuse() };
+        let Some(server) = map.known_servers().get(&to) else { return reply_to.refuse() };
         let name = LinkName { to, lane, index: connection_number % LINKS_PER_LANE };
         let FoundLink { link, is_new } = self.peers.links.find_or_add(name, server.life);
         let is_taken = link.send(requests, reply_to, matching);

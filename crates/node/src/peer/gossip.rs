@@ -207,7 +207,7 @@ impl Node {
         let (incarnation, address, map, operation_count) = self.inspect(|core| {
             let map = core.machine().map();
             let is_newer = map.version() > known;
-            let address = map.servers().get(&self.id).map(|server| server.address.clone());
+            let address = map.known_servers().get(&self.id).map(|server| server.address.clone());
             let operation_count = core.submitted_count();
             (
                 core.machine().incarnation(),

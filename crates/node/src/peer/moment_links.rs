@@ -48,7 +48,8 @@ impl MomentLinks {
         let (opened, outcomes) = unbounded();
         let (event_sender, events) = unbounded();
         for &peer in peers {
-            let address = map.servers().get(&peer).map(|it| it.address.clone()).unwrap_or_default();
+            let address =
+                map.known_servers().get(&peer).map(|it| it.address.clone()).unwrap_or_default();
             let failed = opened.clone();
             let (opened, events) = (opened.clone(), event_sender.clone());
             node.dial(

@@ -69,7 +69,7 @@ fn log_decision(node: &Node, slot: SlotId, decision: Renewal) {
 /// cluster's secret, as the ECS does.
 fn ask_info(node: &Node, id: ServerId) -> Option<String> {
     let map = node.map();
-    let server = map.servers().get(&id)?;
+    let server = map.known_servers().get(&id)?;
     let tls = match (&node.tls, &server.names.own) {
         (Some(tls), Some(name)) => Some(tls.for_host(&name.host)),
         (tls, _) => tls.clone(),

@@ -271,7 +271,9 @@ impl World {
             let id = self.servers[*keeper].id;
             // A restart takes an operator's `leave` back, and the primary may not know of that yet.
             let is_leaving = [&self.ecs.map, &self.servers[node].map].iter().any(|map| {
-                map.servers().get(&id).is_some_and(|server| server.standing == Standing::Leaving)
+                map.known_servers()
+                    .get(&id)
+                    .is_some_and(|server| server.standing == Standing::Leaving)
             });
             let mark = listed.marks.of(id);
             let has_answered = mark.is_none_or(|it| it.state != CopyState::Unchecked);

@@ -111,7 +111,7 @@ impl World {
         let slots: Vec<SlotId> = self.losses.last_written.keys().copied().collect();
         for slot in slots {
             self.check_values(slot, |world, host| {
-                let standing = world.ecs.map.servers().get(&host.id).map(|it| it.standing);
+                let standing = world.ecs.map.known_servers().get(&host.id).map(|it| it.standing);
                 let was_told_to_leave = standing.is_none_or(|it| it == Standing::Leaving);
                 world.ecs.map.slot(slot).is_member(host.id) || was_told_to_leave
             });

@@ -45,7 +45,7 @@ impl Image {
     fn of(host: &Host, now: Nanos) -> Option<Self> {
         let disk = host.disk.model().filter(|disk| !disk.is_failed())?;
         // A server that has never registered has no folder of a cluster.
-        if !host.map.servers().contains_key(&host.id) || host.owes {
+        if !host.map.known_servers().contains_key(&host.id) || host.owes {
             return None;
         }
         let mut disk = disk.clone();

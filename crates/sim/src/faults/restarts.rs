@@ -127,7 +127,7 @@ impl World {
         }
         self.queue.push(self.now + self.restarter.rng.u64(MS..2 * SECOND), What::Restart);
         let is_whole = self.ecs.map.slots().all(|(slot, _)| self.ecs.map.is_ideal(slot))
-            && self.ecs.map.servers().values().all(|server| !server.is_stopping)
+            && self.ecs.map.known_servers().values().all(|server| !server.is_stopping)
             && self.is_calm();
         if !self.is_time_for_faults() || self.plan.has_only_restarts() && !is_whole {
             return;

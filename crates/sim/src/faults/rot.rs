@@ -151,7 +151,7 @@ impl World {
     /// Returns whether a member of a slot lacks a record that it cannot get from anybody.
     pub fn is_beyond_repair(&self, slot: SlotId) -> bool {
         let listed = self.ecs.map.slot(slot);
-        let sources = self.ecs.map.servers().keys();
+        let sources = self.ecs.map.known_servers().keys();
         let sources: Vec<&SimStorage> = sources.filter_map(|id| self.model_of(*id)).collect();
         let members = listed.members().filter_map(|id| self.model_of(id));
         let mut unreadable = members.flat_map(|disk| disk.unreadable(slot));

@@ -300,7 +300,7 @@ impl World {
             let host = &self.servers[to];
             let boots = [self.servers[from].boot, host.boot];
             let is_listed =
-                map.servers().get(&host.id).is_some_and(|it| it.address == host.address);
+                map.known_servers().get(&host.id).is_some_and(|it| it.address == host.address);
             if !is_listed
                 || host.machine.is_none()
                 || self.net.is_cut(from, to)

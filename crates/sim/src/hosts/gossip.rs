@@ -65,7 +65,7 @@ impl World {
         let (at, id, seed) = (host.local(now), host.id, host.life);
         let Some(server) = host.machine.as_ref() else { return };
         let (incarnation, map) = (server.incarnation(), server.map());
-        let address = map.servers().get(&id).map(|server| Arc::from(server.address.as_str()));
+        let address = map.known_servers().get(&id).map(|server| Arc::from(server.address.as_str()));
         let Some(address) = address.filter(|_| incarnation > Incarnation(0)) else { return };
         let talk = &mut host.talk;
         let gossip = talk.machine.get_or_insert_with(|| {
@@ -202,7 +202,7 @@ impl World {
     pub fn unheard(&self) -> Option<String> {
         let newest = self.ecs.map.version();
         let serves = |id: ServerId| {
-            self.ecs.map.servers().get(&id).is_some_and(|s| s.standing == Standing::Serving)
+            self.ecs.map.known_servers().get(&id).is_some_and(|s| s.standing == Standing::Serving)
         };
         let running = || {
             let is_member = |host: &&Host| host.talk.machine.is_some() && serves(host.id);

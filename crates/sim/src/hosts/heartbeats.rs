@@ -175,7 +175,7 @@ impl World {
         let (events, map) = (host.beats.state.take_events(), host.machine.as_ref().unwrap().map());
         for event in &events {
             if let Event::Heard { link, terms, message: Message::Heartbeat(_), .. } = event
-                && map.servers().get(&link.peer()).is_some_and(|peer| peer.life == terms.life)
+                && map.known_servers().get(&link.peer()).is_some_and(|peer| peer.life == terms.life)
             {
                 host.beats.heard.insert(link.peer());
             }
@@ -209,7 +209,7 @@ impl World {
         let (now, true_ms) = (host.local(self.now), BEGIN_MS + self.now / MS);
         let (map, beats) = (host.machine.as_ref().unwrap().map(), &mut host.beats);
         let wall_ms = beats.vitals(self.now).wall_ms;
-        let is_alone = map.servers().len() == 1 || map.replica_count() == 1;
+        let is_alone = map.servers().count() == 1 || map.replica_count() == 1;
         // Only the first clock that it trusts can mislead it.
         let has_just_begun = self.now < beats.trusting_since.unwrap_or(self.now) + MS;
         beats.was_misled |= is_alone && has_just_begun && beats.wrong_by_ms > 0;

@@ -196,7 +196,7 @@ impl Host {
     /// The coordinator sets this format level.
     pub fn raise_level_to(&mut self, level: cluster::Level) {
         // A version must change something.
-        let listed = vec![(C, self.machine.map().servers()[&C].clone())];
+        let listed = vec![(C, self.machine.map().known_servers()[&C].clone())];
         let delta = Delta { level, ..self.delta(listed, vec![]) };
         self.step(Event::FromEcs(FromEcs::Push(delta)));
     }

@@ -377,7 +377,7 @@ impl Client {
 
     fn any_server(&mut self) -> ServerId {
         let mut servers: BTreeSet<ServerId> = self.mix.servers.iter().copied().collect();
-        servers.extend(self.map.iter().flat_map(|map| map.servers().keys().copied()));
+        servers.extend(self.map.iter().flat_map(|map| map.known_servers().keys().copied()));
         self.rng.choice(servers).unwrap()
     }
 

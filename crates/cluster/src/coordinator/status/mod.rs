@@ -301,7 +301,7 @@ impl Coordinator {
     fn servers_status(&self, now: Time) -> Vec<ServerStatus> {
         let mut owned = owned(self.map.ring());
         let mut held = self.held();
-        let servers = self.map.servers().iter().map(|(id, known)| {
+        let servers = self.map.known_servers().iter().map(|(id, known)| {
             let heard_at = self.peers.get(*id).and_then(|peer| peer.heard_at);
             let held = held.remove(id).unwrap_or_default();
             ServerStatus {
@@ -389,7 +389,7 @@ impl Coordinator {
             server.standing == Standing::Serving && !is_heard
         };
         let age = now.since(self.started_at.unwrap_or(now));
-        age < self.unseen_after() && self.map.servers().iter().any(is_awaited)
+        age < self.unseen_after() && self.map.known_servers().iter().any(is_awaited)
     }
 }
 

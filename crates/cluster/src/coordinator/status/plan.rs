@@ -100,7 +100,7 @@ impl Coordinator {
         let count = |counts: &BTreeMap<ServerId, usize>, server| {
             counts.get(server).copied().unwrap_or_default()
         };
-        let servers = self.map.servers().keys();
+        let servers = self.map.known_servers().keys();
         let shares = servers.map(|server| Share {
             server: *server,
             before: count(&before, server),
@@ -123,7 +123,7 @@ impl Coordinator {
     /// Returns the ring after a command, and why the command would be refused.
     fn ring_after_command(&self, now: Time, wish: PlannedCommand) -> (Ring, Option<&'static str>) {
         let ring = self.map.ring();
-        let is_known = |id| self.map.servers().contains_key(&id);
+        let is_known = |id| self.map.known_servers().contains_key(&id);
         match wish {
             PlannedCommand::Nothing => (self.without_unseen(now), None),
             PlannedCommand::Spread => (self.spread_ring(), None),

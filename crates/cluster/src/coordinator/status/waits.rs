@@ -100,7 +100,10 @@ impl Coordinator {
             CopyState::Differs | CopyState::Wrong => false,
         };
         let may_return = |id: &ServerId| {
-            self.map.servers().get(id).is_some_and(|server| server.standing != Standing::Leaving)
+            self.map
+                .known_servers()
+                .get(id)
+                .is_some_and(|server| server.standing != Standing::Leaving)
         };
         let absent = slot.members().filter(|member| !self.is_seen(now, *member));
         let marked = slot.marks.copies.iter().filter(may_be_better).map(|mark| mark.server);
@@ -110,7 +113,7 @@ impl Coordinator {
     /// Returns all waits, and a hint for each.
     pub(super) fn waits_status(&self, now: Time) -> (Vec<WaitStatus>, Vec<String>) {
         let mut all: BTreeMap<(ServerId, Wait), Waiting> = BTreeMap::new();
-        for server in self.map.servers().keys() {
+        for server in self.map.known_servers().keys() {
             for id in self.peers.get(*server).into_iter().flat_map(|peer| peer.waits.keys()) {
                 let Some(wait) = self.wait_of(now, *server, *id) else { continue };
                 let waiting = all.entry((*server, wait)).or_default();

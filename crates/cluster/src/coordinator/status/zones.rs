@@ -82,7 +82,7 @@ impl Coordinator {
             return BTreeSet::new();
         }
         let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
-        for (id, _) in self.map.servers().iter().filter(|(_, it)| it.is_on_ring_or_away()) {
+        for (id, _) in self.map.known_servers().iter().filter(|(_, it)| it.is_on_ring_or_away()) {
             *sizes.entry(self.zone_of(*id)).or_default() += 1;
         }
         let copy_count = self.map.replica_count().min(sizes.values().sum());

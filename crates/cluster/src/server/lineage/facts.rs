@@ -93,7 +93,7 @@ impl Server {
     /// Returns whether a server is worth waiting for. One that is told to leave may never come
     /// back.
     fn may_return(&self, id: ServerId) -> bool {
-        self.map.servers().get(&id).is_some_and(|server| server.standing != Standing::Leaving)
+        self.map.known_servers().get(&id).is_some_and(|server| server.standing != Standing::Leaving)
     }
 
     fn marked(&self, slot: SlotId) -> Marked {

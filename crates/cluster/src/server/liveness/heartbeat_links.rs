@@ -37,7 +37,7 @@ impl Server {
         let Some(incarnation) = self.membership.registered_as() else { return };
         let mut cut = Vec::new();
         for id in &self.wanted_peers {
-            let Some(server) = self.map.servers().get(id) else { continue };
+            let Some(server) = self.map.known_servers().get(id) else { continue };
             let peer = self.peers.entry(*id).or_default();
 
             // Close a connection on which nothing has arrived for the failure timeout.
@@ -72,7 +72,7 @@ impl Server {
     /// Forgets what was heard from peers that have restarted or left, according to the map.
     pub(crate) fn forget_old_heartbeats(&mut self, cx: &mut Context<'_>) {
         for (id, peer) in &mut self.peers {
-            let run_id = self.map.servers().get(id).map(|server| server.life);
+            let run_id = self.map.known_servers().get(id).map(|server| server.life);
             let has_ended = peer.health.run_id.is_some() && peer.health.run_id != run_id;
             peer.health.run_id = run_id;
             if has_ended {
@@ -119,7 +119,7 @@ impl Server {
     ) {
         // Ignore a process that has been replaced, or is not registered yet.
         let id = link.peer();
-        let listed = self.map.servers().get(&id).filter(|server| server.life == terms.life);
+        let listed = self.map.known_servers().get(&id).filter(|server| server.life == terms.life);
         let Some(incarnation) = listed.map(|server| server.incarnation) else { return };
 
         // Any message shows that the connection works, and that the peer's process runs.
@@ -159,7 +159,7 @@ impl Server {
     /// Gives the host the time of day by which values expire, if that has changed. The median of
     /// the known clocks decides it (R29).
     fn agree_on_time(&mut self, cx: &mut Context<'_>) {
-        let is_only = self.map.servers().len() == 1 || self.map.replica_count() == 1;
+        let is_only = self.map.servers().count() == 1 || self.map.replica_count() == 1;
         let is_alone = self.membership.is_registered() && is_only;
         if let Some(time) = self.liveness.clocks.agree(cx.now, is_alone) {
             cx.actions.push(Action::SetTime(time));

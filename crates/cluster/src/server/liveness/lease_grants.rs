@@ -155,7 +155,7 @@ impl Server {
         peer.lease.is_renewal_urgent = false;
         // The handshake states the lease lengths of the incarnation in the map. Those of another
         // incarnation are not known, so its primary lease is taken to last the failure timeout.
-        let listed = self.map.servers().get(&id).map(|server| server.incarnation);
+        let listed = self.map.known_servers().get(&id).map(|server| server.incarnation);
         let echoed = renewal.echo.map(|(incarnation, _)| incarnation);
         let terms = if echoed == listed { peer.health.terms } else { None };
         if renewal.is_grant {

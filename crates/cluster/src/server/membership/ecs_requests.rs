@@ -148,7 +148,7 @@ impl Server {
         }
         let since = self.membership.ecs.sent_at.map(|at| cx.now.since(at));
         let awaits_answer = self.membership.ecs.awaits_answer();
-        let silent_max = keep_alive_every(self.map.servers().len());
+        let silent_max = keep_alive_every(self.map.known_servers().len());
         let wait = if awaits_answer { ANSWER_MAX } else { silent_max };
         // The ECS must stop copies to a full server before they use up its reserve of space, so a
         // server reports at once that it has become full (R79).
@@ -229,7 +229,7 @@ impl Server {
 
     /// Returns the changes that concern the server as a whole.
     pub(super) fn own_changes(&mut self, now: Time) -> Vec<Change> {
-        let standing = self.map.servers().get(&self.me()).map(|server| server.standing);
+        let standing = self.map.known_servers().get(&self.me()).map(|server| server.standing);
         let mut changes = Vec::new();
         let is_early = |last: SentRequest| {
             !self.membership.ecs.is_settled(last.number) || now.since(last.sent_at) < ASK_AGAIN

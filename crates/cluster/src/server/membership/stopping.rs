@@ -97,7 +97,7 @@ impl Server {
     /// Stops this server if it is leaving and holds no more slots. A server on standby stops only
     /// if it was told to leave.
     pub(crate) fn end_leaving(&mut self, cx: &mut Context<'_>) {
-        let standing = self.map.servers().get(&self.me()).map(|server| server.standing);
+        let standing = self.map.known_servers().get(&self.me()).map(|server| server.standing);
         let is_off = standing == Some(Standing::Leaving)
             || standing == Some(Standing::Standby) && self.membership.wants_to_leave;
         if !is_off {

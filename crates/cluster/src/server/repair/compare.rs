@@ -457,7 +457,7 @@ impl Server {
         match is_equal {
             Some(true) => {}
             Some(false) => {
-                let server = source.and_then(|id| self.map.servers().get(&id));
+                let server = source.and_then(|id| self.map.known_servers().get(&id));
                 let address = server.map(|server| server.address.clone()).unwrap_or_default();
                 verification.differing.insert(slot.index(), address);
             }

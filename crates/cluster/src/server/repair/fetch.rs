@@ -87,7 +87,7 @@ impl Server {
     fn possible_keepers(&self, slot: SlotId) -> impl Iterator<Item = ServerId> {
         let listed = self.map.slot(slot);
         let is_moving = !self.map.ideal(slot).iter().all(|id| listed.is_member(*id));
-        let others = self.map.servers().keys().copied().filter(|id| *id != self.me());
+        let others = self.map.known_servers().keys().copied().filter(|id| *id != self.me());
         others.filter(move |id| is_moving || listed.is_holder(*id))
     }
 

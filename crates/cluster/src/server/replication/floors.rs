@@ -81,7 +81,7 @@ impl Server {
         // has left does not.
         let may_hold =
             |server: &&ServerInfo| matches!(server.standing, Standing::Serving | Standing::Away);
-        let holder_count = self.map.servers().values().filter(may_hold).count();
+        let holder_count = self.map.known_servers().values().filter(may_hold).count();
         let copy_count = holder_count.min(self.map.replica_count());
         let has_copy_marks = self.has_copy_marks();
         let mut risen = Vec::new();

@@ -55,7 +55,7 @@ impl Server {
     /// passed.
     pub(crate) fn connect_peer(&mut self, id: ServerId, cx: &mut Context<'_>) {
         let Some(incarnation) = self.membership.registered_as() else { return };
-        let Some(server) = self.map.servers().get(&id) else { return };
+        let Some(server) = self.map.known_servers().get(&id) else { return };
         let sessions = &mut self.peers.entry(id).or_default().sessions;
         if sessions.outward.is_some() || cx.now < sessions.connect_at {
             return;
@@ -70,7 +70,7 @@ impl Server {
     /// Closes the sessions to servers that have restarted or moved, according to the map. Such a
     /// connection could otherwise look open for a long time.
     pub(crate) fn close_outdated_sessions(&mut self, cx: &mut Context<'_>) {
-        let servers = self.map.servers();
+        let servers = self.map.known_servers();
         let old_link = |(id, peer): (&ServerId, &Peer)| {
             let outward = peer.sessions.outward.as_ref()?;
             let is_same = servers.get(id).is_some_and(|server| outward.leads_to(server));
@@ -294,7 +294,8 @@ impl Server {
         version: Version,
         cx: &mut Context<'_>,
     ) {
-        let Some(newest) = self.map.servers().get(&id).map(|server| server.incarnation) else {
+        let Some(newest) = self.map.known_servers().get(&id).map(|server| server.incarnation)
+        else {
             return;
         };
         let peer = self.peers.entry(id).or_default();

@@ -18,7 +18,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(200);
 /// The servers that must confirm a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Needed {
-    /// Every server in the map. One that seems to be down may still have connections.
+    /// Every server that has not left. One that seems to be down may still have connections.
     All,
     /// Those that answer or lead a slot. That is enough for a change that takes nothing away.
     Serving,
