@@ -8,6 +8,7 @@
 
 mod applications;
 mod cluster;
+mod defaults;
 mod exclusive;
 mod manual;
 mod operations;

@@ -1,0 +1,1 @@
+//! A backup that succeeds is whole, and damage is never served unasked.

@@ -1,0 +1,1 @@
+//! Servers that stop or fail leave enough copies behind.

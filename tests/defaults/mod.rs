@@ -1,0 +1,7 @@
+//! Default settings lose nothing, let nobody in, and give no wrong result.
+
+mod backups;
+mod logins;
+mod members;
+mod order;
+mod transfer;

@@ -1,0 +1,1 @@
+//! A connection's commands take effect in order.

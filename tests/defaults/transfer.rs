@@ -1,0 +1,1 @@
+//! Exports, imports and moves leave nothing out unasked.
