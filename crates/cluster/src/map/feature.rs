@@ -88,6 +88,12 @@ pub enum Feature {
     History,
     /// Writes to a database may be answered before their syncs (R137 to R146).
     RelaxedDatabases,
+    /// Clients get cursors below 10^14, which older servers would misread (R152).
+    ShortCursors,
+    /// Servers tell each other which masters they name to Sentinel clients (R125).
+    SharedMasters,
+    /// Primaries tell how many copies their slots have, for `WAIT` (R145).
+    CopyCounts,
 }
 
 impl Feature {
@@ -149,6 +155,9 @@ impl Level {
             | Feature::Applications
             | Feature::History
             | Feature::RelaxedDatabases => Self::VERDICTS,
+            Feature::ShortCursors | Feature::SharedMasters | Feature::CopyCounts => {
+                Self::SAFE_DEFAULTS
+            }
         }
     }
 }
