@@ -175,7 +175,7 @@ pub(crate) enum OneShot {
     },
     /// Pull a backup of all data with --to, keep a history with --follow, or make the server copy its data to a new folder on its own machine.
     Backup {
-        /// Make every server of the cluster do so, each in a folder inside this one, and write down what is where.
+        /// Make every server of the cluster do so at one moment, each in a folder inside this one, and write down what is where. Without it, the server must hold all slots.
         #[arg(long)]
         cluster: bool,
         /// Pull all data, or that of --app, over the network into this file, or with - to standard output. With --follow it names a folder.

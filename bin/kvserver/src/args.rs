@@ -107,6 +107,10 @@ pub struct Args {
     #[arg(value_parser = clap::value_parser!(u8).range(..i64::from(names::STORED_DATABASE_COUNT)))]
     pub unpin: Vec<u8>,
 
+    /// Start a standalone server that has lost records. Its refusal names the ID, which accepts no later loss
+    #[arg(long, value_name = "ID")]
+    pub accept_loss: Option<String>,
+
     /// On SIGTERM, let the other copies take over and keep the place on the ring, for a restart [default: hand all slots over and leave the ring]
     #[arg(long)]
     pub stay: bool,

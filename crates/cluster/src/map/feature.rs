@@ -94,6 +94,9 @@ pub enum Feature {
     SharedMasters,
     /// Primaries tell how many copies their slots have, for `WAIT` (R145).
     CopyCounts,
+    /// Replicas and the folders of a backup can be read at a moment, and servers check such folders
+    /// (R154).
+    CopiesAtMoments,
 }
 
 impl Feature {
@@ -155,9 +158,10 @@ impl Level {
             | Feature::Applications
             | Feature::History
             | Feature::RelaxedDatabases => Self::VERDICTS,
-            Feature::ShortCursors | Feature::SharedMasters | Feature::CopyCounts => {
-                Self::SAFE_DEFAULTS
-            }
+            Feature::ShortCursors
+            | Feature::SharedMasters
+            | Feature::CopyCounts
+            | Feature::CopiesAtMoments => Self::SAFE_DEFAULTS,
         }
     }
 }
