@@ -111,7 +111,7 @@ pub struct Args {
     #[arg(long, value_name = "ID")]
     pub accept_loss: Option<String>,
 
-    /// On SIGTERM, let the other copies take over and keep the place on the ring, for a restart [default: hand all slots over and leave the ring]
+    /// On SIGTERM, let the other copies take over and keep the place on the ring, for a restart [default: hand all slots over and leave the ring, if as many servers as `ecs --replicas` remain]
     #[arg(long)]
     pub stay: bool,
 

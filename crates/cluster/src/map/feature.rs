@@ -97,6 +97,10 @@ pub enum Feature {
     /// Replicas and the folders of a backup can be read at a moment, and servers check such folders
     /// (R154).
     CopiesAtMoments,
+    /// The map says whether a write needs two copies (R150).
+    TwoCopies,
+    /// The ECS lets a server leave at its own request only if enough others remain (R149).
+    GuardedLeaves,
 }
 
 impl Feature {
@@ -162,6 +166,7 @@ impl Level {
             | Feature::SharedMasters
             | Feature::CopyCounts
             | Feature::CopiesAtMoments => Self::SAFE_DEFAULTS,
+            Feature::TwoCopies | Feature::GuardedLeaves => Self::SAFE_DEFAULTS,
         }
     }
 }
