@@ -73,7 +73,8 @@ impl Cluster {
         fs::write(&secret, "a secret of the fault suite\n").expect("a file can be written");
         let secret = secret.to_string_lossy().into_owned();
         let grace = REJOIN_GRACE.as_millis().to_string();
-        let flags = ["--slots", SLOTS, "--secret-file", &secret, "--rejoin-grace-ms", &grace];
+        let flags =
+            ["--slots", SLOTS, "--insecure", "--secret-file", &secret, "--rejoin-grace-ms", &grace];
         let first = Place::Ecs(1).address();
         let node = |number| {
             let join: &[&str] = if number == 1 { &[] } else { &["--join", &first] };

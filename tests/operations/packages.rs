@@ -42,7 +42,10 @@ const OPERATIONS: &str = include_str!("../packages/operations.sh");
 const CLUSTER: &str = r#"
 run 'sudo systemctl stop ringcask-server@main'
 rm -r /var/lib/ringcask/main
-secret='--secret-file /etc/ringcask/secret'
+secret='--secret-file /etc/ringcask/secret --users /etc/ringcask/users'
+export RINGCASK_NEW_PASSWORD=alice-word RINGCASK_USER=alice RINGCASK_PASSWORD=alice-word
+echo alice-word >/etc/ringcask/recorder.password
+echo 'CLIENT_FLAGS="--user alice --password-file /etc/ringcask/recorder.password"' >>/etc/ringcask/recorder.conf
 echo "FLAGS='--slots 64 $secret'" >/etc/ringcask/ecs.conf
 port=5153
 for name in main b c; do
@@ -69,7 +72,7 @@ run 'until [ "$(pgrep -cx ecs)" = 1 ]; do sleep 0.1; done'
 /// What must hold after the installation.
 const INSTALLED: &str = r#"
 same 'owner and mode of the data' "$(stat -c '%U %G %a' /var/lib/ringcask/main)" 'ringcask ringcask 750'
-same 'owner and mode of a file' "$(stat -c '%U %G %a' /var/lib/ringcask/main/data/*.data | sort -u)" 'ringcask ringcask 640'
+same 'owner and mode of a file' "$(stat -c '%U %G %a' /var/lib/ringcask/main/data/*.data | sort -u)" 'ringcask ringcask 600'
 for page in $(find /usr/share/doc/ringcask -name '*.md'); do
     for link in $(grep -oP '\]\(\K[^)#:]+(?=[)#])' "$page" || true); do
         [ -e "$(dirname "$page")/$link" ] || fail "$page has a dead link: $link"
@@ -337,7 +340,14 @@ fn the_commands_of_the_containers_make_a_cluster_of_the_files_that_the_image_has
         script += &format!("echo 127.0.0.{} {name} >>/image/etc/hosts\n", index + 2);
     }
     let run_as_user = format!("env -i {variables} /usr/sbin/chroot --userspec={user} /image");
-    let usual = serde_json::from_str(setting("CMD ").next().expect("it has one")).unwrap();
+    let mut usual: Vec<String> = serde_json::from_str(setting("CMD ").next().unwrap()).unwrap();
+    // The image's own command lets nobody in unasked. The guide gives it a user.
+    script += &format!(
+        "run '! {run_as_user} {}' --users
+        echo word | {run_as_user} kvclient passwd /data/users default read write admin\n",
+        usual.join(" ")
+    );
+    usual.push("--users=/data/users".to_owned());
     script += "ip netns add alone
         ip link add outer type veth peer name inner netns alone
         ip address add 10.9.0.1/24 dev outer && ip link set outer up
@@ -358,6 +368,8 @@ fn the_commands_of_the_containers_make_a_cluster_of_the_files_that_the_image_has
     }
     // `docker compose exec` runs in the container of server 1, with its volume and variables.
     let exec = run_as_user.replace("env -i", "env -i RINGCASK_SERVERS=server1:5153");
+    let logged_in =
+        run_as_user.replace("env -i", "env -i RINGCASK_USER=default RINGCASK_PASSWORD=word");
     script += "mount --bind /run/server1 /image/data\n";
     for asked in documented("Containers").lines().filter(|line| line.contains("compose exec")) {
         script +=
@@ -372,8 +384,9 @@ fn the_commands_of_the_containers_make_a_cluster_of_the_files_that_the_image_has
         run 'until {exec} kvclient cluster nodes | grep \"leads 3 voters\"; do sleep 0.1; done'
         run 'curl --fail -H Host:127.0.0.1:8152 127.0.0.{{2,3,4}}:8152/status.json' replica_count
         run 'curl --fail 127.0.0.2:9152/metrics 127.0.0.5:9153/metrics' ringcask_keys
-        run '{run_as_user} kvclient -a 10.9.0.2 cluster health --wait 50' standalone
-        run '{run_as_user} kvclient -a 10.9.0.2 put from outside' stored\n"
+        run '! {run_as_user} kvclient -a 10.9.0.2 put from outside'
+        run '{logged_in} kvclient -a 10.9.0.2 cluster health --wait 50' standalone
+        run '{logged_in} kvclient -a 10.9.0.2 put from outside' stored\n"
     );
     run_in_root(&home, &script);
 }

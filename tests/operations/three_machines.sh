@@ -45,6 +45,7 @@ build_machines() {
         ip -n "$machine" link set lo up
         mkdir -p "/run/$machine"/{lib,etc/ringcask}
         echo ours >"/run/$machine/etc/ringcask/secret"
+        echo "$RINGCASK_PASSWORD" | kvclient passwd "/run/$machine/etc/ringcask/users" "$RINGCASK_USER" read write admin >/dev/null
     done
 }
 
@@ -87,6 +88,7 @@ is_whole() {
         kvclient --timeout 2 cluster status --json 2>/dev/null | grep -qE '"spare_count": ?1'
 }
 
+export RINGCASK_USER=alice RINGCASK_PASSWORD=alice-word
 mount -t tmpfs tmpfs /run
 mkdir /run/bin
 mount --bind "$2" /run/bin

@@ -521,7 +521,7 @@ fn passwd_keeps_comments_and_the_mode_and_changes_nothing_after_a_mistake() {
 fn a_process_that_lets_in_other_machines_is_named_in_log_status_and_page() {
     let secrets = Secrets::new(&[]);
     let port = harness::cluster::free_port();
-    let everywhere = |port| Launch::new(&[]).at((Ipv4Addr::UNSPECIFIED, port).into());
+    let everywhere = |port| Launch::new(&["--insecure"]).at((Ipv4Addr::UNSPECIFIED, port).into());
     let ecs =
         everywhere(0).of("ecs").with_flags(secrets.flags("SECRET --slots 2 --page-port 0")).start();
     let at = SocketAddr::from((Ipv4Addr::LOCALHOST, ecs.address().port()));

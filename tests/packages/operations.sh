@@ -90,19 +90,21 @@ run 'kvclient app remove mail-old --yes'
 run 'kvclient restore --cluster past --keep-existing' 'restoring the moment'
 run 'kvclient local down'
 
-member='--bootstrap 10.0.0.4:5152 --stay --secret-file /etc/ringcask/secret'
-start 'ecs --address 10.0.0.4 --dir /var/lib/ringcask-ecs --secret-file /etc/ringcask/secret --log-file /var/log/ringcask-ecs.log' '--slots 64'
-start 'kvserver --address 10.0.0.5 --dir /var/lib/ringcask --bootstrap 10.0.0.4:5152 --stay --secret-file /etc/ringcask/secret --log-file /var/log/ringcask.log'
+echo alice-word | kvclient passwd /etc/ringcask/users alice read write admin
+export RINGCASK_USER=alice RINGCASK_PASSWORD=alice-word
+member='--bootstrap 10.0.0.4:5152 --stay --secret-file /etc/ringcask/secret --users /etc/ringcask/users'
+start 'ecs --address 10.0.0.4 --dir /var/lib/ringcask-ecs --secret-file /etc/ringcask/secret --users /etc/ringcask/users --log-file /var/log/ringcask-ecs.log' '--slots 64'
+start 'kvserver --address 10.0.0.5 --dir /var/lib/ringcask --bootstrap 10.0.0.4:5152 --stay --secret-file /etc/ringcask/secret --users /etc/ringcask/users --log-file /var/log/ringcask.log'
 for host in 6 7; do start "kvserver -a 10.0.0.$host -d $host $member"; done
 run 'kvclient -s 10.0.0.5:5153 cluster health --wait 60' 'all 64 slots have their 3 copies'
-run 'kvclient -s 10.0.0.5:5153 cluster status' 'NO AUTHENTICATION'
+run 'kvclient -s 10.0.0.5:5153 cluster status' 10.0.0.7:5153
 run 'kvclient -s 10.0.0.5:5153 cluster verify'
 # No copies differ here. tests/cluster/differing_copies.rs discards some that do.
 run 'kvclient -s 10.0.0.5:5153 cluster discard 10.0.0.6:5153' 'nothing to discard'
 stop ecs
-run 'ecs rebuild --from 10.0.0.5:5153,10.0.0.6:5153,10.0.0.7:5153 --dir /var/lib/ringcask-ecs-new'
-rebuilt='-a 10.0.0.4 -d /var/lib/ringcask-ecs-new --secret-file /etc/ringcask/secret'
-start 'ecs … --elastic on --scale-up-bytes 60000000000 --spawn-max 3 --spawn-command "kvserver --standby -b {ecs} -a 10.0.0.4 -p 0 --secret-file /etc/ringcask/secret --dir {dir}/data"' "$rebuilt"
+run 'ecs rebuild --from 10.0.0.5:5153,10.0.0.6:5153,10.0.0.7:5153 --dir /var/lib/ringcask-ecs-new --secret-file /etc/ringcask/secret'
+rebuilt='-a 10.0.0.4 -d /var/lib/ringcask-ecs-new --secret-file /etc/ringcask/secret --users /etc/ringcask/users'
+start 'ecs … --elastic on --scale-up-bytes 60000000000 --spawn-max 3 --spawn-command "kvserver --standby -b {ecs} -a 10.0.0.4 -p 0 --secret-file /etc/ringcask/secret --users /etc/ringcask/users --dir {dir}/data"' "$rebuilt"
 stop ecs
 start 'ecs … --elastic on --scale-up-bytes 60000000000 --scale-down-bytes 30000000000' "$rebuilt"
 start 'kvserver … --standby' "-a 10.0.0.8 -d 8 $member"

@@ -190,10 +190,6 @@ pub struct Serve {
     #[arg(long, value_name = "FILE")]
     pub secret_file: Option<PathBuf>,
 
-    /// Allow other machines to connect without a secret
-    #[arg(long)]
-    pub insecure: bool,
-
     /// Most connections of operators and clients at one time; 1,024 more are reserved for servers
     #[arg(long, value_name = "COUNT", default_value_t = 1024, value_parser = parse_count)]
     pub max_connections: usize,

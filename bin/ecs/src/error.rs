@@ -110,14 +110,6 @@ pub enum Error {
         #[source]
         cause: net::Error,
     },
-    /// Other machines could reach the port, and there is no secret.
-    #[error(
-        "anyone who can reach {address} could control the cluster; set a --secret-file, listen on a loopback address, or allow it with --insecure"
-    )]
-    Open {
-        /// The address.
-        address: SocketAddr,
-    },
     /// The process cannot be set up.
     #[error(transparent)]
     Process(#[from] process::Error),

@@ -73,10 +73,7 @@ impl Running {
         let config = service::config(args.max_connections);
         let listener = Listener::bind(&args.address, args.port, config).map_err(Error::Net)?;
         let address = listener.address();
-        if secret.is_none() && !args.insecure && !address.ip().is_loopback() {
-            return Err(Error::Open { address });
-        }
-        security.warn_if_open(address);
+        security.check_exposure(address).map_err(Error::Access)?;
         let listener = listener.with_tls(security.acceptor());
         let settings = node_settings(args, address)?;
         let folder = Folder::take(&args.dir)?;

@@ -127,10 +127,6 @@ pub struct Args {
     #[arg(long, value_name = "FILE", requires = "bootstrap")]
     pub secret_file: Option<PathBuf>,
 
-    /// Allow servers on other machines to connect without a secret
-    #[arg(long, requires = "bootstrap")]
-    pub insecure: bool,
-
     /// Time between two heartbeats or lease renewals to each other server, in milliseconds
     #[arg(long, value_name = "MS", default_value = "100", value_parser = parse_millis)]
     pub beacon_ms: Duration,

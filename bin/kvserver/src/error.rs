@@ -76,11 +76,6 @@ pub enum Error {
     /// Certificates or users cannot be used.
     #[error(transparent)]
     Access(access::Error),
-    /// Other machines could connect, and there is no secret.
-    #[error(
-        "servers on other machines could connect without a secret; set one with --secret-file, or allow it with --insecure"
-    )]
-    Open,
     /// The server listens on all addresses, and none is given for other servers.
     #[error("other servers cannot connect to 0.0.0.0; give this server's address with --advertise")]
     NoAddress,

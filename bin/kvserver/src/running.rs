@@ -266,8 +266,8 @@ impl Listeners {
     fn bind(args: &Args, config: net::Config, security: &Security) -> Result<Self, Error> {
         let bind = |port, config| {
             let listener = Listener::bind(&args.address, port, config).map_err(Error::Net)?;
-            check_open(args, listener.address())?;
-            security.warn_if_open(listener.address());
+            check_findable(args, listener.address())?;
+            security.check_exposure(listener.address()).map_err(Error::Access)?;
             Ok::<_, Error>(listener.with_tls(security.acceptor()))
         };
         let bind_redis = |port| bind(port, redis_port_config(config, security));
@@ -497,18 +497,12 @@ fn call_context(args: &Args, limits: Limits) -> redis::CallContext {
     cx
 }
 
-/// Checks that servers on other machines need a secret or are allowed on purpose, and that they can find this one.
-fn check_open(args: &Args, address: SocketAddr) -> Result<(), Error> {
-    if args.bootstrap.is_none() {
-        return Ok(());
-    }
-    if address.ip().is_unspecified() && args.advertise.is_none() {
+/// Checks that the other servers of a cluster can find this one.
+fn check_findable(args: &Args, address: SocketAddr) -> Result<(), Error> {
+    if args.bootstrap.is_some() && address.ip().is_unspecified() && args.advertise.is_none() {
         return Err(Error::NoAddress);
     }
-    match address.ip().is_loopback() || args.secret_file.is_some() || args.insecure {
-        true => Ok(()),
-        false => Err(Error::Open),
-    }
+    Ok(())
 }
 
 fn net_config(args: &Args, limits: &Limits, sizes: &Sizes) -> net::Config {

@@ -23,6 +23,10 @@ pub struct Security {
     connector: Option<Connector>,
     mode: TlsMode,
     users: Option<Arc<Users>>,
+    /// Whether the process is in a cluster that has no secret.
+    lacks_secret: bool,
+    /// Whether `--insecure` is given.
+    is_insecure: bool,
 }
 
 impl Security {
@@ -35,7 +39,8 @@ impl Security {
         is_in_cluster: bool,
         secret: Option<&[u8]>,
     ) -> Result<Arc<Self>, Error> {
-        if is_in_cluster && flags.users.is_some() && secret.is_none() {
+        let lacks_secret = is_in_cluster && secret.is_none();
+        if lacks_secret && flags.users.is_some() {
             let why = "in a cluster --users needs --secret-file, or anybody could join as a server";
             return Err(Error::Invalid(why.to_owned()));
         }
@@ -54,6 +59,8 @@ impl Security {
             connector: connector.filter(|_| mode != TlsMode::Allow),
             mode,
             users: users.transpose()?.map(Arc::new),
+            lacks_secret,
+            is_insecure: flags.insecure,
         });
         let mut warned = None;
         let look = move |security: &Self| security.warn_of_certificate(&mut warned);
@@ -133,13 +140,30 @@ impl Security {
     #[must_use]
     pub fn authenticates(&self) -> bool {
         self.users.as_ref().is_some_and(|users| users.anonymous().is_none())
-            || self.acceptor.as_ref().is_some_and(Acceptor::checks_clients)
+            || self.checks_certificates()
     }
 
-    /// Warns if other machines can use `address` without authentication, or read passwords on their way to it.
-    pub fn warn_if_open(&self, address: SocketAddr) {
+    fn checks_certificates(&self) -> bool {
+        self.acceptor.as_ref().is_some_and(Acceptor::checks_clients)
+    }
+
+    /// Checks that the process may listen on `address`: other machines get in only as the operator
+    /// has chosen. Logs what that choice leaves open.
+    ///
+    /// # Errors
+    /// `NoSecret` or `NoLogin`, unless `--insecure` is given.
+    pub fn check_exposure(&self, address: SocketAddr) -> Result<(), Error> {
         if address.ip().is_loopback() {
-            return;
+            return Ok(());
+        }
+        if !self.is_insecure {
+            if self.lacks_secret {
+                return Err(Error::NoSecret { address });
+            }
+            // A line `default nopass` in the file of users is a choice too.
+            if self.users.is_none() && !self.checks_certificates() {
+                return Err(Error::NoLogin { address });
+            }
         }
         if !self.authenticates() {
             log::warn!(
@@ -150,5 +174,6 @@ impl Security {
                 "passwords and data can reach {address} unencrypted; require TLS with --tls-cert"
             );
         }
+        Ok(())
     }
 }

@@ -29,6 +29,10 @@ pub struct ServerFlags {
     /// File of users, which `kvclient passwd` writes; clients must then log in. Changes hold without a restart
     #[arg(long, value_name = "FILE")]
     pub users: Option<PathBuf>,
+
+    /// Listen on another address than the loopback although --users, client certificates or a cluster's secret are missing. Those that are given still hold
+    #[arg(long)]
+    pub insecure: bool,
 }
 
 /// The certificates of a process.

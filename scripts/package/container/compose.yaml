@@ -3,7 +3,7 @@
 #   docker compose up --build --detach
 #
 # With RINGCASK_ECS_PIN=0,3 in the environment, the new cluster pins these databases.
-# Only this machine and these containers reach the ports. So they need no secret.
+# Only this machine and these containers reach the ports. So they run with --insecure: without a secret and without users.
 name: ringcask
 
 x-common: &common

@@ -108,7 +108,7 @@ ecs:
   extraVolumeMounts: []
 
 auth:
-  # The user `default` may read and write all keys, and `admin` may do anything.
+  # The user `default` may read and write all keys, and `admin` may do anything. Without users, every pod that reaches a port may.
   enabled: true
   # A secret of yours with the keys `password`, `admin-password` and `cluster-secret`. Without it they are generated.
   existingSecret: ""

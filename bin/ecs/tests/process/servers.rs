@@ -55,7 +55,7 @@ fn a_secret_is_demanded_of_servers_and_of_nobody_else() {
     let secret = folder.path().join("secret");
     std::fs::write(&secret, "open sesame\r\n").unwrap();
     let dir = folder.path().join("ecs");
-    let arguments = ["--secret-file", secret.to_str().unwrap(), "-a", "0.0.0.0"];
+    let arguments = ["--secret-file", secret.to_str().unwrap(), "-a", "0.0.0.0", "--insecure"];
     let ecs = Ecs::start(&dir, &arguments);
     let port = ecs.address.rsplit_once(':').unwrap().1;
     let mut right = crate::common::Line::to(&format!("127.0.0.1:{port}"));

@@ -157,6 +157,8 @@ resources: {{ (.Values.jobs).resources | default dict | toJson }}
 - --secret-file=/secret/cluster-secret
 {{- if .Values.auth.enabled }}
 - --users=/users/users
+{{- else }}
+- --insecure
 {{- end }}
 {{- if .Values.tls.enabled }}
 - --tls-cert=/tls/tls.crt
