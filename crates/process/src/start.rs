@@ -10,6 +10,7 @@ use std::process::ExitCode;
 
 use clap::CommandFactory;
 use log::LevelFilter;
+use rustix::fs::Mode;
 
 use crate::log_file::start_log;
 use crate::manual::generate;
@@ -54,6 +55,7 @@ pub fn main<A: CommandFactory, E: Display>(
     if let Some(done) = generate(&argv, A::command) {
         return done;
     }
+    keep_new_files_private();
     let name = program.get_name();
     // If nothing can be printed, the exit code still shows the outcome.
     let say = |text: &dyn Display| writeln!(io::stderr(), "{name}: {text}").unwrap_or_default();
@@ -77,6 +79,12 @@ pub fn main<A: CommandFactory, E: Display>(
             if usage.use_stderr() { WRONG_USAGE.into() } else { ExitCode::SUCCESS }
         }
     }
+}
+
+/// Makes every file and folder that the process creates from now on its owner's alone. Most of them
+/// have keys and values, and the folder that they are in may be open to all.
+pub fn keep_new_files_private() {
+    rustix::process::umask(Mode::RWXG | Mode::RWXO);
 }
 
 /// Starts the log and takes over the signals.

@@ -7,9 +7,9 @@
 //! | `client.pem`, `client.key` | clients |
 
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -113,10 +113,13 @@ fn params(role: &str, names: &[String]) -> std::result::Result<CertificateParams
 
 fn save(certs: &Path, files: &[(String, String)]) -> io::Result<()> {
     let (part, ()) = Part::create(certs, |part| fs::create_dir(part))?;
+    fs::set_permissions(&part.path, Permissions::from_mode(0o755))?;
     for (name, text) in files {
-        let mode = if name.ends_with(".key") { 0o600 } else { 0o644 };
-        let mut file =
-            File::options().write(true).create_new(true).mode(mode).open(part.path.join(name))?;
+        let mut file = File::create_new(part.path.join(name))?;
+        // Certificates are public, and clients of other users need the authority's.
+        if !name.ends_with(".key") {
+            file.set_permissions(Permissions::from_mode(0o644))?;
+        }
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
     }
