@@ -1,5 +1,6 @@
 //! Default settings lose nothing, let nobody in, and give no wrong result.
 
+mod access;
 mod backups;
 mod logins;
 mod members;

@@ -30,21 +30,25 @@ fn record(n: usize) -> (Vec<u8>, Vec<u8>) {
 }
 
 #[test]
-fn a_value_that_ends_in_an_option_of_another_command_is_stored_with_a_warning() {
+fn an_option_that_put_lacks_is_refused_in_a_value_unless_the_options_have_ended() {
     let server = Server::start(&["--sync", "never"]);
-    for (words, value, option) in [
-        ("2 --database 1", "2 --database 1", Some("--database")),
-        ("2 --database=1 --ttl 1h", "2 --database=1", Some("--database=1")),
-        ("2 --replace", "2 --replace", Some("--replace")),
-        ("2 --user bob", "2 --user bob", Some("--user")),
-        ("-- 2 --database 1", "2 --database 1", None),
-        ("use --database 1 for that", "use --database 1 for that", None),
-        ("2 --colour red", "2 --colour red", None),
+    let put = |words: &str| {
+        let line: Vec<&str> = ["put", "a"].into_iter().chain(words.split(' ')).collect();
+        one_shot(&server, &line)
+    };
+    for (words, option) in [
+        ("2 --database 1", "--database"),
+        ("2 --database=1 --ttl 1h", "--database=1"),
+        ("--replace 2", "--replace"),
+        ("2 --ap shop", "--ap"),
     ] {
-        let put: Vec<&str> = ["put", "a"].into_iter().chain(words.split(' ')).collect();
-        let said = one_shot(&server, &put).succeeded().stderr;
-        assert_eq!(said.lines().count(), option.iter().count(), "{words}: {said}");
-        assert!(option.is_none_or(|it| said.contains(&format!("{it} is part of the value"))));
+        let refused = put(words);
+        assert_eq!(refused.code(), 2, "{refused:?}");
+        assert!(refused.stderr.contains(&format!("no option {option};")), "{refused:?}");
+        assert_eq!(one_shot(&server, &["get", "a"]).code(), 1);
+    }
+    for (words, value) in [("-- 2 --database 1", "2 --database 1"), ("df -h -5", "df -h -5")] {
+        assert_eq!(put(words).succeeded().stderr, "");
         assert_eq!(one_shot(&server, &["get", "a"]).stdout, value);
     }
 }

@@ -70,8 +70,7 @@ pub(crate) struct Args {
 /// The text after the options in `--help`.
 const AFTER_HELP: &str = "\
 Keys and values on the command line are used byte for byte. Escapes work only at the prompt (see `help put` there).
-Options may stand anywhere, but --app and those for encryption and users not in a value.
-Other words with a hyphen are part of a value, and so are all words after --.
+Options count anywhere, and -- ends them. Other words with one hyphen, such as -5, are part of a value.
 At the prompt and in a pipe, the lines between `begin` and `commit` are one transaction; `rollback` drops them.
 Exit codes: 0 done; 1 refused, failed or not found; 2 wrong usage; 3 a write may or may not have taken effect.
 
@@ -310,7 +309,7 @@ mod tests {
 
     fn parse(line: &[&str]) -> Result<Args, clap::Error> {
         let words = std::iter::once(&"kvclient").chain(line);
-        Args::try_parse_from(crate::options::sort(words.map(OsString::from)))
+        Args::try_parse_from(crate::options::sort(words.map(OsString::from))?)
     }
 
     #[test]

@@ -58,8 +58,9 @@ pub fn main() -> ExitCode {
     if let Some(done) = process::generate(&argv, Args::command) {
         return done;
     }
+    process::keep_new_files_private();
     data::restore_history::join_time(&mut argv);
-    let args = match Args::try_parse_from(options::sort(argv)) {
+    let args = match options::sort(argv).and_then(Args::try_parse_from) {
         Ok(args) => args,
         Err(error) => {
             // If help is piped into a pager that was closed, the user has seen enough.

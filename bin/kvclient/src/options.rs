@@ -11,26 +11,27 @@
 //! of the value, because people use it as a dash. The words of `bench` and `local` are not changed, because these commands have
 //! their own options.
 //!
-//! A value that ends in an option of another command is stored as it is, with a warning.
+//! In a value, an unknown long option such as `--database` is an error: storing it would hide that
+//! it has no effect.
 
 use std::ffi::OsString;
 use std::net::IpAddr;
 
-use access::ClientFlags;
-use clap::{Arg, Args as _, Command, CommandFactory as _};
+use clap::error::ErrorKind;
+use clap::{Arg, Command, CommandFactory as _};
 
 use crate::args::Args;
-use terminal::exit_status::complain;
 use terminal::server_address::parse_server;
 
 /// Ends the options.
 const END: &str = "--";
 
 /// Returns the arguments, with the program's name first and all options where the parser accepts them.
-pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+///
+/// # Errors
+/// The value of `put` has an unknown long option.
+pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Result<Vec<OsString>, clap::Error> {
     let program = Args::command();
-    // The options that are none in a value.
-    let access = ClientFlags::augment_args(Command::default()).arg(Arg::new("app").long("app"));
     let mut words = args.into_iter().peekable();
     let mut front: Vec<OsString> = words.next().into_iter().collect();
     while let Some(word) = words.next_if(|word| word != END && looks_like_option(word)) {
@@ -40,17 +41,15 @@ pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     }
     let name = words.peek().and_then(|name| name.to_str());
     let Some(command) = name.and_then(|name| program.find_subcommand(name)) else {
-        return front.into_iter().chain(words).collect();
+        return Ok(front.into_iter().chain(words).collect());
     };
     if matches!(command.get_name(), "bench" | "local") {
-        return front.into_iter().chain(words).collect();
+        return Ok(front.into_iter().chain(words).collect());
     }
     let mut back: Vec<OsString> = words.next().into_iter().collect();
     let (mut plain, is_put) = (Vec::new(), command.get_name() == "put");
-    let mut is_literal = false;
     while let Some(word) = words.next() {
         if word == END {
-            is_literal = true;
             // Between two words of a value it is part of the value.
             plain.extend(Some(word).filter(|_| !is_put || plain.len() > 1));
             plain.extend(words);
@@ -61,22 +60,14 @@ pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
             Some(verb) => takes_next_of(command, &word).or_else(|| takes_next(verb, &word)),
             None => takes_next(command, &word),
         };
-        let mut option = own.or_else(|| takes_next_of(&program, &word));
-        // Earlier versions stored these words, and scripts may rely on that.
-        if is_put
-            && !plain.is_empty()
-            && !back.contains(&"--stdin".into())
-            && takes_next_of(&access, &word).is_some()
-        {
-            let advice =
-                "as an option it must stand before the key; `--` before the value silences this";
-            complain(&format!("warning: {} is part of the value; {advice}", word.display()));
-            option = None;
-        }
+        let option = own.or_else(|| takes_next_of(&program, &word));
         let to = match option {
             Some(_) if own.is_none() => &mut front,
             // Before the value, these words ask for help. `put usage df -h` stores them.
             None if plain.len() < 2 && (word == "-h" || word == "--help") => &mut back,
+            None if is_put && !plain.is_empty() && looks_like_long_option(&word) => {
+                return Err(unknown_option_in_value(&word));
+            }
             // An unknown option before the key is a mistake, which the parser reports.
             None if is_put && !(plain.is_empty() && looks_like_option(&word)) => &mut plain,
             _ => &mut back,
@@ -84,25 +75,23 @@ pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
         to.push(word);
         to.extend(words.next_if(|_| option == Some(true)));
     }
-    if is_put && !is_literal {
-        warn_of_foreign_option(&program, &access, plain.get(1..).unwrap_or_default());
-    }
     let end = is_put.then(|| OsString::from(END));
-    front.into_iter().chain(back).chain(end).chain(plain).collect()
+    Ok(front.into_iter().chain(back).chain(end).chain(plain).collect())
 }
 
-/// Warns if the words of a value end in an option of another command, such as `--database 1`.
-fn warn_of_foreign_option(program: &Command, access: &Command, value: &[OsString]) {
-    let option = match value {
-        [.., last] if takes_next(program, last).is_some() => last,
-        [.., name, _] if takes_next(program, name) == Some(true) => name,
-        _ => return,
-    };
-    // `--app` and the options for encryption and users have had a warning of their own.
-    if takes_next_of(access, option).is_none() {
-        let advice = "`put` has no such option; `--` before the value silences this";
-        complain(&format!("warning: {} is part of the value; {advice}", option.display()));
-    }
+fn unknown_option_in_value(word: &OsString) -> clap::Error {
+    let message = format!(
+        "`put` has no option {}; to store it, write `--` between the key and the value\n",
+        word.display()
+    );
+    clap::Error::raw(ErrorKind::UnknownArgument, message)
+}
+
+/// A word with white space is a quoted text, such as `'--a --b'`, and no option.
+fn looks_like_long_option(word: &OsString) -> bool {
+    let bytes = word.as_encoded_bytes();
+    matches!(bytes, [b'-', b'-', letter, ..] if letter.is_ascii_alphabetic())
+        && !bytes.iter().any(u8::is_ascii_whitespace)
 }
 
 fn looks_like_option(word: &OsString) -> bool {
@@ -152,7 +141,7 @@ mod tests {
 
     fn sorted(line: &str) -> String {
         let words = std::iter::once("kvclient").chain(line.split(' '));
-        let sorted = sort(words.map(OsString::from));
+        let sorted = sort(words.map(OsString::from)).unwrap();
         let words: Vec<_> = sorted.iter().skip(1).map(|word| word.to_str().unwrap()).collect();
         words.join(" ")
     }
@@ -172,6 +161,8 @@ mod tests {
             ("put k --help", "put --help -- k"),
             ("put k --stdin --user bob", "--user bob put --stdin -- k"),
             ("get k --app shop", "--app shop get k"),
+            ("put k v --app shop", "--app shop put -- k v"),
+            ("put k --user bob v", "--user bob put -- k v"),
             ("put --app shop k v", "--app shop put -- k v"),
             ("app list --password-file f", "--password-file f app list"),
             ("app add a --password-file f --user u", "--user u app add a --password-file f"),
@@ -187,13 +178,11 @@ mod tests {
     fn any_other_word_stays_where_it_is() {
         for (line, expected) in [
             ("put k -5", "put -- k -5"),
-            ("put k --weird", "put -- k --weird"),
-            ("put k use --format csv", "put -- k use --format csv"),
-            ("put k curl --user bob", "put -- k curl --user bob"),
-            ("put k run --app shop", "put -- k run --app shop"),
+            ("put k ---", "put -- k ---"),
+            ("put k -- run --app shop", "put -- k run --app shop"),
             ("put k -", "put -- k -"),
             ("put usage df -h", "put -- usage df -h"),
-            ("put k -apple --ports", "put -- k -apple --ports"),
+            ("put k -apple", "put -- k -apple"),
             ("put k -- -p 27012", "put -- k -p 27012"),
             ("put -- -k -p 27012", "put -- -k -p 27012"),
             ("put k then -- as a dash -p 7", "put -- k then -- as a dash -p 7"),

@@ -11,7 +11,7 @@ use protocol::Credentials;
 use tls::Connector;
 
 use crate::error::Error;
-use crate::password_input::{PASSWORD_VARIABLE, read_password};
+use crate::password_input::{PASSWORD_VARIABLE, read_application_password, read_password};
 use crate::server_flags::{HEADING, TlsFiles};
 
 /// How a client encrypts, and who it is.
@@ -56,7 +56,7 @@ impl ClientFlags {
     /// Reads the files, and asks for the password if necessary.
     ///
     /// # Errors
-    /// If a file cannot be used, or there is no password.
+    /// If a file cannot be used, or a password is missing or cannot be used.
     pub fn load(&self) -> Result<ClientAccess, Error> {
         let Self { tls_ca, tls_cert, tls_key, tls_name, user, .. } = self.clone();
         let tls = TlsFiles { tls_cert, tls_key, tls_ca, tls_name }.connector()?;
@@ -65,7 +65,8 @@ impl ClientFlags {
                 password: read_password(&user, self.password_file.as_deref())?,
                 user,
             }),
-            None => None,
+            None => read_application_password()?
+                .map(|password| Credentials { user: String::new(), password }),
         };
         Ok(ClientAccess { tls, credentials })
     }

@@ -1,11 +1,13 @@
 //! Reads passwords: from a file, the environment, the terminal or standard input.
 
+use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::Path;
 
 use protocol::PASSWORD_LEN_MAX;
 
+use crate::application_password::{PREFIX, has_shape};
 use crate::error::Error;
 use crate::text_file;
 
@@ -26,6 +28,19 @@ pub(crate) fn read_password(user: &str, file: Option<&Path>) -> Result<Vec<u8>, 
         (None, None) => Err(Error::Invalid(format!(
             "{user} needs a password: set {PASSWORD_VARIABLE} or --password-file"
         ))),
+    }
+}
+
+/// Returns the password of a client that names no user. Only an application's needs none.
+///
+/// # Errors
+/// The variable has another password. Ignoring it would send the requests to the plain database 0.
+pub(crate) fn read_application_password() -> Result<Option<Vec<u8>>, Error> {
+    match std::env::var_os(PASSWORD_VARIABLE).map(OsString::into_vec) {
+        Some(password) if !has_shape(&password) => Err(Error::Invalid(format!(
+            "{PASSWORD_VARIABLE} is set, but not to an application's password, which is {PREFIX} and then only letters and digits; correct it, name its user with --user, or unset it"
+        ))),
+        password => Ok(password),
     }
 }
 

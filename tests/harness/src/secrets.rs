@@ -27,13 +27,16 @@ impl Secrets {
         self.0.path().join(name).display().to_string()
     }
 
-    /// Returns a command of words without spaces that runs in the folder, with the password of `root` at hand.
+    /// Returns a command of words without spaces that runs in the folder. With `--user`, it has the
+    /// password of `root` at hand.
     pub fn command(&self, line: &str) -> Command {
         let (program, words) = line.split_once(' ').expect("it has arguments");
         let is_ours = program.starts_with("kv") || program == "ecs";
         let mut command = Command::new(if is_ours { binary(program) } else { program.as_ref() });
         command.args(words.split_whitespace()).current_dir(&self.0);
-        command.env("RINGCASK_PASSWORD", "root-word");
+        if words.contains("--user") {
+            command.env("RINGCASK_PASSWORD", "root-word");
+        }
         command
     }
 

@@ -12,9 +12,6 @@ use client::{Config, Credentials};
 
 use terminal::server_address::parse_server;
 
-/// The variable with the password. Without `--user` only an application's counts.
-const PASSWORD: &str = "RINGCASK_PASSWORD";
-
 /// What is wrong with an address that is no application's.
 const EXPECTED: &str = "expected <address>:<port>, or an application's address as `kvclient app add` prints it: redis://NAME:rca_…@HOST:PORT";
 
@@ -46,17 +43,18 @@ impl Entry {
         servers: &mut [String],
         config: &mut Config,
     ) -> Result<Option<Self>, String> {
+        let mut first_password = None;
         for server in servers.iter_mut().filter(|server| is_address(server)) {
             let address = Address::parse(server)?;
+            let password = &address.credentials.password;
+            if first_password.get_or_insert_with(|| password.clone()) != password {
+                return Err("the addresses have different passwords".to_owned());
+            }
             if address.has_tls && config.tls.is_none() {
                 return Err("rediss:// needs --tls-ca, with the authorities to trust".to_owned());
             }
             config.credentials = Some(address.credentials);
             *server = address.server;
-        }
-        if config.credentials.is_none() {
-            let password = std::env::var(PASSWORD).ok().filter(|it| has_shape(it.as_bytes()));
-            config.credentials = password.map(|password| Credentials::new("", password));
         }
         let Some(own) = config.credentials.as_mut().filter(|it| has_shape(&it.password)) else {
             return Ok(app.map(Self::Administrator));
