@@ -94,7 +94,7 @@ fn a_server_that_is_told_to_end_hands_everything_over_and_exits_0_p6() {
 
 /// Returns a cluster whose first server was told to end, and cannot hand over since the ECS stands still.
 fn leaving_in_vain() -> Cluster {
-    let mut cluster = Cluster::of(2);
+    let mut cluster = Cluster::of(3);
     cluster.leave_when_told_to_end();
     let index = cluster.start_server(Launch::new(&[]));
     cluster.wait_until_level();

@@ -18,7 +18,7 @@ use harness::{
 
 use super::damage::slot_of;
 use super::known_data::{Data, Round, is_contested};
-use super::old_images::{Imaged, LONG_GRACE, RESTORED, SHORT_GRACE};
+use super::old_images::{Imaged, LONG_GRACE, ONE_COPY, RESTORED, SHORT_GRACE};
 
 /// Has servers scrub, and then compare, all the time.
 pub(crate) const SCRUBS: [&str; 1] = ["--scrub-interval-s=2"];
@@ -128,7 +128,8 @@ fn wait_for_both_sides(cluster: &Cluster) {
 /// Returns a cluster in which an old image has taken writes, and the data that it then serves.
 /// The difference has outlasted a restart of all processes, and a fourth server has joined.
 fn cluster_with_two_sides() -> (Imaged, Data) {
-    let mut imaged = Imaged::start(Setup::of(3).with_ecs(&SHORT_GRACE).with_ecs(&METRICS));
+    let setup = Setup::of(3).with_ecs(&SHORT_GRACE).with_ecs(&ONE_COPY).with_ecs(&METRICS);
+    let mut imaged = Imaged::start(setup);
     imaged.serve_image_alone();
     let rival = imaged.old.write(Round::Rival, &imaged.cluster.servers[RESTORED]);
     imaged.start_others();
@@ -137,7 +138,7 @@ fn cluster_with_two_sides() -> (Imaged, Data) {
     imaged.cluster.ecs.kill();
     imaged.kill_all();
     // From here on no server leaves the ring, even when they all stop at the test's end.
-    let launch = Launch::new(&[METRICS[0], LONG_GRACE[0]]).of("ecs");
+    let launch = Launch::new(&[METRICS[0], LONG_GRACE[0], ONE_COPY[0]]).of("ecs");
     let ecs = &mut imaged.cluster.ecs;
     ecs.start_again_as(launch.at(ecs.given_address()));
     assert_eq!(differing_copy_count(&imaged.cluster), 2 * CONTESTED_COUNT);

@@ -25,6 +25,9 @@ pub(super) const SHORT_GRACE: [&str; 1] = ["--rejoin-grace-ms=1000"];
 /// A rejoin grace that no test outlasts.
 pub(super) const LONG_GRACE: [&str; 1] = ["--rejoin-grace-ms=600000"];
 
+/// Lets a server take writes alone, and be the only member after the others have stopped.
+pub(super) const ONE_COPY: [&str; 1] = ["--min-copies=1"];
+
 /// Longer than a server of the default timers takes to remove two silent members.
 const FAILOVER: Duration = Duration::from_secs(3);
 
@@ -175,7 +178,7 @@ fn an_old_image_that_starts_8_s_before_the_others_serves_nothing_old_r100() {
 
 #[test]
 fn an_old_image_of_the_only_member_serves_nothing_old_r101() {
-    let mut imaged = Imaged::start(Setup::of(3).with_ecs(&LONG_GRACE));
+    let mut imaged = Imaged::start(Setup::of(3).with_ecs(&LONG_GRACE).with_ecs(&ONE_COPY));
     for server in imaged.cluster.servers.iter_mut().rev() {
         assert_eq!(server.terminate().code(), Some(0));
     }

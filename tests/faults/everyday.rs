@@ -39,9 +39,10 @@ pub(crate) fn run(cluster: &mut Cluster, binaries: &Path, number: u8) -> Result<
     };
     event(cluster, "SIGTERM with --stay, and a start", without_stay)?;
     event(cluster, "SIGTERM without --stay, and a join", |cluster| {
+        let may_leave = cluster.on_ring.len() > RING_COUNT_MIN;
         let server = cluster.node(place);
         terminate(server);
-        assert!(server.log().contains("left the ring"), "{place} has not left");
+        assert_eq!(server.log().contains("left the ring"), may_leave, "whether {place} has left");
         server.more_flags.push("--stay".to_owned());
         server.start();
     })?;

@@ -35,6 +35,9 @@ fn copies_are_missing_for_as_long_as_servers_are_and_the_last_loss_is_critical()
     });
     prometheus.expect(&["ProcessDown", "CopiesMissing"]);
     cluster.servers[1].kill();
+    prometheus.expect(&["ProcessDown", "CopiesMissing", "SlotsUnserved!"]);
+    // The last server takes writes again.
+    cluster.order("leave", cluster.servers[1].address());
     prometheus.expect(&["ProcessDown", "CopiesMissing"]);
     cluster.servers[2].kill();
     prometheus.expect(&["ProcessDown", "CopiesMissing", "SlotsUnserved!"]);

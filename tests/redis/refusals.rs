@@ -6,7 +6,11 @@ use harness::cluster::Setup;
 use harness::resp::Resp;
 use harness::{Cluster, eventually};
 
-const FEW_COPIES: &str = "NOREPLICAS fewer servers have a complete copy than --min-copies asks for";
+const FEW_COPIES: &str = "NOREPLICAS too few servers have a complete copy: run `kvclient cluster leave` for each server that is gone for good, start the others or a new one, or lower `ecs --min-copies`";
+
+/// The same refusal between servers without codes.
+const RELEASED: &str =
+    "-NOREPLICAS fewer servers have a complete copy than --min-copies asks for\r\n";
 
 /// Opens a link to a key's primary, as the other of two servers would.
 fn link_to_primary(cluster: &Cluster, key: &str) -> Resp {
@@ -34,8 +38,8 @@ fn a_refusal_is_a_code_for_a_server_that_reads_codes_and_a_sentence_for_all_othe
     }
     let mut link = link_to_primary(&cluster, "k");
     for (tag, expected) in [
-        ("@2:7:1:1:0", &*sentence),
-        ("@2:7:2:1:0:0", &*sentence),
+        ("@2:7:1:1:0", RELEASED),
+        ("@2:7:2:1:0:0", RELEASED),
         ("@2:7:3:1:0:0:1", "-!REFUSED 4\r\n"),
     ] {
         assert_eq!(link.words(&format!("{tag} incr k")), expected, "{tag}");
@@ -50,7 +54,10 @@ fn the_error_of_a_script_is_taken_for_neither_a_code_nor_a_refusal() {
         let mut client = Resp::connect(server.address());
         let refused_count = || harness::figure(&server.ask("info"), "requests_refused");
         let before = refused_count();
-        for text in [FEW_COPIES, "!REFUSED 2", "!REFUSED 4", "!REFUSED 99", "!ERROR ERR x"] {
+        let released = RELEASED[1..].trim_end();
+        for text in
+            [FEW_COPIES, released, "!REFUSED 2", "!REFUSED 4", "!REFUSED 99", "!ERROR ERR x"]
+        {
             let reply = client.ask(&["EVAL", SCRIPT, "1", "runs", text]);
             assert_eq!(String::from_utf8(reply).unwrap(), format!("-{text}\r\n"));
             assert_eq!(client.words("GETDEL runs"), "$1\r\n1\r\n", "{text}");

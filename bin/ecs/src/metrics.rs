@@ -166,7 +166,7 @@ const SLOTS: [OfSlots; 8] = [
     (
         "ringcask_cluster_slots_refusing_writes",
         |status| status.slots.refusing_writes,
-        "Slots that refuse writes, because they have fewer copies than ecs --min-copies.",
+        "Slots that refuse writes, because they have fewer copies than a write needs.",
     ),
     (
         "ringcask_cluster_slots_short_of_copies",

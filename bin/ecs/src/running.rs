@@ -270,8 +270,8 @@ fn check_flags(args: &Serve, map: &Map) -> Result<(), Error> {
             return Err(Error::Fixed { dir: args.dir.clone(), flag, kept, asked });
         }
     }
-    if args.min_copies > replica_count {
-        return Err(Error::MinCopies { asked: args.min_copies, replica_count });
+    if let Some(asked) = args.min_copies.filter(|asked| *asked > replica_count) {
+        return Err(Error::MinCopies { asked, replica_count });
     }
     Ok(())
 }

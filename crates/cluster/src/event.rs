@@ -304,6 +304,8 @@ pub enum Event {
     Vitals(Vitals),
     /// A message arrived. The first one on an [`Link::In`] is a [`Message::Hello`].
     Received(Link, Message),
+    /// The ECS's leader knows the format levels up to this one. It comes before `EcsConnected`.
+    EcsLevel(crate::Level),
     /// The connection to the ECS is open.
     EcsConnected,
     /// The connection to the coordinator ended.
@@ -383,7 +385,7 @@ pub enum Event {
         /// The servers that have answered that they have no damage.
         undamaged: BTreeSet<ServerId>,
     },
-    /// An operator or a signal asks this server to leave the ring.
+    /// A signal asks this server to leave the ring. [`Action::Stay`] follows if it cannot.
     Leave,
     /// A signal asks this server to stop. It gives up its roles, and then sends [`Action::Stop`].
     Stop,
@@ -467,6 +469,8 @@ pub enum Action {
     ReadPage(PageTicket),
     /// A new map has been applied, with this version.
     MapChanged(Version),
+    /// This server has given up leaving the ring, and goes on as after [`Event::Stop`].
+    Stay(crate::LeaveObstacle),
     /// Drain the clients, send [`Event::Drained`], and serve the peers until the server
     /// [has stopped](crate::Server::has_stopped).
     Stop(StopReason),

@@ -114,7 +114,7 @@ pub use mutants::{
     REPAIR_MUTANTS, STANDALONE_MUTANTS, TRANSACTION_MUTANTS,
 };
 pub use permit::{PermitSnapshot, Permits};
-pub use server::{DamageInquiry, Renewal, UnfinishedCopy};
+pub use server::{DamageInquiry, LeaveObstacle, Renewal, UnfinishedCopy};
 pub use server::{
     Identity, ListMark, ListState, Notice, Role, Server, SlotStatus, TransactionCounts,
     Verification, Waits,

@@ -533,7 +533,8 @@ pub enum Change {
     },
     /// The sender's disk has failed. Remove it from all slots that have other members.
     Fail,
-    /// The sender wants to leave the ring. It stops when it holds no more slots.
+    /// The sender wants to leave the ring, if enough servers remain. It stops when it holds no more
+    /// slots. Together with `Stop`, the sender has given up a leave that it had asked for (R149).
     Leave,
     /// The sender is stopping. Mark it in the map, until it registers again (R58).
     Stop,
@@ -568,8 +569,8 @@ pub enum FromEcs {
         incarnation: Incarnation,
         /// The changes since the server's version.
         delta: Delta,
-        /// The fewest complete copies that a write must be on.
-        min_copies: usize,
+        /// The ECS's `--min-copies`. Without it, the map says how many copies a write needs.
+        min_copies: Option<usize>,
     },
     /// Answers a request. The map shows which changes were made, because a changed slot has a new epoch.
     Answer {
@@ -577,8 +578,8 @@ pub enum FromEcs {
         number: Number,
         /// The changes since the server's version.
         delta: Delta,
-        /// The fewest complete copies that a write must be on.
-        min_copies: usize,
+        /// The ECS's `--min-copies`. Without it, the map says how many copies a write needs.
+        min_copies: Option<usize>,
     },
     /// The map changed.
     Push(Delta),

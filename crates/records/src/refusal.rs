@@ -13,7 +13,7 @@ pub enum Refusal {
     Stopped,
     /// Too many writes are waiting for their commit or for credit: try again later.
     Busy,
-    /// The slot has fewer complete copies than `--min-copies` requires.
+    /// The slot has fewer complete copies than a write needs.
     FewCopies,
     /// The disk or the memory of a member is full.
     Full,
@@ -50,6 +50,10 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    /// What the line protocol tells a client about [`Self::FewCopies`].
+    #[doc(hidden)]
+    pub const FEW_COPIES_REASON: &str = "too few servers have a complete copy: run `kvclient cluster leave` for each server that is gone for good, start the others or a new one, or lower `ecs --min-copies`";
+
     /// Returns whether the request must run again as a batch (R46).
     #[must_use]
     pub fn needs_batch(self) -> bool {

@@ -16,7 +16,7 @@ use super::draft::Draft;
 use super::elastic::By;
 use super::event::{Action, Answer, Command};
 use super::register::set_standing;
-use super::slot_changes;
+use super::{slot_changes, two_copies};
 use crate::map::listed::Standing;
 use crate::types::{ServerId, Time};
 
@@ -95,6 +95,7 @@ impl Coordinator {
             Standing::Leaving => Some(Answer::Already),
             Standing::Serving | Standing::Standby | Standing::Away => {
                 let is_left = self.leave(server, Standing::Leaving, draft);
+                two_copies::end_if_shrunk(draft);
                 (!is_left).then_some(Answer::NotNow)
             }
         }

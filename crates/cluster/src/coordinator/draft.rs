@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use hashring::Ring;
 
 use super::event::Entry;
-use super::mark_changes;
+use super::{mark_changes, two_copies};
 use crate::map::feature::Feature;
 use crate::map::forms::Forms;
 use crate::map::level::Level;
@@ -27,6 +27,7 @@ pub(super) struct Draft<'a> {
     counts: BTreeMap<&'static str, usize>,
     about: Vec<ServerId>,
     level: Level,
+    needs_two_copies: bool,
 }
 
 impl<'a> Draft<'a> {
@@ -40,11 +41,19 @@ impl<'a> Draft<'a> {
             counts: BTreeMap::new(),
             about: Vec::new(),
             level: map.level(),
+            needs_two_copies: map.needs_two_copies(),
         }
     }
 
     pub(super) fn server(&self, id: ServerId) -> Option<&Server> {
         self.servers.get(&id).or_else(|| self.map.known_servers().get(&id))
+    }
+
+    /// Returns all servers that the map will remember.
+    pub(super) fn servers(&self) -> impl Iterator<Item = &Server> {
+        let known = self.map.known_servers().iter();
+        let unchanged = known.filter(|(id, _)| !self.servers.contains_key(id));
+        unchanged.chain(&self.servers).map(|(_, server)| server)
     }
 
     pub(super) fn slot(&self, id: SlotId) -> &Slot {
@@ -76,6 +85,10 @@ impl<'a> Draft<'a> {
 
     pub(super) fn set_forms(&mut self, forms: Forms) {
         self.forms = Some(forms);
+    }
+
+    pub(super) fn allow_one_copy(&mut self) {
+        self.needs_two_copies = false;
     }
 
     /// Changes a slot, if `slot` is not `None`. Returns whether it did.
@@ -130,11 +143,18 @@ impl<'a> Draft<'a> {
         {
             return None;
         }
+        let needs_two_copies = self.needs_two_copies || two_copies::begins(self.map, &self);
+        let mut why = describe(why, &self.counts);
+        match (self.map.needs_two_copies(), needs_two_copies) {
+            (false, true) => why.push_str("; by default a write now needs two copies"),
+            (true, false) => why.push_str("; by default a write now needs one copy"),
+            _ => {}
+        }
         let (from, to) = (self.map.version(), self.map.version().next());
         let server = |(id, server)| (id, Server { changed: to, ..server });
         let slot = |(id, slot)| (id, Slot { changed: to, ..slot });
         Some(Entry {
-            why: describe(why, &self.counts),
+            why,
             delta: Delta {
                 from,
                 to,
@@ -143,6 +163,7 @@ impl<'a> Draft<'a> {
                 slots: self.slots.into_iter().map(slot).collect(),
                 forms: self.forms.map(|forms| (to, forms)),
                 level: self.level,
+                needs_two_copies,
             },
             about: self.about,
         })

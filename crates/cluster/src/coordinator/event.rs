@@ -27,8 +27,9 @@ pub struct Settings {
     pub slot_count: u16,
     /// How many members each slot should have.
     pub replica_count: usize,
-    /// The fewest complete copies that a write must be on. Servers refuse writes to slots with fewer members.
-    pub min_copies: usize,
+    /// The fewest complete copies that a write must be on. Servers refuse writes to slots with fewer
+    /// members. `None`: one or two, as the map says (R150).
+    pub min_copies: Option<usize>,
     /// How long the first server of a new cluster waits for others, so that each slot begins with all its members.
     pub gather_max: Duration,
     /// The most arcs that a joining server takes.
@@ -61,7 +62,7 @@ impl Default for Settings {
         Self {
             slot_count: hashring::SLOT_COUNT,
             replica_count: 3,
-            min_copies: 1,
+            min_copies: None,
             gather_max: Duration::ZERO,
             token_count: 8,
             grace: Duration::from_millis(1000),

@@ -145,6 +145,9 @@ impl Coordinator {
         for id in unseen.into_iter().filter(|id| is_absent(id) || self.has_successor(now, *id)) {
             if self.leave(id, Standing::Away, &mut draft) {
                 draft.accuse(id);
+                if mutant!("an absent server ends the need for two copies") {
+                    draft.allow_one_copy();
+                }
             }
         }
         draft.finish("away for longer than the rejoin grace, or replaced")

@@ -16,6 +16,8 @@
 //! | `event` | events, actions and settings |
 //! | `register`, `request` | registrations of servers, and their requests for changes |
 //! | `command` | operators' commands |
+//! | `leave_requests` | whether a server may leave at its own request |
+//! | `two_copies` | from when and until when a write needs two copies |
 //! | `founding` | the first members of a new cluster's slots |
 //! | `slot_changes` | the changes that one slot's members can go through |
 //! | `mark_changes`, `differences` | the marks of copies that are absent, ahead or different, and what operators see of them |
@@ -59,6 +61,7 @@ mod free_space;
 mod full_disks;
 mod journal;
 mod learners;
+mod leave_requests;
 mod levels;
 mod mark_changes;
 mod memory;
@@ -74,6 +77,7 @@ mod server_names;
 mod slot_changes;
 pub mod spawn;
 mod status;
+mod two_copies;
 mod zones;
 
 pub use coordinator_machine::Coordinator;

@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
 use super::coordinator_machine::Coordinator;
 use super::draft::Draft;
 use super::event::{Action, Answer, ConnectionId, SurvivingCopies};
-use super::slot_changes;
+use super::{slot_changes, two_copies};
 use crate::map::json_ids;
 use crate::map::listed::{Slot, Standing};
 use crate::message::FromEcs;
@@ -203,6 +203,7 @@ impl Coordinator {
                 return Err("no other server is on the ring: start one, or have one join".into());
             }
         }
+        two_copies::end_if_shrunk(&mut draft);
         let (mut empty, mut partial) = (Vec::new(), Vec::new());
         let mut hasher = DefaultHasher::new();
         surviving.lost.hash(&mut hasher);

@@ -14,7 +14,7 @@
 //! | resign | a member | it is no longer a member, if another member is seen |
 //! | ask for checks, report, give way | see `mark_changes` | the slot's marks change |
 //! | fail | any server, for itself | it is removed from every slot that has another member which is seen |
-//! | leave | any server, for itself | it leaves the ring, if another server is on it |
+//! | leave | any server, for itself | it leaves the ring, if enough servers remain: see `leave_requests` |
 //! | stop | any server, for itself | it is marked as stopping: it gets no new role, and removes nobody |
 //!
 //! A change is made only if the slot still has the epoch that the request names. The reply contains everything that changed since
@@ -110,10 +110,18 @@ impl Coordinator {
         if request.changes.contains(&Change::Fail) {
             self.fail(now, asker.0, &mut draft);
         }
+        let is_stopping = request.changes.contains(&Change::Stop);
+        if request.changes.contains(&Change::Leave) {
+            if is_stopping {
+                self.take_leave_back(now, asker.0, &mut draft);
+            } else {
+                self.grant_leave(now, asker.0, &mut draft);
+            }
+        }
         for change in &request.changes {
             self.apply_change(now, asker, *change, &mut draft);
         }
-        let what = if request.changes.contains(&Change::Stop) { "is stopping" } else { "asked" };
+        let what = if is_stopping { "is stopping" } else { "asked" };
         draft.finish(&format!("{} {what}", asker.0))
     }
 
@@ -177,18 +185,14 @@ impl Coordinator {
                     draft.set_slot(slot, kind, Some(next));
                 }
             }
-            // `requested` has handled this before the other changes.
-            Change::Fail => {}
+            // `requested` has handled these before the other changes.
+            Change::Fail | Change::Leave => {}
             Change::Stop => {
                 if self.map.has_stop_marks()
                     && let Some(server) = draft.server(asker.0).cloned()
                 {
                     draft.set_server(asker.0, Server { is_stopping: true, ..server });
                 }
-            }
-            Change::Leave => {
-                // The last server on the ring stays, because no other could take its slots.
-                let _is_left = self.leave(asker.0, Standing::Leaving, draft);
             }
         }
     }

@@ -179,7 +179,8 @@ impl Coordinator {
     fn known(&self, now: Time) -> RingFacts<'_> {
         let seated = self.map.ring().servers().into_iter().map(|id| RingServer {
             id,
-            is_seen: self.is_seen(now, id),
+            // A stopping server is about to be absent, so no other may be drained meanwhile.
+            is_seen: self.is_seen(now, id) && !self.map.is_stopping(id),
             is_full: self.is_full(id),
             is_spawned: self.spawned.contains(&id),
         });

@@ -26,7 +26,7 @@ fn write_json(out: &mut Vec<u8>, delta: &impl Serialize) {
     assert!(is_written, "writing to memory cannot fail, and a change always has a JSON form");
 }
 
-/// A change, and how many complete copies a write must be on. The default is one.
+/// A change, and how many complete copies a write must be on, if an operator has chosen that.
 #[derive(Serialize)]
 struct Wanting<'a> {
     #[serde(flatten)]
@@ -37,28 +37,22 @@ struct Wanting<'a> {
 /// The field that is parsed in addition to the change.
 #[derive(Deserialize)]
 struct Wanted {
-    #[serde(default = "one")]
-    min_copies: usize,
+    min_copies: Option<usize>,
 }
 
-fn one() -> usize {
-    1
-}
-
-/// Appends a change with the number of complete copies that a write must be on, and a space before it.
-pub(super) fn write_wanted(out: &mut Vec<u8>, delta: &Delta, min_copies: usize) {
-    if min_copies <= 1 {
-        write_json(out, delta)
-    } else {
-        write_json(out, &Wanting { delta, min_copies })
+/// Appends a change with the ECS's `--min-copies`, and a space before it.
+pub(super) fn write_wanted(out: &mut Vec<u8>, delta: &Delta, min_copies: Option<usize>) {
+    match min_copies {
+        Some(min_copies) => write_json(out, &Wanting { delta, min_copies }),
+        None => write_json(out, delta),
     }
 }
 
-/// Returns how many complete copies a write must be on. [`read`] checks the rest of the line.
-pub(super) fn read_wanted(mut words: Words<'_>) -> usize {
-    let rest = words.rest_as_spelled(PART, DELTA_LEN_MAX);
-    let wanted = rest.ok().and_then(|(text, _)| serde_json::from_slice::<Wanted>(text).ok());
-    wanted.map_or(1, |wanted| wanted.min_copies.max(1))
+/// Returns the ECS's `--min-copies`, if it has one. [`read`] checks the rest of the line.
+pub(super) fn read_wanted(mut words: Words<'_>) -> Option<usize> {
+    let (text, _) = words.rest_as_spelled(PART, DELTA_LEN_MAX).ok()?;
+    let wanted = serde_json::from_slice::<Wanted>(text).ok()?;
+    wanted.min_copies.map(|count| count.max(1))
 }
 
 /// Parses a change, which is the rest of the line.

@@ -3,6 +3,7 @@
 //! ```text
 //! Map { version 41 }
 //!  ├─ level     which messages and records the servers may use (R48)
+//!  ├─ copies    whether a write needs two copies (R150)
 //!  ├─ servers   id → address, zone, incarnation, standing
 //!  ├─ ring      token → id, and the zones that count (R59): which members each slot *should* have
 //!  ├─ forms     which databases are pinned (R105)
@@ -40,6 +41,7 @@ pub(crate) const SERVER_COUNT_KEPT: usize = 2048;
 pub struct Map {
     version: Version,
     level: Level,
+    needs_two_copies: bool,
     replica_count: usize,
     servers: BTreeMap<ServerId, Server>,
     ring: Ring,
@@ -74,6 +76,9 @@ pub struct Delta {
     /// The format level of the resulting version.
     #[serde(default, skip_serializing_if = "Level::is_base")]
     pub level: Level,
+    /// Whether a write needs two copies in the resulting version, from format level 9 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_two_copies: bool,
 }
 
 /// Why a change of the map is refused.
@@ -138,6 +143,7 @@ impl Delta {
             slots: slots.into_iter().collect(),
             forms: next.forms.or(self.forms),
             level: self.level.max(next.level),
+            needs_two_copies: next.needs_two_copies,
         };
     }
 }
@@ -160,6 +166,7 @@ impl Map {
         Self {
             version: Version(0),
             level: Level::BASE,
+            needs_two_copies: false,
             replica_count,
             servers: BTreeMap::new(),
             ring: Ring::new(slot_count),
@@ -220,11 +227,31 @@ impl Map {
         self.replica_count
     }
 
+    /// Returns whether a write needs two copies, unless `ecs --min-copies` says otherwise (R150).
+    #[must_use]
+    pub fn needs_two_copies(&self) -> bool {
+        self.needs_two_copies
+    }
+
+    /// Returns how many complete copies a write needs. `chosen` is the value of `ecs --min-copies`.
+    #[inline]
+    pub(crate) fn min_copies(&self, chosen: Option<usize>) -> usize {
+        let needs_two = self.needs_two_copies && !mutant!("one copy where the map asks for two");
+        chosen.unwrap_or(if needs_two { 2 } else { 1 })
+    }
+
     /// Returns the servers of the cluster, in the order of their ids. A server that is only down is
     /// among them, and one that [has left](Self::has_left) is not.
     pub fn servers(&self) -> impl Iterator<Item = (ServerId, &Server)> {
         let known = self.servers.iter().map(|(id, server)| (*id, server));
         known.filter(|(id, _)| !self.has_left(*id))
+    }
+
+    /// Returns the servers besides `leaver` that are on the ring and are not stopping.
+    pub(crate) fn servers_that_stay(&self, leaver: ServerId) -> impl Iterator<Item = ServerId> {
+        let stays = |server: &Server| server.standing == Standing::Serving && !server.is_stopping;
+        let staying = self.servers.iter().filter(move |(_, server)| stays(server));
+        staying.map(|(id, _)| *id).filter(move |id| *id != leaver)
     }
 
     /// Returns all servers that the map remembers, by id. Some have left and will never answer, so
@@ -324,6 +351,7 @@ impl Map {
             slots: slots.map(|(id, slot)| (id, slot.clone())).collect(),
             forms: (self.forms_changed > from).then_some((self.forms_changed, self.forms)),
             level: self.level,
+            needs_two_copies: self.needs_two_copies,
         }
     }
 
@@ -361,6 +389,7 @@ impl Map {
         }
         self.version = delta.to;
         self.level = self.level.max(delta.level);
+        self.needs_two_copies = delta.needs_two_copies;
         self.forget_gone();
         Ok(())
     }
@@ -470,6 +499,7 @@ mod tests {
             slots,
             forms: None,
             level: if to < 4 { Level::BASE } else { Level::OWN },
+            needs_two_copies: to == 4,
         };
         let all = (0..4).map(|index| (slot(index), held(1, 1, A))).collect();
         vec![

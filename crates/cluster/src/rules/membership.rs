@@ -1,4 +1,5 @@
-//! Membership: when a learner becomes a member, and when a member is removed (R17, R21, R22).
+//! Membership: when a learner becomes a member, and when a member is removed (R17, R21, R22,
+//! R149).
 
 use std::time::Duration;
 
@@ -45,4 +46,10 @@ pub(crate) fn are_reads_over(is_lease_over: bool) -> bool {
 /// during its first grace (R21).
 pub(crate) fn are_old_reads_over(listed_for: Duration, grace: Duration) -> bool {
     listed_for >= grace || mutant!("grants of the primary before forgotten")
+}
+
+/// Returns whether a server may leave at its own request: the servers that remain can hold all
+/// copies (R149).
+pub(crate) fn do_enough_remain(remaining_count: usize, replica_count: usize) -> bool {
+    remaining_count >= replica_count || mutant!("a signal leaves too few servers")
 }

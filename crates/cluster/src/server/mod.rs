@@ -47,7 +47,7 @@ mod slot_status;
 mod txn;
 
 pub use lineage::{Notice, UnfinishedCopy};
-pub use membership::{DamageInquiry, Renewal};
+pub use membership::{DamageInquiry, LeaveObstacle, Renewal};
 pub use repair::Verification;
 pub(crate) use replication::{LocalSlot, Newest};
 pub(crate) use requests::ChangeSize;

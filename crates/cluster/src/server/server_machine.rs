@@ -235,6 +235,7 @@ impl Server {
         match event {
             Event::Tick => {
                 self.tick(cx);
+                self.continue_leaving(cx);
                 self.continue_stop(cx);
             }
             // Connections to other servers, and their messages.
@@ -247,6 +248,7 @@ impl Server {
             Event::Vitals(vitals) => self.handle_vitals(vitals, cx),
             Event::Received(link, message) => self.handle_message(link, message, cx),
             // The ECS and the map.
+            Event::EcsLevel(level) => self.membership.note_ecs_level(level),
             Event::EcsConnected => self.handle_ecs_connected(cx),
             Event::EcsClosed => self.handle_ecs_closed(),
             Event::FromEcs(message) => self.take_ecs_message(message, cx),
@@ -282,7 +284,7 @@ impl Server {
                 self.handle_damage_reports(inquiry, &undamaged, cx);
             }
             // Leaving and stopping.
-            Event::Leave => self.membership.begin_leaving(),
+            Event::Leave => self.begin_leaving(cx),
             Event::Stop => self.begin_stop(cx.now),
             Event::Drained => self.handle_drained(cx),
         }
@@ -375,7 +377,6 @@ impl Server {
         self.raise_floors(cx);
         self.drop_surplus(cx);
         self.count_closed_database(cx);
-        self.end_leaving(cx);
     }
 
     pub(crate) fn local_slot(&self, slot: SlotId) -> Option<&LocalSlot> {

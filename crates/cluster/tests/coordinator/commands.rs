@@ -59,7 +59,7 @@ fn a_server_that_left_ends_and_joins_when_it_is_started_again() {
 #[test]
 fn an_operator_may_take_the_last_copy_for_complete() {
     let mut play = Play::with_servers(&[1, 2]);
-    play.ask(id(2), vec![cluster::Change::Leave]);
+    play.command(Command::Leave(id(2)));
     play.settle();
     play.start_as(id(1), false, false);
     assert_eq!(play.machine.moves().refused.len(), 16);

@@ -145,7 +145,7 @@ fn a_learner_that_the_ring_wants_no_longer_is_given_up_at_once() {
     let mut play = Play::with_servers(&[1]);
     play.start(id(2));
     assert!(!learners(&play).is_empty());
-    play.ask(id(2), vec![Change::Leave]);
+    play.command(Command::Leave(id(2)));
     assert!(learners(&play).is_empty());
 }
 

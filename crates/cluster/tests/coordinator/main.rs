@@ -5,6 +5,7 @@
 
 mod commands;
 mod convergence;
+mod copies;
 mod days;
 mod elastic;
 mod free_space;

@@ -77,7 +77,7 @@ fn a_removed_member_is_marked_until_the_slot_has_all_its_copies_again_r101() {
 #[test]
 fn the_copy_of_a_leaving_server_is_marked_until_a_serving_primary_has_it_forgotten_r101() {
     let (mut play, [a, b, c]) = cluster();
-    play.ask(c, vec![Change::Leave]);
+    play.command(Command::Leave(c));
     play.cut(c);
     let epoch = first(&play).epoch;
     play.ask(a, vec![Change::Exclude { slot: slot(0), epoch, member: c }]);

@@ -170,7 +170,7 @@ fn the_same_history_leads_to_the_same_log() {
 
 #[test]
 fn bytes_of_nonsense_from_a_registered_server_break_nothing() {
-    let mut play = Play::with_servers(&[1, 2, 3]);
+    let mut play = Play::with_servers(&[1, 2, 3, 4]);
     for (number, version, incarnation) in [(1, 1 << 40, 1), (u64::MAX, 1, 1), (1, 1, u64::MAX)] {
         let connection = play.connect(id(1));
         let said = ToEcs::Request {

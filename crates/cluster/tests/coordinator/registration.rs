@@ -124,7 +124,7 @@ fn a_standby_server_waits_and_a_leaving_one_stays_leaving() {
     play.start_as(id(2), true, false);
     assert_eq!(play.map().known_servers()[&id(2)].standing, Standing::Serving);
     play.settle();
-    play.ask(id(2), vec![cluster::Change::Leave]);
+    play.command(cluster::coordinator::Command::Leave(id(2)));
     play.start(id(2));
     assert_eq!(play.map().known_servers()[&id(2)].standing, Standing::Leaving);
     assert!(!play.map().ring().contains(id(2)));

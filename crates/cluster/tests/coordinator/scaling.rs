@@ -241,3 +241,16 @@ fn the_plan_says_that_more_servers_cannot_share_a_pinned_database_r105() {
         assert!(hint.contains("move it into a spread one"), "{hint}");
     }
 }
+
+#[test]
+fn no_server_is_drained_while_another_is_stopping_r149() {
+    let mut play = Play::new(Settings { slot_count: 16, ..elastic(Mode::On) });
+    play.upgraded = (1..=4).map(id).collect();
+    (1..=4).for_each(|name| play.start(id(name)));
+    play.settle();
+    play.ask(id(2), vec![cluster::Change::Stop]);
+    assert_eq!(until_change(&mut play, MB, 3 * COOL_DOWN), None);
+    play.start(id(2));
+    assert!(until_change(&mut play, MB, 3 * COOL_DOWN).is_some());
+    assert_eq!(on_ring(&play), 3);
+}

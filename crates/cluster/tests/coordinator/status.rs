@@ -104,7 +104,7 @@ fn a_plan_says_why_a_command_would_be_refused() {
     assert_eq!(refusal(&play, PlannedCommand::Join(id(9))).as_deref(), Some("no such server"));
     assert_eq!(refusal(&play, PlannedCommand::Leave(id(2))), None);
     assert_eq!(refusal(&play, PlannedCommand::Rebalance(By::Bytes)), None);
-    play.ask(id(2), vec![cluster::Change::Leave]);
+    play.command(Command::Leave(id(2)));
     play.settle();
     let last = "no other server is on the ring";
     assert_eq!(refusal(&play, PlannedCommand::Leave(id(1))).as_deref(), Some(last));

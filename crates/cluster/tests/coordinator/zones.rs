@@ -267,12 +267,15 @@ fn unready_zones(play: &Play) -> String {
 fn may_go(play: &Play, zone: &str) -> bool {
     let is_elsewhere = |member: &ServerId| play.hosts[member] != zone;
     let mut slots = play.map().slots();
-    slots.all(|(_, slot)| slot.members().filter(is_elsewhere).count() >= play.settings.min_copies)
+    slots.all(|(_, slot)| {
+        slot.members().filter(is_elsewhere).count() >= play.settings.min_copies.unwrap()
+    })
 }
 
 #[test]
 fn zones_are_not_ready_while_another_is_away_and_until_it_has_its_copies_again() {
-    let mut play = founded(Settings { min_copies: 2, learner_count_max: 1, ..settings() }, "aabcc");
+    let mut play =
+        founded(Settings { min_copies: Some(2), learner_count_max: 1, ..settings() }, "aabcc");
     assert_eq!(unready_zones(&play), "");
     play.cut(id(3));
     play.remove_absent(id(3));
@@ -300,7 +303,7 @@ fn zones_are_not_ready_while_another_is_away_and_until_it_has_its_copies_again()
 
 #[test]
 fn a_zone_that_is_gone_for_good_no_longer_counts_when_its_server_has_left() {
-    let mut play = founded(Settings { min_copies: 2, ..settings() }, "aabcc");
+    let mut play = founded(Settings { min_copies: Some(2), ..settings() }, "aabcc");
     play.cut(id(3));
     play.remove_absent(id(3));
     assert_eq!(play.command(Command::Leave(id(3))), Answer::Done);
@@ -312,10 +315,10 @@ fn a_zone_that_is_gone_for_good_no_longer_counts_when_its_server_has_left() {
 fn every_zone_of_a_settled_cluster_is_ready_whatever_the_layout() {
     for hosts in ["ab", "aab", "aaab", "aabb", "abc", "aaaabc", "aabbcc", "aaabbcd", "abcde"] {
         for replica_count in 1..=5 {
-            for min_copies in 1..=replica_count {
+            for min_copies in (1..=replica_count).map(Some).chain([None]) {
                 let small = Settings { slot_count: 16, ..settings() };
                 let play = founded(Settings { replica_count, min_copies, ..small }, hosts);
-                assert_eq!(unready_zones(&play), "", "{hosts}: {min_copies} of {replica_count}");
+                assert_eq!(unready_zones(&play), "", "{hosts}: {min_copies:?} of {replica_count}");
             }
         }
     }

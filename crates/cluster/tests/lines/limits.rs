@@ -249,6 +249,7 @@ fn the_whole_map_of_the_largest_cluster_fits_its_limit_twice() {
         ring: Some((Version(u64::MAX), hashring::Ring::from_tokens(4096, tokens).unwrap())),
         slots: (0..4096).map(|index| (slot(index), members.clone())).collect(),
         level: cluster::Level::OWN,
+        needs_two_copies: true,
     };
     let mut out = Vec::new();
     write_from_ecs(&mut out, &FromEcs::Push(delta.clone()));

@@ -176,6 +176,7 @@ impl Maker {
             ring: self.is().then(|| (self.version(), Ring::from_tokens(4096, tokens).unwrap())),
             slots: (0..self.0.usize(..4)).map(|_| (self.slot(), self.members())).collect(),
             level: cluster::Level(self.is().into()),
+            needs_two_copies: self.is(),
         }
     }
 
@@ -275,13 +276,13 @@ impl Maker {
                     life,
                     incarnation,
                     delta: self.delta(),
-                    min_copies: self.0.usize(1..=16),
+                    min_copies: Some(self.0.usize(1..=16)),
                 }
             }
             1 => FromEcs::Answer {
                 number: Number(self.number()),
                 delta: self.delta(),
-                min_copies: 1,
+                min_copies: None,
             },
             2 => FromEcs::Push(self.delta()),
             _ => FromEcs::Superseded,

@@ -344,12 +344,12 @@ pub(crate) fn from_ecs() -> Vec<(FromEcs, String)> {
         life: 77,
         incarnation: Incarnation(4),
         delta: change.clone(),
-        min_copies: 1,
+        min_copies: None,
     };
     vec![
         (registered, format!("registered 77 4 {json}\n")),
         (
-            FromEcs::Answer { number: Number(6), delta: change.clone(), min_copies: 2 },
+            FromEcs::Answer { number: Number(6), delta: change.clone(), min_copies: Some(2) },
             format!("answer 6 {},\"min_copies\":2}}\n", json.trim_end_matches('}')),
         ),
         (FromEcs::Push(change), format!("push {json}\n")),

@@ -243,13 +243,13 @@ fn what_a_pending_record_leads_to_is_told_only_with_the_leases_of_a_read_r13() {
 /// Returns what a write is told whose backup is lost before it has the record, where two copies are asked for.
 fn told_when_a_copy_is_lost() -> Option<Reply> {
     let mut host = primary(Config::default());
-    host.answer(Number(0), 2);
+    host.answer(Number(0), Some(2));
     assert_eq!(host.ask("k", put(b"v")), None, "it waits for the backup");
     let first = host.last_op();
     host.change(vec![], vec![(slot(0), held(2, ME, &[], None))]);
     assert_eq!(host.ask("k", put(b"v")), Some(Reply::Refused(Refusal::FewCopies)));
     assert_eq!(host.ask("k", Ask::Get), None, "reads go on");
-    host.answer(Number(0), 1);
+    host.answer(Number(0), None);
     assert!(matches!(host.ask("k", put(b"v")), Some(Reply::Replaced(_))));
     host.reply(first)
 }
@@ -281,4 +281,13 @@ fn what_names_an_lsn_of_an_epoch_to_come_ends_the_connection_and_is_not_taken_p7
     assert_eq!(host.storage.commit_point(slot(0)), Lsn::new(1, 0));
     host.tell(link, 1, commit(Lsn::new(1, 1)));
     assert_eq!(host.storage.commit_point(slot(0)), Lsn::new(1, 0), "the session is over");
+}
+
+#[test]
+fn the_map_alone_makes_a_write_need_two_copies_and_min_copies_overrides_it_r150() {
+    let mut host = primary(Config::default());
+    host.change_needing_two_copies(vec![(slot(0), held(2, ME, &[], None))]);
+    assert_eq!(host.ask("k", put(b"v")), Some(Reply::Refused(Refusal::FewCopies)));
+    host.answer(Number(0), Some(1));
+    assert!(matches!(host.ask("k", put(b"v")), Some(Reply::Stored(_))));
 }

@@ -26,6 +26,7 @@ mod groups;
 mod heard;
 mod large_slots;
 mod large_transactions;
+mod leaving;
 mod lineage;
 mod lives;
 mod moves;

@@ -263,9 +263,7 @@ fn encode_refusal(kind: Kind, key: &[u8], refusal: &Refusal, dialect: Dialect, o
             _ => "the disk failed; restart the server, which reads back what is there",
         },
         Refusal::Busy => "too many writes wait; try again",
-        Refusal::FewCopies => {
-            "fewer servers have a complete copy than --min-copies asks for; try again when they have"
-        }
+        Refusal::FewCopies => Refusal::FEW_COPIES_REASON,
         Refusal::Full => "disk full or memory full at a server that has the key; deletes go on",
         Refusal::NoMemory => NO_MEMORY_REASON,
         Refusal::TooLarge => "the values have too many bytes together",

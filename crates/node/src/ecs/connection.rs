@@ -212,6 +212,7 @@ impl Core {
                         link.sender.queue(|line| write_names(line, &links.names));
                     }
                     self.ecs.leader = link.map(|link| link.sender.clone());
+                    self.step(Event::EcsLevel(link.and_then(|it| it.level).unwrap_or_default()));
                     self.step(Event::EcsConnected);
                 }
                 Action::Unfollow => {

@@ -61,6 +61,8 @@ pub(super) struct RareEffects {
     pub(super) closes: Vec<net::Sender>,
     /// The version of a map that is now in force.
     pub(super) version: Option<Version>,
+    /// Why the server has given up leaving the ring, if it has.
+    pub(super) leave_obstacle: Option<cluster::LeaveObstacle>,
     /// Why the server must stop, if it must.
     pub(super) stop: Option<StopReason>,
     /// The disk's error, if it failed.
@@ -164,6 +166,9 @@ impl Node {
             let server_count = self.map().servers().count();
             let has_sole_copies = server_count == 1 || self.welcome.replica_count == 1;
             self.host.has_sole_copies.store(has_sole_copies, Ordering::Relaxed);
+        }
+        if let Some(obstacle) = effects.leave_obstacle {
+            self.report_end(End::Staying(obstacle));
         }
         if let Some(reason) = effects.stop {
             self.report_end(End::StateMachine(reason));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cluster::{Event, SlotId, Standing, StopReason};
+use cluster::{Event, LeaveObstacle, SlotId, StopReason};
 
 use crate::clock;
 use crate::host::machine::Core;
@@ -28,6 +28,9 @@ const STOP_CHECK_EVERY: Duration = Duration::from_millis(10);
 pub enum End {
     /// The state machine decided so.
     StateMachine(StopReason),
+    /// The server cannot leave the ring, and has begun to give up its roles (R149). Another `End`
+    /// follows.
+    Staying(LeaveObstacle),
     /// The ECS belongs to another cluster.
     OtherCluster,
     /// The server's ECS is a single node, and most of the given addresses belong to another cluster
@@ -71,22 +74,9 @@ impl Node {
         }
     }
 
-    /// Asks the ECS to let this server leave the ring. Returns the reason if it cannot leave.
-    pub fn leave(self: &Arc<Self>) -> Result<(), &'static str> {
-        let mut outcome = Ok(());
-        self.run(|core| {
-            let mut servers = core.machine.map().known_servers().iter();
-            let has_successor =
-                servers.any(|(id, server)| *id != self.id && server.standing == Standing::Serving);
-            if !core.ecs.has_leader() {
-                outcome = Err("the ECS cannot be reached");
-            } else if !has_successor {
-                outcome = Err("no other server is on the ring");
-            } else {
-                core.step(Event::Leave);
-            }
-        });
-        outcome
+    /// Begins to leave the ring. An [`End`] follows when this server has left, or must stay.
+    pub fn begin_leaving(self: &Arc<Self>) {
+        self.handle(Event::Leave);
     }
 
     /// Begins to stop the server. An [`End`] follows when other servers have taken over what they

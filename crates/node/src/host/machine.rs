@@ -434,6 +434,7 @@ impl Core {
                 self.map.store(self.machine.shared_map());
                 self.effects.rare().version = Some(version);
             }
+            Action::Stay(obstacle) => self.effects.rare().leave_obstacle = Some(obstacle),
             Action::Stop(reason) => self.effects.rare().stop = Some(reason),
         }
     }

@@ -190,7 +190,7 @@ fn reason(refusal: Refusal) -> Option<&'static str> {
             return None;
         }
         Refusal::Busy => "too many writes wait; try again",
-        Refusal::FewCopies => "fewer servers have a complete copy than --min-copies asks for",
+        Refusal::FewCopies => Refusal::FEW_COPIES_REASON,
         Refusal::Full => "disk full or memory full at a server that has one of the keys",
         Refusal::NoMemory => "the server has too little memory for these keys and values together",
         Refusal::Broken => "the disk failed or cannot be read; the server's log says more",

@@ -32,7 +32,7 @@ pub fn refusal_text(refusal: Refusal) -> &'static str {
         Refusal::Busy => "TRYAGAIN too many writes wait",
         Refusal::Broken => "ERR the disk failed; the server's log says more",
         Refusal::FewCopies => {
-            "NOREPLICAS fewer servers have a complete copy than --min-copies asks for"
+            "NOREPLICAS too few servers have a complete copy: run `kvclient cluster leave` for each server that is gone for good, start the others or a new one, or lower `ecs --min-copies`"
         }
         Refusal::Full => {
             "OOM the memory or the disk is full at a server that has the key; deletes go on"

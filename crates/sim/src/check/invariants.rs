@@ -4,7 +4,6 @@
 //! |---|---|
 //! | a (slot, lsn) names one record over the whole run, or a pair that changes together (R19, R25) | a record is appended |
 //! | a write is durable at all members of the primary's epoch when it is committed (R10) | a primary publishes |
-//! | an acknowledged write is on as many copies as it must be (`min_copies`) | a write is answered |
 //! | nothing is published that no primary committed (R2) | anybody publishes, or starts |
 //! | the commit point's two promises | it moves, or a server starts |
 //! | versions and epochs never fall; no map is ahead of the log (R9) | a map comes into force |
@@ -550,20 +549,6 @@ impl World {
         }
         if let Some(wrong) = wrong {
             self.fail(format!("ecs: {wrong}"));
-        }
-    }
-
-    /// Looks whether an acknowledged write is on as many complete copies as it must be. That all members have it is checked when it is
-    /// committed.
-    fn check_copies(&mut self, node: usize, slot: SlotId, reply: &Reply) {
-        let is_written = matches!(reply, Reply::Stored(_) | Reply::Replaced(_) | Reply::Deleted);
-        let Some(machine) = self.servers[node].machine.as_ref().filter(|_| is_written) else {
-            return;
-        };
-        let count = machine.map().slot(slot).members().count();
-        if count < self.plan.settings.min_copies {
-            let text = format!("s{} acknowledges a write on {count} copies", node + 1);
-            self.fail(text);
         }
     }
 

@@ -19,6 +19,8 @@
 //! to tell it of an early reply.
 
 #[cfg(feature = "simulator")]
+mod copies;
+#[cfg(feature = "simulator")]
 pub mod early_replies;
 #[cfg(feature = "simulator")]
 pub mod forks;

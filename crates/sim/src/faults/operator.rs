@@ -5,8 +5,8 @@
 //! they are gone for good says so with the ordinary `leave`. That loses nothing: a slot keeps the members it has, and makes its
 //! lost copies again elsewhere. Nobody here ever forces a slot open whose last complete copy is gone.
 
-use cluster::ServerId;
 use cluster::coordinator::Command;
+use cluster::{ServerId, Standing};
 
 use crate::hosts::disk::Crash;
 use crate::hosts::node::State;
@@ -26,8 +26,14 @@ impl World {
             };
             self.servers.iter().find(is_lost).is_some()
         };
+        let map = &self.ecs.map;
+        let on_ring = map.ring().servers();
+        // Servers that are away still count, so the last one takes no writes until they leave (R150).
+        let is_alone = on_ring.iter().filter(|id| !is_gone(id)).count() < 2;
+        let known = map.known_servers().iter();
+        let away = known.filter(|(_, it)| is_alone && it.standing == Standing::Away);
         let gone: Vec<ServerId> =
-            self.ecs.map.ring().servers().into_iter().filter(is_gone).collect();
+            on_ring.into_iter().chain(away.map(|(id, _)| *id)).filter(is_gone).collect();
         for id in gone {
             self.note(format!(
                 "{} never comes back: the operator takes it off the ring",

@@ -5,7 +5,7 @@
 //! | a stopping server accuses nobody | every run |
 //! | a stop ends in time | runs without faults, also if the ECS is down or all servers stop |
 //! | no fault, no removal: nobody is accused who has not ended as a member | the same |
-//! | a server ends as a member where it is the last or `--min-copies` needs it, and nowhere else | rolling restarts |
+//! | a server ends as a member where it is the last or writes need it, and nowhere else | rolling restarts |
 //! | the ring stays as it is, and no other server becomes a learner | rolling restarts |
 //! | no routed command has an unknown outcome | rolling restarts with a copy to spare |
 //!
@@ -13,7 +13,7 @@
 //! restarts: rolling ones, of all servers together, or while the ECS is down.
 
 use cluster::coordinator::Settings;
-use cluster::{Event, Reply, ServerId};
+use cluster::{Event, LeaveObstacle, Reply, ServerId};
 use fastrand::Rng;
 
 use crate::hosts::disk::Crash;
@@ -64,11 +64,13 @@ pub struct Restarter {
     rng: Rng,
     /// The servers that were members when they last ended, so that others may accuse them.
     ended_as_members: Vec<ServerId>,
+    /// Whether a server has stopped because it could not leave.
+    has_any_stayed: bool,
 }
 
 impl Restarter {
     pub fn new(rng: Rng) -> Self {
-        Self { rng, ended_as_members: Vec::new() }
+        Self { rng, ended_as_members: Vec::new(), has_any_stayed: false }
     }
 }
 
@@ -89,10 +91,10 @@ impl Plan {
             1 => Restarts::WithoutEcs,
             _ => Restarts::Rolling,
         };
-        let min_copies = [1, 1, 2, 2, 3][rng.usize(..5)];
+        let min_copies = [None, Some(1), None, Some(2), Some(3)][rng.usize(..5)];
         Self {
             restarts: Some(restarts),
-            servers: rng.usize(min_copies.max(2)..=6),
+            servers: rng.usize(min_copies.unwrap_or(1).max(2)..=6),
             faulty_for: 15 * SECOND,
             has_pipelines: true,
             settings: Settings { min_copies, ..calm.settings },
@@ -150,15 +152,29 @@ impl World {
     /// A server gets SIGTERM.
     pub fn terminate(&mut self, node: usize) {
         // A stall that is watched alone may have begun since the signal was planned.
-        let is_time = self.is_time_for_faults();
-        let host = &mut self.servers[node];
-        if host.machine.is_none() || host.stop.is_some() || !is_time {
+        let host = &self.servers[node];
+        if host.machine.is_none() || host.stop.is_some() || !self.is_time_for_faults() {
             return;
         }
-        host.stop = Some(Stop { due_at: self.now + STOP_MAX, clients: Clients::Served });
-        self.queue.push(self.now + CHECK_EVERY, What::Stopping { node, boot: host.boot });
+        self.begin_stop(node);
         self.note(format!("s{} gets SIGTERM", node + 1));
         self.give(node, [Event::Stop]);
+    }
+
+    /// A server that was told to leave stays on the ring, and stops (R149).
+    pub fn stay(&mut self, node: usize, obstacle: LeaveObstacle) {
+        self.note(format!("s{} stops without leaving: {obstacle}", node + 1));
+        self.faults.leaving.remove(&node);
+        self.restarter.has_any_stayed = true;
+        if self.servers[node].stop.is_none() {
+            self.begin_stop(node);
+        }
+    }
+
+    fn begin_stop(&mut self, node: usize) {
+        let host = &mut self.servers[node];
+        host.stop = Some(Stop { due_at: self.now + STOP_MAX, clients: Clients::Served });
+        self.queue.push(self.now + CHECK_EVERY, What::Stopping { node, boot: host.boot });
     }
 
     /// A server's state machine has asked for the drain.
@@ -199,12 +215,15 @@ impl World {
     /// Returns whether a server is stopping, or is not back from its stop.
     pub fn is_restarting(&self) -> bool {
         let is_away = |host: &Host| host.stop.is_some() || host.state == State::Down;
-        self.plan.restarts.is_some() && self.servers.iter().any(is_away)
+        let has_stops = self.plan.restarts.is_some() || self.restarter.has_any_stayed;
+        has_stops && self.servers.iter().any(is_away)
     }
 
     /// Returns whether slots take writes without one of their servers.
     fn has_spare_copy(&self) -> bool {
-        self.plan.servers.min(self.plan.settings.replica_count) > self.plan.settings.min_copies
+        // The default of two copies holds only where there are three.
+        let min_copies = self.plan.settings.min_copies.unwrap_or(1);
+        self.plan.servers.min(self.plan.settings.replica_count) > min_copies
     }
 
     fn note_stopped(&mut self, node: usize) {

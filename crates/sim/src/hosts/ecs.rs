@@ -262,7 +262,10 @@ impl World {
         self.check_marks(&entry);
         self.check_new_members(&entry);
         self.check_form_change(&entry);
+        self.check_own_leave(&entry);
+        let needed_two = self.ecs.map.needs_two_copies();
         self.ecs.map.apply(&entry.delta).expect("the log has a gap");
+        self.check_need_for_copies(&entry, needed_two);
         if entry.delta.ring.is_some() {
             self.check_zones();
         }

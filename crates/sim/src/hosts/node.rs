@@ -496,6 +496,7 @@ impl World {
                 tell!(self, "s{} now has map {version}", node + 1);
                 self.check_map(node, version);
             }
+            Action::Stay(obstacle) => self.stay(node, obstacle),
             Action::Stop(reason) => self.stop(node, reason),
         }
     }

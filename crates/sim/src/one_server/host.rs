@@ -127,7 +127,7 @@ impl Host {
         let servers = [ME, B, C].map(|id| (id, info(id, standing, 1)));
         let delta = host.delta(servers.to_vec(), slots);
         let incarnation = Incarnation(1);
-        let min_copies = 1;
+        let min_copies = None;
         let registered = FromEcs::Registered { life: 9, incarnation, delta, min_copies };
         host.step(Event::FromEcs(registered));
         host
@@ -155,7 +155,7 @@ impl Host {
         self.actions.clear();
         self.step(Event::EcsConnected);
         let registered =
-            FromEcs::Registered { life: 9, incarnation: Incarnation(1), delta, min_copies: 1 };
+            FromEcs::Registered { life: 9, incarnation: Incarnation(1), delta, min_copies: None };
         self.step(Event::FromEcs(registered));
     }
 
@@ -198,6 +198,12 @@ impl Host {
         // A version must change something.
         let listed = vec![(C, self.machine.map().known_servers()[&C].clone())];
         let delta = Delta { level, ..self.delta(listed, vec![]) };
+        self.step(Event::FromEcs(FromEcs::Push(delta)));
+    }
+
+    /// The coordinator changes slots, and says that a write needs two copies.
+    pub fn change_needing_two_copies(&mut self, slots: Vec<(SlotId, Slot)>) {
+        let delta = Delta { needs_two_copies: true, ..self.delta(vec![], slots) };
         self.step(Event::FromEcs(FromEcs::Push(delta)));
     }
 
@@ -247,11 +253,11 @@ impl Host {
             _ => None,
         });
         let Some(number) = numbers.max() else { return };
-        self.answer(number, 1);
+        self.answer(number, None);
     }
 
-    /// The coordinator answers a request, and says on how many copies a write must be.
-    pub fn answer(&mut self, number: Number, min_copies: usize) {
+    /// The coordinator answers a request, and states its `--min-copies`.
+    pub fn answer(&mut self, number: Number, min_copies: Option<usize>) {
         let version = self.machine.map().version();
         let delta = Delta { from: version, to: version, ..Delta::default() };
         self.step(Event::FromEcs(FromEcs::Answer { number, delta, min_copies }));

@@ -65,10 +65,7 @@ impl Coordinator {
             hints.push(self.hint_of_refused(slots.without_primary));
         }
         if slots.refusing_writes > 0 {
-            hints.push(format!(
-                "writes to {} slots are refused: fewer than {} servers have a complete copy, as `ecs --min-copies` requires",
-                slots.refusing_writes, self.settings.min_copies
-            ));
+            hints.push(self.hint_of_few_copies(now, slots.refusing_writes));
         }
         if is_starting {
             hints.push(format!(
@@ -91,6 +88,32 @@ impl Coordinator {
             ));
         }
         hints
+    }
+
+    /// Returns why `count` slots refuse writes, and the ways out.
+    fn hint_of_few_copies(&self, now: Time, count: usize) -> String {
+        if let Some(min_copies) = self.settings.min_copies {
+            return format!(
+                "writes to {count} slots are refused: fewer than {min_copies} servers have a complete copy, as `ecs --min-copies` requires"
+            );
+        }
+        let absent: Vec<_> = self
+            .map
+            .servers()
+            .filter(|(id, server)| server.is_on_ring_or_away() && !self.is_seen(now, *id))
+            .map(|(id, _)| self.name_for_commands(now, id))
+            .collect();
+        let ways_out = if absent.is_empty() {
+            "They go on when a second copy is made. Run `kvclient cluster leave` for each server that will never work again".to_owned()
+        } else {
+            format!(
+                "Run `kvclient cluster leave` for each absent server that will never come back ({}). Or start one of them, or a new server",
+                absent.join(", ")
+            )
+        };
+        format!(
+            "writes to {count} slots are refused, because they would depend on one disk. {ways_out}. With `ecs --min-copies 1` one copy is enough"
+        )
     }
 
     fn hint_of_refused(&self, count: usize) -> String {

@@ -239,7 +239,7 @@ pub struct SlotsStatus {
     pub without_backup: usize,
     /// Slots with fewer members than `--replicas`, also if the ring has too few servers for that.
     pub short_of_copies: usize,
-    /// Slots that can be read but not written, because they have fewer members than `--min-copies`.
+    /// Slots that can be read but not written, because they have fewer members than a write needs.
     #[serde(default)]
     pub refusing_writes: usize,
     /// Slots that are not served, because their primary reports that it waits for other copies.
@@ -359,6 +359,7 @@ impl Coordinator {
 
     fn slots_status(&self, now: Time) -> SlotsStatus {
         let mut counts = SlotsStatus::default();
+        let min_copies = self.map.min_copies(self.settings.min_copies);
         for (id, slot) in self.map.slots() {
             let (member_count, ideal_count) = (slot.members().count(), self.map.ideal(id).len());
             let list = if slot.primary.is_none() {
@@ -375,7 +376,7 @@ impl Coordinator {
             *list += 1;
             counts.without_backup += usize::from(member_count == 1 && self.map.replica_count() > 1);
             counts.short_of_copies += usize::from(member_count < self.map.replica_count());
-            let is_refusing = (1..self.settings.min_copies).contains(&member_count);
+            let is_refusing = (1..min_copies).contains(&member_count);
             counts.refusing_writes += usize::from(is_refusing);
             counts.waiting += usize::from(self.has_waiting_primary(now, id));
         }

@@ -4,7 +4,8 @@
 //! risk in a cluster of one zone, whose operator knows what its loss means.
 //!
 //! The *layout* is the zones of the servers that are on the ring or away. It allows a zone to go if
-//! copies that are spread over it (R59) leave each slot `--min-copies` members in other zones.
+//! copies that are spread over it (R59) leave each slot the members that a write needs in other zones.
+//! Without `--min-copies`, a zone that leaves only one may go too: reads go on, and nothing is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,19 +68,21 @@ impl Coordinator {
         for (_, slot) in self.map.slots() {
             let names: Vec<_> = slot.members().map(|member| self.zone_of(member)).collect();
             let own_zones: BTreeSet<_> = names.iter().copied().collect();
-            for zone in own_zones.intersection(&dispensable) {
-                if names.iter().filter(|name| *name != zone).count() < self.copies_needed() {
-                    *counts.entry(*zone).or_default() += 1;
+            for zone in own_zones {
+                let left_count = names.iter().filter(|name| **name != zone).count();
+                if dispensable.get(zone).is_some_and(|needed| left_count < *needed) {
+                    *counts.entry(zone).or_default() += 1;
                 }
             }
         }
         counts
     }
 
-    /// Returns the zones that the layout allows to go. Below format level 3 copies cannot be spread.
-    fn dispensable_zones(&self) -> BTreeSet<&str> {
+    /// Returns the zones that the layout allows to go, each with the members that a slot needs
+    /// elsewhere. Below format level 3 copies cannot be spread.
+    fn dispensable_zones(&self) -> BTreeMap<&str, usize> {
         if !self.map.allows(Feature::Zones) {
-            return BTreeSet::new();
+            return BTreeMap::new();
         }
         let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
         for (id, _) in self.map.known_servers().iter().filter(|(_, it)| it.is_on_ring_or_away()) {
@@ -90,13 +93,15 @@ impl Coordinator {
         let fits =
             |share: &usize| sizes.values().map(|size| size.min(share)).sum::<usize>() >= copy_count;
         let share_max = (1..=copy_count).find(fits).unwrap_or(copy_count);
-        let may_go = |size: usize| copy_count - size.min(share_max) >= self.copies_needed();
-        sizes.iter().filter(|(_, size)| may_go(**size)).map(|(name, _)| *name).collect()
-    }
-
-    /// Returns how many members a slot needs to take writes.
-    fn copies_needed(&self) -> usize {
-        self.settings.min_copies.max(1)
+        let min_copies = self.map.min_copies(self.settings.min_copies);
+        let mut zones = BTreeMap::new();
+        for (name, size) in sizes {
+            let left_count = copy_count - size.min(share_max);
+            if left_count >= self.settings.min_copies.unwrap_or(1) {
+                zones.insert(name, min_copies.min(left_count));
+            }
+        }
+        zones
     }
 }
 
@@ -112,7 +117,7 @@ pub(super) fn hints(zones: &[ZoneStatus], misplaced_count: usize) -> Vec<String>
     for zone in zones.iter().filter(|zone| zone.slots_at_risk == 0) {
         if let Some(count @ 1..) = zone.slots_not_ready {
             hints.push(format!(
-                "do not stop zone {} yet: {count} slots would have fewer copies than `ecs --min-copies` requires",
+                "do not stop zone {} yet: {count} slots would have fewer copies than a write needs",
                 zone.name
             ));
         }

@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::load_report::Loads;
 use super::wait_report::ReportedWaits;
+use crate::map::level::Level;
 use crate::types::{Incarnation, Number, ServerId, Time, Version};
 
 /// What this server knows about the ECS.
@@ -33,8 +34,10 @@ pub(super) struct Ecs {
     pub(super) key_count_version: Option<Version>,
     /// Whether the last request said that this server is full.
     pub(super) was_full: bool,
-    /// How many complete copies a write must be on, as the ECS last said.
-    pub(super) min_copies: usize,
+    /// The ECS's `--min-copies`, as it last said.
+    pub(super) min_copies: Option<usize>,
+    /// The highest format level that the leader knows. `None` if the host runs the ECS itself.
+    pub(super) level: Option<Level>,
     /// The servers that every peer suspects, as gossip reports.
     pub(super) unanimous_suspects: BTreeSet<ServerId>,
 }

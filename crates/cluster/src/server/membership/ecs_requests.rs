@@ -21,7 +21,6 @@ use std::time::Duration;
 use super::state::SentRequest;
 use super::wait_report::ReportedWaits;
 use crate::event::{Action, StopReason};
-use crate::map::listed::Standing;
 use crate::message::{Change, FromEcs, ToEcs};
 use crate::rules::keep_alives::keep_alive_every;
 use crate::rules::old_messages;
@@ -229,7 +228,6 @@ impl Server {
 
     /// Returns the changes that concern the server as a whole.
     pub(super) fn own_changes(&mut self, now: Time) -> Vec<Change> {
-        let standing = self.map.known_servers().get(&self.me()).map(|server| server.standing);
         let mut changes = Vec::new();
         let is_early = |last: SentRequest| {
             !self.membership.ecs.is_settled(last.number) || now.since(last.sent_at) < ASK_AGAIN
@@ -237,7 +235,7 @@ impl Server {
         if self.membership.own_request.is_some_and(is_early) {
             return changes;
         }
-        if self.membership.wants_to_leave && matches!(standing, Some(Standing::Serving)) {
+        if self.must_request_leave() {
             changes.push(Change::Leave);
         }
         if self.lacks_stop_mark() {

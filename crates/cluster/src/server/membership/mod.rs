@@ -11,6 +11,7 @@
 //! | `renewal` | replaces damaged copies by new ones, below format level 6 |
 //! | `surplus_copies` | drops copies that have moved away |
 //! | `unfinished_copies` | drops copies that lack the space to finish |
+//! | `leaving` | leaves the ring after a signal, or finds that it must stay |
 //! | `stopping` | hands this server's roles to other members before the process ends |
 //! | `loads`, `load_report` | reports each slot's bytes and operations |
 //! | `wait_report` | reports the slots in which this server waits for other copies |
@@ -28,6 +29,7 @@ mod closed_database;
 mod damage;
 mod ecs_link;
 mod ecs_requests;
+mod leaving;
 mod load_report;
 mod loads;
 mod map_changes;
@@ -41,6 +43,7 @@ mod unfinished_copies;
 mod wait_report;
 
 pub(super) use damage::Damage;
+pub use leaving::LeaveObstacle;
 pub use renewal::{DamageInquiry, Renewal};
 pub(super) use requested_changes::Moves;
 pub(super) use state::Membership;

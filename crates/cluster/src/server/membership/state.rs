@@ -4,9 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::ecs_link::Ecs;
+use super::leaving::Leaving;
 use super::renewal::Renewals;
 use super::stopping::Stopping;
 use crate::map::Delta;
+use crate::map::level::Level;
 use crate::map::slot_set::SlotSet;
 use crate::message::Change;
 use crate::types::{Incarnation, Number, SlotId, Time};
@@ -50,7 +52,8 @@ pub(crate) struct Membership {
     pub(super) surplus: SlotSet,
     pub(super) dropped_at: Time,
 
-    pub(super) wants_to_leave: bool,
+    /// `None` unless a signal has asked this server to leave.
+    pub(super) leaving: Option<Leaving>,
     pub(super) stopping: Stopping,
 }
 
@@ -86,9 +89,9 @@ impl Membership {
         self.ecs.is_settled(request)
     }
 
-    /// Returns whether `count` complete copies are enough for a write, by `--min-copies`.
-    pub(crate) fn are_enough_copies(&self, count: usize) -> bool {
-        count >= self.ecs.min_copies
+    /// Returns the ECS's `--min-copies`, if it has one.
+    pub(crate) fn chosen_min_copies(&self) -> Option<usize> {
+        self.ecs.min_copies
     }
 
     /// Returns when this server began to store a change of the map, if that is not durable yet.
@@ -139,8 +142,8 @@ impl Membership {
         self.is_moving = false;
     }
 
-    /// Makes this server ask the ECS to take it off the ring.
-    pub(crate) fn begin_leaving(&mut self) {
-        self.wants_to_leave = true;
+    /// Records the highest format level that the ECS's leader knows.
+    pub(crate) fn note_ecs_level(&mut self, level: Level) {
+        self.ecs.level = Some(level);
     }
 }

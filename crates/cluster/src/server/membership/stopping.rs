@@ -20,7 +20,7 @@
 use std::time::Duration;
 
 use crate::event::{Action, StopReason};
-use crate::map::listed::{Slot, Standing};
+use crate::map::listed::Slot;
 use crate::rules::progress;
 use crate::server::server_machine::{Context, Server};
 use crate::storage_types::Position;
@@ -94,27 +94,9 @@ impl Server {
         }
     }
 
-    /// Stops this server if it is leaving and holds no more slots. A server on standby stops only
-    /// if it was told to leave.
-    pub(crate) fn end_leaving(&mut self, cx: &mut Context<'_>) {
-        let standing = self.map.known_servers().get(&self.me()).map(|server| server.standing);
-        let is_off = standing == Some(Standing::Leaving)
-            || standing == Some(Standing::Standby) && self.membership.wants_to_leave;
-        if !is_off {
-            return;
-        }
-        let me = self.me();
-        let holds_slots =
-            self.map.slots().any(|(_, slot)| slot.needs(me) || slot.marks.of(me).is_some());
-        if !holds_slots {
-            self.drop_surplus_now(cx);
-            self.begin_drain(StopReason::Left, cx);
-        }
-    }
-
     /// Asks the host to answer its clients' remaining requests and close their connections, unless
     /// the host was asked before.
-    fn begin_drain(&mut self, reason: StopReason, cx: &mut Context<'_>) {
+    pub(super) fn begin_drain(&mut self, reason: StopReason, cx: &mut Context<'_>) {
         if let Stopping::Running | Stopping::HandingOver(_) = self.membership.stopping {
             self.membership.stopping = Stopping::Draining;
             cx.actions.push(Action::Stop(reason));
@@ -209,8 +191,7 @@ impl Server {
     }
 
     fn can_spare_member(&self, slot: &Slot) -> bool {
-        slot.members().count() > self.membership.ecs.min_copies
-            || mutant!("a stop below --min-copies")
+        slot.members().count() > self.min_copies() || mutant!("a stop below --min-copies")
     }
 
     /// As the primary of a slot with a stopping member, takes the next step to end that member's
@@ -229,8 +210,8 @@ impl Server {
             self.remove_replica(slot, stopping, cx);
             return true;
         }
-        // `--min-copies` still needs a stopping replica. A learner may go on to join, because its
-        // copy may make that replica unnecessary.
+        // Writes still need a stopping replica. A learner may go on to join, because its copy
+        // may make that replica unnecessary.
         stopping.is_some() && listed.learner.is_none()
     }
 

@@ -138,7 +138,7 @@ impl Server {
             && self.requests.deferred_writes.is_empty()
             && (self.requests.credit_queue.count() == 0 || self.requests.is_admitted)
             && !self.is_behind_diverted(request)
-            && self.membership.are_enough_copies(1);
+            && self.min_copies() == 1;
         let local = self.local_slot_mut(slot)?;
         if !is_usual || !local.is_alone() {
             return None;

@@ -148,9 +148,14 @@ impl Server {
         }
     }
 
-    /// Returns whether a slot has fewer complete copies than `--min-copies` requires.
+    /// Returns how many complete copies a write needs (R150).
+    pub(crate) fn min_copies(&self) -> usize {
+        self.map.min_copies(self.membership.chosen_min_copies())
+    }
+
+    /// Returns whether a slot has fewer complete copies than a write needs.
     pub(crate) fn lacks_copies(&self, slot: SlotId) -> bool {
-        !self.membership.are_enough_copies(self.map.slot(slot).members().count())
+        self.map.slot(slot).members().count() < self.min_copies()
     }
 
     /// Like `report_state`, but if leases are missing and expected soon, the operation waits for

@@ -1,0 +1,45 @@
+//! Decides whether a server may leave at its own request, as after SIGTERM (R149).
+//!
+//! A signal does not say that the cluster should have fewer copies: machines also get one when they
+//! shut down. So a server leaves only if the others can hold all copies. The ECS handles one request
+//! at a time, so of several servers that ask at once, each is judged without those before it.
+//!
+//! The others may stop or fail before the hand-over ends. The leaving server then gives up, and the
+//! ECS puts it back on the ring. Otherwise it would drop its copies after its next start.
+
+use super::coordinator_machine::Coordinator;
+use super::draft::Draft;
+use crate::map::listed::Standing;
+use crate::rules::membership;
+use crate::types::{ServerId, Time};
+
+impl Coordinator {
+    /// Takes a server off the ring, if enough others remain.
+    pub(super) fn grant_leave(&self, now: Time, server: ServerId, draft: &mut Draft<'_>) {
+        if self.do_enough_remain_without(now, server) {
+            // The last server stays in any case.
+            let _is_left = self.leave(server, Standing::Leaving, draft);
+        }
+    }
+
+    /// Puts a server that has given up its leave back on the ring, unless enough others remain.
+    pub(super) fn take_leave_back(&self, now: Time, server: ServerId, draft: &mut Draft<'_>) {
+        if draft.server(server).is_some_and(|known| known.standing == Standing::Leaving)
+            && self.holds(server)
+            && !self.do_enough_remain_without(now, server)
+            && !mutant!("a leave kept though too few remain")
+        {
+            self.join(server, draft);
+        }
+    }
+
+    fn do_enough_remain_without(&self, now: Time, server: ServerId) -> bool {
+        let is_fit = |id: &ServerId| {
+            let is_seen =
+                self.is_seen(now, *id) || mutant!("an unseen server counted as remaining");
+            is_seen && !self.has_failed(*id)
+        };
+        let remaining_count = self.map.servers_that_stay(server).filter(is_fit).count();
+        membership::do_enough_remain(remaining_count, self.map.replica_count())
+    }
+}

@@ -1,0 +1,40 @@
+//! Decides whether a write needs two copies, so that no acknowledged write depends on one disk (R150).
+//!
+//! ```text
+//!            every slot has three members, and the cluster has three servers
+//! one copy ─────────────────────────────────────────────────────────────────▶ two copies
+//!          ◀─────────────────────────────────────────────────────────────────
+//!            an operator's `leave` or `recover` leaves fewer than three servers
+//! ```
+//!
+//! The map has the state, so it survives elections, restarts and `ecs rebuild`. It changes in the
+//! decision that causes the change. A server that is only absent still counts, however long: the
+//! ECS cannot know whether its disk is lost. `ecs --min-copies` overrides the state, and does not
+//! change it.
+
+use super::draft::Draft;
+use crate::map::Map;
+use crate::map::feature::Feature;
+
+/// The fewest servers with which two copies are required: one of them may fail, and writes go on.
+const SERVER_COUNT_MIN: usize = 3;
+
+/// Returns whether a decision about `map` begins the need for two copies.
+pub(super) fn begins(map: &Map, draft: &Draft<'_>) -> bool {
+    draft.level().allows(Feature::TwoCopies)
+        && map.replica_count() >= SERVER_COUNT_MIN
+        && map.slots().all(|(id, _)| draft.slot(id).members().count() >= SERVER_COUNT_MIN)
+        && has_enough_servers(draft)
+        && !mutant!("two copies never required")
+}
+
+/// Ends the need for two copies if an operator's decision leaves too few servers.
+pub(super) fn end_if_shrunk(draft: &mut Draft<'_>) {
+    if !has_enough_servers(draft) && !mutant!("two copies required after a leave") {
+        draft.allow_one_copy();
+    }
+}
+
+fn has_enough_servers(draft: &Draft<'_>) -> bool {
+    draft.servers().filter(|server| server.is_on_ring_or_away()).count() >= SERVER_COUNT_MIN
+}

@@ -1,0 +1,157 @@
+//! Leaves the ring after a signal, or stays on it if the cluster would lose copies (R149).
+//!
+//! ```text
+//!  Event::Leave ─▶ asks the ECS ─▶ hands its slots over ─▶ holds nothing: Action::Stop
+//!                       └────────────────┴─ an obstacle: Action::Stay, and it stops as in `stopping`
+//! ```
+//!
+//! The ECS decides, because only it knows of all requests and of which servers are seen. This server
+//! does not ask if its own map shows the answer already.
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::event::{Action, StopReason};
+use crate::map::feature::Feature;
+use crate::map::listed::Standing;
+use crate::rules::membership;
+use crate::server::server_machine::{Context, Server};
+use crate::types::Time;
+
+/// How long a server waits for an obstacle that may pass: the time that a restart of the ECS takes,
+/// until it has seen all servers.
+const OBSTACLE_MAX: Duration = Duration::from_secs(5);
+
+/// Why a server stays on the ring although a signal has asked it to leave.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaveObstacle {
+    /// There is no connection to the ECS.
+    NoEcs,
+    /// The ECS's leader would let any server leave.
+    OldEcs,
+    /// The map has too few other servers that are on the ring and are not stopping.
+    TooFewServers,
+    /// The ECS has not granted the leave, because it sees too few of those servers.
+    Refused,
+}
+
+impl fmt::Display for LeaveObstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NoEcs => "the ECS cannot be reached",
+            Self::OldEcs => "the ECS is not upgraded yet",
+            Self::TooFewServers => "fewer servers than --replicas would remain",
+            Self::Refused => "the ECS sees fewer other servers than --replicas",
+        })
+    }
+}
+
+/// The state of a leave that a signal has begun.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Leaving {
+    /// Whether this server has to ask. It does not if an operator or the ECS had taken it off the
+    /// ring before.
+    is_own_request: bool,
+    /// Since when an obstacle lasts.
+    blocked_since: Option<Time>,
+}
+
+impl Server {
+    pub(crate) fn begin_leaving(&mut self, cx: &mut Context<'_>) {
+        self.membership.leaving.get_or_insert_default();
+        if !self.membership.ecs.is_connected && !self.is_stopping() {
+            return self.give_up_leaving(LeaveObstacle::NoEcs, cx);
+        }
+        self.continue_leaving(cx);
+    }
+
+    /// Ends the leave if it is done, or gives it up if it cannot be done.
+    pub(crate) fn continue_leaving(&mut self, cx: &mut Context<'_>) {
+        if self.membership.is_registered() {
+            self.end_leaving(cx);
+        }
+        let Some(mut leaving) = self.membership.leaving else { return };
+        if self.is_stopping() {
+            return;
+        }
+        leaving.is_own_request |= !self.is_taken_off_ring();
+        let obstacle = self.leave_obstacle(leaving);
+        leaving.blocked_since = obstacle.map(|_| leaving.blocked_since.unwrap_or(cx.now));
+        self.membership.leaving = Some(leaving);
+
+        let Some((obstacle, since)) = obstacle.zip(leaving.blocked_since) else { return };
+        let may_pass = matches!(obstacle, LeaveObstacle::NoEcs | LeaveObstacle::Refused);
+        // A request that is under way may still be granted, and would then have to be taken back.
+        let ecs = &self.membership.ecs;
+        let awaits_outcome = ecs.is_connected
+            && self.membership.own_request.is_some_and(|last| !ecs.is_settled(last.number));
+        if cx.now.since(since) >= OBSTACLE_MAX || !may_pass && !awaits_outcome {
+            self.give_up_leaving(obstacle, cx);
+        }
+    }
+
+    fn leave_obstacle(&self, leaving: Leaving) -> Option<LeaveObstacle> {
+        // An operator may shrink the ring to one server.
+        let needed_count = if leaving.is_own_request { self.map.replica_count() } else { 1 };
+        let remaining_count = self.map.servers_that_stay(self.me()).count();
+        if !membership::do_enough_remain(remaining_count, needed_count) {
+            Some(LeaveObstacle::TooFewServers)
+        } else if !self.membership.ecs.is_connected {
+            Some(LeaveObstacle::NoEcs)
+        } else if self.is_taken_off_ring() {
+            None
+        } else if self.membership.ecs.level.is_some_and(|it| !it.allows(Feature::GuardedLeaves)) {
+            Some(LeaveObstacle::OldEcs)
+        } else {
+            Some(LeaveObstacle::Refused)
+        }
+    }
+
+    fn give_up_leaving(&mut self, obstacle: LeaveObstacle, cx: &mut Context<'_>) {
+        // A stop waits only briefly, so its request must not wait behind the last `Leave`.
+        self.membership.own_request = None;
+        self.begin_stop(cx.now);
+        cx.actions.push(Action::Stay(obstacle));
+    }
+
+    /// Returns whether the next request about this server contains `Leave`: to ask for it, or,
+    /// together with `Stop`, to have it taken back.
+    pub(super) fn must_request_leave(&self) -> bool {
+        let Some(leaving) = self.membership.leaving else { return false };
+        if self.is_stopping() {
+            let is_granted =
+                leaving.is_own_request && self.own_standing() == Some(Standing::Leaving);
+            return is_granted && self.lacks_stop_mark();
+        }
+        self.own_standing() == Some(Standing::Serving)
+            && self.leave_obstacle(leaving) == Some(LeaveObstacle::Refused)
+    }
+
+    /// Stops this server if it is leaving and holds no more slots. A server on standby stops only
+    /// if it was told to leave.
+    fn end_leaving(&mut self, cx: &mut Context<'_>) {
+        let is_off = match self.own_standing() {
+            Some(Standing::Leaving) => true,
+            Some(Standing::Standby) => self.membership.leaving.is_some(),
+            Some(Standing::Serving | Standing::Away) | None => false,
+        };
+        if !is_off {
+            return;
+        }
+        let me = self.me();
+        let holds_slots =
+            self.map.slots().any(|(_, slot)| slot.needs(me) || slot.marks.of(me).is_some());
+        if !holds_slots {
+            self.drop_surplus_now(cx);
+            self.begin_drain(StopReason::Left, cx);
+        }
+    }
+
+    fn is_taken_off_ring(&self) -> bool {
+        matches!(self.own_standing(), Some(Standing::Leaving | Standing::Standby))
+    }
+
+    fn own_standing(&self) -> Option<Standing> {
+        self.map.known_servers().get(&self.me()).map(|server| server.standing)
+    }
+}

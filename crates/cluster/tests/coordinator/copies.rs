@@ -1,0 +1,173 @@
+//! Servers leave by themselves only if all copies remain (R149), and a write needs two copies (R150).
+
+use cluster::coordinator::{Answer, Command, Settings, SurvivingCopies};
+use cluster::{Change, Level, Planted, Standing, Version};
+
+use crate::play::{Play, id, ms, small};
+
+/// Returns a settled cluster of upgraded servers, numbered from 1.
+fn cluster_with(settings: Settings, server_count: u128) -> Play {
+    let mut play = Play::new(settings);
+    play.upgraded = (1..=9).map(id).collect();
+    (1..=server_count).for_each(|name| play.start(id(name)));
+    play.settle();
+    play
+}
+
+fn cluster(server_count: u128) -> Play {
+    cluster_with(small(), server_count)
+}
+
+fn standing(play: &Play, name: u128) -> Standing {
+    play.map().known_servers()[&id(name)].standing
+}
+
+fn lose(play: &mut Play, name: u128) {
+    play.cut(id(name));
+    play.remove_absent(id(name));
+}
+
+fn refusing_count(play: &Play) -> usize {
+    play.machine.status(play.now, 0).slots.refusing_writes
+}
+
+#[test]
+fn of_servers_that_ask_at_once_only_those_leave_that_the_copies_do_not_need_r149() {
+    for (replica_count, server_count) in [(3, 3), (3, 5), (2, 3), (1, 2), (3, 2)] {
+        let mut play = cluster_with(Settings { replica_count, ..small() }, server_count);
+        (1..=server_count).for_each(|name| play.ask(id(name), vec![Change::Leave]));
+        assert_eq!(play.map().ring().servers().len(), replica_count.min(server_count as usize));
+    }
+}
+
+/// Returns what becomes of one of four servers that asks to leave after something has happened.
+fn standing_after(happening: fn(&mut Play)) -> Standing {
+    let mut play = cluster(4);
+    happening(&mut play);
+    play.ask(id(1), vec![Change::Leave]);
+    standing(&play, 1)
+}
+
+#[test]
+fn a_server_that_is_unseen_stopping_leaving_or_failed_does_not_count_as_remaining_r149() {
+    assert_eq!(standing_after(|_| {}), Standing::Leaving);
+    let happenings: [fn(&mut Play); 5] = [
+        |play| play.cut(id(2)),
+        |play| play.ask(id(2), vec![Change::Stop]),
+        |play| play.ask(id(2), vec![Change::Fail]),
+        |play| assert_eq!(play.command(Command::Leave(id(2))), Answer::Done),
+        |play| {
+            play.restart_ecs(Version(1));
+            play.register(id(1));
+        },
+    ];
+    for (index, happening) in happenings.into_iter().enumerate() {
+        assert_eq!(standing_after(happening), Standing::Serving, "{index}");
+    }
+    let _planted = Planted::new("an unseen server counted as remaining");
+    assert_eq!(standing_after(happenings[0]), Standing::Leaving);
+}
+
+/// Returns what becomes of one of four servers that gives its leave up after something has happened.
+fn standing_after_giving_up(happening: fn(&mut Play)) -> Standing {
+    let mut play = cluster(4);
+    play.ask(id(1), vec![Change::Leave]);
+    happening(&mut play);
+    play.ask(id(1), vec![Change::Leave, Change::Stop]);
+    assert!(play.map().is_stopping(id(1)));
+    assert_eq!(play.map().ring().contains(id(1)), standing(&play, 1) == Standing::Serving);
+    standing(&play, 1)
+}
+
+#[test]
+fn a_leave_that_is_given_up_is_taken_back_if_too_few_servers_remain_r149() {
+    let another_stops = |play: &mut Play| play.ask(id(2), vec![Change::Stop]);
+    assert_eq!(standing_after_giving_up(|_| {}), Standing::Leaving);
+    assert_eq!(standing_after_giving_up(another_stops), Standing::Serving);
+    let _planted = Planted::new("a leave kept though too few remain");
+    assert_eq!(standing_after_giving_up(another_stops), Standing::Leaving);
+}
+
+#[test]
+fn a_write_needs_two_copies_once_all_slots_have_had_three_r150() {
+    let mut play = cluster(2);
+    play.start(id(3));
+    assert!(!play.map().needs_two_copies(), "the third copies are being made");
+    play.settle();
+    assert!(play.map().needs_two_copies());
+    assert!(cluster_with(Settings { replica_count: 5, ..small() }, 3).map().needs_two_copies());
+    assert!(!cluster_with(Settings { replica_count: 2, ..small() }, 4).map().needs_two_copies());
+}
+
+#[test]
+fn the_need_for_two_copies_waits_for_its_format_level_r150() {
+    let mut play = cluster_with(Settings { level_max: Some(Level::VERDICTS), ..small() }, 3);
+    assert!(play.log.iter().all(|entry| !entry.to_line().contains("two")));
+    assert_eq!(play.command(Command::RaiseLevel), Answer::Done);
+    play.wait(ms(100));
+    assert!(play.map().needs_two_copies());
+}
+
+#[test]
+fn the_need_outlasts_absences_and_restarts_and_ends_when_an_operator_shrinks_the_cluster_r150() {
+    let mut play = cluster(4);
+    for name in [4, 3, 2] {
+        lose(&mut play, name);
+        play.wait(ms(12_000));
+        if name > 2 {
+            play.settle();
+        }
+    }
+    assert_eq!([2, 3, 4].map(|name| standing(&play, name)), [Standing::Away; 3]);
+    play.restart_ecs(play.map().version());
+    play.register(id(1));
+    assert_eq!(refusing_count(&play), 16);
+    let hints = play.machine.status(play.now, 0).hints;
+    let ways_out = "Run `kvclient cluster leave` for each absent server that will never come back (127.0.0.1:2, 127.0.0.1:3, 127.0.0.1:4)";
+    assert!(hints[0].contains(ways_out), "{hints:?}");
+
+    assert_eq!(play.command(Command::Leave(id(4))), Answer::Done);
+    assert_eq!(refusing_count(&play), 16, "three servers are left");
+    assert_eq!(play.command(Command::Leave(id(3))), Answer::Done);
+    assert_eq!(refusing_count(&play), 0);
+
+    play.start(id(2));
+    play.start(id(5));
+    play.settle();
+    assert!(play.map().needs_two_copies(), "it has grown again");
+}
+
+#[test]
+fn a_server_that_still_hands_its_copies_over_does_not_bring_the_need_back_r150() {
+    let mut play = cluster(3);
+    let version = play.map().version();
+    assert_eq!(play.command(Command::Leave(id(3))), Answer::Done);
+    play.settle();
+    assert!(play.maps.iter().all(|map| map.version() <= version || !map.needs_two_copies()));
+}
+
+#[test]
+fn a_recovery_ends_the_need_only_if_it_leaves_fewer_than_three_servers_r150() {
+    for (server_count, needs_two) in [(5, false), (6, true)] {
+        let mut play = cluster(server_count);
+        let lost: Vec<_> = play.map().slot(crate::play::slot(0)).members().collect();
+        lost.iter().for_each(|server| play.cut(*server));
+        let others = (1..=server_count).map(id).filter(|server| !lost.contains(server));
+        let copies = others.map(|server| (server, Vec::new())).collect();
+        let surviving = SurvivingCopies { lost: lost.into_iter().collect(), copies };
+        let number = play.machine.recovery(play.now, &surviving).number;
+        assert_eq!(play.recover(surviving, number), Answer::Done);
+        assert_eq!(play.map().needs_two_copies(), needs_two);
+    }
+}
+
+#[test]
+fn min_copies_overrides_the_need_r150() {
+    for (min_copies, expected) in [(None, 16), (Some(1), 0)] {
+        let mut play = cluster_with(Settings { min_copies, ..small() }, 3);
+        lose(&mut play, 3);
+        assert_eq!(refusing_count(&play), 0);
+        lose(&mut play, 2);
+        assert_eq!(refusing_count(&play), expected);
+    }
+}
