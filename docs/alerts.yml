@@ -34,7 +34,7 @@ groups:
           summary: "{{ $value }} slots take no writes, as {{ $labels.instance }} sees it"
           description: >-
             A server is gone and is not replaced, usually because the ECS is down too; or this server is cut off; or too few copies
-            are left for --min-copies. Start the ECS and the missing servers. `kvclient cluster status` says more.
+            are left for a write. Start the ECS and the missing servers. `kvclient cluster status` says more.
 
       # Only the ECS's leader has the cluster's metrics. Without `instance`, an alert outlasts a change of leader.
       - alert: RingcaskSlotsUnserved
