@@ -146,6 +146,7 @@ fn the_last_of_three_servers_takes_writes_only_when_another_returns_or_leaves_r1
     assert_eq!(cluster.servers[3].ended().code(), Some(0));
     cluster.wait_until_level();
     write_keys(&cluster.servers[0]);
+    let lost = cluster.servers[2].address().to_string();
     lose_two(&mut cluster);
     assert_writes_are_refused(&cluster);
     assert_eq!(kvclient(&cluster.servers[0], &["cluster", "health"]).code(), 2);
@@ -159,7 +160,6 @@ fn the_last_of_three_servers_takes_writes_only_when_another_returns_or_leaves_r1
     eventually("a new leader sees it", || cluster.status().servers.iter().any(|it| it.is_seen));
     assert_writes_are_refused(&cluster);
 
-    let lost = cluster.servers[2].address().to_string();
     kvclient_succeeds(&cluster.servers[0], &["cluster", "leave", &lost]);
     write_keys(&cluster.servers[0]);
 }
