@@ -123,9 +123,9 @@ pub struct Serve {
     #[arg(long, value_name = "COUNT", value_parser = parse_replicas)]
     pub replicas: Option<usize>,
 
-    /// Complete copies that a slot needs to accept writes; at most --replicas
-    #[arg(long, value_name = "COUNT", default_value = "1", value_parser = parse_replicas)]
-    pub min_copies: usize,
+    /// Complete copies that a slot needs to accept writes; at most --replicas [default: 2 once all slots have had 3, else 1]
+    #[arg(long, value_name = "COUNT", value_parser = parse_replicas)]
+    pub min_copies: Option<usize>,
 
     /// Slots that the ring is cut into, fixed when the folder is made: a power of two up to 4096 [default: 4096]
     #[arg(long, value_name = "COUNT", value_parser = parse_slots, hide = true)]
@@ -262,7 +262,9 @@ impl Serve {
         let flags = [
             ("--slots", number(self.slots.map(u64::from))),
             ("--replicas", self.replicas.map(|count| count.to_string())),
-            ("--min-copies", Some(self.min_copies.to_string())),
+            // Nodes up to 0.1.15 state 1 if they have no such flag, so a given 1 has its own name.
+            ("--min-copies", Some(self.min_copies.unwrap_or(1).to_string())),
+            ("--min-copies 1", (self.min_copies == Some(1)).then(String::new)),
             ("--tokens", Some(self.tokens.to_string())),
             ("--grace-ms", Some(self.grace_ms.as_millis().to_string())),
             ("--rejoin-grace-ms", Some(self.rejoin_grace_ms.as_millis().to_string())),

@@ -188,9 +188,9 @@ impl Running {
         self.metrics_server.as_ref().map(HttpServer::address)
     }
 
-    /// Asks to leave the ring. Returns an error if that is not possible.
-    pub(crate) fn leave(&self) -> Result<(), &'static str> {
-        self.node.leave()
+    /// Begins to leave the ring. The server reports on `ends` when it has left, or must stay.
+    pub(crate) fn begin_leaving(&self) {
+        self.node.begin_leaving();
     }
 
     /// Turns unready, and has other servers take over. Clients are still served.
