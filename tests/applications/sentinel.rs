@@ -149,7 +149,7 @@ fn agreed_master(cluster: &Cluster, name: &str, address_of: fn(&Server) -> Socke
 }
 
 #[test]
-fn an_application_is_sent_to_its_primary_while_it_has_room_there_r125() {
+fn an_application_is_sent_to_its_primary_also_when_its_pool_has_grown_there_r125() {
     let flags = ["--sentinel-port=0", "--max-connections=100", "--sync=never"];
     let cluster = Setup::steady(3).with_servers(&flags).start();
     let oldest = agreed_master(&cluster, "mymaster", sentinel_address);
@@ -168,10 +168,44 @@ fn an_application_is_sent_to_its_primary_while_it_has_room_there_r125() {
     let leaked: Vec<_> = std::iter::from_fn(|| try_log_in(primary, &queue.password)).collect();
     // The port that is only a Sentinel has its own connections.
     let sentinel = &mut connect(sentinel_address(primary), &format!("AUTH {}", queue.password));
-    let port = master_port(sentinel, &queue.name).unwrap();
-    assert_ne!(port, primary.address().port());
+    assert_eq!(master_port(sentinel, &queue.name), Some(primary.address().port()));
     drop(leaked);
     await_master(&queue.name, queue.primary);
+}
+
+#[test]
+fn all_servers_go_on_naming_the_master_when_the_primary_returns_r125() {
+    let mut cluster = Setup::steady(3).with_servers(&["--sync=never"]).start();
+    let shop = add_queue(&cluster, "shop", |_| true);
+    let database = stored_database(&cluster.servers[0], &shop.name);
+    cluster.wait_until_level();
+    let first = agreed_master(&cluster, &shop.name, Server::address);
+    assert_eq!(first, shop.primary);
+    assert!(cluster.servers[first].terminate().success());
+    let master = agreed_master(&cluster, &shop.name, Server::address);
+    let port = cluster.servers[master].address().port();
+
+    // A server that is starting may name none, which sends clients to the next.
+    let assert_no_other_is_named = |cluster: &Cluster| {
+        for server in cluster.running() {
+            let named = master_port(&mut Resp::connect(server.address()), &shop.name);
+            assert_eq!(named.unwrap_or(port), port);
+        }
+    };
+    let third = 3 - first - master;
+    for restarted in [first, third] {
+        if cluster.servers[restarted].is_running() {
+            assert!(cluster.servers[restarted].terminate().success());
+        }
+        cluster.servers[restarted].start_again();
+        eventually("the first server is the primary again", || {
+            assert_no_other_is_named(&cluster);
+            primary_of(&cluster, database) == first
+        });
+        cluster.wait_until_level();
+        assert_no_other_is_named(&cluster);
+        assert_eq!(agreed_master(&cluster, &shop.name, Server::address), master);
+    }
 }
 
 /// Returns the messages that a subscriber has got so far.
@@ -224,10 +258,7 @@ fn an_application_hears_only_of_its_own_masters_failure_r125() {
     let messages = heard(&mut listeners[2]);
     assert!(messages.iter().all(|it| name_in(it) == "unasked"), "{messages:?}");
 
-    let database = stored_database(cluster.running().next().unwrap(), &shop.name);
-    eventually("the new primary is named", || {
-        agreed_master(&cluster, &shop.name, Server::address) == primary_of(&cluster, database)
-    });
+    assert_ne!(agreed_master(&cluster, &shop.name, Server::address), shop.primary);
 }
 
 #[test]

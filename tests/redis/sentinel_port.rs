@@ -109,6 +109,22 @@ fn clients_are_sent_to_a_server_that_has_room_r72() {
 }
 
 #[test]
+fn a_client_that_listens_for_changes_is_not_sent_past_a_full_master_r72() {
+    let flags = ["--sentinel-port=0", "--redis-port=0", "--max-connections=100", "--sync=never"];
+    let cluster = Setup::steady(2).with_servers(&flags).start();
+    let [sentinel, listener] = &mut [sentinel_address(&cluster.servers[0]); 2].map(Resp::connect);
+    listener.last_of("SUBSCRIBE +switch-master");
+    let port = eventually_some("there is a master", || port_in(&sentinel.last_of(ASK)));
+    let mut pool = Vec::new();
+    for _ in 0..95 {
+        let mut client = Resp::connect(SocketAddr::from(([127, 0, 0, 1], port)));
+        assert_eq!(client.last_of("PING"), "+PONG");
+        pool.push(client);
+        assert_eq!(port_in(&sentinel.last_of(ASK)), Some(port));
+    }
+}
+
+#[test]
 fn clients_are_sent_past_a_server_whose_memory_allows_no_more_connections_r72() {
     let flags = ["--sentinel-port=0", "--max-memory=64MiB", "--sync=never"];
     let cluster = Setup::steady(2).with_servers(&flags).start();

@@ -6,12 +6,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use cluster::Feature;
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
 use execution::{ServerContext, exchange_of, report_key_counts};
 use node::Node;
 use node::wall_clock::now_ms;
 use redis::Exchange;
-use redis::host::SentinelAddresses;
+use redis::host::{ClusterFacts, SentinelAddresses};
 
 use crate::monitoring::{knows_applications, why_not_ready};
 
@@ -91,7 +92,7 @@ fn led_databases(node: &Node) -> u64 {
     node.forms().pinned.iter().filter(is_led).fold(0, |bits, database| bits | 1 << database)
 }
 
-/// Checks this server as `/readyz` does, and announces a change of the master.
+/// Checks this server as `/readyz` does, learns the masters that others name, and announces changes.
 fn check(context: &ServerContext, node: &Node, exchange: &Exchange) -> Duration {
     let has_failed = context.store.poison_cause().is_some();
     // The fields of `info` are written only when a slot cannot be read.
@@ -104,6 +105,10 @@ fn check(context: &ServerContext, node: &Node, exchange: &Exchange) -> Duration 
     if is_ready && !context.has_caught_up.load(Relaxed) && node.awaited_copy_count() == 0 {
         context.has_caught_up.store(true, Relaxed);
     }
-    let has_listeners = exchange.watch_master();
+    let map = node.map();
+    let has_listeners = exchange.watch_masters(ClusterFacts {
+        server_count: map.servers().count(),
+        shares_choices: map.allows(Feature::SharedMasters),
+    });
     if is_ready && !has_listeners { CHECK_EVERY } else { QUICK_CHECK_EVERY }
 }

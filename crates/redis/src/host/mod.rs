@@ -36,6 +36,7 @@ pub use facts::{
 
 pub use crate::sentinel::address::HostPort;
 pub use crate::sentinel::address::SentinelAddresses;
+pub use crate::sentinel::choices::ClusterFacts;
 
 /// How long a refused request is tried again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,6 +136,11 @@ pub trait Servers {
     /// One of the servers cannot be asked.
     fn key_count(&self, database: u8) -> Outcome<usize>;
 
+    /// Returns how many replicas have every write that any primary has acknowledged.
+    fn replica_count(&self) -> usize {
+        self.status().other_copy_count()
+    }
+
     /// Returns the number of slots, if all servers can clear a database's keys in a slot with one
     /// record.
     fn clearable_slot_count(&self, database: u8) -> Option<u16>;
@@ -204,7 +210,7 @@ pub trait Status {
     /// Returns how many slots cannot take writes, and how many slots there are.
     fn unavailable_slots(&self) -> (usize, usize);
 
-    /// Returns how many other servers have all of this server's acknowledged writes.
+    /// Returns the fewest replicas that any slot has.
     fn other_copy_count(&self) -> usize;
 }
 

@@ -8,7 +8,7 @@
 //! | `key_counts` | the other servers' counts for `INFO keyspace` |
 //! | `receivers` | all servers' subscribers, for `PUBLISH` in a script |
 //!
-//! **Owns** this server's readiness, the master that it has named last, and the reported counts.
+//! **Owns** this server's readiness, the masters that it names, and the reported counts.
 //!
 //! **May call** `base/`, `pubsub/` to reach subscribers, `sentinel/` to choose a master, and the
 //! [`Peers`](crate::Peers) that the server gives it.

@@ -2,8 +2,8 @@
 //!
 //! The `--sentinel-name`s have one master (R72), and each application has its own (R125).
 //!
-//! Each look-up asks all servers, so a killed master is not named again, and a cluster without
-//! Sentinel clients sends nothing.
+//! Each look-up asks all servers, so a killed master is not named again. A cluster that has had no
+//! Sentinel client sends nothing.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,16 +21,17 @@ use crate::peers::exchange::Exchange;
 use crate::pubsub::space::ChannelSpace;
 use crate::pubsub::subscriptions::{Kind, Message, Registry};
 use crate::sentinel::address::{HostPort, SentinelAddresses};
-use crate::sentinel::application_master::{Homes, Interest, NamedServers, choose_for};
+use crate::sentinel::application_master::{Homes, Interest};
 use crate::sentinel::channels::{CHANNELS, is_for_sentinels};
-use crate::sentinel::master::{Candidate, Named, Readiness, choose, choose_with_room};
+use crate::sentinel::choices::{Choices, ClusterFacts, LookUp, MasterName, Switch};
+use crate::sentinel::master::{Candidate, Readiness, choose};
 use crate::shared::Shared;
 
 /// The subscriptions of plain clients and of applications.
 const ALL_CHANNELS: ChannelSpace = ChannelSpace { kind: Kind::Channel, databases: Databases::ALL };
 
-/// New clients are sent elsewhere while no more than this part of the connections is free,
-/// or of their application's share.
+/// A server has no room while no more than this part of its connections is free, or of an
+/// application's share.
 const SPARE_PART: usize = 10;
 
 /// Returns whether a subscription hears of changes of the master.
@@ -45,19 +46,13 @@ pub(crate) fn hears_of_changes(kind: Kind, name: &[u8]) -> bool {
 pub struct Sentinel {
     /// `None` until the server takes clients.
     own: Mutex<Option<Own>>,
-    named: Mutex<NamedMasters>,
+    choices: Mutex<Choices>,
+    cluster: Mutex<ClusterFacts>,
     interest: Mutex<Interest>,
     /// Whether any server has looked the master up. Until then `PSUBSCRIBE *` hears of no change.
     is_used: AtomicBool,
     /// The subscribers at `--sentinel-port`. No message of a client reaches them.
     pub(crate) subscriptions: Arc<Registry>,
-}
-
-/// What this server has found in its look-ups.
-#[derive(Debug, Default)]
-struct NamedMasters {
-    common: Named,
-    by_application: BTreeMap<String, NamedServers>,
 }
 
 struct Own {
@@ -74,28 +69,26 @@ impl fmt::Debug for Own {
     }
 }
 
-/// A name for which clients can ask.
-#[derive(Clone, Debug)]
-pub(crate) struct MasterName {
-    pub(crate) text: String,
-    /// The stored database 0 of its application; `None` for a `--sentinel-name`.
-    home: Option<u8>,
-}
-
 /// The result of a look-up.
 pub(crate) struct Found {
     /// The other servers that have answered, and then this one.
     all: Vec<Candidate>,
     peer_count: usize,
+    /// The masters of the names that were asked for, by their keys.
+    masters: BTreeMap<String, Candidate>,
+    has_listeners: bool,
 }
 
 impl Found {
-    /// Returns the server for one more client of a name.
+    /// Returns the server for one more client of a name that was asked for. The clients of a
+    /// `--sentinel-name` are sent past a master that is nearly full, unless any client of this
+    /// server listens for changes: go-redis does, and would close its busy connections (R72).
     pub(crate) fn master_of(&self, name: &MasterName) -> Option<&Candidate> {
-        match name.home {
-            Some(home) => choose_for(home, &self.all),
-            None => choose_with_room(&self.all),
+        let master = self.masters.get(name.key())?;
+        if master.has_room || name.home.is_some() || self.has_listeners {
+            return Some(master);
         }
+        choose(self.all.iter().filter(|it| it.has_room)).or(Some(master))
     }
 
     /// Returns the other servers that have answered.
@@ -160,25 +153,30 @@ impl Sentinel {
 }
 
 impl Exchange {
-    /// Asks all servers, and announces the masters that have changed.
-    pub(crate) fn look_up_master(&self) -> Found {
+    /// Asks all servers, and announces the masters that have changed. The names in `asked` get a
+    /// master if they have none.
+    pub(crate) fn look_up_masters(&self, asked: &[MasterName]) -> Found {
         let begun_at = Instant::now();
         let answers = self.texts_of_peers(CANDIDATE, &[]);
         let mut all: Vec<_> = answers.iter().filter_map(|text| Candidate::parse(text)).collect();
         let peer_count = all.len();
         all.extend(self.shared.candidate());
-        self.shared.announce_changes(&all, begun_at);
-        Found { all, peer_count }
+        let masters = self.shared.take_answers(&all, begun_at, asked);
+        Found { all, peer_count, masters, has_listeners: self.shared.has_sentinel_listeners() }
     }
 
-    /// Looks the master up if a client of this server listens for a change. Returns whether one does.
+    /// Looks the masters up if the cluster has Sentinel clients, so that this server knows the
+    /// others' choices. Returns whether a client of this server listens for a change.
     #[doc(hidden)]
-    pub fn watch_master(&self) -> bool {
-        let subscriptions = self.shared.sentinel_subscriptions();
-        let is_heard = |channel| subscriptions.receiver_count(ALL_CHANNELS, channel) > 0;
-        let has_listeners = self.shared.sentinel.is_used() && CHANNELS.into_iter().any(is_heard);
-        if has_listeners {
-            self.look_up_master();
+    pub fn watch_masters(&self, cluster: ClusterFacts) -> bool {
+        let sentinel = &self.shared.sentinel;
+        *lock(&sentinel.cluster) = cluster;
+        if !sentinel.is_used() {
+            return false;
+        }
+        let has_listeners = self.shared.has_sentinel_listeners();
+        if has_listeners || cluster.shares_choices {
+            self.look_up_masters(&[]);
         }
         has_listeners
     }
@@ -203,7 +201,11 @@ impl Shared {
             }
         }
         let interest = *lock(&self.sentinel.interest);
+        let shares_choices = lock(&self.sentinel.cluster).shares_choices;
+        let choices =
+            if shares_choices { lock(&self.sentinel.choices).confirmed() } else { Vec::new() };
         lock(&self.sentinel.own).as_ref().map(|own| Candidate {
+            choices,
             homes: Homes { led: (own.led_databases)(), crowded, interest },
             run_id: own.run_id,
             addresses: own.addresses.clone(),
@@ -259,34 +261,45 @@ impl Shared {
         }
     }
 
-    /// Takes the answers to a look-up, and announces the masters that have changed.
-    fn announce_changes(&self, candidates: &[Candidate], begun_at: Instant) {
+    fn has_sentinel_listeners(&self) -> bool {
+        let subscriptions = self.sentinel_subscriptions();
+        CHANNELS.into_iter().any(|channel| subscriptions.receiver_count(ALL_CHANNELS, channel) > 0)
+    }
+
+    /// Takes the answers to a look-up, and announces the masters that have changed. Returns the
+    /// masters of the names that were asked for, by their keys.
+    fn take_answers(
+        &self,
+        answers: &[Candidate],
+        begun_at: Instant,
+        asked: &[MasterName],
+    ) -> BTreeMap<String, Candidate> {
         let interest = {
             let mut interest = lock(&self.sentinel.interest);
-            candidates.iter().for_each(|candidate| interest.add(candidate.homes.interest));
+            answers.iter().for_each(|candidate| interest.add(candidate.homes.interest));
             *interest
         };
-        let Some(common) = choose(candidates.iter()).map(|it| &it.addresses.server) else { return };
-        let names = self.master_names(None);
+        let names = &self.master_names(None);
+        let cluster = *lock(&self.sentinel.cluster);
+        let has_listeners = self.has_sentinel_listeners();
+        let look_up = LookUp { begun_at, answers, cluster, names, asked, has_listeners };
 
         // The lock keeps announcements in order. Their delivery never waits.
-        let named = &mut *lock(&self.sentinel.named);
-        named.by_application.retain(|text, _| names.iter().any(|name| name.text == *text));
-        let old_common = named.common.update(common, begun_at);
-        for name in &names {
-            let Some(home) = name.home else {
-                let hears = |own: Option<u8>| own.is_none_or(|it| interest.in_common_names.has(it));
-                old_common.iter().for_each(|old| self.announce_switch(name, old, common, &hears));
-                continue;
-            };
-            let Some(master) = choose_for(home, candidates) else { continue };
-            let new = &master.addresses.server;
-            let hears = |own: Option<u8>| own.map_or(interest.of_plain.has(home), |it| it == home);
-            let servers = named.by_application.entry(name.text.clone()).or_default();
-            for old in servers.update(new, candidates, begun_at) {
-                self.announce_switch(name, &old, new, &hears);
+        let choices = &mut *lock(&self.sentinel.choices);
+        for Switch { key, old, new } in choices.step(&look_up) {
+            for name in names.iter().filter(|name| name.key() == key) {
+                let hears = |listener: Option<u8>| match (name.home, listener) {
+                    (None, None) => true,
+                    (None, Some(own)) => interest.in_common_names.has(own),
+                    (Some(home), None) => interest.of_plain.has(home),
+                    (Some(home), Some(own)) => own == home,
+                };
+                self.announce_switch(name, &old, &new, &hears);
             }
         }
+        let with_master =
+            |name: &MasterName| Some((name.key().to_owned(), choices.master_of(name)?.clone()));
+        asked.iter().filter_map(with_master).collect()
     }
 
     /// Announces a change as a Sentinel does. Some clients listen only for the old master's failure.

@@ -1,13 +1,9 @@
-//! Decides which server an application's Sentinel clients use, and when they hear of a change (R125).
-//! It has no I/O.
+//! Chooses a server for an application's Sentinel clients (R125). It has no I/O.
 //!
 //! Servers name an application by its *home*: its stored database 0.
 
-use std::time::Instant;
-
 use eviction::Databases;
 
-use super::address::HostPort;
 use super::master::{Candidate, choose, choose_with_room};
 
 /// What a server says about applications in its answer to a look-up, each as a set of homes.
@@ -55,7 +51,7 @@ impl Homes {
     }
 }
 
-/// Returns the server for one more client of an application.
+/// Returns a new master for an application.
 pub(crate) fn choose_for(home: u8, candidates: &[Candidate]) -> Option<&Candidate> {
     let with_room = || candidates.iter().filter(|it| it.has_room && !it.homes.crowded.has(home));
     choose(with_room().filter(|it| it.homes.led.has(home)))
@@ -63,43 +59,8 @@ pub(crate) fn choose_for(home: u8, candidates: &[Candidate]) -> Option<&Candidat
         .or_else(|| choose_with_room(candidates))
 }
 
-/// The servers that have been an application's master, and may still have its clients.
-#[derive(Debug, Default)]
-pub(crate) struct NamedServers {
-    servers: Vec<HostPort>,
-    /// When the last look-up began.
-    begun_at: Option<Instant>,
-}
-
-impl NamedServers {
-    /// Takes the result of a look-up, and returns the named servers that have failed or stop. Look-ups
-    /// overlap, so one that began before the last is ignored.
-    pub(crate) fn update(
-        &mut self,
-        master: &HostPort,
-        candidates: &[Candidate],
-        begun_at: Instant,
-    ) -> Vec<HostPort> {
-        if self.begun_at.is_some_and(|last_at| begun_at < last_at) {
-            return Vec::new();
-        }
-        self.begun_at = Some(begun_at);
-        if !self.servers.contains(master) {
-            self.servers.push(master.clone());
-        }
-        let is_ready = |server: &HostPort| {
-            candidates
-                .iter()
-                .any(|it| it.ready_since_ms.is_some() && it.addresses.server == *server)
-        };
-        self.servers.extract_if(.., |server| !is_ready(server)).collect()
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     const HOME: u8 = 63;
@@ -120,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn the_primary_is_named_while_it_is_ready_and_has_room_r125() {
+    fn the_primary_is_chosen_if_it_is_ready_and_has_room_r125() {
         for (servers, chosen) in [
             (". . p", Some(3)),
             (". . .", Some(1)),
@@ -132,26 +93,6 @@ mod tests {
         ] {
             let found = choose_for(HOME, &candidates(servers)).map(|it| it.run_id);
             assert_eq!(found, chosen, "{servers}");
-        }
-    }
-
-    #[test]
-    fn only_the_failure_of_a_server_that_was_named_is_announced_and_only_once_r125() {
-        let start = Instant::now();
-        let mut named = NamedServers::default();
-        for (begun_s, servers, lost) in [
-            (0, ". . p", &[][..]),
-            (1, "- . p", &[]),
-            (3, ". p .", &[]),
-            (2, ". - p", &[]),
-            (4, ". p -", &[3]),
-            (5, ". p -", &[]),
-            (6, ". - -", &[2]),
-        ] {
-            let all = candidates(servers);
-            let master = &choose_for(HOME, &all).unwrap().addresses.server;
-            let found = named.update(master, &all, start + Duration::from_secs(begun_s));
-            assert_eq!(Vec::from_iter(found.iter().map(|it| it.port)), lost, "at {begun_s}");
         }
     }
 }

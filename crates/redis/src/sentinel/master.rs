@@ -1,6 +1,6 @@
-//! Decides which server Sentinel clients use. It has no I/O.
+//! Chooses a server for Sentinel clients. It has no I/O.
 //!
-//! The *master* is the server that has been ready for the longest, among those that answer (R72).
+//! A new *master* is the server that has been ready for the longest, among those that answer (R72).
 //! Each server states that time itself, so all who hear the same servers name the same one. A server
 //! that starts or recovers is the youngest, and takes no clients from the master.
 
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::address::{HostPort, SentinelAddresses};
 use super::application_master::Homes;
+use super::choices::Choice;
 
 /// What a server says about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,17 +21,25 @@ pub(crate) struct Candidate {
     /// Whether it takes more clients.
     pub(crate) has_room: bool,
     pub(crate) homes: Homes,
+    /// The masters that it names, and has heard in its last look-up.
+    pub(crate) choices: Vec<Choice>,
 }
 
 impl Candidate {
     /// Returns `<run id> <IP address> <ready since, or -> <server> <sentinel> <room, or full>`, and
-    /// then its [`Homes`]. Older servers write and read only the first three words, or six.
+    /// then its [`Homes`] and [`Choice`]s. Older servers write and read only the first three words,
+    /// six or ten.
     pub(crate) fn to_text(&self) -> String {
         let SentinelAddresses { ip_address, server, sentinel } = &self.addresses;
         let since = self.ready_since_ms.map_or("-".to_owned(), |ms| ms.to_string());
         let room = if self.has_room { "room" } else { "full" };
         let homes = self.homes.to_text();
-        format!("{} {ip_address} {since} {server} {sentinel} {room} {homes}", self.run_id)
+        let mut words = vec![format!(
+            "{} {ip_address} {since} {server} {sentinel} {room} {homes}",
+            self.run_id
+        )];
+        words.extend(self.choices.iter().map(Choice::to_word));
+        words.join(" ")
     }
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
@@ -44,7 +53,9 @@ impl Candidate {
             _ => ip_address.into(),
         };
         let has_room = words.next() != Some("full");
-        Some(Self { run_id, addresses, ready_since_ms, has_room, homes: Homes::parse(words) })
+        let homes = Homes::parse(&mut words);
+        let choices = words.filter_map(Choice::parse).collect();
+        Some(Self { run_id, addresses, ready_since_ms, has_room, homes, choices })
     }
 }
 
@@ -54,7 +65,7 @@ pub(crate) fn choose<'c>(candidates: impl Iterator<Item = &'c Candidate>) -> Opt
     ready.min_by_key(|it| (it.ready_since_ms, it.run_id))
 }
 
-/// Returns the server for one more client: the master, or while that is full the next with room.
+/// Returns the server that has been ready for the longest among those with room, or among all.
 pub(crate) fn choose_with_room(candidates: &[Candidate]) -> Option<&Candidate> {
     choose(candidates.iter().filter(|it| it.has_room)).or_else(|| choose(candidates.iter()))
 }
@@ -96,22 +107,6 @@ impl Readiness {
     pub(crate) fn since_ms(&self, now: Instant) -> Option<u64> {
         let State::Ready { since_ms, checked_at } = self.state else { return None };
         (now.saturating_duration_since(checked_at) <= self.lapse_max).then_some(since_ms)
-    }
-}
-
-/// The master that this server has named last, and when the look-up began that has found it.
-#[derive(Debug, Default)]
-pub(crate) struct Named(Option<(HostPort, Instant)>);
-
-impl Named {
-    /// Takes the result of a look-up, and returns the old master if that is a change. Look-ups
-    /// overlap, so one that began before the last is ignored.
-    pub(crate) fn update(&mut self, master: &HostPort, begun_at: Instant) -> Option<HostPort> {
-        if self.0.as_ref().is_some_and(|(_, last_at)| begun_at < *last_at) {
-            return None;
-        }
-        let (old, _) = self.0.replace((master.clone(), begun_at))?;
-        (old != *master).then_some(old)
     }
 }
 
@@ -158,6 +153,7 @@ mod tests {
                     ready_since_ms,
                     has_room: id > 0,
                     homes: Homes::default(),
+                    choices: Vec::new(),
                 };
                 heard.push(Candidate::parse(&own.to_text()).unwrap());
             }
@@ -179,19 +175,6 @@ mod tests {
             let texts = [0, 1].map(|it| format!("{} [::1]:1 {it} a:1 b:2 {}", it + 1, rooms[it]));
             let all = texts.map(|text| Candidate::parse(&text).unwrap());
             assert_eq!(choose_with_room(&all).map(|it| it.run_id), Some(chosen));
-        }
-    }
-
-    #[test]
-    fn a_change_is_announced_once_and_a_slow_look_up_does_not_take_it_back() {
-        let start = Instant::now();
-        let mut named = Named::default();
-        for (begun_s, master, old) in [(0, 1, None), (2, 2, Some(1)), (1, 1, None), (3, 2, None)] {
-            let begun_at = start + Duration::from_secs(begun_s);
-            assert_eq!(
-                named.update(&address(master).into(), begun_at),
-                old.map(|old| address(old).into())
-            );
         }
     }
 }

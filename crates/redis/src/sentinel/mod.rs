@@ -2,8 +2,9 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `master` | decides which server Sentinel clients use |
-//! | `application_master` | decides the same for an application's name |
+//! | `master` | chooses a server for Sentinel clients |
+//! | `application_master` | does the same for an application's name |
+//! | `choices` | keeps each choice until its server fails, and makes all servers agree on it |
 //! | `address` | the addresses that clients are told |
 //! | `channels` | the channels to which they subscribe |
 //!
@@ -14,4 +15,5 @@
 pub(crate) mod address;
 pub(crate) mod application_master;
 pub(crate) mod channels;
+pub(crate) mod choices;
 pub(crate) mod master;

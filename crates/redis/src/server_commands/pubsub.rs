@@ -130,7 +130,7 @@ fn subscribe(call: &Call<'_>, cx: &mut Context<'_>, kind: Kind) -> Outcome<()> {
     }
     if call.cx.has_peer_questions && names.iter().any(|name| hears_of_changes(kind, name)) {
         // Changes are announced from the present master on.
-        cx.servers().exchange().look_up_master();
+        cx.servers().exchange().look_up_masters(&[]);
     }
     let budget = cx.session.client_budget();
     let len = names.iter().map(|name| subscription_len(name)).sum();

@@ -4,6 +4,8 @@
 //! a replica calls itself one. With `--sentinel-port`, only that port is a Sentinel, and nothing else.
 //! An application's connection sees no other application's name (R125).
 
+use std::slice;
+
 use resp::Writer;
 
 use crate::base::failure::Outcome;
@@ -13,8 +15,8 @@ use crate::call::Call;
 use crate::command::Run::Session;
 use crate::command::{Command, command};
 use crate::connection::session::Context;
-use crate::peers::sentinel::MasterName;
 use crate::sentinel::address::HostPort;
+use crate::sentinel::choices::MasterName;
 use crate::sentinel::master::Candidate;
 
 #[rustfmt::skip]
@@ -92,14 +94,15 @@ fn known_name(call: &Call<'_>, cx: &Context<'_>) -> Outcome<Option<MasterName>> 
 }
 
 fn look_up(name: &MasterName, cx: &Context<'_>) -> Option<Candidate> {
-    cx.servers().exchange().look_up_master().master_of(name).cloned()
+    cx.servers().exchange().look_up_masters(slice::from_ref(name)).master_of(name).cloned()
 }
 
 /// Returns each name that the client can ask for with its master, if any server is ready.
 fn look_up_all(cx: &Context<'_>) -> Vec<(String, Candidate)> {
-    let found = cx.servers().exchange().look_up_master();
+    let names = names(cx);
+    let found = cx.servers().exchange().look_up_masters(&names);
     let with_master = |name: MasterName| found.master_of(&name).map(|it| (name.text, it.clone()));
-    names(cx).into_iter().filter_map(with_master).collect()
+    names.into_iter().filter_map(with_master).collect()
 }
 
 /// A null reply makes clients ask the next Sentinel.
@@ -137,7 +140,7 @@ fn masters(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
 /// `SENTINEL CKQUORUM`. Any one Sentinel that reaches a ready server can name it.
 fn ckquorum(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     let name = known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
-    let found = cx.servers().exchange().look_up_master();
+    let found = cx.servers().exchange().look_up_masters(slice::from_ref(&name));
     let count = found.peers().len() + 1;
     if found.master_of(&name).is_none() {
         return Err(format!("NOQUORUM {count} usable Sentinels. No server is ready").into());
@@ -187,7 +190,7 @@ fn replicas(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outc
 
 fn sentinels(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     known_name(call, cx)?.ok_or(UNKNOWN_NAME)?;
-    let mut peers = cx.servers().exchange().look_up_master().peers().to_vec();
+    let mut peers = cx.servers().exchange().look_up_masters(&[]).peers().to_vec();
     peers.sort_by_key(|peer| peer.addresses.ip_address);
     out.array(peers.len());
     for peer in peers {

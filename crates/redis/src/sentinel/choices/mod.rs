@@ -1,0 +1,232 @@
+//! Keeps each name's master until that server fails or stops, and makes all servers name the same one
+//! (R72, R125). It is a state machine without I/O: `step` takes a look-up, and returns announcements.
+//!
+//! go-redis asks for the master whenever its pool grows. At another answer it closes its connections,
+//! also those with commands under way. So the answer must not move between healthy servers.
+//!
+//! Nothing is stored. Each server tells its *choices* in its answer to a look-up. A server that has
+//! restarted thus learns them from the others, and at the least from the master itself.
+//!
+//! | a look-up finds | the server then names |
+//! |---|---|
+//! | that another server hears a newer master, which this one has never heard | none, so clients ask the next Sentinel |
+//! | choices whose masters are still ready | the newest of these |
+//! | no such choice, and a client that needs one | a new master, in the next *generation* |
+//!
+//! A server that hears no majority may be the one that is cut off. Its new choice has generation 0, so
+//! it takes no clients from the others' master when it is back.
+
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use super::address::HostPort;
+use super::application_master::choose_for;
+use super::master::{Candidate, choose};
+
+/// The key of all `--sentinel-name`s, which have one master. No application has this name.
+const COMMON_KEY: &str = "*";
+
+/// A name for which clients can ask.
+#[derive(Clone, Debug)]
+pub(crate) struct MasterName {
+    pub(crate) text: String,
+    /// The stored database 0 of its application; `None` for a `--sentinel-name`.
+    pub(crate) home: Option<u8>,
+}
+
+impl MasterName {
+    /// Returns what the names with the same master have in common.
+    pub(crate) fn key(&self) -> &str {
+        if self.home.is_some() { &self.text } else { COMMON_KEY }
+    }
+}
+
+/// A server for as long as it stays ready. After a failure or a restart it has another tenure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Tenure {
+    ready_since_ms: u64,
+    run_id: u128,
+}
+
+impl Tenure {
+    fn of(server: &Candidate) -> Option<Self> {
+        Some(Self { ready_since_ms: server.ready_since_ms?, run_id: server.run_id })
+    }
+
+    fn find_in(self, answers: &[Candidate]) -> Option<&Candidate> {
+        answers.iter().find(|server| Self::of(server) == Some(self))
+    }
+}
+
+/// The master of a name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Choice {
+    key: String,
+    generation: u64,
+    master: Tenure,
+}
+
+impl Choice {
+    /// Returns `<key>,<generation>,<ready since>,<run id>`.
+    pub(super) fn to_word(&self) -> String {
+        let Self { key, generation, master: Tenure { ready_since_ms, run_id } } = self;
+        format!("{key},{generation},{ready_since_ms},{run_id}")
+    }
+
+    pub(super) fn parse(word: &str) -> Option<Self> {
+        let mut parts = word.split(',');
+        let key = parts.next()?.to_owned();
+        let generation = parts.next()?.parse().ok()?;
+        let ready_since_ms = parts.next()?.parse().ok()?;
+        let run_id = parts.next()?.parse().ok()?;
+        Some(Self { key, generation, master: Tenure { ready_since_ms, run_id } })
+    }
+
+    /// The highest rank wins. Of two choices that were made at once, that is the older server.
+    fn rank(&self) -> (u64, Reverse<Tenure>) {
+        (self.generation, Reverse(self.master))
+    }
+}
+
+/// What a server knows of its cluster without asking.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ClusterFacts {
+    /// The servers that have not left, running or not.
+    pub server_count: usize,
+    /// Whether the format level lets servers tell their choices.
+    pub shares_choices: bool,
+}
+
+/// A look-up that has ended.
+#[derive(Debug)]
+pub(crate) struct LookUp<'a> {
+    pub(crate) begun_at: Instant,
+    /// The servers that have answered, with this one.
+    pub(crate) answers: &'a [Candidate],
+    pub(crate) cluster: ClusterFacts,
+    /// All names that exist.
+    pub(crate) names: &'a [MasterName],
+    /// The names for which a client waits.
+    pub(crate) asked: &'a [MasterName],
+    /// Whether clients of this server listen for announcements.
+    pub(crate) has_listeners: bool,
+}
+
+/// A change of a master, to be announced.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Switch {
+    pub(crate) key: String,
+    pub(crate) old: HostPort,
+    pub(crate) new: HostPort,
+}
+
+/// The choice that this server has taken last for a name.
+#[derive(Debug)]
+struct Held {
+    choice: Choice,
+    address: HostPort,
+    /// Whether the last look-up has confirmed it. Only then is it named and told.
+    is_confirmed: bool,
+}
+
+/// The masters of all names, as one server knows them.
+#[derive(Debug, Default)]
+pub(crate) struct Choices {
+    held: BTreeMap<String, Held>,
+    /// The answers to the look-up that began last, and when that was.
+    answers: Vec<Candidate>,
+    begun_at: Option<Instant>,
+}
+
+impl Choices {
+    /// Takes a look-up, and returns the masters that have changed.
+    pub(crate) fn step(&mut self, look_up: &LookUp<'_>) -> Vec<Switch> {
+        // Look-ups overlap, and a slow one must not bring back a master that has failed.
+        if self.begun_at <= Some(look_up.begun_at) {
+            self.begun_at = Some(look_up.begun_at);
+            self.answers = look_up.answers.to_vec();
+        }
+        self.held.retain(|key, _| look_up.names.iter().any(|name| name.key() == key));
+
+        let mut switches = Vec::new();
+        for name in look_up.names {
+            let key = name.key();
+            let Some(new) = self.decide(name, look_up) else {
+                if let Some(held) = self.held.get_mut(key) {
+                    held.is_confirmed = false;
+                }
+                continue;
+            };
+            let address = new.address.clone();
+            if let Some(old) = self.held.insert(key.to_owned(), new)
+                && old.address != address
+            {
+                switches.push(Switch { key: key.to_owned(), old: old.address, new: address });
+            }
+        }
+        switches
+    }
+
+    /// Returns the master of a name, if this server can name one.
+    pub(crate) fn master_of(&self, name: &MasterName) -> Option<&Candidate> {
+        let held = self.held.get(name.key()).filter(|held| held.is_confirmed)?;
+        held.choice.master.find_in(&self.answers)
+    }
+
+    /// Returns what this server tells the others.
+    pub(crate) fn confirmed(&self) -> Vec<Choice> {
+        self.held.values().filter(|it| it.is_confirmed).map(|it| it.choice.clone()).collect()
+    }
+
+    /// Returns the choice that holds for a name now.
+    fn decide(&self, name: &MasterName, look_up: &LookUp<'_>) -> Option<Held> {
+        let key = name.key();
+        let answers = &self.answers;
+        let own = self.held.get(key).map(|held| &held.choice);
+        let told = answers.iter().flat_map(|it| &it.choices).filter(|choice| choice.key == key);
+        let known = told.chain(own);
+        let alive = known.clone().filter(|choice| choice.master.find_in(answers).is_some());
+        let best = alive.max_by_key(|choice| choice.rank());
+
+        // The silence of a master that this server has never heard is no sign of its failure.
+        let is_out_of_reach = |choice: &Choice| {
+            answers.iter().all(|server| server.run_id != choice.master.run_id)
+                && own.is_none_or(|own| own.master != choice.master)
+                && best.is_none_or(|best| best.rank() < choice.rank())
+        };
+        if known.clone().any(is_out_of_reach) {
+            return None;
+        }
+
+        let server = match (best, name.home) {
+            (Some(best), _) => best.master.find_in(answers)?,
+            (None, _) if !self.is_needed(key, look_up) => return None,
+            (None, Some(home)) => choose_for(home, answers)?,
+            (None, None) => choose(answers.iter())?,
+        };
+        let newest = known.map(|choice| choice.generation).max().unwrap_or(0);
+        let mut generation = best.map_or(0, |best| best.generation);
+        let has_majority = 2 * answers.len() > look_up.cluster.server_count;
+        if has_majority && (generation == 0 || generation < newest) {
+            generation = newest.saturating_add(1);
+        }
+        Some(Held {
+            choice: Choice { key: key.to_owned(), generation, master: Tenure::of(server)? },
+            address: server.addresses.server.clone(),
+            is_confirmed: true,
+        })
+    }
+
+    /// Returns whether a client needs a master now. A later choice is better, because a pinned
+    /// database may have its next primary by then.
+    fn is_needed(&self, key: &str, look_up: &LookUp<'_>) -> bool {
+        // A server that is told no choices cannot know which names are in use.
+        let is_in_use = self.held.contains_key(key) || !look_up.cluster.shares_choices;
+        look_up.asked.iter().any(|name| name.key() == key) || look_up.has_listeners && is_in_use
+    }
+}
