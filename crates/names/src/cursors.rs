@@ -3,10 +3,14 @@
 //! ```text
 //! in the order of the ring   | slot 12 | the next bits of a key's token 39 | 0 |
 //! by scan hashes             | slot 12 | scan hash 32 | 0x01 |
+//! the same, in short form    | slot 12 | scan hash 32 | 0b11 |
 //! ```
 //!
 //! The start of a slot is a cursor of both orders. The second order needs format level 7 (R108). A
 //! cursor inside a slot shows its order, so a scan may run while the level rises.
+//!
+//! From format level 9 on, clients get the *short form*. It is below 10^14, so Lua's `tostring` keeps
+//! all its digits (R152). No other cursor ends in its two bits. Servers use only the long forms.
 
 use bitcask::ScanHash;
 
@@ -20,6 +24,12 @@ const INNER_MASK: u64 = (1 << 40) - 1;
 
 /// The last byte of a cursor that has a scan hash.
 const SCAN_HASH_MARK: u64 = 1;
+
+/// The last bits of a cursor in short form.
+const SHORT_MARK: u64 = 0b11;
+
+/// The bits that the short form saves.
+const SAVED_BITS: u32 = u8::BITS - SHORT_MARK.count_ones();
 
 /// A slot with more keys is returned in several pages. Scripts pass a page to `unpack`, which takes
 /// fewer than 8,000 values.
@@ -98,9 +108,40 @@ pub fn scan_hash_in(cursor: u64) -> Option<ScanHash> {
     u32::try_from((cursor & INNER_MASK) >> u8::BITS).ok().map(ScanHash)
 }
 
+/// Returns the short form of a cursor that begins a slot or has a scan hash. Zero stays zero.
+#[must_use]
+pub fn to_short(cursor: u64) -> u64 {
+    if cursor == 0 { 0 } else { cursor >> SAVED_BITS | SHORT_MARK }
+}
+
+/// Returns the long form of a client's cursor, which may have either form.
+#[must_use]
+pub fn to_long(cursor: u64) -> u64 {
+    if cursor & SHORT_MARK != SHORT_MARK || cursor >> (CURSOR_BITS - SAVED_BITS) != 0 {
+        return cursor;
+    }
+    let long = (cursor & !SHORT_MARK) << SAVED_BITS;
+    if long & INNER_MASK == 0 { long } else { long | SCAN_HASH_MARK }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_short_form_has_14_digits_at_most_and_no_long_cursor_is_taken_for_one_r152() {
+        let last = at_scan_hash((1 << CURSOR_BITS) - 1, ScanHash(u32::MAX));
+        let names = (0..10_000_u32).map(u32::to_le_bytes);
+        let hashed = names.clone().map(|name| ScanOrder::NEWEST.cursor_of(&name));
+        let starts = (0..4096).map(|slot| slot * (INNER_MASK + 1));
+        for cursor in hashed.chain(starts).chain([last]) {
+            assert!(to_short(cursor) < 10_u64.pow(14));
+            assert_eq!((to_long(to_short(cursor)), to_long(cursor)), (cursor, cursor));
+        }
+        for cursor in names.map(|name| ring_cursor_of(&name)).chain([u64::MAX]) {
+            assert_eq!(to_long(cursor), cursor);
+        }
+    }
 
     #[test]
     fn a_cursor_of_the_other_order_begins_its_slot_again_r108() {

@@ -84,6 +84,9 @@ pub struct CallContext {
     /// Whether all servers know applications (R48).
     #[doc(hidden)]
     pub has_applications: bool,
+    /// Whether all servers know the cursors that have at most 14 digits (R152).
+    #[doc(hidden)]
+    pub has_short_cursors: bool,
     /// The order in which the keys of a slot are scanned (R108).
     #[doc(hidden)]
     pub scan_order: ScanOrder,
@@ -150,6 +153,7 @@ impl CallContext {
             has_forwarded_rights: true,
             has_conditions: true,
             has_applications: true,
+            has_short_cursors: true,
             scan_order: ScanOrder::NEWEST,
             chunk_len: CHUNK_LEN,
             plain_len_max: PLAIN_LEN_MAX,
@@ -174,6 +178,14 @@ impl CallContext {
     #[doc(hidden)]
     pub fn allow_longer_keys(&mut self) {
         self.key_len_max = self.newer_key_len_max;
+    }
+
+    /// Returns whether it allows all that any format level does.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn is_at_newest_level(&self) -> bool {
+        self.has_applications && self.has_short_cursors
     }
 
     /// Returns it for another protocol.

@@ -18,6 +18,7 @@ pub(crate) fn set_level(cx: &mut CallContext, map: &Map) {
     cx.has_forwarded_rights = map.allows(Feature::ForwardedRights);
     cx.has_conditions = map.allows(Feature::Conditions);
     cx.has_applications = map.allows(Feature::Applications);
+    cx.has_short_cursors = map.allows(Feature::ShortCursors);
     cx.scan_order = ScanOrder {
         is_by_hash: map.allows(Feature::LargeSlots),
         slot_bits: map.slot_count().ilog2().try_into().unwrap_or(u8::MAX),

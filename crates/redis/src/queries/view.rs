@@ -19,7 +19,7 @@ use crate::call::Call;
 use crate::execution::dispatch::execute;
 use crate::execution::keyspace::Keyspace;
 use crate::host::CURSOR_END;
-use crate::queries::keys::{ScanOptions, is_other_type, write_keys};
+use crate::queries::keys::{ScanOptions, is_other_type, write_cursor, write_keys};
 use crate::script::check_time;
 
 /// A key that the run has written.
@@ -129,7 +129,7 @@ impl<'a> RunView<'a> {
         let cursor = filter.order.adopt(cursor);
         let (found, end) = self.step(&filter, cursor, count, call, keyspace)?;
         out.array(2);
-        out.bulk(if end < CURSOR_END { end } else { 0 }.to_string());
+        write_cursor(if end < CURSOR_END { end } else { 0 }, &call.cx, out);
         write_keys(&found.iter().collect::<Vec<_>>(), out);
         Ok(())
     }

@@ -25,7 +25,7 @@ use crate::connection::session::Context;
 use crate::execution::request::{KEY_COUNT_MAX, Request};
 use crate::host::{CURSOR_END, KeyPage, Retries, Servers};
 use crate::queries::Inquiry;
-use crate::queries::keys::{PAGE_COUNT, ScanOptions, keep_type, walk, write_keys};
+use crate::queries::keys::{PAGE_COUNT, ScanOptions, keep_type, walk, write_cursor, write_keys};
 use crate::requests::run::CLEAR;
 
 #[rustfmt::skip]
@@ -121,7 +121,7 @@ fn scan(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<
         keep_type(&mut found, kind, call, |reads| cx.connection.execute(reads, Retries::Usual))?;
     }
     out.array(2);
-    out.bulk(next.to_string());
+    write_cursor(next, &call.cx, out);
     write_keys(&found, out);
     Ok(())
 }

@@ -2,6 +2,15 @@
 //!
 //! The cursor is the order of the next member. Members with equal orders are in one reply, so a member
 //! that stays is returned exactly once. A compact collection is returned whole.
+//!
+//! An order has 48 bits, and so up to 15 digits. From format level 9 on a cursor is *short* (R152):
+//!
+//! ```text
+//! | the first 26 bits of the order | a mark of 20 bits |
+//! ```
+//!
+//! Members that share those 26 bits are then in one reply. The mark tells a short cursor from the long
+//! one of a scan that began before the level rose, except for one long cursor in four million.
 
 use std::ops::ControlFlow;
 
@@ -19,6 +28,42 @@ use crate::queries::keys::parse_cursor;
 
 const COUNT_DEFAULT: usize = 10;
 
+/// The last bits of an order, which a short cursor leaves out. A collection of 67 million members
+/// has one member for each cursor that remains.
+const DROPPED_BITS: u32 = 22;
+
+/// The last bits of a short cursor. Their value is arbitrary.
+const MARK: u64 = 0x9_e377;
+const MARK_BITS: u32 = 20;
+
+/// The form of the cursors that a client gets.
+#[derive(Clone, Copy)]
+enum CursorForm {
+    Long,
+    Short,
+}
+
+impl CursorForm {
+    /// Returns the cursor at which the members of an order are returned.
+    fn cursor_of(self, order: &[u8]) -> u64 {
+        match self {
+            Self::Long => number_in(order),
+            Self::Short => number_in(order) >> DROPPED_BITS << MARK_BITS | MARK,
+        }
+    }
+}
+
+/// Returns the order at which a cursor of either form continues, unless it lies past the end.
+fn order_at(cursor: u64) -> Option<[u8; ORDER_LEN]> {
+    let fits = |number| number_in(&order_of(number)) == number;
+    if !fits(cursor) {
+        return None;
+    }
+    let expanded = cursor >> MARK_BITS << DROPPED_BITS;
+    let is_short = cursor % (1 << MARK_BITS) == MARK && fits(expanded);
+    Some(order_of(if is_short { expanded } else { cursor }))
+}
+
 pub(crate) fn scan(
     call: &Call<'_>,
     db: &Database<'_>,
@@ -32,7 +77,8 @@ pub(crate) fn scan(
     // Redis 7.4 still scans a large sorted set with 17 digits.
     let digits = if collection.is_compact() { call.cx.digits() } else { Digits::Seventeen };
     let mut found = Vec::new();
-    let next = walk(&collection, (cursor, count), |member, value| {
+    let form = if call.cx.has_short_cursors { CursorForm::Short } else { CursorForm::Long };
+    let next = walk(&collection, cursor, count, form, |member, value| {
         if pattern.is_none_or(|pattern| glob::matches(pattern, member)) {
             collection.collect(member.len() + if has_values { value.len() } else { 0 });
             collection.hold_item(0);
@@ -84,22 +130,24 @@ fn options<'c>(call: &'c Call<'_>, kind: Kind) -> Outcome<Options<'c>> {
 /// Gives about `count` members from a cursor on to `visit`, and returns the next cursor.
 fn walk(
     collection: &Collection<'_>,
-    (cursor, count): (u64, usize),
+    cursor: u64,
+    count: usize,
+    form: CursorForm,
     mut visit: impl FnMut(&[u8], &[u8]),
 ) -> u64 {
     let (mut seen_count, mut last, mut next) = (0, 0, 0);
     if collection.is_compact() {
         collection.each_member(ALL, Order::Ascending, visit);
-    } else if number_in(&order_of(cursor)) == cursor {
+    } else if let Some(first) = order_at(cursor) {
         let by_rank = usize::try_from(cursor).ok().filter(|_| mutant!("a cursor by rank"));
-        let start = by_rank.unwrap_or_else(|| collection.map().find(&order_of(cursor)).0);
+        let start = by_rank.unwrap_or_else(|| collection.map().find(&first).0);
         collection.map().scan(start..usize::MAX, Order::Ascending, |key, value| {
             let (order, member) = parts(key, ORDER_LEN);
-            if seen_count >= count && number_in(order) != last {
-                next = by_rank.map_or(number_in(order), |rank| (rank + seen_count) as u64);
+            if seen_count >= count && form.cursor_of(order) != last {
+                next = by_rank.map_or(form.cursor_of(order), |rank| (rank + seen_count) as u64);
                 return ControlFlow::Break(());
             }
-            (seen_count, last) = (seen_count + 1, number_in(order));
+            (seen_count, last) = (seen_count + 1, form.cursor_of(order));
             if !collection.has_expired(member) {
                 visit(member, value);
             }
