@@ -7,6 +7,7 @@
 //! | `slotsizes [database]` | from format level 6 on: the [counts](super::exact_count) of single slots |
 //! | `emptyslots [database]` | from format level 6 on: the slots that a [scan](super::scans) may skip |
 //! | `syncedterms <ms>` | from format level 8 on: the [digest](super::relaxed_writes) of its terms, once its early replies are committed |
+//! | `replicacount` | from format level 9 on: the [fewest replicas](super::copy_counts) of any slot |
 //! | `script\|load <source> [application]` | `OK` |
 //!
 //! Database 0 is not named, so that older servers understand the question.
@@ -56,6 +57,7 @@ pub(crate) fn answer_question(
             out.bulk(node.empty_slots(database_in(rest)?).to_bytes())
         }
         (b"syncedterms", [_, wait_ms]) => out.bulk(relaxed_writes::answer(node, number(wait_ms)?)),
+        (b"replicacount", [_]) => out.bulk((node.other_copy_count() as u64).to_bytes()),
         (b"script|load", [_, source]) => {
             context.redis.load_script(source);
             out.simple("OK");

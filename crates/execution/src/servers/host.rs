@@ -11,7 +11,7 @@ use redis::host::{Caches, HostPort, MemoryUsage, Servers, Status, Unconfirmed};
 use redis::{Exchange, Facts, Failure, KeyPage, Member, Request};
 
 use super::handle::ServerHandle;
-use super::{exact_count, key_counts, questions, scans, sync_waits};
+use super::{copy_counts, exact_count, key_counts, questions, scans, sync_waits};
 use crate::activity::gathering;
 use crate::cache;
 use crate::context::process_usage::{peak_resident_len, processor_times, resident_len};
@@ -53,6 +53,10 @@ impl Servers for ServerHandle {
 
     fn key_count(&self, database: u8) -> redis::Outcome<usize> {
         exact_count::count(self, database)
+    }
+
+    fn replica_count(&self) -> usize {
+        copy_counts::replica_count(self)
     }
 
     fn clearable_slot_count(&self, database: u8) -> Option<u16> {

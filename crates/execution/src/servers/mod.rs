@@ -9,6 +9,8 @@
 //! | `exact_count` | counts the keys of all servers |
 //! | `scans` | lists them |
 //! | `relaxed_writes`, `sync_waits` | remember a connection's relaxed writes, and wait for their syncs |
+//! | `holders` | decides whether relaxed writes have outlived a change of the map |
+//! | `copy_counts` | counts the copies that have a connection's writes |
 //! | `key_counts` | keeps `INFO keyspace` recent |
 //! | `compat/` | counts keys with older servers |
 //!
@@ -18,8 +20,10 @@
 
 pub(crate) mod answers;
 mod compat;
+mod copy_counts;
 mod exact_count;
 pub(crate) mod handle;
+mod holders;
 mod host;
 pub(crate) mod key_counts;
 mod questions;

@@ -9,27 +9,24 @@ use cluster::{Epoch, Map, ServerId, SlotId};
 
 use super::handle::ServerHandle;
 use super::questions::{about, ask, read_binary};
-use super::relaxed_writes::{QUESTION_WAIT_MAX, State, digest_of, digest_of_map};
+use super::relaxed_writes::{QUESTION_WAIT_MAX, digest_of};
 
 /// Waits until the writes are synced at all members, at most for `limit` if there is one. Returns
 /// whether they are.
 pub(super) fn await_syncs(server: &ServerHandle, limit: Option<Duration>) -> bool {
     let writes = &server.relaxed_writes;
-    let digest = match writes.state() {
-        State::Synced => return true,
-        State::InDoubt => return false,
-        State::Open(digest) => digest,
-    };
+    if writes.are_synced() {
+        return true;
+    }
     let begun_at = Instant::now();
     loop {
         let map = server.node.map();
-        if digest_of_map(&map) != digest {
-            writes.set(State::InDoubt);
+        if !writes.check_against(&map, server.node.identity().0) {
             return false;
         }
         let left = limit.map(|limit| limit.saturating_sub(begun_at.elapsed()));
         if have_all_synced(server, &map, left.unwrap_or(QUESTION_WAIT_MAX)) {
-            writes.set(State::Synced);
+            writes.note_synced();
             return true;
         }
         if limit.is_some_and(|limit| begun_at.elapsed() >= limit) || server.node.is_ending() {

@@ -35,14 +35,18 @@ impl Node {
 
     /// Waits until the writes that this server has answered early are committed, at most for
     /// `limit`. Returns the slots that this server leads, with their terms, or `None` if the time
-    /// ran out.
+    /// ran out. A new primary first reconciles a slot, which commits its predecessor's early replies.
     pub fn await_early_replies(&self, limit: Duration) -> Option<Vec<(SlotId, Epoch)>> {
         let begun_at = clock::now();
         let mut open: Vec<_> = self.inspect(|core| core.machine().early_reply_points().collect());
         loop {
             let terms = self.inspect(|core| {
                 open.retain(|(slot, lsn)| !core.machine().has_committed(*slot, *lsn));
-                open.is_empty().then(|| core.machine().led_terms().collect())
+                let now = clock::now();
+                let mut led = core.machine().led_terms();
+                let is_done =
+                    open.is_empty() && led.all(|(slot, _)| core.machine().can_read(now, slot));
+                is_done.then(|| core.machine().led_terms().collect())
             });
             if terms.is_some() || clock::since(begun_at) >= limit {
                 return terms;

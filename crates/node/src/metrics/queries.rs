@@ -45,12 +45,11 @@ impl Node {
         self.inspect(|core| core.machine().map().slots().next().map_or(0, |(_, slot)| slot.epoch.0))
     }
 
-    /// Returns how many other servers have all acknowledged writes of this server's slots.
+    /// Returns the fewest replicas that any slot has in this server's map. A client of this server
+    /// may have written to any slot.
     pub fn other_copy_count(&self) -> usize {
         let map = self.map();
-        let slots = map.replica_sets().iter().map(|set| map.slot(set.newest));
-        let own = slots.filter(|slot| slot.primary_id() == Some(self.id));
-        let counts = own.map(|slot| slot.members().count());
+        let counts = map.replica_sets().iter().map(|set| map.slot(set.newest).members().count());
         counts.min().map_or(0, |count| count.saturating_sub(1))
     }
 
