@@ -33,14 +33,14 @@ fn an_application_sees_a_standalone_redis_with_its_own_numbers_and_limit_r121() 
         assert_eq!(client.last_of("CONFIG GET databases"), "databases 2");
         let refusal = client.last_of("CONFIG SET maxmemory-policy allkeys-lru");
         assert!(refusal.contains("kvclient app set shop --policy"), "{refusal}");
-        assert_eq!(client.last_of("SELECT 2"), "-ERR DB index is out of range");
+        assert!(client.last_of("SELECT 2").starts_with("-ERR DB index is out of range; "));
         assert!(server.log().contains("`kvclient app set shop --databases 3` adds it"));
 
         let mut plain = Resp::connect(server.address());
         assert_eq!(plain.last_of("INFO keyspace"), "# Keyspace ");
         assert_eq!(plain.last_of("SELECT 17"), "-ERR DB index is out of range");
         assert_eq!(plain.last_of("FLUSHALL"), "+OK");
-        assert_eq!(client.last_of("GET k"), "v");
+        assert_eq!(client.last_of("SELECT 1,GET k"), "v");
     }
 }
 

@@ -50,6 +50,13 @@ pub fn has_shape(password: &[u8]) -> bool {
     })
 }
 
+/// Returns whether a text has the prefix anywhere, in any letter case. An application's password
+/// still does when it has got quotation marks, spaces or a whole address around it.
+#[must_use]
+pub fn is_mentioned_in(text: &[u8]) -> bool {
+    text.windows(PREFIX.len()).any(|part| part.eq_ignore_ascii_case(PREFIX.as_bytes()))
+}
+
 /// Returns the digest that the servers store for a password, in 64 hexadecimal digits.
 #[must_use]
 pub fn digest(password: &[u8]) -> String {
@@ -91,6 +98,16 @@ mod tests {
         assert!(has_shape(password.as_bytes()));
         for other in [&password[..password.len() - 1], &password[1..], &format!("{password}\r")] {
             assert!(!has_shape(other.as_bytes()), "{other}");
+        }
+    }
+
+    #[test]
+    fn the_prefix_is_found_anywhere_and_in_any_case_r119() {
+        for text in ["rca_", "\"rca_x\"", " RCA_X", "redis://shop:Rca_x@host"] {
+            assert!(is_mentioned_in(text.as_bytes()), "{text}");
+        }
+        for text in ["", "rca", "rca-x", "r_ca_"] {
+            assert!(!is_mentioned_in(text.as_bytes()), "{text}");
         }
     }
 

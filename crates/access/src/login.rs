@@ -248,6 +248,27 @@ impl Login {
             self.refuse_application("it is unknown, or came in the line protocol");
             return Err(LoginError::Wrong);
         }
+        let outcome = self.log_in_as_user(credentials, has_ended);
+        if outcome.is_err() {
+            self.note_failure(credentials.user.as_bytes());
+            self.note_failure(&credentials.password);
+        }
+        outcome
+    }
+
+    /// Notes a part of a login that has failed, or could not be read. If an application's password
+    /// may be in it, the connection must log in again.
+    pub fn note_failure(&mut self, text: &[u8]) {
+        if application_password::is_mentioned_in(text) {
+            self.lock_out();
+        }
+    }
+
+    fn log_in_as_user(
+        &mut self,
+        credentials: &Credentials,
+        has_ended: &dyn Fn() -> bool,
+    ) -> Result<(), LoginError> {
         let users = self.users.as_ref().ok_or(LoginError::NoUsers)?;
         if self.was_turned_away {
             return Err(LoginError::Unchecked);
@@ -267,7 +288,7 @@ impl Login {
         Ok(())
     }
 
-    /// Returns whether a password is an application's. A mistyped one counts too where any password
+    /// Returns whether a password is an application's. A mangled one counts too where any password
     /// would do, or the application would silently write into the plain databases.
     #[must_use]
     pub fn is_for_application(&self, credentials: &Credentials) -> bool {
@@ -275,7 +296,7 @@ impl Login {
             users.find(&credentials.user).is_some_and(|user| user.password.is_none())
         };
         application_password::has_shape(&credentials.password)
-            || credentials.password.starts_with(application_password::PREFIX.as_bytes())
+            || application_password::is_mentioned_in(&credentials.password)
                 && self.users.as_ref().is_none_or(takes_any)
     }
 

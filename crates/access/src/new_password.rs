@@ -26,9 +26,8 @@ impl<'a> NewPassword<'a> {
         let parsed = Rights::parse(rights.iter().map(String::as_str)).map_err(Error::Invalid)?;
         parsed.warning().map_or(Ok(()), |why| Err(Error::Invalid(why)))?;
         let password = read_new_password()?;
-        if application_password::has_shape(password.as_bytes()) {
-            let why =
-                "this is the shape of an application's password, with which no user can log in";
+        if application_password::is_mentioned_in(password.as_bytes()) {
+            let why = "only an application's password may contain `rca_`, in any letter case";
             return Err(Error::Invalid(why.to_owned()));
         }
         let hash = Password::hash(password.as_bytes()).map_err(Error::Invalid)?;

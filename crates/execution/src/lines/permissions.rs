@@ -20,6 +20,9 @@ pub(super) fn answer_auth(
 ) -> Option<Next> {
     let log_in = |credentials| login.log_in(&credentials, &|| replies.has_peer_ended());
     let outcome = Credentials::parse(line)?.map(log_in);
+    if outcome.is_err() {
+        login.note_failure(line);
+    }
     replies.limit_stranger(login.is_pending());
     let out = replies.buffer();
     match outcome {

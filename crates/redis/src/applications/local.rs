@@ -59,17 +59,29 @@ impl LocalApplication {
     }
 
     /// Tells the operator that a client has tried to select a database that the application lacks.
-    pub(crate) fn warn_of_missing_database(&self, number: i64) {
+    pub(super) fn warn_of_missing_database(&self, number: u8) {
         let mut warned_at = self.warned_at.lock().unwrap_or_else(PoisonError::into_inner);
-        let can_exist = (0..i64::from(names::DATABASE_COUNT)).contains(&number);
-        if !can_exist || warned_at.is_some_and(|at| at.elapsed() < WARNING_EVERY) {
+        if warned_at.is_some_and(|at| at.elapsed() < WARNING_EVERY) {
             return;
         }
         *warned_at = Some(Instant::now());
-        let name = &self.name;
-        let count = number + 1;
         log::warn!(
-            "the application {name} lacks database {number}; `kvclient app set {name} --databases {count}` adds it"
+            "the application {} lacks database {number}; {}",
+            self.name,
+            self.how_to_add(number)
         );
+    }
+
+    /// Returns the advice for a client that has selected a database which the application lacks.
+    pub(super) fn advice_for(&self, number: u8) -> String {
+        format!(
+            "the application {} lacks database {number}; {}",
+            self.name,
+            self.how_to_add(number)
+        )
+    }
+
+    fn how_to_add(&self, number: u8) -> String {
+        format!("`kvclient app set {} --databases {}` adds it", self.name, number + 1)
     }
 }

@@ -1,7 +1,7 @@
 //! Lets a connection enter and leave an application (R118, R119, R121).
 //!
 //! Whenever its application changes, a connection ends all by which it could hear of the old one's
-//! keys, and selects the new one's database 0.
+//! keys, and selects the new one's database 0. A first login repeats the connection's `SELECT`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -13,6 +13,7 @@ use names::Numbering;
 use protocol::Credentials;
 
 use super::local::LocalApplication;
+use super::selection::Selection;
 use super::shares::Place;
 use crate::base::failure::Outcome;
 use crate::call::Call;
@@ -76,10 +77,10 @@ impl Session {
     /// application. The commands behind it would then have the wrong databases.
     pub(crate) fn may_change_application(&self, call: &Call<'_>) -> bool {
         let args = call.args_from(1);
-        let prefix = application_password::PREFIX.as_bytes();
         let is_login =
             call.command.name == "auth" || args.iter().any(|it| it.eq_ignore_ascii_case(b"auth"));
-        is_login && (self.membership.is_some() || args.iter().any(|it| it.starts_with(prefix)))
+        let has_password = args.iter().any(|it| application_password::is_mentioned_in(it));
+        is_login && (self.membership.is_some() || has_password)
     }
 
     /// Logs in with an application's password. After a failure the connection must log in again.
@@ -98,10 +99,29 @@ impl Session {
             }
         };
         if outcome.is_err() {
-            self.login.lock_out();
-            self.leave_application();
+            self.lock_out();
         }
         outcome
+    }
+
+    /// Notes the words of a login that has failed or could not be read. If they were meant for an
+    /// application, the connection must log in again.
+    pub(crate) fn note_failed_login(&mut self, words: &[&[u8]]) {
+        let directory = &self.shared.applications;
+        let is_name = |word| str::from_utf8(word).is_ok_and(|it| directory.by_name(it).is_some());
+        let has_name = words.len() > 1 && words.first().is_some_and(|user| is_name(user));
+        if has_name || words.iter().any(|word| application_password::is_mentioned_in(word)) {
+            self.lock_out();
+        }
+    }
+
+    /// Takes away all permissions until the next login, which repeats the last `SELECT`.
+    fn lock_out(&mut self) {
+        let selection = self.selection;
+        self.login.lock_out();
+        self.leave_application();
+        self.selection = selection;
+        self.follow_login();
     }
 
     fn refuse_login(&mut self, why: &str) -> Outcome<()> {
@@ -141,9 +161,14 @@ impl Session {
         }
         self.registration.change(|info| info.user.clone_from(&application.name));
         if is_inside {
-            self.set_numbering(numbering)
+            self.set_numbering(numbering);
+            return Ok(());
+        }
+        self.begin_anew(numbering);
+        if has_password {
+            self.select_again();
         } else {
-            self.begin_anew(numbering)
+            self.selection = Selection::FIRST;
         }
         Ok(())
     }
@@ -166,6 +191,7 @@ impl Session {
             self.begin_anew(Numbering::PLAIN);
             self.registration.change(|info| DEFAULT_USER.clone_into(&mut info.user));
             self.membership = None;
+            self.selection = Selection::FIRST;
         }
     }
 
@@ -174,9 +200,7 @@ impl Session {
         self.end_listening();
         self.queue.end_watches();
         self.checked_catalog = None;
-        let database = numbering.home().unwrap_or(0);
-        self.cx.database = database;
-        self.registration.change(|info| info.database = database);
+        self.set_database(numbering.home().unwrap_or(0));
         self.set_numbering(numbering);
     }
 

@@ -9,6 +9,7 @@
 //! | `directory` | the applications as this server has last read them, and their connections |
 //! | `local` | what this server keeps for one application |
 //! | `login` | lets a connection enter and leave an application |
+//! | `selection` | keeps a connection out of the databases that it has not asked for |
 //! | `shares` | holds an application to its shares of connections, disk and memory |
 //!
 //! **Owns** this server's copy of the applications, and which connection belongs to which.
@@ -19,9 +20,11 @@
 mod directory;
 mod local;
 mod login;
+mod selection;
 mod shares;
 
 pub use directory::Directory;
 pub(crate) use directory::Known;
 pub use local::LocalApplication;
 pub(crate) use login::Membership;
+pub(crate) use selection::Selection;

@@ -116,7 +116,7 @@ impl Queue {
             match call.database(1) {
                 Ok(database) => self.database = Some(database),
                 Err(failure) if is_missing_level(&failure) => return Err(failure.0.into()),
-                // As in Redis, the transaction goes on after a wrong number.
+                // As in Redis, a plain client's transaction goes on after a wrong number.
                 Err(_) => {}
             }
         } else if call.command.origin.group == Group::PubSub {

@@ -78,6 +78,7 @@ impl Session {
         }
         if let Err(Failure(text)) = self.check(&call) {
             self.queue.note_refusal(call.command);
+            self.note_early_select(&call);
             return self.reject(Some(call.command), text.as_bytes().to_vec(), out);
         }
 
@@ -112,6 +113,7 @@ impl Session {
                 format!("ERR Can't execute '{name}': only {allowed} are allowed in this context");
             return Err(text.into());
         }
+        self.check_selection(call)?;
         call.as_message().map_or(Ok(()), |message| call.cx.check_channel(message.channel))
     }
 

@@ -2,10 +2,11 @@
 
 use access::{DEFAULT_USER, LoginError, application_password};
 use protocol::Credentials;
-use resp::{Protocol, Writer, parse_integer};
+use resp::{Arg, Protocol, Writer, parse_integer};
 
 use super::client::set_name;
-use crate::base::failure::{Failure, NO_SUCH_DATABASE, Outcome};
+use crate::applications::Selection;
+use crate::base::failure::{Failure, Outcome};
 use crate::base::flag::Flag::{AllowBusy, Fast, Loading, NoAuth, NoScript, Stale};
 use crate::base::flag::{Flag, Group};
 use crate::call::Call;
@@ -43,21 +44,9 @@ fn ping(call: &Call<'_>, out: &mut Writer<'_>) -> Outcome<()> {
 }
 
 fn select(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
-    let database = call.database(1).inspect_err(|failure| {
-        if let Some(application) = cx.session.application()
-            && *failure == NO_SUCH_DATABASE
-        {
-            application.warn_of_missing_database(call.integer(1).unwrap_or_default());
-        }
-    })?;
-    set_database(cx, database);
+    cx.session.select(call)?;
     out.simple("OK");
     Ok(())
-}
-
-fn set_database(cx: &mut Context<'_>, database: u8) {
-    cx.session.cx.database = database;
-    cx.session.registration.change(|info| info.database = database);
 }
 
 fn quit(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
@@ -74,8 +63,9 @@ fn reset(_: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()
         info.is_no_touch = false;
     });
     set_protocol(cx, Protocol::Resp2);
-    set_database(cx, 0);
     let session = &mut *cx.session;
+    session.set_database(0);
+    session.selection = Selection::FIRST;
     (session.queue, session.reply_mode) = (Default::default(), ReplyMode::On);
     session.login.log_out();
     session.leave_application();
@@ -100,8 +90,14 @@ fn hello(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome
         None => cx.session.cx.protocol,
         Some(Some(2)) => Protocol::Resp2,
         Some(Some(3)) => Protocol::Resp3,
-        Some(Some(_)) => return Err("NOPROTO unsupported protocol version".into()),
-        Some(None) => return Err("ERR Protocol version is not an integer or out of range".into()),
+        Some(Some(_)) => {
+            note_unread_login(call.args_from(1), cx);
+            return Err("NOPROTO unsupported protocol version".into());
+        }
+        Some(None) => {
+            note_unread_login(call.args_from(1), cx);
+            return Err("ERR Protocol version is not an integer or out of range".into());
+        }
     };
     take_hello_options(call, cx)?;
     let (number, mut out) = (set_protocol(cx, protocol), Writer::new(out.buffer(), protocol));
@@ -130,9 +126,10 @@ fn take_hello_options(call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
                 log_in(cx, user, password).map(|()| rest)?
             }
             [option, name, rest @ ..] if option.eq_ignore_ascii_case(b"setname") => {
-                set_name(cx, name).map(|()| rest)?
+                set_name(cx, name).inspect_err(|_| note_unread_login(rest, cx)).map(|()| rest)?
             }
             [option, ..] => {
+                note_unread_login(options, cx);
                 let option = String::from_utf8_lossy(option);
                 return Err(format!("ERR Syntax error in HELLO option '{option}'").into());
             }
@@ -140,18 +137,27 @@ fn take_hello_options(call: &Call<'_>, cx: &mut Context<'_>) -> Outcome<()> {
     }
 }
 
+/// Notes the arguments that an error has kept `HELLO` from reading, in case they have a login.
+fn note_unread_login(args: &[Arg<'_>], cx: &mut Context<'_>) {
+    let from_auth = args.iter().skip_while(|arg| !arg.eq_ignore_ascii_case(b"auth"));
+    cx.session.note_failed_login(&from_auth.skip(1).map(|arg| &**arg).collect::<Vec<_>>());
+}
+
 /// `AUTH [user] password`.
 fn auth(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     match call.args_from(1) {
         [password] => {
-            let is_for_application = password.starts_with(application_password::PREFIX.as_bytes());
+            let is_for_application = application_password::is_mentioned_in(password);
             if !is_for_application && !cx.session.login.has_file_of_users() {
                 return Err(NO_PASSWORD.into());
             }
             log_in(cx, DEFAULT_USER.as_bytes(), password)?;
         }
         [user, password] => log_in(cx, user, password)?,
-        _ => return Err(Failure::SYNTAX),
+        words => {
+            cx.session.note_failed_login(&words.iter().map(|word| &**word).collect::<Vec<_>>());
+            return Err(Failure::SYNTAX);
+        }
     }
     out.simple("OK");
     Ok(())
@@ -164,6 +170,7 @@ fn log_in(cx: &mut Context<'_>, user: &[u8], password: &[u8]) -> Outcome<()> {
         cx.session.log_in_to_application(&credentials)
     } else {
         log_in_as_user(cx, &credentials)
+            .inspect_err(|_| cx.session.note_failed_login(&[user, password]))
     };
     cx.session.follow_login();
     outcome

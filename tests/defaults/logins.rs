@@ -1,1 +1,0 @@
-//! A connection never ends up in a database that it did not ask for.
