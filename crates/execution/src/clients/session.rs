@@ -229,7 +229,7 @@ impl net::Session for RespSession {
     /// Answers all whole requests in `input`.
     fn handle(&mut self, input: &[u8], replies: &mut Replies) -> Next {
         // The format level never falls, so the map is only asked until it allows everything.
-        if !self.session.cx.has_applications {
+        if !self.session.cx.is_at_newest_level() {
             if !await_map(&self.connection.server.node) {
                 // The rest of a pipeline must not run without its `MULTI` or `SELECT`.
                 replies.buffer().extend(error(NO_MAP));
