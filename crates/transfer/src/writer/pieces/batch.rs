@@ -6,8 +6,9 @@ use hashring::SlotId;
 use crate::keys::entry::{End, Place};
 use crate::keys::piece::{LEN_GOAL, Part, Piece, ROW_COUNT_MAX, Row, len_of};
 
-/// The number of connections. While some wait for a sync, the servers work for the others.
-pub(super) const LANE_COUNT: usize = 4;
+/// The number of connections. While some wait for a sync, the servers work for the others. Writes
+/// of several slots wait for two syncs, those of their votes and of their commit.
+pub(super) const LANE_COUNT: usize = 8;
 
 /// The most writes of a batch: enough for several keys in each slot.
 const WRITE_COUNT_MAX: usize = 30_000;
@@ -18,7 +19,7 @@ const MEMORY_LEN_MAX: usize = 16 << 20;
 /// About how much memory a word takes besides its bytes.
 const WORD_OVERHEAD_LEN: usize = 64;
 
-/// The most writes that are sent before their replies are read: as many as a server overlaps.
+/// The most writes that are sent before their replies are read: as many as a server reads at once.
 const FLIGHT_COUNT_MAX: usize = 128;
 
 /// The fewest and the most keys of a bulk transaction. It has a cost for each slot, so it pays only
@@ -122,13 +123,15 @@ impl Batch {
     pub(super) fn into_shares(self, lane_count: usize) -> Vec<Vec<Write>> {
         let mut shares: Vec<Vec<Write>> = (0..lane_count).map(|_| Vec::new()).collect();
         for write in self.writes {
-            let slot = names::token_of(&names::of_key(write.database, &write.key)).slot();
-            let lane = usize::from(slot.index()) % lane_count;
+            let lane = usize::from(write.slot().index()) % lane_count;
             let Some(share) = shares.get_mut(lane) else { unreachable!("it is a remainder") };
             share.push(write);
         }
         for share in &mut shares {
-            share.sort_by_cached_key(|it| (it.round, it.database, !it.is_whole_key(), it.shape()));
+            // A transaction has a cost for each slot, so the writes of a slot follow each other.
+            share.sort_by_cached_key(|it| {
+                (it.round, it.database, !it.is_whole_key(), it.streak_slot.is_none(), it.slot())
+            });
         }
         shares
     }
@@ -139,13 +142,8 @@ impl Write {
         self.is_first && self.is_last
     }
 
-    /// Returns a value that is equal for writes with the same commands.
-    fn shape(&self) -> impl Ord + use<> {
-        // The rows of a stream, and fields with a deadline, need commands of their own.
-        let commands = |(part, rows): &(Part, Vec<Row>)| {
-            (*part, rows.iter().filter(|row| *part >= Part::Groups || row.len() > 2).count())
-        };
-        (self.parts.iter().map(commands).collect::<Vec<_>>(), self.is_first, self.end.is_some())
+    fn slot(&self) -> SlotId {
+        names::token_of(&names::of_key(self.database, &self.key)).slot()
     }
 }
 
@@ -207,11 +205,12 @@ mod tests {
     }
 
     #[test]
-    fn writes_are_sorted_by_shape_but_those_of_one_key_keep_their_order() {
-        let keys = [("a", Part::Set), ("b", Part::Hash), ("a", Part::Hash), ("c", Part::Set)];
-        let shares = batch_of(keys.map(|(key, part)| piece(key, part, 1))).into_shares(1);
-        assert!(shares[0].iter().map(|write| write.index).eq([1, 0, 3, 2]));
-        assert_eq!(flight_count(&shares[0]), 3);
+    fn writes_are_sorted_by_slot_but_those_of_one_key_keep_their_order() {
+        let keys = ["{a}1", "{b}1", "{a}1", "{a}2", "{b}2"];
+        let shares = batch_of(keys.map(|key| piece(key, Part::Set, 1))).into_shares(1);
+        let order: Vec<_> = shares[0].iter().map(|write| write.index).collect();
+        assert!(order == [0, 3, 1, 4, 2] || order == [1, 4, 0, 3, 2], "{order:?}");
+        assert_eq!(flight_count(&shares[0]), 4);
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! Stores pieces with Redis's commands, which a server's usual port also takes.
 //!
 //! The caller collects a batch with [`PieceWriter::add`], and [`PieceWriter::send`] stores it while the
-//! caller collects the next. A server
-//! overlaps only requests of the same shape (R30), and only some of one connection. So a batch is
-//! sorted and sent over several connections, and hundreds of keys share a sync. The pieces of one key
-//! keep their order. Thousands of small keys that replace existing ones go in one *bulk transaction*,
-//! in which the keys of a slot share their replication.
+//! caller collects the next. A server executes a connection's requests in order (R30), so those of
+//! different slots share their syncs only in a transaction, which has a cost for each slot. A batch
+//! is therefore sorted by slot, and sent over several connections. The pieces of one key keep their
+//! order. Thousands of small keys that replace existing ones go in one *bulk transaction*. The
+//! server commits the other requests in groups (R68).
 //!
 //! | file | what it does |
 //! |---|---|
