@@ -53,15 +53,15 @@ fn unreplicated(flags: &[&str]) -> (Cluster, Vec<String>) {
 }
 
 #[test]
-fn a_run_overlaps_on_different_keys_unless_pipelines_are_ordered_r30() {
-    for (flags, pointer_count) in [(&[][..], 1), (&["--ordered-pipelines"], 0)] {
+fn a_pointer_is_not_stored_without_its_data_and_the_flag_for_that_changes_nothing_r30() {
+    for flags in [&[][..], &["--ordered-pipelines"]] {
         let (mut cluster, keys) = unreplicated(flags);
         let (data, pointer) = (&keys[1], &keys[2]);
         cluster.servers[1].kill();
         let mut connection = Resp::connect(cluster.servers[0].address());
         let replies = together(&mut connection, [data, pointer].map(|key| format!("SET {key} 1")));
         assert!(replies[0].starts_with('-'), "{replies:?}");
-        assert_eq!(counter(&mut connection, pointer), pointer_count, "{flags:?}: {replies:?}");
+        assert_eq!(counter(&mut connection, pointer), 0, "{flags:?}: {replies:?}");
     }
 }
 
@@ -84,7 +84,8 @@ fn tryagain_means_that_nothing_was_done_and_no_reply_leaves_a_dead_server_out_r3
     let many_keys = format!("DEL {}{}", keys[2], format!(" {dead}").repeat(1024));
     let pipelines = [
         (vec![format!("SET {dead} 2"), format!("INCR {live}")], &["-TRYAGAIN", "-TRYAGAIN"][..]),
-        (vec![format!("INCR {dead}"), format!("INCR {live}")], &["-ERR the command was not", ":1"]),
+        (vec![format!("INCR {dead}"), format!("INCR {live}")], &["-TRYAGAIN", "-TRYAGAIN"]),
+        (vec![format!("INCR {live}"), format!("INCR {dead}")], &[":1", "-ERR the command was not"]),
         (vec![format!("DEL {live} {dead}")], &["-TRYAGAIN"]),
         (vec![many_keys], &["-TRYAGAIN"]),
         (vec![format!("MGET {live} {dead}")], &["-TRYAGAIN"]),

@@ -28,7 +28,7 @@ impl node::RemoveFields for FieldRemover {
             jobs.push(Job::new(node, None, Request::remove_expired_fields(key, count_max, cx)));
         }
         let mut unfinished = Unfinished(Vec::new());
-        Pipeline::new(node, CONNECTION_NUMBER).run(&mut jobs, &mut unfinished);
+        Pipeline::new(node, CONNECTION_NUMBER).run_parts(&mut jobs, &mut unfinished);
         unfinished.0
     }
 }

@@ -113,12 +113,9 @@ fn every_way_of_a_standalone_server_has_the_results_of_redis_r87() {
     compare(|flags, check| check(&[Server::start(flags)]));
 }
 
-/// Calls of one script would otherwise overlap (R30), which the page of differences explains.
-const CLUSTER_FLAGS: [&str; 2] = ["--ordered-pipelines", "--sync=never"];
-
 fn compare_cluster(setup: &Setup) {
     compare(|flags, check| {
-        check(&setup.clone().with_servers(&CLUSTER_FLAGS).with_servers(flags).start().servers);
+        check(&setup.clone().with_servers(&["--sync=never"]).with_servers(flags).start().servers);
     });
 }
 
@@ -145,7 +142,7 @@ fn every_way_of_six_servers_with_pinned_databases_has_the_results_of_redis_r105(
 #[test]
 fn every_way_of_three_servers_with_relaxed_databases_has_the_results_of_redis_r141() {
     // One of the two databases is pinned. Without syncs no write would be answered early.
-    let setup = Setup::steady(3).with_ecs(&["--pin=1"]).with_servers(&["--ordered-pipelines"]);
+    let setup = Setup::steady(3).with_ecs(&["--pin=1"]);
     compare(|flags, check| {
         let cluster = setup.clone().with_servers(flags).start();
         relax(&cluster.servers);

@@ -8,6 +8,7 @@ use super::grouping::{Candidates, Grouped};
 use crate::event::Reply;
 use crate::map::Map;
 use crate::types::{ServerId, SlotId, Time};
+use crate::write::Durability;
 
 /// The settings of a server's routers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,8 +17,16 @@ pub struct Settings {
     pub own: ServerId,
     /// Whether it has all keys. It then executes a round in order, and no try gets lost on the way.
     pub is_standalone: bool,
-    /// Whether commands for different keys never overlap.
-    pub is_strict: bool,
+}
+
+/// Which of a router's commands take effect in the order in which they were submitted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// All, like the commands of a client (R30).
+    Total,
+    /// Those of each slot. That is enough for the parts of one command, such as the 4,096 requests
+    /// of a `FLUSHDB`.
+    BySlot,
 }
 
 /// What the server knows now.
@@ -87,6 +96,8 @@ pub enum Grouping {
     Allowed,
     /// The same, for a request that changes a part of a string, and so writes all of it again.
     Edit,
+    /// The same, for a read that is no use of its key (R94). A snapshot would count it as one.
+    Peek,
 }
 
 /// Names a try.
@@ -164,7 +175,7 @@ pub enum TryOutcome {
 pub enum RouterEvent {
     /// The client has sent another command. It begins at the next [`Tick`](Self::Tick).
     #[doc(hidden)]
-    Enqueue(Route, Grouping),
+    Enqueue(Route, Grouping, Durability),
     /// The same in its released form, for a command that never runs in a group.
     Submit(Command),
     /// The outcome of [`RouterAction::Group`].

@@ -1,11 +1,13 @@
-//! Decides which of a connection's commands may run in a [group](crate::execution::batch) (R68).
+//! Decides which of a connection's commands may run in a [group](crate::execution::batch) (R68),
+//! and which reads are one snapshot (R151). Both keep the order of commands in different slots
+//! without a wait for each.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use budget::Exit;
 
-use super::event::Settings;
+use super::event::{Grouping, Settings};
 use super::routed::{RouteState, Routed};
 use crate::event::{Refusal, Reply};
 use crate::map::Map;
@@ -18,6 +20,13 @@ const TRANSACTION_SYNC_COUNT: usize = 2;
 /// than their syncs do.
 const COMMANDS_PER_SYNC_MAX: usize = 64;
 
+/// Series of which fewer than one in so many wait for a sync stay as they are too. The others are
+/// reads, and in a group the slot of each would vote.
+const SERIES_PER_SYNC_MAX: usize = 8;
+
+/// The round trips of a snapshot: its reads, and their validation.
+const SNAPSHOT_TRIP_COUNT: usize = 2;
+
 /// With so many needless copies of strings, a pipeline saves more in a group than its locks cost.
 const REWRITE_COUNT_MIN: usize = 3;
 
@@ -28,6 +37,8 @@ pub struct Candidates {
     pub indexes: Range<usize>,
     /// Whether they save syncs or bytes as a group, even if nobody joins them.
     pub is_group: bool,
+    /// Whether they are reads that run as one snapshot. That takes no locks, and nobody joins it.
+    pub is_snapshot: bool,
     /// Whether a primary of the cluster would execute the first without a transaction.
     pub is_for_primary: bool,
     /// Whether they are the try of a blocked client (R57).
@@ -70,20 +81,16 @@ pub(super) fn candidates(
     map: &Map,
     settings: Settings,
 ) -> Option<Candidates> {
-    // A pipeline may be worth a group by itself.
     let waiting = all.get(first..)?;
     let count = waiting.iter().take_while(|routed| routed.may_join && routed.is_open()).count();
     let candidates = waiting.get(..count)?;
-    let sync_count: usize =
-        candidates.chunk_by(|a, b| a.series == b.series).map(sync_count_of).sum();
-    let is_longer =
-        sync_count > TRANSACTION_SYNC_COUNT || sync_count > 1 && are_pinned(candidates, map);
-    let saves_syncs = is_longer && count < sync_count * COMMANDS_PER_SYNC_MAX;
-    // A script that has left a short write may be long, and would then start a third time.
-    let is_group = (saves_syncs || rewrite_count_of(candidates) >= REWRITE_COUNT_MIN)
-        && !waiting.first()?.has_left;
-    // Otherwise its first series may share a group with other connections.
-    let count = if is_group { count } else { shareable_series(waiting, map, settings)?.len() };
+    // Reads may be worth a snapshot, and a pipeline a group by itself. Otherwise its first series
+    // may share a group with other connections. A script that has left a short write may be long,
+    // and would then start a third time.
+    let has_left = waiting.first()?.has_left;
+    let snapshot = if has_left { None } else { snapshot_of(candidates, map, settings) };
+    let group = if has_left || snapshot.is_some() { None } else { group_of(candidates, map) };
+    let count = snapshot.or(group).or_else(|| shareable_series(waiting, map, settings))?.len();
     // Only its own primary can tell whether a lost write was done, and only until the connection
     // commits a higher number there (R24).
     let has_lost =
@@ -91,16 +98,71 @@ pub(super) fn candidates(
     if has_lost || count > candidates.len() || !map.allows(Feature::GroupCommit) {
         return None;
     }
-    let is_for_primary = !settings.is_standalone && !waiting.first()?.is_batch();
-    let indexes = first..first + count;
-    Some(Candidates { indexes, is_group, is_for_primary, is_blocked: false, request: None })
+    Some(Candidates {
+        indexes: first..first + count,
+        is_group: group.is_some(),
+        is_snapshot: snapshot.is_some(),
+        is_for_primary: !settings.is_standalone && !waiting.first()?.is_batch(),
+        is_blocked: false,
+        request: None,
+    })
 }
 
-/// Returns whether all commands go to the slot of one pinned database. Their group needs no vote, so
-/// it waits for one sync.
-fn are_pinned(commands: &[Routed], map: &Map) -> bool {
-    let mut slots = map.forms().pinned.iter().map(|database| map.pinned_slot(database));
-    slots.any(|slot| commands.iter().all(|routed| routed.route.slot == slot))
+fn series_of(commands: &[Routed]) -> impl Iterator<Item = &[Routed]> {
+    commands.chunk_by(|a, b| a.series == b.series)
+}
+
+/// Returns the first commands, if they are reads that need fewer round trips as a snapshot.
+fn snapshot_of<'r>(commands: &'r [Routed], map: &Map, settings: Settings) -> Option<&'r [Routed]> {
+    if settings.is_standalone {
+        return None;
+    }
+    let mut used_key = None;
+    let may_take_part = |routed: &&Routed| {
+        if routed.grouping == Grouping::Peek {
+            return used_key.is_some() && routed.route.key == used_key;
+        }
+        used_key = routed.route.key;
+        !routed.is_write()
+    };
+    let reads = commands.get(..commands.iter().take_while(may_take_part).count())?;
+    let trip_count_of = |first: &Routed| {
+        let has_copy = map.slot(first.route.slot).is_member(settings.own);
+        usize::from(first.is_batch() || !has_copy)
+    };
+    let trip_count: usize = series_of(reads).filter_map(<[_]>::first).map(trip_count_of).sum();
+    if trip_count > SNAPSHOT_TRIP_COUNT { Some(reads) } else { None }
+}
+
+/// Returns the first commands, if they save syncs or bytes as a group.
+fn group_of<'r>(commands: &'r [Routed], map: &Map) -> Option<&'r [Routed]> {
+    // Votes wait for syncs, so the writes of a relaxed database share a commit only within a slot.
+    let slot = commands.first()?.route.slot;
+    let commands = if commands.iter().any(Routed::waits_for_sync) {
+        commands
+    } else {
+        commands.get(..commands.iter().take_while(|routed| routed.route.slot == slot).count())?
+    };
+    let sync_count: usize = series_of(commands).map(sync_count_of).sum();
+    let is_longer =
+        sync_count > TRANSACTION_SYNC_COUNT || sync_count > 1 && have_one_slot(commands, map);
+    let saves_syncs = is_longer
+        && commands.len() < sync_count * COMMANDS_PER_SYNC_MAX
+        && series_of(commands).count() <= sync_count * SERIES_PER_SYNC_MAX;
+    if saves_syncs || rewrite_count_of(commands) >= REWRITE_COUNT_MIN {
+        Some(commands)
+    } else {
+        None
+    }
+}
+
+/// Returns whether all keys of the commands lie in one slot. Their group needs no vote, so it waits
+/// for one sync.
+fn have_one_slot(commands: &[Routed], map: &Map) -> bool {
+    let Some(slot) = commands.first().map(|routed| routed.route.slot) else { return true };
+    // The route of a batch has only the slot of its first key.
+    let is_pinned = map.forms().pinned.iter().any(|database| map.pinned_slot(database) == slot);
+    commands.iter().all(|routed| routed.route.slot == slot && (is_pinned || !routed.is_batch()))
 }
 
 /// Returns how many commands edit a string that an earlier one edits too.
@@ -110,7 +172,10 @@ fn rewrite_count_of(commands: &[Routed]) -> usize {
         return 0;
     }
     let mut keys = BTreeSet::new();
-    commands.iter().filter(|routed| routed.is_edit && !keys.insert(routed.route.key)).count()
+    commands
+        .iter()
+        .filter(|routed| routed.grouping == Grouping::Edit && !keys.insert(routed.route.key))
+        .count()
 }
 
 /// Returns how many syncs a series waits for, one after the other.
@@ -135,7 +200,7 @@ fn shareable_series<'r>(
         return waiting.get(..1);
     }
     let slot = first.route.slot;
-    let series = waiting.chunk_by(|a, b| a.series == b.series).next()?;
+    let series = series_of(waiting).next()?;
     // Commands of several slots would need votes. Without a copy here, each page would need a
     // round trip. Both cost more than the primary's own work.
     let has_one_slot = series.iter().all(|routed| routed.route.slot == slot);

@@ -1,10 +1,12 @@
-//! Keeps the order of each key's commands after a round in which some have failed (R30).
+//! Keeps the order of each slot's commands after a round in which some have failed (R30).
+
+use std::collections::BTreeSet;
 
 use super::event::{Route, Settings};
 use super::routed::{RouteState, Routed};
 use crate::rules::pipelines;
 
-/// Returns whether a later write of a failed command's key may have been executed. Another try
+/// Returns whether a later write of a failed command's slot may have been executed. Another try
 /// would then take effect out of order.
 pub(super) fn is_overtaken(failed: &Routed, later: &[Routed], settings: Settings) -> bool {
     let mut ordered =
@@ -22,7 +24,7 @@ pub(super) fn is_forgotten(failed: &Routed, others: &[Routed]) -> bool {
     failed.is_lost && others.iter().any(replaces_it)
 }
 
-/// Repeats the reads that were answered before a failed command of their key, although they come
+/// Repeats the reads that were answered before a failed command of their slot, although they come
 /// after it.
 pub(super) fn repeat_early_reads(failed: &Route, later: &mut [Routed], settings: Settings) {
     let mut rest = later;
@@ -31,9 +33,8 @@ pub(super) fn repeat_early_reads(failed: &Route, later: &mut [Routed], settings:
         if has_read && must_keep_order(&read.route, failed, settings) {
             read.reopen();
             // Its second try would come too late if a write behind it has been executed.
-            let overtakes = |other: &Routed| {
-                other.may_have_written() && may_share_key(&other.route, &read.route)
-            };
+            let overtakes =
+                |other: &Routed| other.may_have_written() && other.route.slot == read.route.slot;
             if pipelines::is_given_up(behind.iter().any(overtakes)) {
                 read.give_up();
             }
@@ -42,23 +43,18 @@ pub(super) fn repeat_early_reads(failed: &Route, later: &mut [Routed], settings:
     }
 }
 
-/// Sends all reads of a key to the primary if the replica has refused one of them. At two places
-/// they would have no order, and the later read could see the older value.
+/// Sends all reads of a slot to the primary if the replica has refused one of them. At two places
+/// they would have no order, and the later read could see the older state.
 pub(super) fn keep_reads_together(round: &mut [Routed]) {
-    let missed: Vec<Route> =
-        round.iter().filter(|routed| routed.has_missed).map(|routed| routed.route).collect();
+    let missed = round.iter().filter(|routed| routed.has_missed);
+    let missed_slots: BTreeSet<_> = missed.map(|routed| routed.route.slot).collect();
     for routed in round.iter_mut().filter(|routed| routed.is_open()) {
-        routed.has_missed = missed.iter().any(|other| may_share_key(other, &routed.route));
+        routed.has_missed = missed_slots.contains(&routed.route.slot);
     }
 }
 
 /// Returns whether two commands of a series must take effect in order. On a standalone server all
 /// must.
 fn must_keep_order(a: &Route, b: &Route, settings: Settings) -> bool {
-    settings.is_standalone || may_share_key(a, b)
-}
-
-fn may_share_key(a: &Route, b: &Route) -> bool {
-    let is_multi_key = a.key.is_none() || b.key.is_none();
-    a.slot == b.slot && (is_multi_key || a.key == b.key)
+    settings.is_standalone || a.slot == b.slot
 }

@@ -10,8 +10,8 @@ use std::time::Duration;
 use budget::Way;
 
 use super::event::{
-    Access, Grouping, Place, Route, RouterAction, RouterEvent, RouterView, Settings, Try, TryId,
-    TryOutcome,
+    Access, Grouping, Order, Place, Route, RouterAction, RouterEvent, RouterView, Settings, Try,
+    TryId, TryOutcome,
 };
 use super::grouping::{self, Grouped, Rest};
 use super::key_order;
@@ -22,6 +22,7 @@ use crate::request_id::RequestId;
 use crate::rules::pipelines;
 use crate::txn::ledger::REPLY_COUNT;
 use crate::types::Time;
+use crate::write::Durability;
 
 /// How long commands wait for keys that long transactions have (R61). One that follows another
 /// without end could otherwise keep a client that has long gone.
@@ -61,6 +62,7 @@ pub struct Router {
     is_late: bool,
     /// Whether its commands are the tries of a blocked client.
     is_brief: bool,
+    order: Order,
 }
 
 /// Memory for a router's commands. Routers can share it, because an idle one needs none.
@@ -126,6 +128,7 @@ impl Router {
             has_written: false,
             is_late: false,
             is_brief: false,
+            order: Order::Total,
         }
     }
 
@@ -161,6 +164,13 @@ impl Router {
     #[doc(hidden)]
     pub fn shorten_time_limit(&mut self) {
         self.is_brief = true;
+    }
+
+    /// Makes the commands that are submitted next the parts of one command. Those of different
+    /// slots may then overlap.
+    #[doc(hidden)]
+    pub fn order_by_slot(&mut self) {
+        self.order = Order::BySlot;
     }
 
     /// Handles [`RouterEvent::PipelineEnded`], which needs neither the time nor a map.
@@ -222,8 +232,12 @@ impl Router {
     ) {
         match (event, self.phase) {
             // Requests arrive.
-            (RouterEvent::Enqueue(route, grouping), _) => self.enqueue(route, grouping),
-            (RouterEvent::Submit(command), _) => self.enqueue(command.into(), Grouping::Never),
+            (RouterEvent::Enqueue(route, grouping, durability), _) => {
+                self.enqueue(route, grouping, durability)
+            }
+            (RouterEvent::Submit(command), _) => {
+                self.enqueue(command.into(), Grouping::Never, Durability::Synced)
+            }
 
             // The driver reports on what it was asked to do.
             (RouterEvent::Grouped(grouped), RouterPhase::Grouping { count }) => {
@@ -267,13 +281,13 @@ impl Router {
     }
 
     /// Adds the next command to its series.
-    fn enqueue(&mut self, route: Route, grouping: Grouping) {
+    fn enqueue(&mut self, route: Route, grouping: Grouping, durability: Durability) {
         // A round has no more writes than a slot keeps replies (R47).
         if (self.commands.len() as u64).is_multiple_of(REPLY_COUNT) {
             self.series.end();
         }
-        let series = self.series.add(&route, self.settings);
-        self.commands.push(Routed::new(route, series, grouping));
+        let series = self.series.add(&route, self.order, self.settings);
+        self.commands.push(Routed::new(route, series, grouping, durability));
     }
 
     /// Gives a command its new route, in a series of its own: which commands may overlap was
@@ -281,7 +295,7 @@ impl Router {
     fn reroute(&mut self, index: usize, route: Route) {
         let Some(routed) = self.commands.get_mut(index) else { return };
         self.series.end();
-        routed.series = self.series.add(&route, self.settings);
+        routed.series = self.series.add(&route, self.order, self.settings);
         if !routed.is_lost {
             routed.route = route;
         } else if routed.is_open() && route.slot != routed.route.slot {
@@ -519,6 +533,7 @@ impl Router {
         self.answered_count = 0;
         self.phase = RouterPhase::Idle;
         self.is_brief = false;
+        self.order = Order::Total;
     }
 
     /// Answers the commands that have ended, and tries the next ones.
@@ -536,7 +551,7 @@ impl Router {
             grouping::candidates(&self.commands, self.answered_count, view.map, self.settings);
         let Some(mut candidates) = chosen else { return self.begin_tries(now, view, actions) };
         candidates.is_blocked = self.is_brief;
-        if !self.settings.is_standalone {
+        if !self.settings.is_standalone && !candidates.is_snapshot {
             // It is numbered like a round of one write.
             self.last_request.number = (self.last_request.number + 1) | (REPLY_COUNT - 1);
             candidates.request = Some(self.last_request.into());

@@ -11,9 +11,9 @@
 //! | file | what it does |
 //! |---|---|
 //! | `event` | commands, events and actions |
-//! | `series` | decides which commands may overlap (R30) |
+//! | `series` | decides which commands are sent together (R30) |
 //! | `machine` | rounds, retries, request ids and time limits (R24, R31) |
-//! | `grouping` | which commands may run in a group (R68) |
+//! | `grouping` | which commands may run in a group (R68), or as a snapshot (R151) |
 //! | `routed` | one command: where its try goes, and what the outcome means |
 //! | `key_order` | which failed commands may be tried again (R30) |
 //!
@@ -31,8 +31,8 @@ mod series;
 
 pub use compat::{Action, Command, Event, Outcome, View};
 pub use event::{
-    Access, Grouping, Place, Route, RouterAction, RouterEvent, RouterView, Settings, Try, TryId,
-    TryOutcome,
+    Access, Grouping, Order, Place, Route, RouterAction, RouterEvent, RouterView, Settings, Try,
+    TryId, TryOutcome,
 };
 #[doc(hidden)]
 pub use grouping::{Candidates, Grouped, Rest};

@@ -7,6 +7,7 @@ use crate::event::{Refusal, Reply};
 use crate::map::Map;
 use crate::request_id::RequestId;
 use crate::types::Time;
+use crate::write::Durability;
 
 /// A command on its way.
 #[derive(Debug)]
@@ -24,8 +25,8 @@ pub(super) struct Routed {
     pub(super) claimed_len: Option<usize>,
     /// Whether it may run in a group.
     pub(super) may_join: bool,
-    /// Whether it changes a part of a string.
-    pub(super) is_edit: bool,
+    pub(super) grouping: Grouping,
+    pub(super) durability: Durability,
     /// Whether a run of it has left its way.
     pub(super) has_left: bool,
     /// Whether its last try has asked for a batch or for more memory. That is no failure.
@@ -51,7 +52,12 @@ pub(super) enum NextRound {
 }
 
 impl Routed {
-    pub(super) fn new(route: Route, series: u64, grouping: Grouping) -> Self {
+    pub(super) fn new(
+        route: Route,
+        series: u64,
+        grouping: Grouping,
+        durability: Durability,
+    ) -> Self {
         Self {
             route,
             series,
@@ -62,7 +68,8 @@ impl Routed {
             has_missed: false,
             claimed_len: None,
             may_join: grouping != Grouping::Never,
-            is_edit: grouping == Grouping::Edit,
+            grouping,
+            durability,
             has_left: false,
             has_advanced: false,
         }
@@ -82,6 +89,12 @@ impl Routed {
 
     pub(super) fn is_batch(&self) -> bool {
         self.route.way == Way::Batch
+    }
+
+    /// Returns whether its reply waits for a sync. That of a relaxed write does only if the write
+    /// needs votes (R138).
+    pub(super) fn waits_for_sync(&self) -> bool {
+        self.is_write() && (self.durability == Durability::Synced || self.is_batch())
     }
 
     pub(super) fn may_have_written(&self) -> bool {

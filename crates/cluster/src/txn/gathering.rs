@@ -69,7 +69,9 @@ impl Transaction {
     }
 
     pub(super) fn ask_for_members(&mut self, cx: &mut TxnContext<'_>) {
-        if self.attempt_count > ATTEMPT_COUNT_MAX {
+        // Reads that could go one by one must not hold up writers with locks (R151).
+        let is_failed_snapshot = !self.plan.is_write && self.needs_locks;
+        if self.attempt_count > ATTEMPT_COUNT_MAX || is_failed_snapshot {
             return self.refuse(Refusal::NeedsLocks, cx);
         }
         self.phase = Phase::Gathering;

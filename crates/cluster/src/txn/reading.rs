@@ -154,7 +154,8 @@ impl Transaction {
         if len <= self.claimed_len {
             return true;
         }
-        if self.is_group && len > gathering::MEMORY_LEN_MAX {
+        // Reads of large values gain nothing as a snapshot, and their replies would not fit.
+        if self.is_group && (len > gathering::MEMORY_LEN_MAX || !self.plan.is_write) {
             self.refuse(Refusal::TooLarge, cx);
             return false;
         }

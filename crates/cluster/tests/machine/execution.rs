@@ -40,7 +40,7 @@ fn the_way_follows_from_the_request_its_last_call_and_the_map_r87() {
         let mut host =
             Host::new(vec![(slot(0), held(1, ME, &[], None)), (slot(1), held(1, B, &[], None))]);
         host.raise_level_to(level);
-        let settings = Settings { own: ME, is_standalone: false, is_strict: false };
+        let settings = Settings { own: ME, is_standalone: false };
         let choice = choose(profile, || host.machine.map(), settings, &Budget::USUAL);
         assert_eq!(choice.way, way, "{profile:?} at {level}");
     }

@@ -1,12 +1,14 @@
 //! Who joins a group, who leaves it, and what a router offers (R66 to R68).
 
+use cluster::Durability;
 use cluster::execution::batch::{
     BatchMember, BatchTime, ConnectionMembers, Footprint, Group, MEMBER_COUNT_MAX, Progress,
     Registry,
 };
 use cluster::execution::{Allowance, Budget, CallHistory, CallKind, Exit};
 use cluster::router::{
-    Access, Action, Candidates, Command, Event, Grouped, Outcome, Rest, Router, Settings, View,
+    Access, Action, Candidates, Command, Event, Grouped, Grouping, Outcome, Rest, Router, Settings,
+    View,
 };
 use cluster::txn::Plan;
 use cluster::{Current, Entry, Level, NewState, Records, Refusal, Reply, SlotId, Time};
@@ -30,6 +32,7 @@ const SMALL: Writer = Writer { count: 1, len: 1, reply_len: 1, asks: None };
 const TRANSACTION: Candidates = Candidates {
     indexes: 0..1,
     is_group: false,
+    is_snapshot: false,
     is_for_primary: false,
     is_blocked: false,
     request: None,
@@ -307,10 +310,14 @@ struct Offering {
 impl Offering {
     /// Submits commands such as `"SET a, PUSH b"`. Keys with an even letter are in slot 0.
     fn new(pipeline: &str, level: Level) -> Self {
+        Self::with_durability(pipeline, level, Durability::Synced)
+    }
+
+    fn with_durability(pipeline: &str, level: Level, durability: Durability) -> Self {
         let slots = vec![(slot(0), held(1, B, &[ME], None)), (slot(1), held(1, B, &[], None))];
         let mut host = Host::new(slots);
         host.raise_level_to(level);
-        let settings = Settings { own: ME, is_standalone: false, is_strict: false };
+        let settings = Settings { own: ME, is_standalone: false };
         let mut it = Self { host, router: Router::new(settings, (7, 0)), now: Time(0) };
         for (name, key) in pipeline.split(", ").filter_map(|command| command.split_once(' ')) {
             it.step(Event::Enqueue(
@@ -318,12 +325,21 @@ impl Offering {
                     slot: slot(u16::from(key.as_bytes()[0] % 2)),
                     key: Some(key.as_bytes()[0].into()),
                     shape: name.as_bytes()[0].into(),
-                    access: if name == "GET" { Access::Read } else { Access::Write },
+                    access: if matches!(name, "GET" | "TTL") {
+                        Access::Read
+                    } else {
+                        Access::Write
+                    },
                     is_script: matches!(name, "PUSH" | "MULTI"),
                     is_spanning: name == "MULTI",
                 }
                 .into(),
-                cluster::router::Grouping::Allowed,
+                match name {
+                    "TTL" => Grouping::Peek,
+                    "APPEND" => Grouping::Edit,
+                    _ => Grouping::Allowed,
+                },
+                durability,
             ));
         }
         it
@@ -352,7 +368,16 @@ fn commands_are_offered_where_a_group_saves_syncs_or_pages_r68() {
         ("MULTI a, MULTI a", Some((2, true))),
         ("PUSH b, PUSH b", Some((2, false))),
         ("PUSH a", None),
-        ("PUSH b, PUSH a", None),
+        ("PUSH b, PUSH a", Some((1, false))),
+        ("SET a, SET b", None),
+        ("SET a, SET b, SET c", Some((3, true))),
+        ("SET a, SET c, SET e", None),
+        ("SET a, DEL c", Some((2, true))),
+        (
+            &("SET a, SET b, SET c, ".to_owned() + &"GET b, GET a, ".repeat(10) + "GET b"),
+            Some((24, true)),
+        ),
+        (&("SET a, SET b, SET c, ".to_owned() + &"GET b, GET a, ".repeat(11)), None),
     ] {
         for (level, expected) in [(Level::BACKLOGS, expected), (Level::ZONES, None)] {
             let offer = match Offering::new(pipeline, level).step(Event::Tick) {
@@ -361,6 +386,43 @@ fn commands_are_offered_where_a_group_saves_syncs_or_pages_r68() {
             };
             assert_eq!(offer, expected, "{pipeline} at {level:?}");
         }
+    }
+}
+
+#[test]
+fn relaxed_writes_share_no_commit_that_needs_votes_r68() {
+    for (pipeline, expected) in [
+        ("SET a, SET b, SET c, SET d", None),
+        ("APPEND a, APPEND b, APPEND a, APPEND b, APPEND a", None),
+        ("APPEND a, APPEND a, APPEND a, APPEND a, SET b", Some(4)),
+        ("SET a, DEL c, SET b", Some(2)),
+        // These wait for votes anyway.
+        ("SET a, MULTI b, MULTI c", Some(3)),
+    ] {
+        let mut it = Offering::with_durability(pipeline, Level::OWN, Durability::Relaxed(0));
+        let count = match it.step(Event::Tick) {
+            Some(Action::Group(offer)) => Some(offer.indexes.len()),
+            _ => None,
+        };
+        assert_eq!(count, expected, "{pipeline}");
+    }
+}
+
+#[test]
+fn reads_are_a_snapshot_if_that_saves_round_trips_r151() {
+    for (pipeline, expected) in [
+        ("GET a, GET b, GET c, GET d", None),
+        ("GET a, GET b, GET c, GET d, GET e", Some(5)),
+        ("GET a, GET c, GET e, GET g", None),
+        ("GET a, GET b, GET c, GET d, GET e, SET f, GET g", Some(5)),
+        ("GET a, TTL a, GET b, GET c, GET d, GET e, TTL e, TTL f, GET g", Some(7)),
+        ("TTL a, TTL b, TTL c, TTL d, TTL e", None),
+    ] {
+        let count = match Offering::new(pipeline, Level::OWN).step(Event::Tick) {
+            Some(Action::Group(offer)) if offer.is_snapshot => Some(offer.indexes.len()),
+            _ => None,
+        };
+        assert_eq!(count, expected, "{pipeline}");
     }
 }
 

@@ -1,14 +1,17 @@
 //! The router of a connection, with its tries answered by hand.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::router::{
-    Access, Action, Command, Event, Outcome, Place, Router, Settings, Try, View,
+    Access, Action, Command, Event, Order, Outcome, Place, Router, Settings, Try, View,
 };
-use cluster::{Refusal, Reply, Time};
+use cluster::txn::Step;
+use cluster::{Ask, Compute, Records, Refusal, Reply, SlotId, Time, Update};
 
 use crate::heard::assert_caught;
 use crate::host::{B, C, Host, ME, held, slot};
+use crate::votes::{alone, lock, name, take, vote};
 
 /// A router at a server without slots. Keys with an even first letter are at B, the others at C.
 struct Played {
@@ -22,18 +25,30 @@ struct Played {
 
 impl Played {
     /// Submits commands such as `"SET a, GET b"`.
-    fn new(pipeline: &str, is_strict: bool) -> Self {
-        let host =
-            Host::new(vec![(slot(0), held(1, B, &[], None)), (slot(1), held(1, C, &[], None))]);
-        Self::at(host, pipeline, is_strict)
+    fn new(pipeline: &str) -> Self {
+        Self::in_order(pipeline, Order::Total)
     }
 
-    fn at(host: Host, pipeline: &str, is_strict: bool) -> Self {
-        let router = Router::new(Settings { own: ME, is_standalone: false, is_strict }, (7, 0));
+    fn in_order(pipeline: &str, order: Order) -> Self {
+        let host =
+            Host::new(vec![(slot(0), held(1, B, &[], None)), (slot(1), held(1, C, &[], None))]);
+        Self::at(host, pipeline, order)
+    }
+
+    fn at(host: Host, pipeline: &str, order: Order) -> Self {
+        let mut router = Router::new(Settings { own: ME, is_standalone: false }, (7, 0));
+        if order == Order::BySlot {
+            router.order_by_slot();
+        }
         let (now, tries, replies) = (Time(0), Vec::new(), Vec::new());
         let mut played = Self { host, router, now, tries, replies };
+        played.submit(pipeline);
+        played
+    }
+
+    fn submit(&mut self, pipeline: &str) {
         for (name, key) in pipeline.split(", ").filter_map(|command| command.split_once(' ')) {
-            played.step(Event::Submit(Command {
+            self.step(Event::Submit(Command {
                 slot: slot(u16::from(key.as_bytes()[0] % 2)),
                 key: Some(key.as_bytes()[0].into()),
                 shape: name.as_bytes()[0].into(),
@@ -42,8 +57,7 @@ impl Played {
                 is_spanning: name == "MSET",
             }));
         }
-        played.step(Event::Tick);
-        played
+        self.step(Event::Tick);
     }
 
     fn step(&mut self, event: Event) {
@@ -84,34 +98,46 @@ fn done(_: &Try) -> Reply {
 }
 
 #[test]
-fn only_commands_of_one_run_overlap_r30() {
-    let table: [(&str, bool, &[usize]); 7] = [
-        ("SET n, DEL l", false, &[1, 1]),
-        ("SET a, SET b, SET c, DEL l", false, &[3, 1]),
-        ("SET a, EXPIRE a, SET b, EXPIRE b", false, &[4]),
-        ("GET a, GET b, SET c, GET d", false, &[2, 1, 1]),
-        ("GET n, SET n, GET l, DEL l", false, &[3, 1]),
-        ("SET a, SET b, SET c", true, &[1, 1, 1]),
-        ("SET a, EXPIRE a, SET b, EXPIRE b", true, &[2, 2]),
+fn only_commands_of_one_slot_are_sent_together_r30() {
+    let table: [(&str, &[usize]); 10] = [
+        ("SET a, SET b, SET c", &[1, 1, 1]),
+        ("GET a, GET b, GET c", &[1, 1, 1]),
+        ("SET a, EXPIRE a, SET b, EXPIRE b", &[2, 2]),
+        ("SET a, SET c, SET e, SET b, SET d", &[3, 2]),
+        ("SET a, EXPIRE a, SET c, EXPIRE c", &[4]),
+        ("GET a, GET c, SET c", &[3]),
+        ("SET n, DEL l", &[1, 1]),
+        ("GET a, GET c, SET e, GET g", &[2, 1, 1]),
+        ("SET a, GET a, SET c", &[2, 1]),
+        ("GET a, SET a, GET c, SET c", &[2, 2]),
     ];
-    let is_as_listed = |(pipeline, is_strict, rounds): &(&str, bool, &[usize])| {
-        Played::new(pipeline, *is_strict).finish(done) == *rounds
-    };
-    assert_caught(&["a run that overlaps the one before it"], || table.iter().all(is_as_listed));
+    assert_caught(&["a run that overlaps the one before it", "a series across slots"], || {
+        table.iter().all(|(pipeline, rounds)| Played::new(pipeline).finish(done) == *rounds)
+    });
 }
 
 #[test]
-fn a_refused_write_is_not_tried_again_after_a_later_write_of_its_key_r30() {
+fn the_parts_of_one_command_overlap_across_slots_and_the_next_commands_do_not_r30() {
+    let mut played = Played::in_order("DEL a, DEL b, DEL c", Order::BySlot);
+    assert_eq!(played.finish(done), [3]);
+    played.submit("DEL a, DEL b, DEL c");
+    assert_eq!(played.finish(done), [1, 1, 1]);
+}
+
+#[test]
+fn a_refused_write_is_not_tried_again_after_a_later_write_of_its_slot_r30() {
     assert_caught(&["an overtaken command tried again"], || {
-        let mut played = Played::new("SET a, SET a", false);
-        played.round(|one| if one.id.index == 0 { REFUSED } else { done(one) });
-        played.tries.is_empty() && played.replies[0] == (REFUSED, false)
+        ["SET a, SET a", "SET a, SET c"].into_iter().all(|pipeline| {
+            let mut played = Played::new(pipeline);
+            played.round(|one| if one.id.index == 0 { REFUSED } else { done(one) });
+            played.tries.is_empty() && played.replies[0] == (REFUSED, false)
+        })
     });
 }
 
 #[test]
 fn a_read_between_two_lost_writes_of_its_key_is_not_repeated_r30() {
-    let mut played = Played::new("SET a, GET a, SET a", false);
+    let mut played = Played::new("SET a, GET a, SET a");
     let read = Reply::Updated { reply: Vec::new().into(), has_written: false };
     played.round(|one| if one.id.index == 1 { read.clone() } else { Reply::Unknown });
     assert_eq!(played.finish(done), [2], "it could see the write behind it");
@@ -119,22 +145,54 @@ fn a_read_between_two_lost_writes_of_its_key_is_not_repeated_r30() {
 }
 
 #[test]
-fn all_reads_of_a_key_go_to_the_primary_if_the_replica_has_refused_one_r30() {
+fn all_reads_of_a_slot_go_to_the_primary_if_the_replica_has_refused_one_r30() {
     assert_caught(&["reads of one key tried at two places"], || {
         let host = Host::new(vec![(slot(1), held(1, C, &[ME], None))]);
-        let mut played = Played::at(host, "GET a, GET c, GET a", false);
+        let mut played = Played::at(host, "GET a, GET c, GET a", Order::Total);
         let first =
             played.round(|one| if one.id.index == 0 { REFUSED } else { Reply::Value(None) });
         assert!(first.iter().all(|one| one.place == Place::Replica));
         let again: Vec<_> = played.tries.iter().map(|one| (one.id.index, one.place)).collect();
-        again == [(0, Place::Primary(C)), (2, Place::Primary(C))]
+        again == [0, 1, 2].map(|index| (index, Place::Primary(C)))
+    });
+}
+
+/// A `GET` that runs as an update, as it does while its slot has no permit.
+#[derive(Debug)]
+struct Get;
+
+impl Compute for Get {
+    fn byte_len(&self) -> usize {
+        0
+    }
+
+    fn run(&self, slot: SlotId, key: &[u8], records: &mut dyn Records) -> Vec<u8> {
+        records.read(slot, key, &mut |_| {}).ok();
+        Vec::new()
+    }
+
+    fn is_retry(&self) -> bool {
+        false
+    }
+}
+
+#[test]
+fn a_read_of_another_key_does_not_pass_one_that_waits_for_a_vote_r30() {
+    assert_caught(&["a read that passes a waiting read"], || {
+        let mut host = alone();
+        take(&mut host, [lock(1, "voted"), vote(1, "voted")]);
+        let get = || Ask::Update { update: Update(Arc::new(Get)), request: None };
+        let reads = [&b"voted"[..], b"other"].map(|key| host.send(slot(0), key, get()));
+        let have_waited = reads.iter().all(|op| host.reply(*op).is_none());
+        take(&mut host, [Step::Resolve(name(1), true)]);
+        have_waited && reads.iter().all(|op| matches!(host.reply(*op), Some(Reply::Updated { .. })))
     });
 }
 
 #[test]
 fn a_lost_write_keeps_its_number_and_a_refused_one_gets_a_new_one_r24() {
     assert_caught(&["a lost write sent with a new number"], || {
-        let mut played = Played::new("INCR a, INCR b", false);
+        let mut played = Played::in_order("INCR a, INCR b", Order::BySlot);
         played.round(|one| if one.id.index == 0 { Reply::Unknown } else { REFUSED });
         let again: Vec<_> = played.tries.iter().map(|one| (one.request, one.is_retry)).collect();
         again == [(Some((7, 127)), true), (Some((7, 255)), false)]
@@ -145,20 +203,21 @@ fn a_lost_write_keeps_its_number_and_a_refused_one_gets_a_new_one_r24() {
 fn a_pipeline_may_be_repeated_only_if_none_of_its_writes_was_executed_r31() {
     let at_b_only = |one: &Try| if one.place == Place::Primary(B) { done(one) } else { REFUSED };
     let refusals = |pipeline: &str| {
-        let mut played = Played::new(pipeline, false);
+        let mut played = Played::new(pipeline);
         played.finish(at_b_only);
         let refused = played.replies.iter().filter(|(reply, _)| *reply == REFUSED);
         refused.map(|(_, may_repeat)| *may_repeat).collect::<Vec<_>>()
     };
     assert_eq!(refusals("SET a, INCR b"), [true, true], "the second is not tried");
+    assert_eq!(refusals("INCR a, INCR b"), [true, true], "nor if it is the same command");
     assert_caught(&["a pipeline called repeatable after a write"], || {
-        refusals("INCR a, INCR b") == [false] && refusals("SET b, INCR a") == [false]
+        refusals("SET b, INCR a") == [false]
     });
 }
 
 #[test]
 fn a_pipeline_has_one_time_limit_however_many_runs_it_has_r31() {
-    let mut played = Played::new("SET a, DEL c, INCR e, GET g", false);
+    let mut played = Played::new("SET a, DEL c, INCR e, GET g");
     played.finish(|_| REFUSED);
     assert_eq!(played.replies.len(), 4);
     assert!(played.now.since(Time(0)) <= Router::RETRY_MAX + Router::RETRY_PAUSE);
@@ -166,7 +225,7 @@ fn a_pipeline_has_one_time_limit_however_many_runs_it_has_r31() {
 
 #[test]
 fn a_script_that_is_refused_after_a_long_try_ends_its_pipeline_which_may_be_repeated_r31() {
-    let mut played = Played::new("RUN a, SET b", false);
+    let mut played = Played::new("RUN a, SET b");
     played.now = played.now + Router::RETRY_MAX * 3 / 4;
     assert_eq!(played.finish(|_| REFUSED), [1]);
     assert_eq!(played.replies, [(REFUSED, true), (REFUSED, true)]);
@@ -174,7 +233,7 @@ fn a_script_that_is_refused_after_a_long_try_ends_its_pipeline_which_may_be_repe
 
 #[test]
 fn a_write_whose_try_was_lost_is_never_called_refused_r11() {
-    let mut played = Played::new("INCR a", false);
+    let mut played = Played::new("INCR a");
     played.round(|_| Reply::Unknown);
     played.finish(|_| REFUSED);
     assert_eq!(played.replies, [(Reply::Unknown, false)]);
@@ -183,7 +242,7 @@ fn a_write_whose_try_was_lost_is_never_called_refused_r11() {
 #[test]
 fn a_client_waits_a_minute_for_a_long_transaction_and_asks_ten_times_a_second_r61() {
     assert_caught(&["a client refused for a long transaction"], || {
-        let mut played = Played::new("SET a", false);
+        let mut played = Played::new("SET a");
         let try_count: usize = played.finish(|_| Reply::Refused(Refusal::Occupied)).iter().sum();
         assert_eq!(played.replies, [(Reply::Refused(Refusal::Occupied), true)]);
         (60..65).contains(&played.now.since(Time(0)).as_secs()) && try_count < 700
@@ -198,7 +257,7 @@ fn the_try_of_a_blocked_client_ends_soon_unless_a_pop_may_have_been_executed_r57
         ("POP a", Reply::Refused(Refusal::Occupied), 40..43),
         ("POP a", Reply::Unknown, 11_000..11_003),
     ] {
-        let mut played = Played::new(pipeline, false);
+        let mut played = Played::new(pipeline);
         played.router.shorten_time_limit();
         let round_count = played.finish(|_| reply.clone()).len();
         assert!(round_counts.contains(&round_count), "{pipeline}, {reply:?}: {round_count}");
@@ -207,7 +266,7 @@ fn the_try_of_a_blocked_client_ends_soon_unless_a_pop_may_have_been_executed_r57
 
 #[test]
 fn the_pop_of_a_blocked_client_is_tried_again_after_a_long_try_r57() {
-    let mut played = Played::new("RUN a", false);
+    let mut played = Played::new("RUN a");
     played.router.shorten_time_limit();
     played.now = played.now + Router::RETRY_MAX * 2;
     played.round(|_| Reply::Unknown);
@@ -221,7 +280,7 @@ fn a_pop_is_repeated_through_any_refusal_for_as_long_as_it_is_remembered_r57() {
     assert_caught(&defects, || {
         [Refusal::Stopped, Refusal::Occupied, Refusal::FewCopies, Refusal::Full].into_iter().all(
             |refusal| {
-                let mut played = Played::new("POP a", false);
+                let mut played = Played::new("POP a");
                 played.router.shorten_time_limit();
                 // The time counts from the first try, however late that is found to be lost.
                 played.now = played.now + Duration::from_secs(25);
@@ -238,7 +297,7 @@ fn a_pop_is_repeated_through_any_refusal_for_as_long_as_it_is_remembered_r57() {
 fn a_lost_write_is_not_repeated_after_its_server_has_stood_still_for_110_seconds_r24() {
     for is_pop in [false, true] {
         for (seconds, is_repeated) in [(109, true), (110, false)] {
-            let mut played = Played::new("POP a", false);
+            let mut played = Played::new("POP a");
             if is_pop {
                 played.router.shorten_time_limit();
             }
@@ -254,7 +313,7 @@ fn a_lost_write_is_not_repeated_after_its_server_has_stood_still_for_110_seconds
 
 #[test]
 fn a_script_that_asks_for_a_batch_or_for_memory_after_a_long_try_is_not_refused_r31() {
-    let mut played = Played::new("RUN a", false);
+    let mut played = Played::new("RUN a");
     let needs_batch = Outcome::Replied(Reply::Refused(Refusal::NeedsLocks));
     for outcome in [needs_batch, Outcome::Large(1 << 20), Outcome::Large(8 << 20)] {
         played.now = played.now + Router::RETRY_MAX * 2;
@@ -269,7 +328,7 @@ fn a_script_that_asks_for_a_batch_or_for_memory_after_a_long_try_is_not_refused_
 #[test]
 fn a_write_lets_blocked_clients_go_first_for_a_second_r90() {
     assert_caught(&["a hold without a limit"], || {
-        let mut played = Played::new("MSET a", false);
+        let mut played = Played::new("MSET a");
         let rounds = played.finish(|it| {
             if it.ignores_waits { done(it) } else { Reply::Refused(Refusal::Occupied) }
         });

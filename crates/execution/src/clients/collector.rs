@@ -15,9 +15,9 @@ use crate::request::job::{EndWatch, Job};
 use crate::servers::handle::ServerHandle;
 use crate::wire::errors::final_reply;
 
-/// Executes requests, and gives their replies to `take` in order. The connection's earlier requests
-/// must have ended. If `take` breaks, it still gets the rest of its batch, but no further batch is
-/// executed.
+/// Executes requests, and gives their replies to `take` in order. Those of different slots may
+/// overlap. The connection's earlier requests must have ended. If `take` breaks, it still gets the
+/// rest of its batch, but no further batch is executed.
 pub(super) fn collect<'r>(
     connection: &mut ClientConnection,
     replies: &mut Replies,
@@ -39,7 +39,7 @@ pub(super) fn collect<'r>(
         if retries == Retries::Brief {
             connection.pipeline.shorten_time_limit();
         }
-        connection.pipeline.run(&mut jobs, &mut collector);
+        connection.pipeline.run_parts(&mut jobs, &mut collector);
     }
 }
 

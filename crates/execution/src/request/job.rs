@@ -496,6 +496,9 @@ impl BatchRequest for Job<'_> {
                 || request.keys().nth(KEY_COUNT_MAX).is_none());
         match may_join {
             true if request.is_edit() => Grouping::Edit,
+            true if !request.is_write() && !request.is_use() && !request.is_blind() => {
+                Grouping::Peek
+            }
             true => Grouping::Allowed,
             false => Grouping::Never,
         }

@@ -58,7 +58,7 @@ pub(crate) fn read_apart(
     // A new pipeline has its own time limit: the client's commands go on if a script cannot be spread.
     let mut pipeline = Pipeline::new(node, connection_number);
     for round in reads.chunks_mut(BATCH_COUNT_MAX) {
-        pipeline.run(round, &mut answers);
+        pipeline.run_parts(round, &mut answers);
     }
     answers.0
 }

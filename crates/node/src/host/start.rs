@@ -181,8 +181,7 @@ impl Start {
         // Build the node, and start its threads.
         let (pages, page_tickets) = bounded(PAGE_COUNT_MAX);
         let (inbox, inbox_wakeups) = Inbox::new();
-        let routing =
-            router::Settings { own: id, is_standalone, is_strict: self.has_strict_pipelines };
+        let routing = router::Settings { own: id, is_standalone };
         let mut requests = RequestState::new(routing, self.run_id, self.long_run_max);
         requests.waits_for_nobody = is_standalone && !syncs_before_reply;
         let node = Arc::new(Node {

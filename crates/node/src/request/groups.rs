@@ -1,6 +1,8 @@
 //! Runs [groups](cluster::execution::batch) for this server's clients: requests that wait for the
 //! same keys, and commit as one transaction. The first connection of a group leads it. Its thread
 //! coordinates the transaction and runs all members, while the other connections' threads wait.
+//!
+//! The reads of one connection run in the same way when they are a snapshot, but nobody joins them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -89,16 +91,9 @@ pub(super) fn execute_in_group<R: AnyWay>(
 
     // Join the group that waits for the keys. Its first connection leads it.
     let mailbox = Mailbox::new(connection_number);
-    let mut joined = ConnectionMembers::new(Address(Arc::clone(&mailbox)));
-    joined.limit_replies(client.quota_len());
+    let mut joined = members_of(shared, &mailbox, requests, client.quota_len());
     if candidates.is_blocked {
         joined.mark_blocked();
-    }
-    for request in requests {
-        let plan = request.plan();
-        let kind = CallKind::of(request.route().shape, &plan.keys);
-        let footprint = Footprint::new(kind, plan, &shared.history());
-        joined.push(request.to_member(), footprint);
     }
     let lead = groups.registry().join(joined);
     if let Some(lead) = lead {
@@ -109,15 +104,52 @@ pub(super) fn execute_in_group<R: AnyWay>(
         let budget = requests.first().map_or(Budget::USUAL, R::group_budget);
         let plan = Plan { request: candidates.request, ..Plan::default() };
         let plan = complete_plan(shared, plan, client.quota_len());
-        lead_group(host, Batch::of_group(clock::now(), lead, plan, budget), keys, client);
+        lead_group(host, Batch::of_group(clock::now(), lead, plan, budget), Some(keys), client);
     }
 
-    // The leader sends each connection its replies. Without them, the outcome is unknown.
-    let result = mailbox.await_result(&**host).unwrap_or_else(|| {
-        let replies = vec![Reply::Unknown; requests.len()];
+    (await_replies(&**host, &mailbox, requests.len()), None)
+}
+
+/// Executes reads as one snapshot (R151).
+pub(super) fn execute_as_snapshot<R: AnyWay>(
+    host: &Arc<impl RequestHost>,
+    connection_number: u64,
+    requests: &[R],
+    client: &mut impl Client<R>,
+) -> GroupResult {
+    let shared = host.requests();
+    let mailbox = Mailbox::new(connection_number);
+    let reads = members_of(shared, &mailbox, requests, client.quota_len());
+    let budget = requests.first().map_or(Budget::USUAL, R::group_budget);
+    let plan = complete_plan(shared, Plan::default(), client.quota_len());
+    lead_group(host, Batch::of_reads(clock::now(), reads, plan, budget), None, client);
+    await_replies(&**host, &mailbox, requests.len())
+}
+
+/// Returns a connection's requests as the members of a group, whose replies go to `mailbox`.
+fn members_of(
+    shared: &RequestState,
+    mailbox: &Arc<Mailbox>,
+    requests: &[impl AnyWay],
+    quota_len: usize,
+) -> ConnectionMembers<Address> {
+    let mut members = ConnectionMembers::new(Address(Arc::clone(mailbox)));
+    members.limit_replies(quota_len);
+    for request in requests {
+        let plan = request.plan();
+        let kind = CallKind::of(request.route().shape, &plan.keys);
+        let footprint = Footprint::new(kind, plan, &shared.history());
+        members.push(request.to_member(), footprint);
+    }
+    members
+}
+
+/// Waits for what the leader sends to a connection. Without that, the outcome is unknown.
+fn await_replies(host: &impl RequestHost, mailbox: &Mailbox, request_count: usize) -> GroupResult {
+    mailbox.await_result(host).unwrap_or_else(|| {
+        let replies = vec![Reply::Unknown; request_count];
         GroupResult { grouped: Grouped { replies, rest: Rest::NextGroup }, unsynced: None }
-    });
-    (result, None)
+    })
 }
 
 /// Marks the keys of the requests' footprints as in use, if the requests can run without a group.
@@ -144,11 +176,12 @@ fn try_ungrouped(
     shared.groups.registry().try_ungrouped(clock::now(), candidates, &keys)
 }
 
-/// Coordinates a group's transactions, and sends each of its connections the outcome.
+/// Coordinates a group's transactions, and sends each of its connections the outcome. A snapshot has
+/// no `keys` in use, and does not count as a group.
 fn lead_group<H: RequestHost, R: AnyWay>(
     host: &Arc<H>,
     batch: Batch<'_, Address>,
-    keys: KeysInUse,
+    keys: Option<KeysInUse>,
     client: &mut impl Client<R>,
 ) {
     let groups = &host.requests().groups;
@@ -158,7 +191,9 @@ fn lead_group<H: RequestHost, R: AnyWay>(
     let mut coordinator = Coordinator::<H, R>::new(host, batch, kept_locks, &mut raise_claim);
     coordinator.execute();
     let Coordinator { batch, unsynced, .. } = coordinator;
-    if let Some(member_count @ 1..) = batch.group().map(Group::member_count) {
+    if keys.is_some()
+        && let Some(member_count @ 1..) = batch.group().map(Group::member_count)
+    {
         groups.group_count.fetch_add(1, Ordering::Relaxed);
         groups.member_count.fetch_add(member_count as u64, Ordering::Relaxed);
     }

@@ -16,7 +16,7 @@ use spare::LargeValue;
 
 use crate::node::Node;
 use crate::request::front_end::{AnyWay, Client, Tries};
-use crate::request::groups::{KeysInUse, execute_in_group, forms_groups};
+use crate::request::groups::{KeysInUse, execute_as_snapshot, execute_in_group, forms_groups};
 use crate::request::outcomes::Outcomes;
 use crate::request::pool::Pool;
 use crate::request::quota::Quota;
@@ -104,7 +104,7 @@ impl<H: RequestHost> Pipeline<H> {
     }
 
     /// Returns whether the last requests ran as one group, which saves a sync for each change of
-    /// command (R68). If more of that pipeline follows, a cluster takes it in parts of up to
+    /// slot or command (R68). If more of that pipeline follows, a cluster takes it in parts of up to
     /// [`cluster::execution::batch::MEMBER_COUNT_MAX`] requests. Always `false` on a standalone
     /// server.
     #[doc(hidden)]
@@ -140,7 +140,7 @@ impl<H: RequestHost> Pipeline<H> {
         self.router.shorten_time_limit();
     }
 
-    /// Executes requests and answers them in order. The rest is dropped if the client is gone.
+    /// Executes and answers requests in order (R30). The rest is dropped if the client is gone.
     pub fn run<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         let mut spare = SPARE.take();
         self.swap_memory(&mut spare);
@@ -161,12 +161,19 @@ impl<H: RequestHost> Pipeline<H> {
         SPARE.put(spare);
     }
 
+    /// Like [`run`](Self::run), for requests that are the parts of one command or of the server's
+    /// own work. Only those of one slot take effect in order.
+    pub fn run_parts<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
+        self.router.order_by_slot();
+        self.run(requests, client);
+    }
+
     /// Steps the router until all requests are answered, or the client is gone.
     fn run_rounds<R: AnyWay>(&mut self, requests: &mut [R], client: &mut impl Client<R>) {
         let forms_groups = forms_groups(&*self.host, requests);
         let submits = requests.iter().map(|request| {
             let grouping = if forms_groups { request.grouping() } else { Grouping::Never };
-            RouterEvent::Enqueue(request.route(), grouping)
+            RouterEvent::Enqueue(request.route(), grouping, request.durability())
         });
         let mut map = self.step(clock::now(), submits.chain([RouterEvent::Tick]));
         let mut answered_count = 0;
@@ -245,8 +252,11 @@ impl<H: RequestHost> Pipeline<H> {
         self.tries.clear();
         Outcomes::renew(&mut self.batch, 0, self.number);
         let requests = requests.get(candidates.indexes.clone()).unwrap_or_default();
-        let (result, keys) =
-            execute_in_group(&self.host, self.number, candidates, requests, client);
+        let (result, keys) = if candidates.is_snapshot {
+            (execute_as_snapshot(&self.host, self.number, requests, client), None)
+        } else {
+            execute_in_group(&self.host, self.number, candidates, requests, client)
+        };
         self.keys = keys;
         self.is_grouped |= candidates.is_group;
         self.hold_replies(result.unsynced, client);

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use cluster::router::{Action, Event, Grouping, Route, Router, Settings, Try, View};
-use cluster::{Reply, Time};
+use cluster::{Durability, Reply, Time};
 
 use crate::hosts::node::Host;
 use crate::queue::Nanos;
@@ -33,8 +33,8 @@ pub enum Routed {
 
 impl Connection {
     /// Connects to the server at `node`, with this client id.
-    pub fn new((node, host): (usize, &Host), client: u64, is_strict: bool) -> Self {
-        let settings = Settings { own: host.id, is_standalone: false, is_strict };
+    pub fn new((node, host): (usize, &Host), client: u64) -> Self {
+        let settings = Settings { own: host.id, is_standalone: false };
         let router = Router::new(settings, (client, 0));
         Self { node, boot: host.boot, router, ids: 0..0, next: 0, well_at: Time(0) }
     }
@@ -53,7 +53,9 @@ impl Connection {
     /// Returns the events that submit a pipeline, whose commands have the numbers from `first` on.
     pub fn submit(&mut self, first: usize, commands: Vec<Route>) -> Vec<Event> {
         (self.ids, self.next) = (first..first + commands.len(), first);
-        let submits = commands.into_iter().map(|route| Event::Enqueue(route, Grouping::Never));
+        let submits = commands
+            .into_iter()
+            .map(|route| Event::Enqueue(route, Grouping::Never, Durability::Synced));
         [Event::PipelineEnded].into_iter().chain(submits).chain([Event::Tick]).collect()
     }
 

@@ -6,7 +6,7 @@
 //! | rule | what must hold |
 //! |---|---|
 //! | R24 | a write that was answered *done* is in its list once, an *unknown* one at most once, any other never |
-//! | R30 | a connection's writes are in a list in their order. A command sees its connection's earlier writes and no later one. A new kind of command on another key waits for all before it |
+//! | R30 | a connection's writes are in a list in their order. A command sees its connection's earlier writes and no later one. A command waits for all before it that are in other slots |
 //! | R31 | no write of a pipeline that may be repeated is in any list |
 //!
 //! Every third seed has such connections.
@@ -134,9 +134,10 @@ impl Pipelines {
 
     /// Draws a pipeline, and returns its commands.
     fn draw(&mut self, client: u64, now: Nanos, slot_count: u16) -> Vec<Route> {
-        let (first, mut kind, mut key, mut commands) =
-            (self.sent.len(), Kind::Append, 0, Vec::new());
-        let mut after = first;
+        let mut kind = Kind::Append;
+        let mut key = 0;
+        let mut commands = Vec::<Route>::new();
+        let mut after = self.sent.len();
         for _ in 0..self.rng.usize(1..=6) {
             if self.rng.bool() {
                 kind = self.rng.choice([Kind::Read, Kind::Append, Kind::AppendIfEven]).unwrap();
@@ -145,14 +146,12 @@ impl Pipelines {
                 key = self.rng.usize(..KEY_COUNT);
             }
             let key = Bytes::from(format!("list{}-{key}", now / KEYS_LAST).into_bytes());
-            let earlier = &self.sent[first..];
-            if earlier.iter().all(|it| it.kind != kind)
-                && earlier.last().is_some_and(|it| it.key != key)
-            {
+            let slot = slot_of(&key, slot_count);
+            if commands.last().is_some_and(|last| last.slot != slot) {
                 after = self.sent.len();
             }
             commands.push(Route {
-                slot: slot_of(&key, slot_count),
+                slot,
                 key: Some(Route::hash_of(Token::of_key(&key))),
                 shape: kind as u64,
                 access: if kind == Kind::Read { Access::Read } else { Access::Write },
@@ -258,8 +257,8 @@ impl World {
             let node = rng.usize(..self.servers.len());
             let host = Some(&self.servers[node]).filter(|host| host.takes_requests())?;
             *client_count += 1;
-            let (client, is_strict) = (CLIENT_FIRST + *client_count, rng.u8(..4) == 0);
-            connections[index] = Some(Connection::new((node, host), client, is_strict));
+            let client = CLIENT_FIRST + *client_count;
+            connections[index] = Some(Connection::new((node, host), client));
             tries[index].clear();
         }
         connections[index].as_ref().map(|connection| connection.router.ids().0)
@@ -329,7 +328,7 @@ impl World {
             ask,
         );
         if is_early {
-            self.fail(format!("R30: command {id} is tried before the run ahead of it has ended"));
+            self.fail(format!("R30: command {id} is tried before one of another slot has ended"));
         }
     }
 

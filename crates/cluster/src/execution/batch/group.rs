@@ -72,7 +72,7 @@ impl<C> Group<C> {
     #[must_use]
     pub fn transaction(&self, plan: &Plan) -> Transaction {
         let keys = self.hot_key.iter().cloned().collect();
-        Transaction::of_group(Plan { keys, is_write: true, ..plan.clone() }, self.budget)
+        Transaction::of_group(Plan { keys, ..plan.clone() }, self.budget)
     }
 
     /// Takes the members from [`Registry::close`](super::Registry::close).

@@ -47,7 +47,8 @@ enum BatchRequests<'r, C> {
     },
     Group {
         group: Group<C>,
-        id: GroupId,
+        /// The group's entry in the registry. A snapshot has none.
+        id: Option<GroupId>,
         plan: Plan,
     },
 }
@@ -98,8 +99,20 @@ impl<'r, C> Batch<'r, C> {
     #[must_use]
     pub fn of_group(now: Time, lead: Lead, plan: Plan, budget: Budget) -> Self {
         let group = Group::new(lead.hot_key, budget, now);
+        Self::with_group(group, Some(lead.id), Plan { is_write: true, ..plan })
+    }
+
+    /// Returns the batch that runs one connection's reads as a snapshot (R151).
+    #[must_use]
+    pub fn of_reads(now: Time, reads: ConnectionMembers<C>, plan: Plan, budget: Budget) -> Self {
+        let mut group = Group::new(None, budget, now);
+        group.admit(vec![reads]);
+        Self::with_group(group, None, Plan { is_write: false, ..plan })
+    }
+
+    fn with_group(group: Group<C>, id: Option<GroupId>, plan: Plan) -> Self {
         let transaction = group.transaction(&plan);
-        let requests = Some(BatchRequests::Group { group, id: lead.id, plan });
+        let requests = Some(BatchRequests::Group { group, id, plan });
         Self { transaction, requests, connection_count: 0 }
     }
 
@@ -159,7 +172,9 @@ impl<'r, C> Batch<'r, C> {
         let Some(BatchRequests::Group { group, id, .. }) = &mut self.requests else {
             unreachable!("only a group gathers, and before it runs")
         };
-        group.admit(shared.close(now, *id));
+        if let Some(id) = *id {
+            group.admit(shared.close(now, id));
+        }
         self.connection_count = group.connection_count();
         TxnEvent::Gathered(group.gather())
     }
@@ -184,7 +199,9 @@ impl<'r, C> Batch<'r, C> {
             }),
             Some(BatchRequests::Group { group, id, plan }) => {
                 // The group is still open if its first lock was refused.
-                group.admit(shared.close(now, *id));
+                if let Some(id) = *id {
+                    group.admit(shared.close(now, id));
+                }
                 let failed = transaction.failed_slots();
                 let progress = shared.with_history(|history| {
                     group.take_outcome(now, outcome, failed, ring, history)

@@ -14,7 +14,8 @@
 //!             ─▶ run the members in order ─▶ one commit ─▶ the replies
 //! ```
 //!
-//! A *member* is a request in a group.
+//! A *member* is a request in a group. The reads of one connection may be a group too, which nobody
+//! joins, and whose transaction is a snapshot without locks (R151).
 //!
 //! | file | what it does |
 //! |---|---|

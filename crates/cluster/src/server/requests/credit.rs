@@ -22,7 +22,7 @@ use super::credit_queue::Waiting;
 use super::operation::ClientOperation;
 use super::state::{Blocked, Requests};
 use crate::event::{Action, Ask, OpId, Refusal, Reply};
-use crate::rules::flow_control;
+use crate::rules::{flow_control, pipelines};
 use crate::server::replication::{Credit, Secondary, is_small};
 use crate::server::server_machine::{Context, Server};
 use crate::server::txn::{Awaited, KeyState};
@@ -233,10 +233,17 @@ impl Server {
             Credit::Small | Credit::None => self.may_write(write.slot).is_err(),
         };
         // A standalone server's writes have no client id, and its scripts may use any slots. So
-        // there a write also stays behind all earlier operations of its connection.
-        let is_behind = self.config.is_standalone
-            && self.requests.credit_queue.has_same_sender(write, before_count)
-            || self.requests.credit_queue.precedes(write, before_count);
+        // there a write also stays behind all earlier operations of its connection. In a cluster
+        // only reads have no client id, and any two of a slot may be of one connection (R30).
+        let queue = &self.requests.credit_queue;
+        let may_share_connection = if self.config.is_standalone {
+            queue.has_same_sender(write, before_count)
+        } else {
+            write.is_read_as_update()
+                && queue.has_read_of(write.slot, before_count)
+                && pipelines::stays_behind_waiting_read()
+        };
+        let is_behind = may_share_connection || queue.precedes(write, before_count);
         flow_control::may_begin(has_credit)
             && !flow_control::must_stay_behind(is_behind && !write.is_step())
     }

@@ -51,6 +51,12 @@ impl Waiting {
         matches!(self.operation.ask, Ask::Step(_))
     }
 
+    /// Returns whether the operation is a read that runs as an update. In a cluster every other
+    /// command of a Redis client has a request id.
+    pub(super) fn is_read_as_update(&self) -> bool {
+        matches!(self.operation.ask, Ask::Update { request: None, .. })
+    }
+
     /// Returns whether the operation may append records, and so needs credit.
     pub(super) fn is_write(&self) -> bool {
         match &self.operation.ask {
@@ -89,6 +95,13 @@ impl CreditQueue {
     pub(super) fn precedes(&self, write: &Waiting, count: usize) -> bool {
         self.counts.contains_key(&write.slot)
             && self.writes.iter().take(count).any(|earlier| earlier.is_related(write))
+    }
+
+    /// Returns whether one of the first `count` operations is a read of `slot` that runs as an
+    /// update.
+    pub(super) fn has_read_of(&self, slot: SlotId, count: usize) -> bool {
+        let is_it = |earlier: &Waiting| earlier.slot == slot && earlier.is_read_as_update();
+        self.counts.contains_key(&slot) && self.writes.iter().take(count).any(is_it)
     }
 
     /// Returns whether one of the first `count` writes may have come from the connection of

@@ -1,6 +1,6 @@
 //! Keeps writes from overtaking one that was refused and will be tried again (R30, R46).
 //!
-//! A router cannot repeat a command once a later write of its key may have been executed. So the
+//! A router cannot repeat a command once a later write of its slot may have been executed. So the
 //! writes behind a refused one are refused too.
 //!
 //! A write that is refused in this way is *diverted*. A router sends a client's writes in *rounds*,

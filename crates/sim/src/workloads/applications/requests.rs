@@ -73,7 +73,7 @@ struct View {
 impl View {
     fn of(host: &Host) -> Self {
         let machine = host.machine.as_ref().unwrap();
-        let routing = router::Settings { own: host.id, is_standalone: false, is_strict: false };
+        let routing = router::Settings { own: host.id, is_standalone: false };
         Self {
             requests: RequestState::new(routing, host.life, Duration::from_nanos(TIME_LIMIT)),
             permits: machine.permits(),

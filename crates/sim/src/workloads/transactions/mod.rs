@@ -92,7 +92,7 @@ pub enum Happening {
 struct Sent {
     request: usize,
     call: Nanos,
-    /// The commands of its pipeline that it must not overtake (R30).
+    /// The earlier commands of its pipeline, which it must not overtake (R30).
     follows: Vec<usize>,
     reply: Option<(Nanos, Reply)>,
     /// The newest acknowledged lsn of its first key when it was answered.
@@ -269,25 +269,15 @@ impl Transactions {
         numbers
     }
 
-    /// Returns whether the second request of a pipeline must not overtake the first (R30).
-    fn is_ordered(&self, pair: [usize; 2], plan: &Plan) -> bool {
-        let pair = pair.map(|request| &self.requests[request]);
-        plan.is_standalone
-            || pair.iter().any(|request| self.workload.is_batch(request))
-            || pair[0].keys.iter().any(|key| pair[1].keys.contains(key))
-    }
-
     /// Draws a pipeline for the connection at `index`, and notes that it is sent.
     pub(crate) fn draw_pipeline(&mut self, index: usize, now: Nanos, plan: &Plan) -> Vec<Drawn> {
         let first = self.sent.len();
         let mut drawn = Vec::new();
         for (id, number) in (first..).zip(self.draw_numbers(index, now, plan)) {
-            let is_ordered =
-                |other: &usize| self.is_ordered([self.sent[*other].request, number], plan);
             self.sent.push(Sent {
                 request: number,
                 call: now,
-                follows: (first..id).filter(is_ordered).collect(),
+                follows: (first..id).collect(),
                 reply: None,
                 newest: Lsn(0),
                 may_repeat: false,

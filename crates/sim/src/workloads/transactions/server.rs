@@ -64,7 +64,7 @@ pub struct Output<'t> {
 impl ServerState {
     pub fn new(host: &Host, rng: &mut Rng) -> Self {
         let machine = host.machine.as_ref().unwrap();
-        let routing = Settings { own: host.id, is_standalone: false, is_strict: rng.u8(..4) == 0 };
+        let routing = Settings { own: host.id, is_standalone: false };
         Self {
             boot: host.boot,
             requests: RequestState::new(routing, host.life, Duration::from_secs(5)),
@@ -195,6 +195,10 @@ impl RequestHost for ModelServer<'_> {
     fn send_tries<R: AnyWay>(self: &Arc<Self>, to: ServerId, _: &Map, tries: Tries<'_, R>) {
         // A get takes its time, so it could not keep its order with the reads that run at once.
         let has_run = tries.iter().any(|(_, request, _)| request.route().access == Access::Inspect);
+        // Gets of different keys pass each other too. A real server reads them in order by its
+        // permit, and a primary without one runs them as updates.
+        let keys = || tries.iter().map(|(_, request, _)| request.key());
+        let has_several_keys = keys().any(|key| Some(key) != keys().next());
         let mut sent = Vec::new();
         for (tried, (position, request, attempt)) in tries.tries.iter().zip(tries.iter()) {
             let drawn = &self.drawn[tried.id.index];
@@ -202,10 +206,12 @@ impl RequestHost for ModelServer<'_> {
             request.write_forwarded(attempt, &mut bytes);
             let (job, attempt) = self.receive(&bytes, drawn);
             let work = match tried.place {
-                Place::Replica if has_run => {
+                Place::Replica if has_run || has_several_keys => {
                     TryWork::Read((job.choice.way == Way::Read).then(|| job.to_update(false)))
                 }
-                _ if attempt.is_update => TryWork::Ask(job.task(attempt).to_ask().2),
+                _ if attempt.is_update || has_several_keys => {
+                    TryWork::Ask(job.task(attempt).to_ask().2)
+                }
                 _ => TryWork::Ask(Ask::Get),
             };
             let repeated_reply = job.request.repeated_reply();

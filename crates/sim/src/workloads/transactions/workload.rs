@@ -257,12 +257,6 @@ impl Workload {
         let (database, key) = names::key_in(&self.keys[key].1).unwrap();
         (database, String::from_utf8_lossy(key).into_owned())
     }
-
-    /// Returns whether a request must be a batch from its start.
-    pub fn is_batch(&self, request: &Request) -> bool {
-        let slot_of = |key: &usize| self.keys[*key].0;
-        request.is_apart || request.keys.iter().any(|key| slot_of(key) != slot_of(&request.keys[0]))
-    }
 }
 
 impl Kind {
