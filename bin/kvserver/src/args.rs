@@ -63,7 +63,7 @@ pub struct Args {
     #[arg(long, requires_all = ["sentinel_port", "users"])]
     pub sentinel_login: bool,
 
-    /// In a cluster, execute all commands of a Redis client's pipeline in order [default: a series of equal commands may overlap on different keys]
+    /// Has no effect: the commands of a Redis client's pipeline always take effect in order
     #[arg(long)]
     pub ordered_pipelines: bool,
 

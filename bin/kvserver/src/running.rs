@@ -373,7 +373,6 @@ fn start_node(
         zone: args.zone.clone(),
         names: context.facts.names.clone(),
         is_standby: args.standby,
-        has_strict_pipelines: args.ordered_pipelines,
         long_run_max: Duration::from_millis(args.max_script_ms),
         connections: listener.counters(),
         run_id: fastrand::u64(1..),

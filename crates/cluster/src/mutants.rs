@@ -86,6 +86,8 @@ pub const MUTANTS: &[(&str, &str)] = &[
     ("a lost write sent with a new number", "R24"),
     ("a retry without a change leaves no record", "R24"),
     ("a run that overlaps the one before it", "R30"),
+    ("a series across slots", "R30"),
+    ("a read that passes a waiting read", "R30"),
     ("an overtaken command tried again", "R30"),
     ("reads of one key tried at two places", "R30"),
     ("a pipeline called repeatable after a write", "R31"),

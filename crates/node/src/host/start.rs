@@ -54,8 +54,6 @@ pub struct Start {
     pub store: Store,
     /// The settings of the state machine.
     pub config: Config,
-    /// Whether a connection's commands for different keys never overlap.
-    pub has_strict_pipelines: bool,
     /// How long a script may run outside the state machine's lock.
     pub long_run_max: Duration,
     /// How often and how fast all files are read.

@@ -90,7 +90,6 @@ impl Process {
             dir: FOLDER.into(),
             store: store.clone(),
             config: cluster::Config::default(),
-            has_strict_pipelines: rng.bool(),
             long_run_max: Duration::from_secs(5),
             scrub: ScrubSettings { interval: None, rate: 1 },
             address: "standalone:1".to_owned(),

@@ -70,6 +70,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a slow sync taken for a stall", 60),
     ("a lost write sent with a new number", 21),
     ("a run that overlaps the one before it", 3),
+    ("a series across slots", 3),
     ("an overtaken command tried again", 303),
     ("a pipeline called repeatable after a write", 24),
 ];
@@ -133,6 +134,7 @@ const FOUND_BY_HAND: &[&str] = &[
     "merges follow a jump of the only clock",
     "a retry without a change leaves no record",
     "reads of one key tried at two places",
+    "a read that passes a waiting read",
 ];
 
 /// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
