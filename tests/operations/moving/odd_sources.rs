@@ -184,6 +184,23 @@ fn events_that_stop_or_begin_during_a_move_never_leave_a_lag_of_0_r111() {
 }
 
 #[test]
+fn events_of_some_classes_do_not_hide_writes_without_events_r111() {
+    for (letters, announced) in [("Egx", "DEL old"), ("KEgx", "DEL old"), ("Eg$", "SET old 2")] {
+        let flags = format!("{HOSTED} --notify-keyspace-events {letters}");
+        let Some(mut redis) = Redis::start(&flags) else { return };
+        redis.write("SET old 1");
+        let server = standalone();
+        let way = Move { nodes: &[redis.address], target: server.address(), options: "" };
+        let follower = way.follow();
+        redis.write(announced);
+        eventually("the change is copied", || ask(server.address(), "GET old") != "1");
+        redis.write("RPUSH unheard a b");
+        follower.wait_for_lag("not known, because the source takes writes");
+        way.finish();
+    }
+}
+
+#[test]
 fn a_first_replica_of_the_source_changes_nothing_and_a_failover_shows_in_the_lag_r86() {
     let Some(mut redis) = Redis::start("--notify-keyspace-events EA") else { return };
     let server = standalone();

@@ -77,20 +77,27 @@ impl Info {
         self.field("ringcask_id")
     }
 
+    /// Returns how many changes the server has counted since an earlier reply, unless a save has
+    /// reset the count, or it has none.
+    pub(crate) fn change_count_since(&self, before: &Self) -> Option<u64> {
+        let is_same = |name: &str| before.field(name) == self.field(name);
+        let saves = ["run_id", "rdb_last_save_time", "rdb_saves", "rdb_bgsave_in_progress"];
+        let count = self.change_count()?.abs_diff(before.change_count()?);
+        saves.into_iter().all(is_same).then_some(count)
+    }
+
+    fn change_count(&self) -> Option<u64> {
+        if self.is_ringcask() { None } else { self.number("rdb_changes_since_last_save") }
+    }
+
     /// Returns whether a client has written since an earlier reply, if the two tell.
     pub fn has_changed_since(&self, before: &Self) -> Option<bool> {
-        if self.is_ringcask() {
-            return None;
+        if let Some(count) = self.change_count_since(before) {
+            return Some(count > 0);
         }
-        let count_before = before.number("rdb_changes_since_last_save")?;
-        let count_after = self.number("rdb_changes_since_last_save")?;
+        let count_before = before.change_count()?;
+        let count_after = self.change_count()?;
         let is_same = |name: &str| before.field(name) == self.field(name);
-        if ["run_id", "rdb_last_save_time", "rdb_saves", "rdb_bgsave_in_progress"]
-            .into_iter()
-            .all(is_same)
-        {
-            return Some(count_after != count_before);
-        }
         // A save subtracts the changes before its start. Those that are left came later.
         let is_save_over =
             is_same("rdb_bgsave_in_progress") && self.number("rdb_bgsave_in_progress") == Some(0);

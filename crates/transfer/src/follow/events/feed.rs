@@ -3,11 +3,12 @@
 //! Redis drops a subscriber that does not read. So the threads read all the time, also while a round
 //! waits for the target.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::{io, thread};
 
 use super::backlog::SourceKey;
+use super::ledger::Heard;
 use super::origin::Origin;
 use super::subscription::{Subscription, read_prefix};
 use crate::connections::redis_connection::RedisConnection;
@@ -24,8 +25,8 @@ const KEY_OVERHEAD_LEN: usize = 64;
 struct Inbox {
     keys: HashSet<SourceKey>,
     memory_len: usize,
-    /// The indexes of the primaries that have announced a client's write. Many a Redis announces only expiry.
-    writing: HashSet<usize>,
+    /// The sum of each primary's events since the start, by its index.
+    heard: HashMap<usize, Heard>,
     /// Why events may be missing.
     loss: Option<io::Error>,
 }
@@ -67,14 +68,15 @@ impl Feed {
         Ok(feed)
     }
 
-    /// Returns whether a primary's events are known to be on: it has said so, or has announced a write.
-    pub(super) fn is_confirmed(&self, index: usize) -> bool {
-        self.prefixes.get(index).is_some_and(Option::is_some)
-            || lock(&self.inbox).writing.contains(&index)
+    /// Returns whether all primaries have said that their events are on.
+    pub(super) fn are_all_confirmed(&self) -> bool {
+        self.prefixes.iter().all(Option::is_some)
     }
 
-    pub(super) fn are_all_confirmed(&self) -> bool {
-        (0..self.prefixes.len()).all(|index| self.is_confirmed(index))
+    /// Returns the sum of a primary's events, unless it has said that they are on.
+    pub(super) fn heard_of_unconfirmed(&self, index: usize) -> Option<Heard> {
+        let is_confirmed = self.prefixes.get(index).is_some_and(Option::is_some);
+        (!is_confirmed).then(|| lock(&self.inbox).heard.get(&index).cloned().unwrap_or_default())
     }
 
     /// Reads a primary's setting again. If its events no longer reach the subscription, that is lost.
@@ -115,9 +117,7 @@ fn collect(
         let Some(inbox) = inbox.upgrade() else { return Ok(()) };
         if let Some(event) = event {
             let mut inbox = lock(&inbox);
-            if !matches!(&event.name[..], b"expired" | b"hexpired" | b"evicted") {
-                inbox.writing.insert(index);
-            }
+            inbox.heard.entry(index).or_default().add(&event);
             inbox.add(event.key)?;
         }
     }

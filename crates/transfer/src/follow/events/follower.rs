@@ -9,7 +9,7 @@
 //! No event tells of a failover, of slots that move, or of events that are switched off. So the follower
 //! also *inspects* the source every second, and shows a lag only while it knows of no gap (R111).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -20,6 +20,7 @@ use super::backlog::{Backlog, Cause, Round, SourceKey};
 use super::copier::{self, Copied, state_of, update_state};
 use super::fault::{Fault, is_passing};
 use super::feed::Feed;
+use super::ledger::{Ledger, Sighting, Silence};
 use super::origin::{Origin, Scan};
 use super::subscription::SWITCH_ON;
 use super::trust::{self, IF_REPLACED};
@@ -44,17 +45,6 @@ const STUCK_COUNT_MAX: usize = 100;
 /// How often the source is inspected. This also keeps a provider from closing idle connections.
 const INSPECT_EVERY: Duration = Duration::from_secs(1);
 
-/// What is known of primaries that do not tell whether their events are on, and have sent none.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Silence {
-    /// There are none, or they have taken no write.
-    Harmless,
-    /// They do not tell whether they have.
-    Unexplained,
-    /// They have taken writes.
-    Lossy,
-}
-
 /// A running follower.
 pub(super) struct Follower<'a> {
     redis: &'a Redis,
@@ -66,7 +56,8 @@ pub(super) struct Follower<'a> {
     /// Whether the end of a scan has yet to be announced. That waits for keys that are stuck.
     is_catching_up: bool,
     backlog: Backlog,
-    silence: Silence,
+    /// The accounts of the primaries that hide their setting of events, by their indexes.
+    ledgers: BTreeMap<usize, Ledger>,
     /// Whether source and target are one cluster, and so have the same libraries.
     is_same_store: bool,
     report: Report,
@@ -91,7 +82,7 @@ impl<'a> Follower<'a> {
             origin,
             feed,
             backlog: Backlog::default(),
-            silence: Silence::Harmless,
+            ledgers: BTreeMap::new(),
             is_same_store,
             report: Report::default(),
             looked_at: Instant::now(),
@@ -301,10 +292,10 @@ impl<'a> Follower<'a> {
         if self.origin.primaries.iter().any(|primary| primary.info.is_replica()) {
             return Some("the source is a replica now; name its primary");
         }
-        match self.silence {
+        match self.silence() {
             Silence::Harmless => None,
             Silence::Unexplained => Some("the source has not shown that it sends events"),
-            Silence::Lossy => Some("the source takes writes but sends no events"),
+            Silence::Lossy => Some("the source takes writes but sends no events for them"),
         }
     }
 
@@ -312,20 +303,23 @@ impl<'a> Follower<'a> {
     fn inspect(&mut self) -> Result<(), Fault> {
         self.inspected_at = Some(Instant::now());
         let mut has_changed = self.origin.has_moved_slots()?;
-        let mut silent = Vec::new();
+        let mut sightings = Vec::new();
         for (index, primary) in self.origin.primaries.iter_mut().enumerate() {
             self.feed.check_setting(index, primary.keys.connection())?;
+            let heard = self.feed.heard_of_unconfirmed(index);
             let info = primary.keys.connection().info()?;
             has_changed |= info.store_id() != primary.info.store_id()
                 || info.is_replica() != primary.info.is_replica();
-            if !self.feed.is_confirmed(index) {
-                silent.push((index, info.has_changed_since(&primary.info)));
+            if let Some(heard) = heard {
+                let has_other_databases =
+                    !primary.redis.databases.unchosen(info.key_counts()).is_empty();
+                sightings.push((index, Sighting { heard, info, has_other_databases }));
             }
         }
         if has_changed {
             return self.reconnect();
         }
-        self.note_silence(silent);
+        self.note_sightings(sightings);
         // The old primary of a planned failover may give its proof late.
         if state_of(self.target).is_in_doubt {
             self.meet_source(BTreeSet::new(), false)?;
@@ -333,29 +327,26 @@ impl<'a> Follower<'a> {
         Ok(())
     }
 
-    /// Takes the primaries whose events are not known to be on, each with whether it has taken writes.
-    fn note_silence(&mut self, mut silent: Vec<(usize, Option<bool>)>) {
-        if self.silence != Silence::Lossy && silent.iter().any(|(_, it)| *it == Some(true)) {
-            // The event of a write that was just counted may be on its way.
-            thread::sleep(ROUND_PAUSE);
-            silent.retain(|(index, _)| !self.feed.is_confirmed(*index));
+    /// Returns the worst that is known of any primary's writes without events.
+    fn silence(&self) -> Silence {
+        self.ledgers.values().map(|ledger| ledger.silence).max().unwrap_or_default()
+    }
+
+    /// Takes what the primaries that hide their setting have said, by their indexes.
+    fn note_sightings(&mut self, sightings: Vec<(usize, Sighting)>) {
+        let was_lossy = self.silence() == Silence::Lossy;
+        let mut is_switched_on = false;
+        for (index, sighting) in sightings {
+            is_switched_on |= self.ledgers.entry(index).or_default().add(sighting);
         }
-        let of_primary = |(_, has_changed): &(usize, Option<bool>)| match has_changed {
-            Some(false) => Silence::Harmless,
-            None => Silence::Unexplained,
-            Some(true) => Silence::Lossy,
-        };
-        let silence = silent.iter().map(of_primary).max().unwrap_or(Silence::Harmless);
-        match (self.silence, silence) {
-            // Events have been switched on.
-            (Silence::Lossy, _) if silent.is_empty() => self.scan_again(),
-            (Silence::Lossy, _) => return,
-            (_, Silence::Lossy) => complain(&format!(
-                "warning: the source takes writes but sends no events, so only --finish will copy them; {SWITCH_ON}"
-            )),
-            _ => {}
+        if is_switched_on {
+            self.scan_again();
         }
-        self.silence = silence;
+        if !was_lossy && self.silence() == Silence::Lossy {
+            complain(&format!(
+                "warning: the source takes writes but sends no events for them, so only --finish will copy them. Unless they were flushes or changes of functions, {SWITCH_ON}"
+            ));
+        }
     }
 
     /// Stops the follower if another process has changed the checkpoint.
@@ -386,6 +377,7 @@ impl<'a> Follower<'a> {
             let feed = Feed::start(&origin)?;
             self.take_events();
             self.feed = feed;
+            self.ledgers.clear();
             self.inspected_at = None;
         }
         self.origin = origin;

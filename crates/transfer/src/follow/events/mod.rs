@@ -20,6 +20,7 @@ mod feed;
 mod finish;
 mod follower;
 mod key_writer;
+mod ledger;
 mod origin;
 mod sides;
 mod start;

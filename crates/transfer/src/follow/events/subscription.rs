@@ -28,11 +28,19 @@ const PING_EVERY: Duration = Duration::from_secs(1);
 /// A source that is silent for so long is lost. A replica has the same minute.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
+/// The kind of channel on which an event has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Channel {
+    ByKey,
+    ByEvent,
+}
+
 /// A key that has changed, and the name of the change.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Event {
     pub(super) key: SourceKey,
     pub(super) name: Vec<u8>,
+    pub(super) channel: Channel,
 }
 
 /// What has come on the connection.
@@ -165,13 +173,16 @@ fn parse_event(channel: &[u8], payload: &[u8]) -> Option<Event> {
     let (digits, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'_')?);
     let database = str::from_utf8(digits).ok()?.parse().ok()?;
     let suffix = rest.strip_prefix(b"__:")?;
-    let (key, name) =
-        if prefix == BY_KEY.as_bytes() { (suffix, payload) } else { (payload, suffix) };
+    let (key, name, channel) = if prefix == BY_KEY.as_bytes() {
+        (suffix, payload, Channel::ByKey)
+    } else {
+        (payload, suffix, Channel::ByEvent)
+    };
     // With the class `m`, the follower's own read of a missing key would name it again, for ever.
     if name == b"keymiss" {
         return None;
     }
-    Some(Event { key: SourceKey { database, name: key.to_vec() }, name: name.to_vec() })
+    Some(Event { key: SourceKey { database, name: key.to_vec() }, name: name.to_vec(), channel })
 }
 
 #[cfg(test)]
@@ -195,9 +206,9 @@ mod tests {
     #[test]
     fn either_channel_names_any_key_and_a_miss_is_no_change() {
         let key = SourceKey { database: 12, name: b"a__:\xff".to_vec() };
-        let expected = Some(Event { key, name: b"set".to_vec() });
-        assert_eq!(parse_event(b"__keyspace@12__:a__:\xff", b"set"), expected);
-        assert_eq!(parse_event(b"__keyevent@12__:set", b"a__:\xff"), expected);
+        let on = |channel| Some(Event { key: key.clone(), name: b"set".to_vec(), channel });
+        assert_eq!(parse_event(b"__keyspace@12__:a__:\xff", b"set"), on(Channel::ByKey));
+        assert_eq!(parse_event(b"__keyevent@12__:set", b"a__:\xff"), on(Channel::ByEvent));
         assert_eq!(parse_event(b"__keyevent@12__:keymiss", b"a"), None);
     }
 }

@@ -38,7 +38,7 @@ struct Seen {
 }
 
 impl Seen {
-    fn note(&mut self, Event { key, name }: Event) {
+    fn note(&mut self, Event { key, name, .. }: Event) {
         match name.as_slice() {
             // The target has the same deadlines.
             b"expired" => {}

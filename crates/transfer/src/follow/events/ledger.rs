@@ -1,0 +1,205 @@
+//! Finds out whether a primary that hides its setting sends events for its writes (R111). It has no I/O.
+//!
+//! Each class of events is switched on by itself. So one event proves nothing about other commands:
+//! with `Egx` a source announces `DEL`, and no `SET`. The ledger compares the primary's own count of
+//! changes with the most changes that the events so far can stand for.
+
+use std::collections::BTreeSet;
+
+use super::subscription::{Channel, Event};
+use crate::connections::redis_info::Info;
+
+/// What is known of a primary's writes without events.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Silence {
+    /// Nothing shows that there are any.
+    #[default]
+    Harmless,
+    /// The primary does not tell whether it has taken writes, and has announced none of a value.
+    Unexplained,
+    /// It has counted more changes than its events explain.
+    Lossy,
+}
+
+/// A class of events that belongs to one type of values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Class {
+    String,
+    List,
+    Set,
+    Hash,
+    SortedSet,
+    Stream,
+}
+
+/// Returns the class of an event if it has a type, and the most changes that Redis counts for it.
+/// These have no bound if Redis counts elements.
+fn classify(name: &[u8]) -> (Option<Class>, Option<u64>) {
+    match name {
+        b"expired" | b"evicted" | b"new" | b"rename_from" | b"move_from" => (None, Some(0)),
+        b"overwritten" | b"type_changed" => (None, Some(0)),
+        b"del" | b"expire" | b"persist" | b"restore" | b"rename_to" | b"move_to" | b"copy_to" => {
+            (None, Some(1))
+        }
+        // Before Redis 7, the `EXEC` around such a write is a change too.
+        b"set" | b"setrange" | b"append" | b"incrby" | b"incrbyfloat" => {
+            (Some(Class::String), Some(2))
+        }
+        b"setbit" | b"pfadd" => (Some(Class::String), None),
+        b"hexpired" => (None, None),
+        b"sortstore" | [b'l' | b'r', ..] => (Some(Class::List), None),
+        [b's', ..] => (Some(Class::Set), None),
+        [b'h', ..] => (Some(Class::Hash), None),
+        [b'z' | b'g', ..] => (Some(Class::SortedSet), None),
+        [b'x', ..] => (Some(Class::Stream), None),
+        _ => (None, None),
+    }
+}
+
+/// The sum of one primary's events since its subscription began.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Heard {
+    /// The kind of channel that counts. The other one, if it is on too, repeats each event.
+    channel: Option<Channel>,
+    classes: BTreeSet<Class>,
+    /// The most changes that the events with a bound stand for, and the number of the other events.
+    change_count_max: u64,
+    unbounded_count: u64,
+}
+
+impl Heard {
+    pub(super) fn add(&mut self, event: &Event) {
+        let (class, change_count_max) = classify(&event.name);
+        self.classes.extend(class);
+        if *self.channel.get_or_insert(event.channel) != event.channel {
+            return;
+        }
+        match change_count_max {
+            Some(count) => self.change_count_max += count,
+            None => self.unbounded_count += 1,
+        }
+    }
+}
+
+/// What a primary has said at one inspection.
+#[derive(Debug)]
+pub(super) struct Sighting {
+    /// The events up to a moment before `info` was requested.
+    pub(super) heard: Heard,
+    pub(super) info: Info,
+    /// Whether the count of changes includes databases that are not followed.
+    pub(super) has_other_databases: bool,
+}
+
+/// The account of one primary, for one subscription.
+#[derive(Debug, Default)]
+pub(super) struct Ledger {
+    /// The sighting from which on changes and events are compared.
+    base: Option<Sighting>,
+    /// The changes from then up to the last sighting. Their events have had time to arrive.
+    change_count: u64,
+    pub(super) silence: Silence,
+    /// How many classes had been heard at the last sighting.
+    class_count: usize,
+}
+
+impl Ledger {
+    /// Takes the next sighting. Returns whether events have been switched on after writes without
+    /// them, so that a scan must find those.
+    pub(super) fn add(&mut self, sighting: Sighting) -> bool {
+        let heard = &sighting.heard;
+        let has_new_class = heard.classes.len() > self.class_count;
+        self.class_count = heard.classes.len();
+        if has_new_class && self.silence != Silence::Harmless {
+            let was_lossy = std::mem::take(&mut self.silence) == Silence::Lossy;
+            self.begin_at(sighting);
+            return was_lossy;
+        }
+        let base = self.base.as_ref();
+        let Some(base) = base.filter(|it| it.heard.unbounded_count == heard.unbounded_count) else {
+            self.begin_at(sighting);
+            return false;
+        };
+
+        // Consumers of streams and clients of other databases make changes that need no event.
+        let may_lack_events = heard.classes.contains(&Class::Stream)
+            || sighting.has_other_databases && !heard.classes.is_empty();
+        let explained_count = heard.change_count_max - base.heard.change_count_max;
+        if self.change_count > explained_count && !may_lack_events {
+            self.silence = Silence::Lossy;
+        }
+        match sighting.info.change_count_since(&base.info) {
+            Some(count) => self.change_count = count,
+            None => {
+                // A save has reset the count, or there is none.
+                if heard.classes.is_empty() {
+                    self.silence = self.silence.max(Silence::Unexplained);
+                }
+                self.begin_at(sighting);
+            }
+        }
+        false
+    }
+
+    fn begin_at(&mut self, sighting: Sighting) {
+        let has_count = sighting.info.change_count_since(&sighting.info).is_some();
+        if !has_count && sighting.heard.classes.is_empty() {
+            self.silence = self.silence.max(Silence::Unexplained);
+        }
+        self.base = Some(sighting);
+        self.change_count = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::follow::events::backlog::SourceKey;
+
+    /// Returns the silence after inspections, each with the count of changes and the new events.
+    fn silence_after(inspections: &[(Option<u64>, &str)], channels: &[Channel]) -> Silence {
+        let mut ledger = Ledger::default();
+        let mut heard = Heard::default();
+        for (change_count, names) in inspections {
+            for name in names.split_whitespace() {
+                for &channel in channels {
+                    let key = SourceKey { database: 0, name: b"k".to_vec() };
+                    heard.add(&Event { key, name: name.into(), channel });
+                }
+            }
+            let field = change_count.map(|count| format!("rdb_changes_since_last_save:{count}"));
+            let info = Info(field.unwrap_or_default());
+            ledger.add(Sighting { heard: heard.clone(), info, has_other_databases: false });
+        }
+        ledger.silence
+    }
+
+    #[test]
+    fn changes_that_no_event_explains_make_the_lag_unknown_r111() {
+        for (change_count, events, late_events, expected) in [
+            (0, "", "", Silence::Harmless),
+            (1, "", "", Silence::Lossy),
+            (1, "del", "", Silence::Harmless),
+            (1, "", "del", Silence::Harmless),
+            (2, "del", "", Silence::Lossy),
+            (2, "rename_from rename_to expired", "", Silence::Lossy),
+            (2, "set", "", Silence::Harmless),
+            (3, "set", "", Silence::Lossy),
+            (900, "sadd", "", Silence::Harmless),
+        ] {
+            let count = Some(7 + change_count);
+            let inspections = [(Some(7), ""), (count, events), (count, late_events)];
+            for channels in [&[Channel::ByEvent][..], &[Channel::ByKey, Channel::ByEvent]] {
+                assert_eq!(silence_after(&inspections, channels), expected, "{inspections:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn without_a_count_only_the_write_of_a_value_shows_that_events_are_on_r111() {
+        for (events, expected) in [("del expire", Silence::Unexplained), ("set", Silence::Harmless)]
+        {
+            assert_eq!(silence_after(&[(None, ""), (None, events)], &[Channel::ByKey]), expected);
+        }
+    }
+}
