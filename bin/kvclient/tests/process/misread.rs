@@ -80,8 +80,13 @@ fn what_was_assumed_is_told_with_the_option_for_the_other_meaning() {
             "all rows were read",
         ),
         ("x.txt --no-header", "a;1,5\nb;2,5\n", "a=1,5 b=2,5", "separated by ';'"),
-        ("x.csv --key id --value name", own, "2=Bob", "--ignore-expiry"),
-        ("x.csv --key id --value name", own, "2=Bob", "line 3 has a time without an offset"),
+        ("x.csv --key id --value name", own, "1=Ann 2=Bob", "--expires-at expires_at"),
+        (
+            "x.csv --key id --value name --expires-at expires_at",
+            own,
+            "2=Bob",
+            "line 3 has a time without an offset",
+        ),
         (
             "x.csv --key id --value name --ignore-expiry",
             own,

@@ -88,7 +88,8 @@ pub(crate) fn by_number(
         });
     Some(match split.min_by_key(|(uneven_count, ..)| *uneven_count) {
         _ if key == value => Err(SAME_COLUMN.to_owned()),
-        Some((_, delimiter, count)) => Ok(Header {
+        Some((_, delimiter, count)) => numbered_expiry(form, count).map(|expires_at| Header {
+            expires_at,
             delimiter,
             column_count: count,
             named_count: count,
@@ -101,6 +102,15 @@ pub(crate) fn by_number(
             key.max(value) + 1
         )),
     })
+}
+
+/// Returns the index of the column with expiry times in a table without a header, if one is given.
+fn numbered_expiry(form: &Form, column_count: usize) -> Result<Option<usize>, String> {
+    let Some(name) = &form.expires_at else { return Ok(None) };
+    match name.parse::<usize>() {
+        Ok(number) if (1..=column_count).contains(&number) => Ok(Some(number - 1)),
+        _ => Err(format!("without a header, --expires-at needs a number from 1 to {column_count}")),
+    }
 }
 
 /// Returns the whole rows at the beginning of a text.
@@ -169,8 +179,12 @@ pub(crate) fn read<'c>(
     }
     let own =
         |name: &str| Ok::<_, String>(column(&cells, name)?.filter(|at| *at != key && *at != value));
-    let (written_as, expires_at) =
-        (own(WRITTEN_AS)?, own(EXPIRES_AT)?.filter(|_| !form.ignore_expiry));
+    let written_as = own(WRITTEN_AS)?;
+    let expires_at = form.expiry_name().map_or(Ok(None), own)?;
+    if let Some(name) = form.expires_at.as_ref().filter(|_| expires_at.is_none()) {
+        let name = show::value(name.as_bytes());
+        return Err(format!("besides the key and the value, the header has no column {name}"));
+    }
     let used = [Some(key), Some(value), written_as, expires_at];
     let others = cells
         .iter()

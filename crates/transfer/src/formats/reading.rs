@@ -1,5 +1,6 @@
 //! How a source is to be read.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use client::Interrupt;
@@ -7,6 +8,7 @@ use encoding_rs::Encoding;
 use protocol::Limits;
 
 use super::format::Format;
+use super::header::EXPIRES_AT;
 use crate::connections::clock::Clock;
 use crate::connections::redis_address::RedisOptions;
 
@@ -34,15 +36,37 @@ pub struct Form {
     /// The character between the table's cells, or `tab` [default: found by itself].
     #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter)]
     pub(crate) delimiter: Option<u8>,
+    /// The column or field with the time at which a value expires [default: expires_at, unless --key or --value names another column].
+    #[arg(long, value_name = "NAME", conflicts_with = "ignore_expiry")]
+    pub(crate) expires_at: Option<String>,
     /// Do not take the column or field expires_at for the time at which a value expires.
     #[arg(long)]
-    pub(crate) ignore_expiry: bool,
+    ignore_expiry: bool,
     /// Store a value in JSON as a string of database 0, whatever the fields type, database and db say.
     #[arg(long)]
     pub(crate) as_strings: bool,
 }
 
 impl Form {
+    /// Returns the name of the column or field with expiry times, if they are read. A file with names
+    /// of its own is no export, so its `expires_at` may mean anything.
+    pub(crate) fn expiry_name(&self) -> Option<&str> {
+        let is_usual = self.has_usual_names() && !self.ignore_expiry;
+        self.expires_at.as_deref().or(is_usual.then_some(EXPIRES_AT))
+    }
+
+    fn has_usual_names(&self) -> bool {
+        self.key.eq_ignore_ascii_case("key") && self.value.eq_ignore_ascii_case("value")
+    }
+
+    /// Returns a note if one of the `unused` columns or fields looks like that of expiry times.
+    pub(crate) fn note_of_unread_expiry(&self, unused: &BTreeSet<String>) -> Option<String> {
+        let name = unused.iter().find(|name| name.eq_ignore_ascii_case(EXPIRES_AT))?;
+        (self.expiry_name().is_none() && !self.ignore_expiry).then(|| {
+            format!("no value expires; if {name} says when they should, add --expires-at {name}")
+        })
+    }
+
     /// Returns the indexes of the columns with keys and values, if they are given by number.
     pub(crate) fn numbered_columns(&self) -> Option<(usize, usize)> {
         let index = |name: &str, default: &str, usual: usize| match name.parse::<usize>() {

@@ -72,7 +72,8 @@ impl Delimited {
         }
         let (header_note, unused) =
             (note_of(&header, rows.line(), &form), header.others.iter().cloned().collect());
-        let (expiries, doubts) = Default::default();
+        let expiries = Expiries::of(&form);
+        let doubts = Doubts::default();
         Ok(Ok(Self { input, rows, form, header, header_note, unused, expiries, doubts }))
     }
 
@@ -215,6 +216,7 @@ impl Source for Delimited {
         let Doubts { spaced, quoted, short, headers } = &self.doubts;
         let own = [
             self.header_note.clone(),
+            self.form.note_of_unread_expiry(&self.unused),
             headers.note("the header again, which was skipped; with --no-header it is an entry"),
             spaced.note("spaces at the beginning or end of the key or value, which were stored too"),
             quoted.note("a cell between quotation marks, which were not stored and may join lines; if they are text, add --no-quotes"),

@@ -7,16 +7,25 @@ use jiff::tz::Offset;
 use terminal::lines::LineCount;
 use terminal::show;
 
+use crate::formats::reading::Form;
 use crate::keys::entry::End;
+
+const IF_OTHER_MEANING: &str = ". If expires_at means something else, add --ignore-expiry";
 
 /// The lines that had an expiry time.
 #[derive(Debug, Default)]
 pub(crate) struct Expiries {
     all: LineCount,
     without_offset: LineCount,
+    /// Whether the user has named the column, so that its meaning is not assumed.
+    is_named: bool,
 }
 
 impl Expiries {
+    pub(crate) fn of(form: &Form) -> Self {
+        Self { is_named: form.expires_at.is_some(), ..Self::default() }
+    }
+
     /// Parses the time in `line`: `2026-12-24T18:00:00+01:00`, or in UTC `2026-12-24 18:00` or `2026-12-24`. An empty text is none.
     pub(crate) fn read(&mut self, line: u64, text: &str) -> Result<Option<End>, String> {
         if text.is_empty() {
@@ -29,8 +38,9 @@ impl Expiries {
             Some(Offset::UTC.to_timestamp(local).unwrap_or(Timestamp::MAX))
         });
         let time = time.ok_or_else(|| {
+            let advice = if self.is_named { "" } else { IF_OTHER_MEANING };
             format!(
-                "{} is no time; expected one such as 2026-12-24T18:00:00Z. If expires_at means something else, add --ignore-expiry",
+                "{} is no time; expected one such as 2026-12-24T18:00:00Z{advice}",
                 show::value(text.as_bytes())
             )
         })?;
@@ -41,7 +51,7 @@ impl Expiries {
     pub(crate) fn notes(&self) -> impl Iterator<Item = String> {
         let all = self.all.note("a time in expires_at: these entries expire then, or were left out if it is over. With --ignore-expiry they stay");
         let local = self.without_offset.note("a time without an offset, which was read as UTC; a date alone is the beginning of that day");
-        all.into_iter().chain(local)
+        all.filter(|_| !self.is_named).into_iter().chain(local)
     }
 }
 

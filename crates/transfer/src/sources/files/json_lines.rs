@@ -55,8 +55,8 @@ impl JsonLines {
     pub(crate) fn new(input: Input, form: Form) -> Self {
         Self {
             input,
+            expiries: Expiries::of(&form),
             form,
-            expiries: Expiries::default(),
             unused: BTreeSet::new(),
             labelled: LineCount::default(),
             unfitting: LineCount::default(),
@@ -93,8 +93,8 @@ impl JsonLines {
         {
             return Err("the key is neither a string nor a number".to_owned());
         }
-        let Form { key: key_name, value: value_name, ignore_expiry, .. } = &self.form;
-        let has_expiry = !ignore_expiry && key_name != EXPIRES_AT && value_name != EXPIRES_AT;
+        let Form { key: key_name, value: value_name, .. } = &self.form;
+        let expiry_name = self.form.expiry_name();
         for (name, _) in &fields.0 {
             let plain = name.strip_suffix("_base64").unwrap_or(name);
             let is_used = [key_name, value_name].iter().any(|used| *used == name || *used == plain);
@@ -103,11 +103,12 @@ impl JsonLines {
                 || has_database && name == database_name
                 || typed.is_some() && name == TYPE;
             let is_new = self.unused.len() < NAMED_COUNT_MAX && !self.unused.contains(name);
-            if is_new && !is_used && !(has_expiry && name == EXPIRES_AT) {
+            if is_new && !is_used && expiry_name != Some(name.as_str()) {
                 self.unused.insert(name.clone());
             }
         }
-        let time = fields.one(EXPIRES_AT)?.filter(|json| has_expiry && json.get() != "null");
+        let time = expiry_name.map_or(Ok(None), |name| fields.one(name))?;
+        let time = time.filter(|json| json.get() != "null");
         let time = time.map_or(String::new(), |json| {
             serde_json::from_str(json.get()).unwrap_or_else(|_error| json.get().to_owned())
         });
@@ -199,6 +200,7 @@ impl Source for JsonLines {
             .chain(unknown_typed)
             .chain(self.expiries.notes())
             .chain(unused)
+            .chain(self.form.note_of_unread_expiry(&self.unused))
             .chain(ttl)
             .collect()
     }
