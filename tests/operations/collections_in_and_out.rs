@@ -176,10 +176,13 @@ fn json_lines_hold_everything_also_if_imported_twice_and_other_formats_say_what_
     }
     let some = kvclient(&old, &["export", "-", "--format", "jsonl", "--prefix", "sc"]).succeeded();
     assert_eq!(some.stdout.lines().count(), 2, "{some:?}");
-    for format in ["put", "csv"] {
-        let ended = kvclient(&old, &["export", "-", "--format", format]);
+    for words in [&["export", "-"][..], &["export", "-", "--format", "csv"]] {
+        let ended = kvclient(&old, words);
         let string = "1 key of type string (the first is text in database 15)";
-        assert_refused(&ended, &["2 keys of type list", string, "--format jsonl", "exported 1 "]);
+        assert_refused(
+            &ended,
+            &["2 keys of type list", string, "--without other-keys", "exported 1 "],
+        );
     }
 }
 
@@ -314,6 +317,12 @@ fn a_missing_or_wrong_page_is_named_and_costs_only_its_key() {
         old.start_again();
         let exported = kvclient(&old, &["export", "-", "--format", "jsonl"]);
         assert_refused(&exported, &[said, "exported 1 record"]);
+        let file = home.path().join("all.jsonl");
+        fs::write(&file, "good").expect("it is written");
+        assert_refused(&kvclient(&old, &["export", text(&file)]), &[said, "all.incomplete.jsonl"]);
+        assert_eq!(fs::read_to_string(&file).expect("it is there"), "good");
+        let rest = fs::read_to_string(file.with_extension("incomplete.jsonl"));
+        assert_eq!(rest.expect("it is there"), exported.stdout);
         let backup = home.path().join("monday");
         assert_refused(&kvclient(&old, &["backup", "--to", text(&backup)]), &[said, "no backup"]);
         kvclient(&old, &["backup", "--cluster", text(&backup)]).succeeded();

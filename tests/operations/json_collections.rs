@@ -49,8 +49,8 @@ fn objects_types_databases_and_an_early_expiry_are_read_as_meant() {
     assert_eq!(kvclient(&server, &export).succeeded().stdout, format!("{fields}\n"));
 
     let home = folder();
-    let ended = kvclient(&server, &["export", home.path().join("x.jsonl").to_str().unwrap()]);
-    let advice = "to get all keys, add --format jsonl --with-ttl";
+    let ended = kvclient(&server, &["export", home.path().join("x.csv").to_str().unwrap()]);
+    let advice = "a file named .jsonl or .rdb holds all keys";
     assert!(ended.code() == 1 && ended.stderr.contains(advice), "{ended:?}");
 }
 

@@ -58,7 +58,7 @@ run 'redis-cli flushall' OK
 run 'kvclient verify FOLDER' 'every slot is in a whole copy'
 run 'kvclient restore --cluster FOLDER' 'stored 1 record'
 run 'kvclient export all.jsonl --with-ttl'
-run 'kvclient export all.jsonl --format jsonl --with-ttl'
+run 'kvclient export all.jsonl --without applications'
 run 'kvclient backup --to all.backup'
 run 'kvclient verify all.backup' 'no damage'
 run 'kvclient restore --cluster all.backup --keep-existing' 'kept 1 existing key'

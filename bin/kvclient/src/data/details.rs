@@ -9,14 +9,18 @@
 //! A version that is too old does no harm: a write that is conditional on it is refused.
 
 use std::collections::VecDeque;
-use std::io;
+use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use client::Client;
 
-use transfer::connections::redis_connection::RedisConnection;
+use transfer::connections::redis_connection::{RedisConnection, is_transient};
 use transfer::keys::entry::Entry;
 use transfer::sinks::entry_writer::Extras;
 use transfer::sources::redis_values::{Held, ValueReader};
+
+/// The pause before the ends are asked for again after a failure.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Asks for what a scan does not return.
 pub(crate) struct Details {
@@ -29,8 +33,7 @@ impl Details {
     pub(crate) fn open(client: &mut Client, extras: Extras) -> io::Result<Self> {
         let mut ends = None;
         if extras.has_ends {
-            let connection = RedisConnection::beside(client)?;
-            ends = Some(ValueReader::of_own(connection));
+            ends = Some(connect(client)?);
         }
         Ok(Self { has_versions: extras.has_versions, ends })
     }
@@ -63,19 +66,56 @@ impl Details {
         let Some(ends) = &mut self.ends else {
             return entries.into_iter().try_for_each(write);
         };
-        let mut keys = entries.iter().map(|entry| entry.key.clone()).collect();
-        for entry in entries {
-            let held = match ends.pop() {
-                Some(held) => Some(held),
-                None => {
-                    ends.ask(&mut keys)?;
-                    ends.pop()
+        let mut keys = keys_of(&entries);
+        let mut failing_since = None;
+        while let Some(entry) = entries.pop_front() {
+            match next_value(ends, &mut keys) {
+                Ok(Some((key, Held::Text(value, end)))) => {
+                    write(Entry { key, value, end, ..entry })?;
                 }
-            };
-            if let Some((key, Held::Text(value, end))) = held.transpose()? {
-                write(Entry { key, value, end, ..entry })?;
+                Ok(_) => {}
+                // The scan outlasts a failover, and so must this.
+                Err(error) => {
+                    let since = *failing_since.get_or_insert_with(Instant::now);
+                    if !is_transient(&error) || since.elapsed() > client.config().timeout {
+                        return Err(explain(&error));
+                    }
+                    thread::sleep(RETRY_PAUSE);
+                    *ends = connect(client)?;
+                    entries.push_front(entry);
+                    keys = keys_of(&entries);
+                    continue;
+                }
             }
+            failing_since = None;
         }
         Ok(())
     }
+}
+
+fn connect(client: &mut Client) -> io::Result<ValueReader> {
+    RedisConnection::beside(client).map(ValueReader::of_own).map_err(|error| explain(&error))
+}
+
+fn keys_of(entries: &VecDeque<Entry>) -> VecDeque<Vec<u8>> {
+    entries.iter().map(|entry| entry.key.clone()).collect()
+}
+
+/// Returns what the next key has. It asks for further `keys` if no reply is waiting.
+fn next_value(
+    ends: &mut ValueReader,
+    keys: &mut VecDeque<Vec<u8>>,
+) -> io::Result<Option<(Vec<u8>, Held)>> {
+    if let Some(read) = ends.pop() {
+        return read.map(Some);
+    }
+    ends.ask(keys)?;
+    ends.pop().transpose()
+}
+
+/// Returns an error that cannot be taken for one of the output, such as a closed pipe.
+fn explain(error: &io::Error) -> io::Error {
+    io::Error::other(format!(
+        "the expiry times cannot be read: {error}; --without expiry does not ask for them"
+    ))
 }

@@ -7,15 +7,20 @@
 //!
 //! A Redis dump is a snapshot, and has its own way: [`export_dump`].
 //!
-//! A scan returns neither ends nor versions. On request they are asked for key by key, and the value with them, so that both belong
-//! together.
+//! A scan returns neither ends nor versions. They are asked for key by key, and the value with them, so that both belong together.
 //!
 //! A scan has only the strings of database 0. The other keys follow in pieces, over Redis's protocol.
 //! A scan reaches no application, so all keys of an application come that way.
 //!
 //! The databases that the user may not use are left out silently, like the keys that it may not read.
 //!
-//! Keys that cannot be read, or that the format cannot hold, are left out and listed on standard error, and the exit code reports this.
+//! Only a whole export gets the file's name (R153):
+//!
+//! | the export lacks | the file | exit code |
+//! |---|---|---|
+//! | what `--without` names, or what `--format put` cannot hold | is replaced | 0 |
+//! | other data that it cannot hold | stays as it is | 1 |
+//! | keys that cannot be read | stays as it is; the rest is kept under a name with `incomplete` | 1 |
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -23,7 +28,7 @@ use std::io::{self, BufWriter, IsTerminal as _, Write};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use clap::Parser;
+use clap::{Parser, ValueEnum as _};
 use client::{Client, Error};
 use indicatif::ProgressBar;
 
@@ -38,13 +43,13 @@ use transfer::connections::scope::Scope;
 use transfer::connections::server_info;
 use transfer::formats::format::Format;
 use transfer::formats::part::Part;
-use transfer::keys::entry::{Entry, Found};
+use transfer::keys::entry::{End, Entry, Found};
 use transfer::moves::unfinished::Unfinished;
 use transfer::sinks::entry_writer::{EntryWriter, Extras};
+use transfer::sinks::omissions::{self, Omission, Omittable};
 use transfer::sinks::rdb_sink::Loader;
 use transfer::sources::redis_keys::{RedisKeys, Wanted};
 use transfer::sources::source::Source as _;
-use transfer::writer::libraries;
 
 /// The arguments of `export`.
 #[derive(Clone, Debug, PartialEq, Eq, Parser)]
@@ -52,11 +57,14 @@ pub(crate) struct ExportArgs {
     /// Only entries whose key begins with this. All are read, so it takes as long.
     #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true)]
     prefix: OsString,
-    /// The format; only jsonl and rdb hold collections and databases 1 to 15 [default: rdb for .rdb, else put; with --with-ttl or --with-version by the file's name: .csv, .tsv, .jsonl].
+    /// The format; only jsonl and rdb hold collections and databases 1 to 15. Naming put asks for the strings of database 0 alone, without expiry times [default: by the file's name: .csv, .tsv, .jsonl, .rdb; else put].
     #[arg(long, value_enum)]
     format: Option<Format>,
-    /// Also write when each value with a time to live expires. Not in the format put.
-    #[arg(long)]
+    /// Leave these parts out. An export that would lack any other is refused.
+    #[arg(long, value_enum, value_name = "PART[,PART...]", value_delimiter = ',')]
+    without: Vec<Omittable>,
+    /// Has no effect, because expiry times are written anyway. Not in the format put.
+    #[arg(long, hide = true)]
     with_ttl: bool,
     /// Also write the version of each value. Not in the format put.
     #[arg(long)]
@@ -143,107 +151,72 @@ pub(crate) fn run(
         Err(why) => return Ok(Exported::failed(Status::Refused, why)),
     };
     let path = args.file.as_path();
-    let extras = Extras { has_ends: args.with_ttl, has_versions: args.with_version };
-    let named = Format::of(path);
-    // Version 0.1.0 wrote `put` lines into every file, and scripts rely on that. It had no extras.
-    let is_plain = extras == Extras::default() && named != Format::Rdb;
-    let usual = if is_plain { Format::Put } else { named };
-    let form = Form {
-        scope: &scope,
-        prefix: args.prefix.as_bytes(),
-        loader: args.load_into,
-        format: args.format.unwrap_or(usual),
-        extras,
-    };
-    if let Some(why) = misuse(form, path) {
+    let form = Form::of(args, &scope);
+    if let Some(why) = misuse(args, form) {
         return Ok(Exported::failed(Status::Usage, why.to_owned()));
     }
     let is_stdout = path == Path::new("-");
     let name = if is_stdout { "standard output".into() } else { path.display().to_string() };
-    let written = if is_stdout {
-        export(client, io::stdout().lock(), form)
-    } else {
-        to_file(client, path, form)
-    };
-    let Written { count, left_out, notes, has_expiring_keys } = match written {
-        Ok(written) => written,
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Err(error),
+    let written = foresee(client, form).and_then(|foreseen| {
+        if !foreseen.omissions.is_empty() {
+            Ok(Written { outcome: Outcome::Withheld, ..foreseen })
+        } else if is_stdout {
+            Ok(export(client, io::stdout().lock(), form)?.after(foreseen))
+        } else {
+            to_file(client, path, form, foreseen)
+        }
+    });
+    match written {
+        Ok(written) => Ok(written.report(&name, form)),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(error),
         Err(error) => {
             let why = match error.downcast::<Error>() {
                 Ok(error) => format!("{}; nothing was exported", answer::explain(&error)),
                 Err(error) => format!("cannot write {name}: {error}"),
             };
-            return Ok(Exported::failed(Status::Refused, why));
+            Ok(Exported::failed(Status::Refused, why))
         }
-    };
-    let is_misnamed = args.format.is_none() && usual != named;
-    let misnamed =
-        format!("{name} gets `put` lines; add --format {} for what its name says", named.word());
-    let mut remarks: Vec<String> = is_misnamed.then_some(misnamed).into_iter().collect();
-    remarks.extend(notes);
-    if !args.with_ttl && form.format != Format::Rdb {
-        let has_any = match application {
-            Some(_) => Some(has_expiring_keys),
-            None => server_info::has_expiring_values(client),
-        };
-        remarks.extend(note_of_ttls(has_any));
     }
-    if application.is_none() {
-        remarks.extend(note_of_applications(client));
-    }
-    remarks.extend(left_out.iter().map(|part| format!("not exported: {part}")));
-    if left_out.iter().any(|part| part.ends_with(ONLY_STRINGS)) {
-        remarks.push(
-            "to get all keys, add --format jsonl --with-ttl, or export to dump.rdb".to_owned(),
-        );
-    }
-    let status = if left_out.is_empty() { Status::Done } else { Status::Refused };
-    let summary = Some(format!("exported {} to {name}", show::count(count, "record")));
-    Ok(Exported { status, remarks, summary })
 }
 
 /// Returns why the options do not fit together.
-fn misuse(form: Form<'_>, path: &Path) -> Option<&'static str> {
+fn misuse(args: &ExportArgs, form: Form<'_>) -> Option<&'static str> {
     match form.format {
-        Format::Put if form.extras != Extras::default() => Some(
+        Format::Put if args.with_ttl || args.with_version => Some(
             "`put` lines have no place for expiry times and versions; choose --format csv, tsv or jsonl",
         ),
-        _ if form.extras.has_versions && form.scope.name().is_some() => {
+        _ if args.with_ttl && !form.wants(Omittable::Expiry) => {
+            Some("--with-ttl contradicts --without expiry")
+        }
+        _ if args.with_version && form.scope.name().is_some() => {
             Some("the keys of an application show no versions; leave out --with-version")
         }
-        Format::Rdb if form.extras.has_versions => Some("a Redis dump has no place for versions"),
-        Format::Rdb if path == Path::new("-") && io::stdout().is_terminal() => {
+        Format::Rdb if args.with_version => Some("a Redis dump has no place for versions"),
+        Format::Rdb if args.file == Path::new("-") && io::stdout().is_terminal() => {
             Some("a Redis dump is no text; name a file, or pipe it into a program")
         }
         _ => None,
     }
 }
 
-/// Returns a note if there are applications with databases that plain clients cannot select.
-fn note_of_applications(client: &mut Client) -> Option<String> {
-    let scopes = Scope::of_all_applications(client);
-    let applications = scopes.iter().filter_map(Scope::application);
-    let unseen =
-        applications.filter(|it| it.databases.iter().any(|it| *it >= names::DATABASE_COUNT));
-    let names: Vec<&str> = unseen.map(|application| application.name.as_str()).collect();
-    (!names.is_empty()).then(|| {
-        format!(
-            "note: this export has only databases 0 to 15, and leaves out these applications: {}. --app NAME exports one, and `backup` saves all",
-            names.join(", ")
-        )
-    })
-}
-
-/// Returns a note if an export without times to live drops any, or if that is unknown.
-fn note_of_ttls(has_any: Option<bool>) -> Option<String> {
-    let has = match has_any {
-        Some(false) => return None,
-        Some(true) => "has",
-        None => "may have",
+/// Returns what an export is known to lack before any key is read.
+fn foresee(client: &mut Client, form: Form<'_>) -> io::Result<Written> {
+    let mut foreseen = Written::default();
+    if !server_info::knows_collections(&client.info().map_err(io::Error::other)?) {
+        return Ok(foreseen);
+    }
+    // A cluster that has lost slots may not tell, and must still give the keys that it has.
+    let mut add = |what: &str, found: io::Result<Vec<Omission>>| match found {
+        Ok(omissions) => foreseen.omissions.extend(omissions),
+        Err(error) => foreseen.unread.push(format!("{what}, if there are any: {error}")),
     };
-    Some(format!(
-        "note: the store {has} values with a time to live. In this export they never expire; --with-ttl keeps their times, in csv, tsv or jsonl"
-    ))
+    if form.wants(Omittable::Applications) && form.scope.name().is_none() {
+        add("applications", omissions::applications(client, form.prefix));
+    }
+    if form.wants_functions() && form.format != Format::Rdb {
+        add("libraries of functions", omissions::functions(client, form.scope));
+    }
+    Ok(foreseen)
 }
 
 /// What is written.
@@ -253,37 +226,144 @@ pub(super) struct Form<'a> {
     pub(super) prefix: &'a [u8],
     pub(super) loader: Option<Loader>,
     format: Format,
-    extras: Extras,
+    has_versions: bool,
+    /// The parts that the user has asked to leave out.
+    without: &'a [Omittable],
 }
 
-/// How many keys were written, and which were left out.
+impl<'a> Form<'a> {
+    fn of(args: &'a ExportArgs, scope: &'a Scope) -> Self {
+        Self {
+            scope,
+            prefix: args.prefix.as_bytes(),
+            loader: args.load_into,
+            format: args.format.unwrap_or(Format::of(&args.file)),
+            has_versions: args.with_version,
+            without: match args.format {
+                Some(Format::Put) => Omittable::value_variants(),
+                _ => &args.without,
+            },
+        }
+    }
+
+    pub(super) fn wants(self, part: Omittable) -> bool {
+        !self.without.contains(&part)
+    }
+
+    /// Returns whether libraries of functions belong to the export. A prefix asks only for keys.
+    pub(super) fn wants_functions(self) -> bool {
+        self.wants(Omittable::Functions) && self.prefix.is_empty()
+    }
+
+    fn extras(self) -> Extras {
+        Extras { has_ends: self.wants(Omittable::Expiry), has_versions: self.has_versions }
+    }
+}
+
+/// How many keys were written, and what was left out.
 #[derive(Debug, Default)]
 pub(super) struct Written {
     pub(super) count: u64,
-    pub(super) left_out: Vec<String>,
+    /// What the export cannot hold, and the user has not asked to leave out.
+    pub(super) omissions: Vec<Omission>,
+    /// What could not be read.
+    pub(super) unread: Vec<String>,
     pub(super) notes: Vec<String>,
-    /// Whether a key that came over Redis's protocol has a time to live.
-    pub(super) has_expiring_keys: bool,
+    /// How many of the keys expire.
+    pub(super) expiring_count: u64,
+    pub(super) outcome: Outcome,
 }
 
-fn to_file(client: &mut Client, path: &Path, form: Form<'_>) -> io::Result<Written> {
+/// Where the written keys are.
+#[derive(Debug, Default)]
+pub(super) enum Outcome {
+    /// In the file or pipe that the user has named.
+    #[default]
+    Delivered,
+    /// In this file, because the export is not complete.
+    SetAside(PathBuf),
+    Withheld,
+}
+
+impl Written {
+    fn add(&mut self, end: Option<End>) {
+        self.count += 1;
+        self.expiring_count += u64::from(end.is_some());
+    }
+
+    /// Adds what could not be read before the first key.
+    fn after(self, foreseen: Self) -> Self {
+        Self { unread: [foreseen.unread, self.unread].concat(), ..self }
+    }
+
+    /// Returns what the user is told of an export to `name`.
+    fn report(self, name: &str, form: Form<'_>) -> Exported {
+        let omitted = self.omissions.iter().map(|omission| &omission.what);
+        let lacking: Vec<_> =
+            omitted.chain(&self.unread).map(|what| format!("not exported: {what}")).collect();
+        let status = if lacking.is_empty() { Status::Done } else { Status::Refused };
+        let mut remarks = [self.notes, lacking].concat();
+        if !self.omissions.is_empty() {
+            remarks.push(omissions::advice(&self.omissions, form.without));
+        }
+        let records = show::count(self.count, "record");
+        let summary = match self.outcome {
+            Outcome::Delivered if status == Status::Done => format!("exported {records} to {name}"),
+            Outcome::Delivered => format!("exported {records} to {name}, which is not all"),
+            Outcome::SetAside(path) => {
+                format!("exported {records} to {}, and nothing to {name}", path.display())
+            }
+            Outcome::Withheld => format!("nothing was written to {name}"),
+        };
+        Exported { status, remarks, summary: Some(summary) }
+    }
+}
+
+fn to_file(
+    client: &mut Client,
+    named: &Path,
+    form: Form<'_>,
+    foreseen: Written,
+) -> io::Result<Written> {
     // A symbolic link stays, and its target is replaced.
-    let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let path = fs::canonicalize(named).unwrap_or_else(|_| named.to_owned());
     if path.is_dir() {
         return Err(io::ErrorKind::IsADirectory.into());
     }
     // A device or a pipe cannot be replaced, so it is written directly.
     if path.exists() && !path.is_file() {
-        return export(client, File::options().write(true).open(&path)?, form);
+        return Ok(export(client, File::options().write(true).open(&path)?, form)?.after(foreseen));
     }
-    let (part, file) = Part::create_file(&path, 0o666)?;
-    let exported = match form.format {
+    let (part, file) = Part::create_file(&path, 0o600)?;
+    let written = match form.format {
         Format::Rdb => export_dump::to_file(client, &file, form)?,
         _ => export(client, &file, form)?,
     };
+    let mut written = written.after(foreseen);
+    if !written.omissions.is_empty() {
+        written.notes.clear();
+        written.outcome = Outcome::Withheld;
+        return Ok(written);
+    }
     file.sync_all()?;
-    part.finish()?;
-    Ok(exported)
+    if written.unread.is_empty() {
+        part.finish()?;
+    } else {
+        // The keys that could be read may be the last copy that anybody gets.
+        let aside = incomplete_name(&path);
+        fs::rename(&part.path, &aside)?;
+        written.outcome = Outcome::SetAside(aside);
+    }
+    Ok(written)
+}
+
+/// Returns `all.incomplete.jsonl` for `all.jsonl`, so that the name still says the format.
+fn incomplete_name(path: &Path) -> PathBuf {
+    let mut extension = OsString::from("incomplete");
+    if let Some(own) = path.extension() {
+        extension.extend([".".as_ref(), own]);
+    }
+    path.with_extension(extension)
 }
 
 /// Writes every record that can be read to `output`. The error is that of the output, or
@@ -300,7 +380,7 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
     let mut moves =
         if has_pieces { Unfinished::find(client, form.scope) } else { Unfinished::default() };
     let output = BufWriter::with_capacity(WRITE_LEN, output);
-    let mut output = EntryWriter::new(output, form.format, form.extras)?;
+    let mut output = EntryWriter::new(output, form.format, form.extras())?;
     let is_plain = form.scope.name().is_none();
     let key_count = if is_plain {
         server_info::figure(&info, "keys").unwrap_or_default()
@@ -311,16 +391,19 @@ fn export(client: &mut Client, output: impl Write, form: Form<'_>) -> io::Result
     let progress = progress::bar(progress::RECORDS, "exporting", Some(key_count));
     let mut written = Written::default();
     if is_plain && (!has_pieces || !is_denied_database_0(client)) {
-        written = export_strings(client, &mut output, form, &mut moves, &progress)?;
+        let mut extras = form.extras();
+        // The first versions have no times to live, and no protocol in which to ask for them.
+        extras.has_ends &= has_pieces || server_info::has_expiring_values(client) == Some(true);
+        let details = Details::open(client, extras)?;
+        written = export_strings(client, &mut output, form, details, &mut moves, &progress)?;
     }
-    if has_pieces {
+    if has_pieces && (!is_plain || form.wants(Omittable::OtherKeys)) {
         export_pieces(client, &mut output, form, &mut moves, &mut written, &progress)?;
     }
     written.notes = moves.notes_of_export();
-    if form.prefix.is_empty() && libraries::are_any(client, form.scope) {
-        written
-            .notes
-            .push("note: only --format rdb and `backup` save libraries of functions".into());
+    if form.format == Format::Put && form.wants(Omittable::Expiry) && written.expiring_count > 0 {
+        let what = format!("the expiry of {}", show::count(written.expiring_count, "key"));
+        written.omissions.push(Omission { part: Omittable::Expiry, what });
     }
     output.finish()?;
     Ok(written)
@@ -358,11 +441,12 @@ fn export_strings(
     client: &mut Client,
     output: &mut EntryWriter<impl Write>,
     form: Form<'_>,
+    mut details: Details,
     moves: &mut Unfinished,
     progress: &ProgressBar,
 ) -> io::Result<Written> {
-    let mut details = Details::open(client, form.extras)?;
-    let (mut count, mut page_count) = (0_u64, PAGE_COUNT_FIRST);
+    let mut written = Written::default();
+    let mut page_count = PAGE_COUNT_FIRST;
     let (mut cursor, mut left_out) = (None, Vec::new());
     loop {
         let page = client.salvage(cursor.as_ref(), page_count, &mut left_out);
@@ -373,7 +457,7 @@ fn export_strings(
         let mut write = |entry: Entry| {
             if let Found::Entry(entry) = moves.as_finished(Found::Entry(entry)) {
                 output.write(&entry)?;
-                count = count.saturating_add(1);
+                written.add(entry.end);
             }
             Ok(())
         };
@@ -385,8 +469,8 @@ fn export_strings(
             None => break,
         }
     }
-    let left_out = left_out.iter().map(ToString::to_string).collect();
-    Ok(Written { count, left_out, ..Written::default() })
+    written.unread = left_out.iter().map(ToString::to_string).collect();
+    Ok(written)
 }
 
 /// Writes the collections and databases 1 to 15, or counts their keys if the format cannot hold them.
@@ -402,7 +486,7 @@ fn export_pieces(
     let is_plain = form.scope.name().is_none();
     let rest = if is_plain { "collections and databases 1 to 15" } else { "keys" };
     let wanted = match form.format {
-        Format::Jsonl => Wanted::Pieces,
+        Format::Jsonl if form.wants(Omittable::OtherKeys) => Wanted::Pieces,
         _ => Wanted::Types(ONLY_STRINGS),
     };
     let opened = form.scope.beside(client).and_then(|mut own| {
@@ -415,7 +499,7 @@ fn export_pieces(
         // An earlier export must not be replaced by one without any key.
         Err(error) if !is_plain => return Err(error),
         Err(error) => {
-            written.left_out.push(format!("{rest}, if there are any: {error}"));
+            written.unread.push(format!("{rest}, if there are any: {error}"));
             return Ok(());
         }
     };
@@ -424,7 +508,6 @@ fn export_pieces(
         match keys.next().map(|found| moves.as_finished(found)) {
             Ok(Found::Piece(piece)) => {
                 output.write_piece(&piece)?;
-                written.has_expiring_keys |= piece.end.is_some();
                 written.count += u64::from(piece.is_last);
                 progress.inc(piece.is_last.into());
             }
@@ -435,16 +518,20 @@ fn export_pieces(
             // A string of an application, or a collection that has become one since the scan.
             Ok(Found::Entry(entry)) => {
                 output.write(&entry)?;
-                written.has_expiring_keys |= entry.end.is_some();
-                written.count += 1;
+                written.add(entry.end);
                 progress.inc(1);
             }
             Ok(Found::Nothing) => {}
             ended => {
-                written.left_out.extend(keys.left_out());
-                written
-                    .left_out
-                    .extend(ended.err().map(|why| format!("the rest of the {rest}: {why}")));
+                for what in keys.left_out() {
+                    if !what.ends_with(ONLY_STRINGS) {
+                        written.unread.push(what);
+                    } else if form.wants(Omittable::OtherKeys) {
+                        written.omissions.push(Omission { part: Omittable::OtherKeys, what });
+                    }
+                }
+                let failure = ended.err().map(|why| format!("the rest of the {rest}: {why}"));
+                written.unread.extend(failure);
                 return Ok(());
             }
         }

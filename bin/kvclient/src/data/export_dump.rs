@@ -9,6 +9,7 @@ use terminal::progress;
 use transfer::formats::backup_contents::SavedApplication;
 use transfer::keys::entry::Found;
 use transfer::moves::unfinished::Unfinished;
+use transfer::sinks::omissions::{Omission, Omittable, of_library};
 use transfer::sinks::rdb_sink::RdbSink;
 use transfer::sinks::sink;
 use transfer::sources::cluster::pulled_copy::{Extent, PulledCopy};
@@ -25,23 +26,39 @@ pub(super) fn to_file(client: &mut Client, file: &File, form: Form<'_>) -> io::R
     let application = copy.contents.applications.first().cloned();
     let progress = progress::bar(progress::RECORDS, "exporting", Some(copy.key_count));
     let mut sink = RdbSink::new(file, form.loader)?;
-    let mut left_out = Vec::new();
+    let mut omissions = Vec::new();
     let libraries = match &application {
-        Some(application) if form.prefix.is_empty() => application.libraries.clone(),
-        _ => copy.libraries(),
+        _ if !form.wants_functions() => Vec::new(),
+        Some(application) => application.libraries.clone(),
+        None => copy.libraries(),
     };
     for source in libraries {
         if !sink.write_library(&source)? {
-            let name = rdb::library_name(&source);
-            left_out.push(format!("the function library {name}; Redis 6 has no functions"));
+            let library = of_library(&source);
+            let what = format!("{}; Redis 6 has no functions", library.what);
+            omissions.push(Omission { what, ..library });
         }
     }
-    let adapt = |found| moves.as_finished(with_own_number(found, application.as_ref()));
+    let adapt =
+        |found| wanted_part(moves.as_finished(with_own_number(found, application.as_ref())), form);
     let count = sink::copy(&mut copy, &mut sink, &progress, adapt)?;
     let mut notes = [copy.notes(), moves.notes_of_export()].concat();
     notes.push(format!("note: loading this dump needs {}", sink.finish()?));
-    left_out.extend(copy.left_out());
-    Ok(Written { count, left_out, notes, has_expiring_keys: false })
+    Ok(Written { count, omissions, unread: copy.left_out(), notes, ..Written::default() })
+}
+
+/// Returns a key without what the user has asked to leave out.
+fn wanted_part(mut found: Found, form: Form<'_>) -> Found {
+    let end = match &mut found {
+        Found::Piece(_) if !form.wants(Omittable::OtherKeys) => return Found::Nothing,
+        Found::Piece(piece) => &mut piece.end,
+        Found::Entry(entry) => &mut entry.end,
+        _ => return found,
+    };
+    if !form.wants(Omittable::Expiry) {
+        *end = None;
+    }
+    found
 }
 
 /// Returns a key in the database in which its application has it.

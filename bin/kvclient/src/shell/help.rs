@@ -110,8 +110,8 @@ The state is absent, present, or a version from `export --with-version`.
         summary: "write entries to a file",
         detail: "\
     --prefix <prefix>   only keys that begin with it
-    --format <format>   put, csv, tsv; jsonl or rdb for all types and databases
-    --with-ttl          keep times to live; not in the format put
+    --format <format>   put, csv, tsv, jsonl or rdb, if not by the file's name
+    --without <parts>   leave out applications, functions, other-keys or expiry
     --with-version      add versions; not in the format put",
     },
     Topic {

@@ -242,17 +242,18 @@ fn what_export_writes_is_read_back_exactly_in_every_format() {
 }
 
 #[test]
-fn an_export_without_a_format_writes_put_lines_as_version_0_1_0_did() {
+fn an_export_without_a_format_goes_by_its_name() {
     let server = FakeServer::start();
     server.insert(b"a", b"1");
     let folder = tempfile::tempdir().unwrap();
-    for (name, note) in [("all.txt", ""), ("all.csv", "--format csv")] {
+    for (name, text) in
+        [("all.txt", "put a 1\n"), ("all.csv", "key,value,written_as,expires_at\na,1,,\n")]
+    {
         let path = folder.path().join(name);
         let file = path.to_str().unwrap();
         let ran = run(&["-s", &server.address, "export", file]);
         assert_eq!(ran.code, 0, "{ran:?}");
-        assert!(ran.stderr.contains(note), "{ran:?}");
-        assert_eq!(std::fs::read_to_string(&path).unwrap(), "put a 1\n", "{name}");
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), text, "{name}");
         let ran = run(&["-s", &server.address, "import", file]);
         assert_eq!((ran.code, ran.stdout.as_str()), (0, "stored 1 record\n"), "{ran:?}");
     }

@@ -20,17 +20,6 @@ pub enum Format {
 }
 
 impl Format {
-    /// Returns the word of the command line.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Put => "put",
-            Self::Csv => "csv",
-            Self::Tsv => "tsv",
-            Self::Jsonl => "jsonl",
-            Self::Rdb => "rdb",
-        }
-    }
-
     /// Returns the format that the name of a file stands for. Any other name, and `-`, stand for `put` lines.
     pub fn of(path: &Path) -> Self {
         let extension = path.extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase();

@@ -4,8 +4,9 @@
 //!
 //! **Owns** the file that is being written.
 //!
-//! **May call** `formats/` and `keys/`, and `sources/` for its trait.
+//! **May call** `connections/`, `formats/` and `keys/`, and `sources/` for its trait.
 
 pub mod entry_writer;
+pub mod omissions;
 pub mod rdb_sink;
 pub mod sink;

@@ -2,8 +2,6 @@
 
 use std::io;
 
-use client::Client;
-
 use super::link::{Link, final_refusal};
 use super::pieces::Existing;
 use crate::connections::redis_connection::RedisConnection;
@@ -44,9 +42,4 @@ impl Libraries {
         };
         self.sources.iter().filter_map(failure).collect()
     }
-}
-
-/// Returns whether a scope is known to have libraries.
-pub fn are_any(client: &mut Client, scope: &Scope) -> bool {
-    scope.beside(client).and_then(|mut it| it.libraries()).is_ok_and(|all| !all.is_empty())
 }

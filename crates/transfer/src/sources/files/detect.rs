@@ -28,7 +28,7 @@ pub(crate) fn format(input: &mut Input, named: Format, form: &Form) -> io::Resul
     while !has_line(input.text()) && input.text().len() < header::LEN_MAX && input.more()? {}
     let text = input.text();
     let is_put = |line: &[u8]| line.get(..4).is_some_and(|verb| verb.eq_ignore_ascii_case(b"put "));
-    // Exports have `put` lines whatever their name, and those may look like a header.
+    // `put` lines may have any name, and may look like a header.
     if lines(text).all(is_put) {
         return Ok(Format::Put);
     }

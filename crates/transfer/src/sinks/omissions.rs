@@ -1,0 +1,111 @@
+//! What an export would leave out. It may do so only if the user has asked for that (R153).
+
+use std::io;
+
+use applications::Stage;
+use clap::ValueEnum;
+use client::Client;
+use names::DATABASE_COUNT;
+
+use crate::connections::redis_connection::{RedisConnection, prefix_pattern, unless_refused};
+use crate::connections::scope::{self, Scope};
+
+/// A part of the data that an export can be told to leave out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub enum Omittable {
+    /// The applications, each of which needs an export of its own.
+    Applications,
+    /// The libraries of functions.
+    Functions,
+    /// All keys but the strings of database 0.
+    OtherKeys,
+    /// The times at which keys expire.
+    Expiry,
+}
+
+impl Omittable {
+    /// Returns what saves this part.
+    fn remedy(self) -> &'static str {
+        match self {
+            Self::Applications => "--app NAME exports an application, and `backup --to` saves all",
+            Self::Functions => "a file named .rdb holds functions, except for Redis 6",
+            Self::OtherKeys => "a file named .jsonl or .rdb holds all keys",
+            Self::Expiry => "a file named .csv, .tsv, .jsonl or .rdb holds expiry times",
+        }
+    }
+}
+
+/// Data that is there, and that an export does not hold.
+#[derive(Clone, Debug)]
+pub struct Omission {
+    pub part: Omittable,
+    /// What it is, such as `the function library jobs`.
+    pub what: String,
+}
+
+/// Returns how to get what is omitted, and how to do without it. `asked` is left out already.
+pub fn advice(omissions: &[Omission], asked: &[Omittable]) -> String {
+    let mut parts: Vec<Omittable> = omissions.iter().map(|omission| omission.part).collect();
+    parts.sort();
+    parts.dedup();
+    let remedies: Vec<&str> = parts.iter().map(|part| part.remedy()).collect();
+    let values = asked.iter().chain(&parts).filter_map(Omittable::to_possible_value);
+    let words: Vec<String> = values.map(|value| value.get_name().to_owned()).collect();
+    format!("{}. To export only the rest, add --without {}", remedies.join("; "), words.join(","))
+}
+
+/// Returns the libraries of functions of a scope, as far as the user may know them.
+pub fn functions(client: &mut Client, scope: &Scope) -> io::Result<Vec<Omission>> {
+    let sources = unless_refused(scope.beside(client)?.libraries())?.unwrap_or_default();
+    Ok(sources.iter().map(|source| of_library(source)).collect())
+}
+
+/// Returns the omission of the library that has this source.
+pub fn of_library(source: &[u8]) -> Omission {
+    let what = format!("the function library {}", rdb::library_name(source));
+    Omission { part: Omittable::Functions, what }
+}
+
+/// Returns the applications with data that an export of the plain databases lacks. A user who may
+/// not list applications has none of them to lose.
+pub fn applications(client: &mut Client, prefix: &[u8]) -> io::Result<Vec<Omission>> {
+    let listed = unless_refused(scope::applications(&mut RedisConnection::beside(client)?))?;
+    let mut omissions = Vec::new();
+    for application in listed.into_iter().flatten().filter(|it| it.stage == Stage::Ready) {
+        let what = format!("the application {}", application.name);
+        if has_own_data(client, &application.into(), prefix)? {
+            omissions.push(Omission { part: Omittable::Applications, what });
+        }
+    }
+    Ok(omissions)
+}
+
+/// Returns whether an application has functions, or keys outside the plain databases that it has adopted.
+fn has_own_data(client: &mut Client, scope: &Scope, prefix: &[u8]) -> io::Result<bool> {
+    let Some(mut connection) = unless_refused(scope.beside(client))? else { return Ok(false) };
+    let is_own = |database: &u8| scope.stored(*database) >= Some(DATABASE_COUNT);
+    for database in (0..scope.database_count()).filter(is_own) {
+        connection.select(database.into())?;
+        if has_key(&mut connection, prefix)? {
+            return Ok(true);
+        }
+    }
+    Ok(prefix.is_empty() && !functions(client, scope)?.is_empty())
+}
+
+/// Returns whether the selected database has a key that begins with `prefix`.
+fn has_key(connection: &mut RedisConnection, prefix: &[u8]) -> io::Result<bool> {
+    let has_any = connection.key_count()? > 0;
+    if !has_any || prefix.is_empty() {
+        return Ok(has_any);
+    }
+    let mut next = Some(b"0".to_vec());
+    while let Some(cursor) = next {
+        let keys;
+        (next, keys) = connection.scan(&cursor, &prefix_pattern(prefix))?;
+        if !keys.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
