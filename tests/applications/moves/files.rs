@@ -26,17 +26,15 @@ fn an_export_has_one_application_and_an_import_fills_another_in_each_format_r127
     let copy = &mut log_in(server, &operator.add(server, "copy --store --databases 2"));
 
     for (file, options, counts) in [
-        ("a.jsonl", " --with-ttl", [2, 1]),
-        ("a.csv", " --with-ttl", [1, 0]),
-        ("a.txt", "", [1, 0]),
+        ("a.jsonl", " --without functions", [2, 1]),
+        ("a.csv", " --without functions,other-keys", [1, 0]),
+        ("a.txt", " --format put", [1, 0]),
         ("a.rdb", "", [2, 1]),
     ] {
-        let export = format!("export {file} --app shop{options}");
-        let ended = match counts {
-            [2, 1] => operator.run(server, &export),
-            _ => operator.fails(server, &export, 1, "only the strings of database 0"),
-        };
-        assert_eq!(ended.stderr.contains("they never expire"), file == "a.txt", "{ended:?}");
+        if !options.is_empty() {
+            operator.fails(server, &format!("export {file} --app shop"), 1, "function library");
+        }
+        operator.run(server, &format!("export {file} --app shop{options}"));
         let text = String::from_utf8_lossy(&fs::read(operator.path(file)).unwrap()).into_owned();
         assert!(!text.contains("plain") && !has_digest(&text), "{text}");
         write(copy, "FLUSHALL");
@@ -53,15 +51,16 @@ fn an_export_has_one_application_and_an_import_fills_another_in_each_format_r127
 }
 
 #[test]
-fn a_plain_export_names_the_applications_that_it_leaves_out_r127() {
+fn a_plain_export_leaves_applications_out_only_on_request_r127() {
     let server = &Server::start(&FLAGS);
     let operator = Operator::new();
     write(&mut Resp::connect(server.address()), "SET text of-plain, SELECT 3, SET text adopted");
     let passwords = ["shop --store", "old --adopt 3"].map(|words| operator.add(server, words));
     write(&mut log_in(server, &passwords[0]), "SET text of-shop");
     for words in ["all.jsonl --format jsonl", "all.rdb"] {
-        let said = operator.run(server, &format!("export {words}")).stderr;
-        assert!(said.contains("leaves out these applications: shop."), "{said}");
+        let said = operator.fails(server, &format!("export {words}"), 1, "application shop").stderr;
+        assert!(!said.contains("application old"), "{said}");
+        let said = operator.run(server, &format!("export {words} --without applications")).stderr;
         assert!(said.contains("exported 2 records"), "{said}");
         let bytes = fs::read(operator.path(words.split(' ').next().unwrap())).unwrap();
         let text = String::from_utf8_lossy(&bytes);
@@ -104,7 +103,7 @@ fn an_import_pauses_eviction_only_in_its_own_application_r93() {
     });
     let value = "v".repeat(10_000);
     let lines: String = (0..200).map(|number| format!("put k{number} {value}\n")).collect();
-    let mut import = operator.command(server, "import - --app pages");
+    let mut import = operator.command(server, "import - --app pages --accept-risks");
     // The import lasts for as long as its input is open.
     let mut import = import.stdin(std::process::Stdio::piped()).spawn().unwrap();
     std::io::Write::write_all(import.stdin.as_mut().unwrap(), lines.as_bytes()).unwrap();

@@ -1,10 +1,10 @@
-//! What a move refuses before its first write, and of what an import and a restore warn (R113).
+//! What a move refuses before its first write, and an import from a running Redis too (R113).
 
 use super::events::{HOSTED, Move};
 use super::{Redis, Running, ask, kvclient, standalone};
 use harness::resp::Resp;
 use harness::secrets::Secrets;
-use harness::{Server, Setup, eventually, folder, run};
+use harness::{Server, Setup, eventually, run};
 use std::net::SocketAddr;
 
 /// Stores so many values of 1,000 bytes in a database.
@@ -162,24 +162,48 @@ fn sizes_that_a_source_hides_only_cause_a_warning_r113() {
 }
 
 #[test]
-fn an_import_and_a_restore_warn_of_policies_and_limits_and_go_on_r113() {
+fn an_import_from_a_redis_is_refused_as_a_move_is_unless_that_is_a_cache_r113() {
     let Some(mut redis) = Redis::start("") else { return };
     redis.fill(2000, 1000);
-    let home = folder();
-    let backup = home.path().join("all.backup").display().to_string();
     let import = format!("import redis://{}", redis.address);
-    for words in [import, format!("restore --cluster {backup}")] {
+    let server = standalone();
+    ask(server.address(), "CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lru");
+    let refusal = redis.kvclient(server.address(), "import").failure();
+    for said in ["--database 0 --policy noeviction`", "for the limit of 1.00 MiB", "--accept-risks"]
+    {
+        assert_eq!(refusal.matches(said).count(), 1, "{refusal}");
+    }
+    assert_eq!(key_count(server.address(), 0), 0, "nothing was written");
+    redis.kvclient(server.address(), "import --accept-risks").ends(0, "exceed the limit");
+    let roomy = standalone();
+    assert_eq!(run(&mut kvclient(roomy.address(), &import)).succeeded().stderr, "");
+
+    redis.write("CONFIG SET maxmemory-policy allkeys-lfu");
+    redis.kvclient(server.address(), "import").ends(0, "stored 2,000 records");
+}
+
+#[test]
+fn the_forecast_of_a_move_counts_the_elements_of_packed_collections_r113() {
+    for (key_count, element_count, write) in [
+        (300, 100, "'ZADD', key, n, n"),
+        (150, 500, "'SADD', key, n"),
+        (20, 1000, "'XADD', key, '*', 'temperature_in_celsius', n % 40, 'humidity_in_percent', 1"),
+    ] {
+        let Some(mut redis) = Redis::start("") else { return };
+        let script = format!(
+            "for key = 1, {key_count} do for n = 1, {element_count} do redis.call({write}) end end"
+        );
+        assert_eq!(redis.connection.ask(&["EVAL", &script, "0"]), b"$-1\r\n");
         let server = standalone();
-        ask(server.address(), "CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lru");
-        let ended = run(&mut kvclient(server.address(), &words)).succeeded();
-        assert_eq!(ended.stdout, "stored 2,000 records\n");
-        for said in ["--database 0 --policy noeviction`", "exceed the limit of 1.00 MiB"] {
-            assert_eq!(ended.stderr.matches(said).count(), 1, "{ended:?}");
-        }
-        let roomy = standalone();
-        assert_eq!(run(&mut kvclient(roomy.address(), &words)).succeeded().stderr, "");
-        if words.starts_with("import") {
-            run(&mut kvclient(roomy.address(), &format!("backup --to {backup}"))).succeeded();
-        }
+        ask(server.address(), "CONFIG SET maxmemory 800kb");
+        let refusal = redis.kvclient(server.address(), "import --follow").failure();
+        assert!(refusal.contains("writes would be refused"), "{write}: {refusal}");
+
+        // The advised limit holds the copy, and is not far too high.
+        follow_advice(server.address(), &refusal);
+        assert!(refusal.contains("--maxmemory 2MiB") || refusal.contains("--maxmemory 3MiB"));
+        let _follower = redis.follow(server.address());
+        wait_for_data(server.address(), 0, 800 << 10);
+        redis.finish(server.address());
     }
 }

@@ -185,7 +185,7 @@ fn nothing_is_evicted_during_an_import_or_an_unfinished_move_r93() {
     client.last_of("DEL ringcask:follow");
     await_limit(client);
 
-    kvclient_succeeds(&server, &["import", &file]);
+    kvclient_succeeds(&server, &["import", &file, "--accept-risks"]);
     let count = client.number("DBSIZE");
     let shown = kvclient_succeeds(&server, &["cache"]).stdout;
     assert!(count == Some(3000) || !shown.contains("nothing is evicted now"), "{count:?}");

@@ -19,9 +19,9 @@ pub(crate) struct FollowArgs {
     /// With --follow: follow by keyspace events, also where the Redis allows a replica. It continues a move that a replica has begun.
     #[arg(long, requires = "follow", conflicts_with = "finish")]
     by_events: bool,
-    /// With --follow or --finish: only warn if Ringcask's policies or limits would evict keys or refuse writes.
-    #[arg(long, requires = "move")]
-    accept_risks: bool,
+    /// Only warn if Ringcask's policies or limits would evict keys or refuse writes. A move needs it with both --follow and --finish.
+    #[arg(long)]
+    pub(super) accept_risks: bool,
     /// End a --follow after the writers have stopped: wait for the last changes, and let keys expire.
     #[arg(long, group = "move", conflicts_with_all = ["follow", "dry_run", "keep_going", "from_line"])]
     finish: bool,

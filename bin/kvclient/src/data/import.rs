@@ -11,9 +11,8 @@ use transfer::connections::routes::Routes;
 use transfer::connections::server_info;
 use transfer::formats::reading::{Form, Reading};
 use transfer::moves::unfinished::Unfinished;
-use transfer::preflight;
-use transfer::preflight::forecast::Forecast;
-use transfer::sources::open;
+use transfer::preflight::admission::{Admission, Intake};
+use transfer::sources::open::Origin;
 use transfer::sources::source::Amount;
 use transfer::sources::source::Source;
 use transfer::writer::pieces::Existing;
@@ -52,7 +51,7 @@ pub(crate) fn show(
     config: &client::Config,
     has_limits: bool,
 ) -> io::Result<Status> {
-    match open(args, config, Clock::LOCAL) {
+    match open(&origin_of(args, config, Clock::LOCAL), args) {
         Some((mut source, _)) => dry_run::run(
             &mut *source,
             &shown(&args.file),
@@ -72,11 +71,19 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
         return Ok(Status::Refused);
     };
     let clock = if has_pieces { Clock::beside(client) } else { Clock::LOCAL };
-    let Some((source, amount)) = open(args, client.config(), clock) else {
-        return Ok(Status::Refused);
-    };
     let scope = args.redis.scope.clone();
     let routes = Routes::within(&scope);
+    let mut origin = origin_of(args, client.config(), clock);
+    let mut admission =
+        if has_pieces { Admission::begin(client, &routes) } else { Admission::default() };
+    if examine(client, &mut admission, &mut origin, args).is_none() {
+        return Ok(Status::Refused);
+    }
+    let Some((source, amount)) = open(&origin, args) else { return Ok(Status::Refused) };
+    let Ok(forecast) = admission.decide(args.moving.accept_risks).inspect_err(|why| complain(why))
+    else {
+        return Ok(Status::Refused);
+    };
     let moves = if has_pieces { Unfinished::find(client, &scope) } else { Unfinished::default() };
     for note in
         moves.notes("Its keys do not expire; --finish --without-source ends it and keeps them")
@@ -90,30 +97,38 @@ pub(crate) fn run(client: &mut Client, args: &ImportArgs) -> io::Result<Status> 
         has_pieces,
         existing: Existing::Replace,
         clock,
-        forecast: if has_pieces { foresee(client, args, &routes) } else { Forecast::default() },
+        forecast,
         scope,
         routes,
         libraries: Vec::new(),
     };
-    store(client, source, amount, &args.file, rules)
+    let status = store(client, source, amount, &args.file, rules)?;
+    Ok(status.max(admission.confirm(client)))
 }
 
-/// Warns of what the policies of a running Redis tell, and returns what warns of the rest.
-fn foresee(client: &mut Client, args: &ImportArgs, routes: &Routes) -> Forecast {
-    let forecast = Forecast::read(client, routes);
-    let Ok(redis) = Redis::parse(&args.file, &args.redis, client.config().timeout) else {
-        return forecast;
-    };
-    preflight::warn_before_scan(client, &redis);
-    forecast.without_policies()
-}
-
-/// Opens the source, or reports why it cannot be read.
-fn open(
+/// Compares the source with the target's policies and limits. Returns `None` after it has reported
+/// why the source cannot be read.
+fn examine(
+    client: &mut Client,
+    admission: &mut Admission,
+    origin: &mut Origin<'_>,
     args: &ImportArgs,
-    config: &client::Config,
-    clock: Clock,
-) -> Option<(Box<dyn Source>, Amount)> {
+) -> Option<()> {
+    if let Ok(redis) = Redis::parse(&args.file, &args.redis, client.config().timeout) {
+        admission.compare_with_redis(client, &redis);
+    }
+    if args.moving.accept_risks || !admission.needs_sizes() {
+        return Some(());
+    }
+    let name = shown(&args.file);
+    let report = |error| complain(&format!("cannot measure {name}: {error}; nothing was stored"));
+    origin.keep().map_err(report).ok()?;
+    let (mut source, _) = open(origin, args)?;
+    let intake = Intake { from: args.from_line, keeps_existing: false };
+    admission.measure(client, &mut *source, intake).map_err(report).ok()
+}
+
+fn origin_of<'a>(args: &'a ImportArgs, config: &client::Config, clock: Clock) -> Origin<'a> {
     let reading = Reading {
         form: args.form.clone(),
         redis: args.redis.clone(),
@@ -123,7 +138,12 @@ fn open(
         clock,
         interrupt: config.interrupt.clone().unwrap_or_default(),
     };
-    match open::open(&args.file, reading) {
+    Origin::new(&args.file, reading)
+}
+
+/// Opens the source, or reports why it cannot be read.
+fn open(origin: &Origin<'_>, args: &ImportArgs) -> Option<(Box<dyn Source>, Amount)> {
+    match origin.open() {
         Ok(Ok(opened)) => return Some(opened),
         Ok(Err(why)) => complain(&format!("{}: {why}; nothing was stored", shown(&args.file))),
         Err(error) => complain(&format!("cannot read {}: {error}", shown(&args.file))),

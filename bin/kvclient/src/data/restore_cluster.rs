@@ -1,6 +1,7 @@
 //! `restore --cluster`: stores the keys of a backup through running servers.
 
-use std::io::{self, BufReader, Seek as _};
+use std::fs::File;
+use std::io::{self, BufReader, Cursor, Read, Seek as _, SeekFrom};
 use std::path::Path;
 
 use applications::{Description, Stage};
@@ -17,10 +18,12 @@ use transfer::connections::scope::{self, Scope};
 use transfer::connections::server_info;
 use transfer::histories::disk_folder::is_history;
 use transfer::moves::unfinished::Unfinished;
-use transfer::preflight::forecast::Forecast;
+use transfer::preflight::admission::{Admission, Intake};
+use transfer::sources::pipe_copy;
 use transfer::sources::source::Amount;
 use transfer::sources::source::Source;
 use transfer::writer::libraries::Libraries;
+use transfer::writer::pieces::Existing;
 use transfer::writer::store::{Rules, store};
 
 use super::restore_applications;
@@ -36,8 +39,25 @@ use transfer::sources::cluster::saved_applications;
 
 const WITH_DATA: &str = "--keep-existing restores the keys that it lacks, and --replace also overwrites those that it has";
 
-/// An open backup, how much there is in it, and whose keys they are.
-pub(super) type Opened = (Box<dyn Source>, Amount, Contents);
+/// Why a backup is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pass {
+    /// To learn whether it fits the target's limits. The other pass follows.
+    Measuring,
+    Storing,
+}
+
+/// Returns the keys of a backup from their beginning.
+type Reader = Box<dyn FnMut(Pass) -> io::Result<Box<dyn Source>>>;
+
+/// An open backup.
+pub(super) struct Backup {
+    pub(super) read: Reader,
+    /// How much there is in it.
+    pub(super) amount: Amount,
+    /// Whose keys it has.
+    pub(super) contents: Contents,
+}
 
 /// Checks the backup at `path` and stores its selected keys, from part `from_part` on. With an
 /// `application`, only that one is restored.
@@ -52,66 +72,127 @@ pub(crate) fn run(
         Ok(has_pieces) => has_pieces,
         Err(error) => return Ok(refuse(&answer::explain(&error))),
     };
-    let at = selection.at.as_deref();
-    let opened = if is_history(path) {
-        let interrupt = client.config().interrupt.clone().unwrap_or_default();
-        restore_history::open(path, at, from_part, application, interrupt)
-    } else if at.is_some() {
-        Err(format!(
-            "nothing was restored: --at needs the folder of `backup --follow`, and {} has no history",
-            path.display()
-        ))
-    } else if verify_file::is_file(path) {
-        open_file(path).map_err(|why| format!("nothing was restored: {}: {why}", path.display()))
-    } else {
-        open_folder(path, from_part)
-    };
-    let planned = opened.and_then(|(source, amount, contents)| {
-        let nothing = |why| format!("nothing was restored: {why}");
-        let present =
-            if has_pieces { applications_of(client).map_err(nothing)? } else { Vec::new() };
-        let mut plan = Plan::new(contents, application, &selection, &present).map_err(nothing)?;
-        if selection.needs_empty_cluster() && from_part <= 1 {
-            check_targets_are_empty(client, &plan, has_pieces)?;
-        }
-        let libraries = provide_applications(client, &mut plan, &selection, &present)?;
-        Ok((source, amount, plan, libraries))
-    });
-    let (source, amount, Plan { routes, refusals, is_whole, notes, .. }, libraries) = match planned
-    {
-        Ok(planned) => planned,
+    let signals = &Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
+    let restore = Restore { path, from_part, application, selection, has_pieces, signals };
+    let Prepared { source, amount, rules, admission } = match restore.prepare(client) {
+        Ok(prepared) => prepared,
         Err(why) => return Ok(refuse(&why)),
     };
-    notes.iter().for_each(|note| complain(note));
     // The move may have come with an earlier part of this restore, so it is no reason to refuse.
-    for scope in routes.scopes().iter().filter(|_| has_pieces) {
+    for scope in rules.routes.scopes().iter().filter(|_| has_pieces) {
         let moves = Unfinished::find(client, scope);
         for note in moves.notes("Only its follower should write to its databases") {
             complain(&note);
         }
     }
-    let rules = Rules {
-        scope: Scope::PLAIN,
-        routes: routes.clone(),
-        libraries,
-        moves: Unfinished::default(),
-        from: from_part,
-        keep_going: false,
-        has_pieces,
-        existing: selection.existing(),
-        clock: if has_pieces { Clock::beside(client) } else { Clock::LOCAL },
-        forecast: if has_pieces { Forecast::read(client, &routes) } else { Forecast::default() },
-    };
-    let source = Box::new(Selected {
-        source,
-        selection,
-        routes,
-        refused: refusals.into_iter().map(|(database, why)| (database, (why, 0))).collect(),
-        has_libraries: is_whole,
-        moves: Unfinished::default(),
-    });
-    let signals = Signals::take_all(client.config().interrupt.clone().unwrap_or_default())?;
-    signals.finish(|| store(client, source, amount, path, rules))
+    signals.finish(|| {
+        let status = store(client, source, amount, path, rules)?;
+        Ok(status.max(admission.confirm(client)))
+    })
+}
+
+/// A restore that has been asked for.
+struct Restore<'a> {
+    path: &'a Path,
+    from_part: u64,
+    application: Option<&'a str>,
+    selection: Selection,
+    /// Whether the target knows collections and databases.
+    has_pieces: bool,
+    signals: &'a Signals,
+}
+
+/// A restore that has passed its checks, and whose applications are there.
+struct Prepared {
+    source: Box<dyn Source>,
+    amount: Amount,
+    rules: Rules,
+    admission: Admission,
+}
+
+impl Restore<'_> {
+    fn open(&self, client: &Client) -> Result<Backup, String> {
+        let Self { path, from_part, application, .. } = *self;
+        let at = self.selection.at.as_deref();
+        if is_history(path) {
+            let interrupt = client.config().interrupt.clone().unwrap_or_default();
+            restore_history::open(path, at, from_part, application, interrupt)
+        } else if at.is_some() {
+            Err(format!(
+                "nothing was restored: --at needs the folder of `backup --follow`, and {} has no history",
+                path.display()
+            ))
+        } else if verify_file::is_file(path) {
+            open_file(path).map_err(|error| self.unreadable(&error))
+        } else {
+            open_folder(path, from_part)
+        }
+    }
+
+    fn unreadable(&self, error: &io::Error) -> String {
+        format!("nothing was restored: {}: {error}", self.path.display())
+    }
+
+    /// Makes all checks, and only then adds the missing applications.
+    fn prepare(&self, client: &mut Client) -> Result<Prepared, String> {
+        let Self { from_part, application, ref selection, has_pieces, .. } = *self;
+        let nothing = |why| format!("nothing was restored: {why}");
+        let mut backup = self.open(client)?;
+        let present =
+            if has_pieces { applications_of(client).map_err(nothing)? } else { Vec::new() };
+        let contents = backup.contents.clone();
+        let mut plan = Plan::new(contents, application, selection, &present).map_err(nothing)?;
+        if selection.needs_empty_cluster() && from_part <= 1 {
+            check_targets_are_empty(client, &plan, has_pieces)?;
+        }
+
+        // An application that is added gets the limit under which the backup had its keys.
+        plan.route_present(selection);
+        let mut admission = self.examine(client, &mut backup, &plan)?;
+        let forecast = admission.decide(selection.accept_risks)?;
+        let source = (backup.read)(Pass::Storing).map_err(|error| self.unreadable(&error))?;
+        let libraries = provide_applications(client, &mut plan, selection, &present)?;
+        plan.notes.iter().for_each(|note| complain(note));
+        let rules = Rules {
+            scope: Scope::PLAIN,
+            routes: plan.routes.clone(),
+            libraries,
+            moves: Unfinished::default(),
+            from: from_part,
+            keep_going: false,
+            has_pieces,
+            existing: selection.existing(),
+            clock: if has_pieces { Clock::beside(client) } else { Clock::LOCAL },
+            forecast,
+        };
+        let source = Box::new(Selected::new(source, selection, &plan));
+        Ok(Prepared { source, amount: backup.amount, rules, admission })
+    }
+
+    /// Compares the backup with the policies and limits of the databases that `plan` leads to.
+    fn examine(
+        &self,
+        client: &mut Client,
+        backup: &mut Backup,
+        plan: &Plan,
+    ) -> Result<Admission, String> {
+        if !self.has_pieces {
+            return Ok(Admission::default());
+        }
+        let mut admission = Admission::begin(client, &plan.routes);
+        admission.compare_with_backup(&backup.contents);
+        if admission.needs_sizes() && !self.selection.accept_risks {
+            let keeps_existing = self.selection.existing() == Existing::Keep;
+            let intake = Intake { from: self.from_part, keeps_existing };
+            let source = (backup.read)(Pass::Measuring).map_err(|error| self.unreadable(&error))?;
+            // A history's moment is built in temporary stores, which an interruption must remove.
+            let measure = || {
+                admission.measure(client, &mut Selected::new(source, &self.selection, plan), intake)
+            };
+            self.signals.finish(measure).map_err(|error| self.unreadable(&error))?;
+        }
+        Ok(admission)
+    }
 }
 
 /// Returns the target's applications. An older server has none, and a user without `admin` is a
@@ -166,23 +247,51 @@ fn check_targets_are_empty(
     Ok(())
 }
 
-/// Opens a pulled backup. A plain file is checked first; a pipe can be read only once.
-fn open_file(path: &Path) -> io::Result<Opened> {
+/// Opens a pulled backup. A plain file is checked first. A pipe can be read only once, so it waits in
+/// a temporary file if it must be measured.
+fn open_file(path: &Path) -> io::Result<Backup> {
     let mut file = verify_file::open(path)?;
     let metadata = file.metadata()?;
+    let mut is_pipe = !metadata.is_file();
     let mut amount = Amount::Unknown;
-    if metadata.is_file() {
+    if !is_pipe {
         verify_file::check(&file)?;
         file.rewind()?;
         amount = Amount::Bytes(metadata.len());
     }
-    let reader = BackupReader::open(BufReader::new(file))?;
-    let contents = reader.contents.clone();
-    Ok((Box::new(reader), amount, contents))
+    let mut recorder = Recorder { file: &file, bytes: Vec::new() };
+    let contents = BackupReader::open(&mut recorder)?.contents;
+    let head = recorder.bytes;
+    let read = Box::new(move |pass| -> io::Result<Box<dyn Source>> {
+        if is_pipe && pass == Pass::Measuring {
+            file = pipe_copy::copy(head.as_slice().chain(&file))?;
+            is_pipe = false;
+        }
+        if !is_pipe {
+            file.seek(SeekFrom::Start(head.len() as u64))?;
+        }
+        let input = Cursor::new(head.clone()).chain(file.try_clone()?);
+        Ok(Box::new(BackupReader::open(BufReader::new(input))?))
+    });
+    Ok(Backup { read, amount, contents })
+}
+
+/// Keeps what is read of a file, because a pipe cannot give it again.
+struct Recorder<'f> {
+    file: &'f File,
+    bytes: Vec<u8>,
+}
+
+impl Read for Recorder<'_> {
+    fn read(&mut self, target: &mut [u8]) -> io::Result<usize> {
+        let len = self.file.read(target)?;
+        self.bytes.extend_from_slice(target.split_at(len).0);
+        Ok(len)
+    }
 }
 
 /// Checks the servers' copies in `folder`, and opens those that are needed.
-fn open_folder(folder: &Path, from_part: u64) -> Result<Opened, String> {
+fn open_folder(folder: &Path, from_part: u64) -> Result<Backup, String> {
     let manifest = Manifest::find(folder)?;
     let (copies, missing) = choose(folder, &manifest);
     if !missing.is_empty() {
@@ -203,7 +312,12 @@ fn open_folder(folder: &Path, from_part: u64) -> Result<Opened, String> {
     let folders: Vec<_> = copies.iter().map(|copy| (copy.folder.as_path(), &copy.slots)).collect();
     let contents = saved_applications::of_folders(&folders);
     let contents = contents.map_err(|why| format!("nothing was restored: {why}"))?;
-    Ok((Box::new(BackupSource::new(copies, first_part, from_part)), Amount::Keys(count), contents))
+    let read = Box::new(move |_| -> io::Result<Box<dyn Source>> {
+        let same =
+            |it: &Chosen| Chosen { folder: it.folder.clone(), slots: it.slots.clone(), ..*it };
+        Ok(Box::new(BackupSource::new(copies.iter().map(same).collect(), first_part, from_part)))
+    });
+    Ok(Backup { read, amount: Amount::Keys(count), contents })
 }
 
 /// Checks that databases 0 to 15 have no key.

@@ -17,9 +17,9 @@ use transfer::histories::disk_folder::DiskFolder;
 use transfer::histories::moment_source::{MomentSource, time_of_part};
 use transfer::histories::moment_store::Survey;
 use transfer::histories::times::Now;
-use transfer::sources::source::Amount;
+use transfer::sources::source::{Amount, Source};
 
-use super::restore_cluster::Opened;
+use super::restore_cluster::Backup;
 
 /// The most spans of time in the message of a restore. `verify` lists all.
 const SHOWN_SPAN_COUNT_MAX: usize = 10;
@@ -51,7 +51,7 @@ pub(super) fn open(
     from_part: u64,
     application: Option<&str>,
     interrupt: Interrupt,
-) -> Result<Opened, String> {
+) -> Result<Backup, String> {
     let folder = DiskFolder::at(path);
     let now = Now::local();
     let sign = progress::bar(progress::WAIT, "checking the history", None);
@@ -71,8 +71,13 @@ pub(super) fn open(
         complain(&format!("note: {note}"));
     }
     let amount = Amount::Keys(survey.key_count_max);
-    let source = MomentSource::new(folder, plan, survey, from_part, interrupt);
-    Ok((Box::new(source), amount, contents))
+    let path = path.to_owned();
+    let read = Box::new(move |_| -> io::Result<Box<dyn Source>> {
+        let folder = DiskFolder::at(&path);
+        let interrupt = interrupt.clone();
+        Ok(Box::new(MomentSource::new(folder, plan.clone(), survey.clone(), from_part, interrupt)))
+    });
+    Ok(Backup { read, amount, contents })
 }
 
 /// Returns the moment, and notes on the bad files that it does not need.

@@ -158,6 +158,17 @@ impl Plan {
         Ok(())
     }
 
+    /// Gives their routes to the wanted applications that the target has already.
+    pub(super) fn route_present(&mut self, selection: &Selection) {
+        let wanted = std::mem::take(&mut self.wanted);
+        for Wanted { saved, present, .. } in &wanted {
+            if let Some(present) = present.clone().filter(|it| it.stage == Stage::Ready) {
+                self.route(saved, &present.into(), selection);
+            }
+        }
+        self.wanted = wanted;
+    }
+
     /// Leads the selected databases of an application of the backup into `scope`.
     pub(super) fn route(&mut self, saved: &SavedApplication, scope: &Scope, selection: &Selection) {
         for (database, stored) in (0..).zip(saved.databases.iter().copied()) {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
 
+use super::restore_plan::Plan;
 use crate::keys::parse_database;
 use names::DATABASE_COUNT;
 use terminal::show;
@@ -40,6 +41,9 @@ pub(crate) struct Selection {
     /// With --app: restore it under this name; a new application gets a new password. With --database alone: restore it into this application, which has adopted it. With --map-db alone: into this application's databases.
     #[arg(long = "as", value_name = "NAME", value_parser = parse_name)]
     pub(super) new_name: Option<String>,
+    /// Only warn if the target's policies or limits would evict keys or refuse writes.
+    #[arg(long)]
+    pub(super) accept_risks: bool,
 }
 
 fn parse_name(name: &str) -> Result<String, applications::Error> {
@@ -92,16 +96,31 @@ impl Selection {
 
 /// The selected keys of a source.
 pub(super) struct Selected {
-    pub(super) source: Box<dyn Source>,
-    pub(super) selection: Selection,
+    source: Box<dyn Source>,
+    selection: Selection,
     /// Where the selected databases go.
-    pub(super) routes: Routes,
+    routes: Routes,
     /// Why other selected databases have no route, and how many of their keys have come so far.
-    pub(super) refused: BTreeMap<u8, (String, u64)>,
+    refused: BTreeMap<u8, (String, u64)>,
     /// Whether the plain clients' libraries of functions are restored.
-    pub(super) has_libraries: bool,
+    has_libraries: bool,
     /// The moves from a Redis during which the backup was made.
-    pub(super) moves: Unfinished,
+    moves: Unfinished,
+}
+
+impl Selected {
+    /// Returns the selected keys of a source that `plan` has a route for.
+    pub(super) fn new(source: Box<dyn Source>, selection: &Selection, plan: &Plan) -> Self {
+        let refused = plan.refusals.iter().map(|(database, why)| (*database, (why.clone(), 0)));
+        Self {
+            source,
+            selection: selection.clone(),
+            routes: plan.routes.clone(),
+            refused: refused.collect(),
+            has_libraries: plan.is_whole,
+            moves: Unfinished::default(),
+        }
+    }
 }
 
 impl Source for Selected {

@@ -19,6 +19,11 @@ impl Retries {
     /// It outlasts a restart, for which a Redis loads all its data.
     pub(crate) const FOR_REDIS: Self = Self(Duration::from_secs(5 * 60));
 
+    /// Returns retries that pause for so long altogether.
+    pub(crate) fn within(time: Duration) -> Self {
+        Self(time)
+    }
+
     /// Returns the pause before the next try, or `None` if the request is given up.
     pub(crate) fn pause_after(&mut self, error: &io::Error) -> Option<Duration> {
         self.pause().filter(|_| is_transient(error))

@@ -31,6 +31,9 @@ use crate::writer::target::Target;
 use options::BY_EVENTS;
 use report::say;
 
+/// Where `--accept-risks` belongs in a move.
+const TO_BOTH: &str = " to both --follow and --finish";
+
 /// Follows a source until the move is finished.
 pub fn follow(client: &mut Client, redis: &Redis, options: &Options) -> Result<(), String> {
     let mut target = Target::open(client, &redis.databases).map_err(explain)?;
@@ -40,7 +43,7 @@ pub fn follow(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
     check_databases(redis)?;
     let risks = preflight::before_copy(client, redis, way).map_err(|error| error.to_string())?;
     // A move that has begun can always continue.
-    risks.report(begun.is_some() || options.accept_risks)?;
+    risks.report(begun.is_some() || options.accept_risks, TO_BOTH)?;
     match follow_either_way(redis, &mut target, options) {
         Err(Stop::Superseded(None)) => {
             say("stopped: the move is finished, or its checkpoint was deleted");
@@ -111,7 +114,9 @@ pub fn finish(client: &mut Client, redis: &Redis, options: &Options) -> Result<(
     if !options.without_source
         && let Ok(risks) = preflight::before_finish(client, redis)
     {
-        risks.report(options.accept_risks).map_err(|why| format!("not finished: {why}"))?;
+        risks
+            .report(options.accept_risks, TO_BOTH)
+            .map_err(|why| format!("not finished: {why}"))?;
     }
     let work = if stored.events.is_some() { events::finish } else { replica::finish };
     work(redis, &mut target, options, &stored).map_err(explain)

@@ -24,6 +24,7 @@ use crate::sources::cluster::saved_applications;
 const PASS_LEN: u64 = 1 << 30;
 
 /// What one reading of a moment's files finds.
+#[derive(Clone)]
 pub struct Survey {
     /// The slots of each pass, in order.
     pub(super) passes: Vec<Vec<SlotId>>,

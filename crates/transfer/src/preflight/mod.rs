@@ -1,20 +1,24 @@
 //! Compares a source and a target before keys move, and names the losses that it can foresee (R113).
 //!
 //! ```text
-//!   source_facts ──┐
-//!                  ├──▶ risks ──▶ a refusal, or warnings
-//!   target_facts ──┤
-//!                  └──▶ forecast ──▶ warnings, while an import or a restore runs
+//!   source_facts ──┬──▶ risks ──▶ a refusal, or warnings
+//!   target_facts ──┤      ▲
+//!                  └──▶ admission, of an import or a restore ──▶ forecast ──▶ warnings while it runs
 //! ```
+//!
+//! `stored_size` says what a key counts for a limit, and `key_measures` asks a server for that.
 //!
 //! **Owns** the facts of both sides. It changes nothing on either.
 //!
-//! **May call** `connections/` and `keys/`.
+//! **May call** `connections/`, `formats/` and `keys/`, and `sources/` for its trait.
 
+pub mod admission;
 pub mod forecast;
+mod key_measures;
 mod policy;
 mod risks;
 mod source_facts;
+mod stored_size;
 mod target_facts;
 
 use std::io;
@@ -64,29 +68,22 @@ pub(crate) fn before_finish(client: &mut Client, redis: &Redis) -> io::Result<Ri
     Ok(risks)
 }
 
-/// Warns of what may happen to the keys of an import by scanning. Its [`forecast`] watches the limits.
-pub fn warn_before_scan(client: &mut Client, redis: &Redis) {
-    // The import explains why a Redis cannot be read.
-    let Ok(source) = SourceFacts::read(std::slice::from_ref(redis)) else { return };
-    let mut risks = Risks::default();
-    risks.compare_policies(&source, &TargetFacts::read(client, redis.scope()));
-    risks.compare_clocks(&source, Clock::beside(client));
-    risks.warn();
-}
-
 fn primaries_of(redis: &Redis) -> io::Result<Vec<Redis>> {
     Ok(shards_of(redis)?.into_iter().map(|shard| shard.primary).collect())
 }
 
 impl Risks {
-    /// Prints all of them. Fails if any is a loss, unless losses `are_accepted`.
-    pub(crate) fn report(self, are_accepted: bool) -> Result<(), String> {
+    /// Prints all of them. Fails if any is a loss, unless losses `are_accepted`. The failure's text
+    /// ends with `place`, which says where the option belongs.
+    pub(crate) fn report(self, are_accepted: bool, place: &str) -> Result<(), String> {
         if are_accepted || self.losses.is_empty() {
             self.warn();
             return Ok(());
         }
         self.remarks.iter().chain(&self.losses).for_each(|line| complain(line));
-        Err("nothing was changed. Mend this and run the command again, or add --accept-risks to both --follow and --finish".to_owned())
+        Err(format!(
+            "nothing was changed. Mend this and run the command again, or add --accept-risks{place}"
+        ))
     }
 
     fn warn(self) {

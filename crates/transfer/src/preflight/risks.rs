@@ -1,6 +1,7 @@
 //! Decides what a move would lose, and which command prevents that. It has no I/O.
 
 use std::collections::BTreeSet;
+use std::io;
 
 use indicatif::HumanBytes;
 
@@ -8,9 +9,10 @@ use super::policy::Policy;
 use super::source_facts::{NewBacklog, SourceDatabase, SourceFacts, scale};
 use super::target_facts::{Pool, TargetFacts};
 use crate::connections::clock::Clock;
+use crate::connections::redis_connection::is_transient;
 use crate::keys::skew::Skew;
 
-/// The memory of a key at a server, besides its name.
+/// The memory of a key or a page at a server, besides its name.
 const KEY_MEMORY_LEN: u64 = 35;
 
 /// A limit that is advised has this part to spare, because sizes are estimates and data grows.
@@ -28,6 +30,13 @@ pub(crate) struct Risks {
 impl Risks {
     fn add_warning(&mut self, text: &str) {
         self.remarks.push(format!("warning: {text}"));
+    }
+
+    /// Notes a target that has not told its limits. Only if it never will may keys move without them.
+    pub(super) fn note_unread_limits(&mut self, error: &io::Error) {
+        let text =
+            format!("Ringcask does not tell its limits, so it may evict these keys: {error}");
+        if is_transient(error) { self.losses.push(text) } else { self.add_warning(&text) }
     }
 
     /// Finds the databases that would evict more than at the source, or can no longer evict.
@@ -76,32 +85,47 @@ impl Risks {
             };
             let filled: Vec<_> = source.databases.iter().filter(is_filled).collect();
             let Some((first, _)) = filled.first() else { continue };
-            let subject = pool.subject(**first);
             let missing =
                 filled.iter().map(|(number, it)| missing_part(it.len, **number, it, target));
             let len = pool.len.unwrap_or(0).saturating_add(missing.sum());
-            if len > len_max {
-                let remedy = |(number, it): &(&u8, &SourceDatabase)| {
-                    let policies = [&pool.policy].into_iter().chain(&it.policy);
-                    let safest = policies.min_by_key(|it| it.reach()).unwrap_or(&pool.policy);
-                    limit_command(pool, **number, len, safest)
-                };
-                let mut remedies: Vec<String> = filled.iter().map(remedy).collect();
-                remedies.dedup();
-                self.losses.push(format!(
-                    "with the copy, about {} count for the limit of {} of {subject}, so {}; {} prevents that",
-                    HumanBytes(len),
-                    HumanBytes(len_max),
-                    consequence(pool),
-                    remedies.join(" and ")
-                ));
-            } else if pool.len.is_none() || filled.iter().any(|(_, it)| it.has_unknown_sizes) {
+            let policies: Vec<_> =
+                filled.iter().map(|(number, it)| (**number, it.policy.as_ref())).collect();
+            self.compare_with_limit(pool, len, &policies);
+            let is_unsure = pool.len.is_none() || filled.iter().any(|(_, it)| it.has_unknown_sizes);
+            if is_unsure && len <= len_max {
                 self.add_warning(&format!(
-                    "not all sizes are known, so the copy may not fit the limit of {} of {subject}; watch `kvclient cache`",
-                    HumanBytes(len_max)
+                    "not all sizes are known, so the copy may not fit the limit of {} of {}; watch `kvclient cache`",
+                    HumanBytes(len_max),
+                    pool.subject(**first)
                 ));
             }
         }
+    }
+
+    /// Finds the loss if a pool will have `len` bytes. `filled` are its databases that get keys, each
+    /// with its policy at the source if that is known.
+    pub(super) fn compare_with_limit(
+        &mut self,
+        pool: &Pool,
+        len: u64,
+        filled: &[(u8, Option<&Policy>)],
+    ) {
+        let Some(len_max) = pool.len_max.filter(|len_max| len > *len_max) else { return };
+        let Some((first, _)) = filled.first() else { return };
+        let remedy = |(database, policy): &(u8, Option<&Policy>)| {
+            let safer = policy.filter(|policy| policy.reach() < pool.policy.reach());
+            limit_command(pool, *database, len, safer.unwrap_or(&pool.policy))
+        };
+        let mut remedies: Vec<String> = filled.iter().map(remedy).collect();
+        remedies.dedup();
+        self.losses.push(format!(
+            "with the copy, about {} count for the limit of {} of {}, so {}; {} prevents that",
+            HumanBytes(len),
+            HumanBytes(len_max),
+            pool.subject(*first),
+            consequence(pool),
+            remedies.join(" and ")
+        ));
     }
 
     /// Finds a server whose memory or disk is too small for its share of the copy.
@@ -110,7 +134,7 @@ impl Risks {
             let all = source.databases.iter();
             all.map(|(number, it)| missing_part(len_of(it), *number, it, target)).sum()
         };
-        let memory_len = total(|it| it.key_count * KEY_MEMORY_LEN + it.names_len);
+        let memory_len = total(|it| (it.key_count + it.page_count) * KEY_MEMORY_LEN + it.names_len);
         let disk_len = total(|it| it.len);
         let shortages = target.servers.iter().flat_map(|server| {
             [

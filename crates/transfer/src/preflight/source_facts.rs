@@ -3,29 +3,28 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use super::key_measures::Meter;
 use super::policy::Policy;
+use super::stored_size::{PAGE_NAME_LEN, record_overhead_len};
 use crate::connections::clock::Clock;
-use crate::connections::key_sizes::Gauge;
 use crate::connections::redis_address::Redis;
 use crate::connections::redis_connection::{RedisConnection, unless_refused};
 use crate::connections::redis_info::Info;
+use crate::connections::routes::Route;
 
 /// The most keys of a database that are measured at each primary. The others count as their mean.
 const SAMPLE_COUNT_MAX: u64 = 100_000;
-
-/// The bytes that Ringcask counts for a record besides its key and its value. Redis's `MEMORY USAGE`
-/// includes about as many.
-pub(super) const RECORD_OVERHEAD_LEN: u64 = 30;
 
 /// A database of the source, at all primaries together.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SourceDatabase {
     pub(super) policy: Option<Policy>,
     pub(super) key_count: u64,
-    /// About how many bytes its keys will count in Ringcask, and how many of these are names. Both
-    /// are 0 until they are estimated.
+    /// About how many bytes its keys will count in Ringcask, how many of these are names, and how
+    /// many pages its collections will have. All are 0 until they are estimated.
     pub(super) len: u64,
     pub(super) names_len: u64,
+    pub(super) page_count: u64,
     /// Whether `len` lacks keys whose size the source does not tell.
     pub(super) has_unknown_sizes: bool,
 }
@@ -103,13 +102,15 @@ impl SourceFacts {
             for (target, key_count) in used_databases(redis, &mut connection)? {
                 let database = self.databases.entry(target).or_default();
                 connection.select(redis.databases.source_of(target))?;
-                let Some(sample) = unless_refused(Sample::take(&mut connection))? else {
+                let meter = Meter::of(&mut connection, is_ringcask);
+                let Some(sample) = unless_refused(Sample::take(&mut connection, &meter))? else {
                     database.has_unknown_sizes = true;
                     continue;
                 };
                 let of_all = |len| scale(len, key_count, sample.key_count);
-                database.len += of_all(sample.len);
-                database.len += if is_ringcask { key_count * RECORD_OVERHEAD_LEN } else { 0 };
+                let route = Route { scope: redis.scope().clone(), database: target };
+                database.len += of_all(sample.len) + key_count * record_overhead_len(&route);
+                database.page_count += of_all(sample.page_count);
                 database.names_len += of_all(sample.names_len);
                 database.has_unknown_sizes |= sample.has_unknown_sizes;
             }
@@ -146,25 +147,24 @@ struct Sample {
     key_count: u64,
     len: u64,
     names_len: u64,
+    page_count: u64,
     has_unknown_sizes: bool,
 }
 
 impl Sample {
-    fn take(connection: &mut RedisConnection) -> io::Result<Self> {
-        let gauge = Gauge::of(connection);
+    fn take(connection: &mut RedisConnection, meter: &Meter) -> io::Result<Self> {
         let mut sample = Self::default();
         let mut next = Some(b"0".to_vec());
         while let Some(cursor) = next.filter(|_| sample.key_count < SAMPLE_COUNT_MAX) {
             let keys;
             (next, keys) = connection.scan(&cursor, b"*")?;
-            for (key, len) in keys.iter().zip(gauge.measure(connection, &keys)?) {
+            for (key, measure) in keys.iter().zip(meter.measure(connection, &keys)?) {
                 sample.key_count += 1;
-                sample.len += len.unwrap_or(0) as u64;
-                sample.names_len += key.len() as u64;
-                sample.has_unknown_sizes |= len.is_none();
-                if gauge == Gauge::StringLength {
-                    sample.len += key.len() as u64 + RECORD_OVERHEAD_LEN;
-                }
+                // A few elements may miss long ones, which the server's own figure includes.
+                sample.len += measure.told_len.max(measure.counted_len).unwrap_or(0);
+                sample.names_len += key.len() as u64 + measure.page_count * PAGE_NAME_LEN;
+                sample.page_count += measure.page_count;
+                sample.has_unknown_sizes |= measure.told_len.is_none();
             }
         }
         Ok(sample)

@@ -68,19 +68,21 @@ pub(super) struct TargetFacts {
 impl TargetFacts {
     /// Reads as much of a scope as the user may, except the space of the servers.
     pub(super) fn read(client: &mut Client, scope: &Scope) -> Self {
-        let read = scope.beside(client).and_then(|mut connection| {
-            let key_counts = connection.info()?.key_counts().collect::<Vec<_>>();
-            let key_counts = key_counts.into_iter();
-            let key_counts =
-                key_counts.filter_map(|(it, count)| Some((it.try_into().ok()?, count)));
-            let pools = match scope.application() {
-                None => read_pools(&mut connection)?,
-                Some(it) if it.has_own_rule => pools_of(it, read_pools(&mut connection)?),
-                Some(it) => pools_of(it, read_pools(&mut RedisConnection::beside(client)?)?),
-            };
-            Ok(Self { pools, key_counts: key_counts.collect(), servers: Vec::new() })
-        });
-        read.unwrap_or_default()
+        Self::try_read(client, scope).unwrap_or_default()
+    }
+
+    /// Reads the same, or says why the target does not tell.
+    pub(super) fn try_read(client: &mut Client, scope: &Scope) -> io::Result<Self> {
+        let mut connection = scope.beside(client)?;
+        let info = connection.info()?;
+        let key_counts = info.key_counts();
+        let key_counts = key_counts.filter_map(|(it, count)| Some((it.try_into().ok()?, count)));
+        let pools = match scope.application() {
+            None => read_pools(&mut connection)?,
+            Some(it) if it.has_own_rule => pools_of(it, read_pools(&mut connection)?),
+            Some(it) => pools_of(it, read_pools(&mut RedisConnection::beside(client)?)?),
+        };
+        Ok(Self { pools, key_counts: key_counts.collect(), servers: Vec::new() })
     }
 
     pub(super) fn pool_of(&self, database: u8) -> Option<&Pool> {

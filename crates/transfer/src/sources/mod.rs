@@ -15,6 +15,7 @@
 pub mod cluster;
 pub(crate) mod files;
 pub mod open;
+pub mod pipe_copy;
 pub(crate) mod redis_dumps;
 mod redis_flights;
 pub mod redis_keys;

@@ -1,6 +1,8 @@
 //! Opens the source that the command line names, and finds its format.
 
-use std::io;
+use std::fs::File;
+use std::io::{self, Seek as _};
+use std::os::fd::AsFd as _;
 use std::path::Path;
 
 use super::files::delimited::Delimited;
@@ -9,6 +11,7 @@ use super::files::input::Input;
 use super::files::json_lines::JsonLines;
 use super::files::put_lines::PutLines;
 use super::files::{detect, foreign, rdb_file};
+use super::pipe_copy;
 use super::redis_keys::RedisKeys;
 use super::source::{Amount, Opened, Source};
 use crate::connections::redis_address::{Redis, RedisAddress};
@@ -16,12 +19,60 @@ use crate::formats::format::Format;
 use crate::formats::header;
 use crate::formats::reading::Reading;
 
-/// Opens the file `path`, standard input if it is `-`, or the Redis at that address.
-pub fn open(path: &Path, reading: Reading) -> io::Result<Opened> {
-    if RedisAddress::parse(path).is_none() {
-        return open_file(path, reading);
+/// The file `path`, standard input if it is `-`, or the Redis at that address.
+#[derive(Debug)]
+pub struct Origin<'p> {
+    path: &'p Path,
+    reading: Reading,
+    /// The file from which all readings come, if there are several.
+    kept: Option<File>,
+}
+
+impl<'p> Origin<'p> {
+    pub fn new(path: &'p Path, reading: Reading) -> Self {
+        Self { path, reading, kept: None }
     }
-    match Redis::parse(path, &reading.redis, reading.timeout) {
+
+    /// Lets it be opened more than once. A pipe is read to its end for that.
+    pub fn keep(&mut self) -> io::Result<()> {
+        if RedisAddress::parse(self.path).is_some() || self.path.is_dir() {
+            return Ok(());
+        }
+        let mut file = self.open_path()?;
+        // Standard input may be a file that was not opened at its beginning.
+        if !file.metadata()?.is_file() || file.stream_position()? > 0 {
+            let Reading { interrupt, limits, .. } = &self.reading;
+            file = pipe_copy::copy(Input::of(file, interrupt.clone(), *limits)?.0)?;
+        }
+        self.kept = Some(file);
+        Ok(())
+    }
+
+    /// Returns its keys from the beginning.
+    pub fn open(&self) -> io::Result<Opened> {
+        if RedisAddress::parse(self.path).is_some() {
+            return open_redis(self.path, &self.reading);
+        }
+        if let Some(why) = foreign::folder(self.path) {
+            return Ok(Err(why));
+        }
+        let file = match self.kept.as_ref() {
+            Some(mut kept) => kept.rewind().and_then(|()| kept.try_clone())?,
+            None => self.open_path()?,
+        };
+        open_file(self.path, file, self.reading.clone())
+    }
+
+    fn open_path(&self) -> io::Result<File> {
+        if self.path == Path::new("-") {
+            return Ok(io::stdin().as_fd().try_clone_to_owned()?.into());
+        }
+        File::open(self.path)
+    }
+}
+
+fn open_redis(address: &Path, reading: &Reading) -> io::Result<Opened> {
+    match Redis::parse(address, &reading.redis, reading.timeout) {
         Ok(redis) => {
             let (source, count) =
                 RedisKeys::open(&redis, reading.limits.value_len_max, reading.clock)?;
@@ -31,12 +82,9 @@ pub fn open(path: &Path, reading: Reading) -> io::Result<Opened> {
     }
 }
 
-fn open_file(path: &Path, reading: Reading) -> io::Result<Opened> {
+fn open_file(path: &Path, file: File, reading: Reading) -> io::Result<Opened> {
     let Reading { form, limits, interrupt, from_line, redis, .. } = reading;
-    if let Some(why) = foreign::folder(path) {
-        return Ok(Err(why));
-    }
-    let (mut input, len) = Input::open(path, interrupt, limits)?;
+    let (mut input, len) = Input::of(file, interrupt, limits)?;
     let amount = len.map_or(Amount::Unknown, Amount::Bytes);
     if let Some(why) = foreign::file(input.text()) {
         return Ok(Err(why));

@@ -8,8 +8,6 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, Read, Seek as _};
-use std::os::fd::AsFd as _;
-use std::path::Path;
 
 use client::Interrupt;
 use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
@@ -53,17 +51,12 @@ pub(crate) struct Input {
 }
 
 impl Input {
-    /// Opens `path`, or standard input if it is `-`. Also returns its length, if that is known.
-    pub(crate) fn open(
-        path: &Path,
+    /// Begins to read an open file. Also returns its length, if that is known.
+    pub(crate) fn of(
+        file: File,
         interrupt: Interrupt,
         limits: Limits,
     ) -> io::Result<(Self, Option<u64>)> {
-        let file = if path == Path::new("-") {
-            io::stdin().as_fd().try_clone_to_owned()?.into()
-        } else {
-            File::open(path)?
-        };
         let metadata = file.metadata()?;
         if metadata.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());

@@ -1,0 +1,130 @@
+//! Estimates the bytes that a key counts for a limit in Ringcask. It has no I/O.
+//!
+//! Redis packs small collections tightly. Here each element is an entry of a tree, with lengths and
+//! an order, and the tree's pages are records. So the number of elements counts as much as their bytes.
+//! The crate `collections` has the layouts behind these numbers.
+
+use std::ops::AddAssign;
+
+use super::source_facts::scale;
+use crate::connections::routes::Route;
+use crate::keys::entry::Found;
+use crate::keys::piece::{Part, Row, len_of};
+
+/// The bytes of a record besides its name and its value.
+const RECORD_OVERHEAD_LEN: u64 = 28;
+
+/// What a name has before its key, except in the plain database 0.
+const NAME_PREFIX_LEN: u64 = 14;
+
+/// The bytes of a collection's head besides its elements. A stream's also has its last ids.
+const HEAD_LEN: u64 = 36;
+const STREAM_HEAD_LEN: u64 = 70;
+
+/// Up to so many bytes of elements lie in the head.
+const INLINE_LEN_MAX: u64 = 1024;
+
+/// The bytes of entries in a page, on average.
+const PAGE_FILL_LEN: u64 = 800;
+
+/// The bytes of a page's name, and what a page costs altogether besides its entries.
+pub(super) const PAGE_NAME_LEN: u64 = 31;
+const PAGE_OVERHEAD_LEN: u64 = 66;
+
+/// The entries that elements become in a collection's trees.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Entries {
+    count: u64,
+    len: u64,
+}
+
+impl Entries {
+    pub(super) fn of(part: Part, rows: &[Row]) -> Self {
+        let mut entries = Self::default();
+        rows.iter().for_each(|row| entries += Self::of_row(part, row));
+        entries
+    }
+
+    /// Returns the entries of one element of which only the bytes are known.
+    pub(super) fn of_unseen(part: Part, len: u64) -> Self {
+        let empty = Self::of_row(part, &Row::new());
+        Self { len: empty.len.saturating_add(len.saturating_mul(empty.count)), ..empty }
+    }
+
+    fn of_row(part: Part, row: &Row) -> Self {
+        let word_len = |index: usize| row.get(index).map_or(0, Vec::len);
+        let (count, len) = match part {
+            Part::String => (0, len_of(row)),
+            Part::List => (1, word_len(0) + 2),
+            Part::Set => (1, word_len(0) + 10),
+            // A deadline is found by its field and by its time.
+            Part::Hash if row.len() > 2 => (3, 3 * word_len(0) + word_len(1) + 38),
+            Part::Hash => (1, len_of(row) + 8),
+            // A member is found by its name and by its score.
+            Part::SortedSet => (2, 2 * word_len(0) + 30),
+            // The id takes 16 bytes whatever its text, and each entry repeats the names of its fields.
+            Part::Stream => (1, len_of(row) - word_len(0) + row.len() + 17),
+            // A pending entry is found by its group and by its consumer.
+            Part::Pending => (2, 2 * (word_len(0) + word_len(2)) + 51),
+            Part::Groups | Part::Consumers => (1, len_of(row) + 24),
+            Part::LastId => (0, 0),
+        };
+        Self { count, len: len as u64 }
+    }
+
+    /// Returns the entries of `element_count` elements, if these are those of `sample_count`.
+    pub(super) fn scaled(self, element_count: u64, sample_count: u64) -> Self {
+        Self {
+            count: scale(self.count, element_count, sample_count),
+            len: scale(self.len, element_count, sample_count),
+        }
+    }
+
+    pub(super) fn page_count(self) -> u64 {
+        if self.len <= INLINE_LEN_MAX { 0 } else { self.count.min(self.len / PAGE_FILL_LEN) }
+    }
+
+    /// Returns their bytes, with those of their pages.
+    pub(super) fn stored_len(self) -> u64 {
+        self.len.saturating_add(self.page_count().saturating_mul(PAGE_OVERHEAD_LEN))
+    }
+}
+
+impl AddAssign for Entries {
+    fn add_assign(&mut self, other: Self) {
+        self.count = self.count.saturating_add(other.count);
+        self.len = self.len.saturating_add(other.len);
+    }
+}
+
+/// Returns the bytes of a key's own record, besides the key and the value.
+pub(super) fn record_overhead_len(route: &Route) -> u64 {
+    let is_own_name = route.scope.stored(route.database) == Some(0);
+    RECORD_OVERHEAD_LEN + if is_own_name { 0 } else { NAME_PREFIX_LEN }
+}
+
+/// Returns the bytes of the head of a key that has this part.
+pub(super) fn head_len(part: Part) -> u64 {
+    match part {
+        Part::String => 0,
+        Part::Hash | Part::List | Part::Set | Part::SortedSet => HEAD_LEN,
+        _ => STREAM_HEAD_LEN,
+    }
+}
+
+/// Returns the bytes that an entry or a piece adds where `route` leads.
+pub(super) fn len_of_found(found: &Found, route: &Route) -> u64 {
+    match found {
+        Found::Entry(entry) => {
+            record_overhead_len(route) + (entry.key.len() + entry.value.len()) as u64
+        }
+        Found::Piece(piece) => {
+            let mut len = Entries::of(piece.part, &piece.rows).stored_len();
+            if piece.number == 1 {
+                len += record_overhead_len(route) + piece.key.len() as u64 + head_len(piece.part);
+            }
+            len
+        }
+        _ => 0,
+    }
+}
