@@ -329,7 +329,7 @@ impl<'a> Follower<'a> {
 
     /// Returns the worst that is known of any primary's writes without events.
     fn silence(&self) -> Silence {
-        self.ledgers.values().map(|ledger| ledger.silence).max().unwrap_or_default()
+        self.ledgers.values().map(Ledger::silence).max().unwrap_or_default()
     }
 
     /// Takes what the primaries that hide their setting have said, by their indexes.

@@ -15,7 +15,7 @@ pub(super) enum Silence {
     /// Nothing shows that there are any.
     #[default]
     Harmless,
-    /// The primary does not tell whether it has taken writes, and has announced none of a value.
+    /// The primary has announced no write of a value, and may have taken some.
     Unexplained,
     /// It has counted more changes than its events explain.
     Lossy,
@@ -98,12 +98,18 @@ pub(super) struct Ledger {
     base: Option<Sighting>,
     /// The changes from then up to the last sighting. Their events have had time to arrive.
     change_count: u64,
-    pub(super) silence: Silence,
+    silence: Silence,
+    /// Whether no write of a value has been announced, and the last changes are not explained yet.
+    is_waiting: bool,
     /// How many classes had been heard at the last sighting.
     class_count: usize,
 }
 
 impl Ledger {
+    pub(super) fn silence(&self) -> Silence {
+        if self.is_waiting { self.silence.max(Silence::Unexplained) } else { self.silence }
+    }
+
     /// Takes the next sighting. Returns whether events have been switched on after writes without
     /// them, so that a scan must find those.
     pub(super) fn add(&mut self, sighting: Sighting) -> bool {
@@ -129,7 +135,10 @@ impl Ledger {
             self.silence = Silence::Lossy;
         }
         match sighting.info.change_count_since(&base.info) {
-            Some(count) => self.change_count = count,
+            Some(count) => {
+                self.change_count = count;
+                self.is_waiting = heard.classes.is_empty() && count > explained_count;
+            }
             None => {
                 // A save has reset the count, or there is none.
                 if heard.classes.is_empty() {
@@ -142,10 +151,7 @@ impl Ledger {
     }
 
     fn begin_at(&mut self, sighting: Sighting) {
-        let has_count = sighting.info.change_count_since(&sighting.info).is_some();
-        if !has_count && sighting.heard.classes.is_empty() {
-            self.silence = self.silence.max(Silence::Unexplained);
-        }
+        self.is_waiting = sighting.heard.classes.is_empty();
         self.base = Some(sighting);
         self.change_count = 0;
     }
@@ -171,7 +177,7 @@ mod tests {
             let info = Info(field.unwrap_or_default());
             ledger.add(Sighting { heard: heard.clone(), info, has_other_databases: false });
         }
-        ledger.silence
+        ledger.silence()
     }
 
     #[test]
