@@ -57,7 +57,7 @@ run 'kvclient backup --cluster /full/path' && mv path FOLDER
 run 'redis-cli flushall' OK
 run 'kvclient verify FOLDER' 'every slot is in a whole copy'
 run 'kvclient restore --cluster FOLDER' 'stored 1 record'
-run 'kvclient export all.jsonl --with-ttl'
+run 'kvclient export all.jsonl'
 run 'kvclient export all.jsonl --without applications'
 run 'kvclient backup --to all.backup'
 run 'kvclient verify all.backup' 'no damage'

@@ -84,7 +84,7 @@ Examples:
   echo 'get greeting' | kvclient      one command per line
   printf 'begin\\nput a 1\\nput b 2\\ncommit\\n' | kvclient
                                       both puts, or none
-  kvclient export all.txt             every string as a `put` line; --format csv makes a table, jsonl has all types
+  kvclient export all.jsonl           all keys as text; the name chooses the format, such as .csv or .rdb
   kvclient show jobs --database 1     a key of any type
   kvclient backup --to all.backup     all data at one moment, in one file
   kvclient backup --to past --follow  a history; `restore --cluster past --at 14:02` brings a moment back
