@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use harness::cluster::Setup;
 use harness::resp::Resp;
-use harness::{Cluster, Server, copies, eventually, kvclient};
+use harness::{Cluster, Launch, Server, copies, eventually, kvclient};
 
 /// Keeps all records in one file.
 pub(crate) const NO_MERGES: &str = "--merge-dead-percent=90";
@@ -94,6 +94,22 @@ pub(crate) fn kill_when_noted(server: &mut Server) {
         u64::from_le_bytes(note[69..77].try_into().unwrap()) >= len
     });
     server.kill();
+}
+
+/// Asserts that a server does not start on the folder of one that has ended, because records are
+/// lost. Returns the id that accepts the loss.
+pub(crate) fn refused_loss(launch: Launch, ended: &Server) -> String {
+    let mut refused = launch.on(ended.dir()).start_refused();
+    assert_eq!(refused.ended().code(), Some(1));
+    let log = refused.log();
+    assert!(log.contains("records are lost"), "{log}");
+    let (_, rest) = log.rsplit_once("--accept-loss ").expect(&log);
+    rest.split_whitespace().next().unwrap().to_owned()
+}
+
+/// Returns how to start a standalone server that accepts a loss.
+pub(crate) fn accepting(id: &str) -> Launch {
+    Launch::new(&[NO_MERGES, "--accept-loss", id])
 }
 
 fn wait_until_healthy(cluster: &Cluster) {

@@ -4,53 +4,43 @@ use std::fs;
 use std::process::Command;
 
 use harness::binaries::{binary, released};
-use harness::{Launch, Server, eventually, kvclient, run};
+use harness::{Launch, Server, kvclient, run};
 
-use crate::cluster::cut_files::{CUT_LEN, NO_MERGES, cut, fill, kill_when_noted};
+use crate::cluster::cut_files::{
+    CUT_LEN, NO_MERGES, accepting, cut, fill, kill_when_noted, refused_loss,
+};
 
-fn assert_reports_loss(server: &Server) {
-    assert!(server.ask("info").contains(" damage_unnamed yes "));
-    eventually("the log tells", || server.log().contains("records are lost"));
-    for (verb, code) in [("health", 2), ("status", 1)] {
-        let ended = kvclient(server, &["cluster", verb]);
-        assert!(ended.code() == code && ended.stderr.contains("has lost records"), "{ended:?}");
+#[test]
+fn a_standalone_server_with_a_cut_file_does_not_start_until_an_operator_accepts_the_loss_r99() {
+    for has_flag in [true, false] {
+        let mut server = Server::start(&[NO_MERGES]);
+        fill(&server);
+        server.terminate();
+        cut(&server, CUT_LEN);
+        let checked = run(Command::new(binary("kvclient")).arg("verify").arg(server.dir()));
+        let told = format!("{}{}", checked.stdout, checked.stderr);
+        assert!(checked.code() == 1 && told.contains("synced records are missing"), "{checked:?}");
+
+        let id = refused_loss(Launch::new(&[]), &server);
+        assert_eq!(refused_loss(Launch::new(&[]), &server), id);
+        if has_flag {
+            server.start_again_as(accepting(&id));
+        } else {
+            fs::remove_file(server.dir().join("UNVERIFIED")).unwrap();
+            server.start_again();
+        }
+        kvclient(&server, &["cluster", "health"]).succeeded();
     }
 }
 
 #[test]
-fn a_standalone_server_reports_a_cut_file_until_an_operator_accepts_the_loss_r99() {
-    let mut server = Server::start(&[NO_MERGES]);
-    fill(&server);
-    server.terminate();
-    cut(&server, CUT_LEN);
-    let checked = run(Command::new(binary("kvclient")).arg("verify").arg(server.dir()));
-    let told = format!("{}{}", checked.stdout, checked.stderr);
-    assert!(checked.code() == 1 && told.contains("synced records are missing"), "{checked:?}");
-
-    server.start_again();
-    assert!(server.log().contains("synced records are missing"));
-    assert_reports_loss(&server);
-    server.terminate();
-    server.start_again();
-    assert_reports_loss(&server);
-    let verified = kvclient(&server, &["cluster", "verify"]);
-    assert!(verified.code() == 1 && verified.stderr.contains("has lost records"), "{verified:?}");
-
-    server.terminate();
-    fs::remove_file(server.dir().join("UNVERIFIED")).unwrap();
-    server.start_again();
-    kvclient(&server, &["cluster", "health"]).succeeded();
-}
-
-#[test]
-fn a_standalone_server_reports_a_file_that_is_emptied_after_a_kill_r99() {
+fn a_standalone_server_does_not_start_on_a_file_that_is_emptied_after_a_kill_r99() {
     for sync in ["--sync=always", "--sync=interval=50"] {
         let mut server = Server::start(&[NO_MERGES, sync]);
         fill(&server);
         kill_when_noted(&mut server);
         cut(&server, u64::MAX);
-        server.start_again();
-        assert_reports_loss(&server);
+        refused_loss(Launch::new(&[sync]), &server);
     }
 }
 

@@ -17,6 +17,16 @@ pub enum Error {
         #[source]
         cause: bitcask::Error,
     },
+    /// The store has lost records, and no other server has them (R99).
+    #[error(
+        "records are lost in the folder {dir}, so keys may have older values or none, and deleted keys may be back; keep this folder, and restore a backup to a new one. To serve what is left instead, start once with --accept-loss {id}"
+    )]
+    Loss {
+        /// The folder of `--dir`.
+        dir: PathBuf,
+        /// The id of this loss.
+        id: String,
+    },
     /// It cannot listen on the address, or the accept loop cannot be started.
     #[error("{0}; {advice}", advice = .0.advice())]
     Net(#[source] net::Error),

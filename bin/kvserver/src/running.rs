@@ -384,6 +384,7 @@ fn start_node(
             return Err(Error::OfCluster { dir: args.dir.clone() });
         }
         None => {
+            check_loss(args, store)?;
             layout = Layout::of(store, &args.unpin);
             layout.log();
             None
@@ -391,6 +392,9 @@ fn start_node(
         Some(ecs) => {
             let metadata = start.load_metadata(ecs, is_ending).map_err(Error::Metadata)?;
             let metadata = metadata.ok_or(Error::Interrupted)?;
+            if !metadata.has_map() {
+                check_loss(args, store)?;
+            }
             check_whole(args, store, &metadata)?;
             check_spread(args, store, &metadata)?;
             Some(metadata)
@@ -407,6 +411,20 @@ fn start_node(
     let service = TimedService::new(service, context);
     let server = listener.start(Arc::new(service)).map_err(Error::Net)?;
     Ok((server, node, threads))
+}
+
+/// Checks that a store which no other server has a copy of has lost no records, or that the operator
+/// accepts this very loss (R99).
+fn check_loss(args: &Args, store: &Store) -> Result<(), Error> {
+    let failed = |cause| Error::Store { dir: args.dir.clone(), cause };
+    let Some(id) = store.loss_id().map_err(failed)? else { return Ok(()) };
+    let id = id.to_string();
+    if args.accept_loss.as_ref() != Some(&id) {
+        return Err(Error::Loss { dir: args.dir.clone(), id });
+    }
+    store.accept_loss().map_err(failed)?;
+    log::warn!("the loss {id} is accepted: any key may have an older value or none");
+    Ok(())
 }
 
 /// Checks that a server has all slots before it brings its data to a new cluster, because missing ones would be lost.

@@ -20,8 +20,11 @@ use crate::disk::folder_lock::lock;
 use crate::disk::{Disk, RealDisk};
 use crate::engine::Engine;
 use crate::error::{Context, Error, Result};
+use crate::format::data_file::DataFile;
 use crate::format::manifest;
+use crate::lsn::Lsn;
 use crate::rules::merges;
+use crate::slot_id::SlotId;
 use crate::snapshot::Snapshot;
 
 /// What a backup holds.
@@ -49,6 +52,11 @@ pub struct SealedFiles<'b> {
     state: manifest::State,
 }
 
+/// A data file that a backup's folder shares with the store. It can be read after a merge.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct LinkedFile(pub(crate) Arc<DataFile>);
+
 impl<'s> OpenBackup<'s> {
     pub(crate) fn new(engine: &'s Engine) -> Self {
         Self { engine, _no_merges: engine.lock_merging() }
@@ -71,6 +79,19 @@ impl<'s> OpenBackup<'s> {
 }
 
 impl SealedFiles<'_> {
+    /// Makes a slot's records above a commit point pending in the copy. No merge may have run since
+    /// the slot had that commit point (R128).
+    pub fn rewind(&mut self, slot: SlotId, commit: Lsn) {
+        self.state.rewind(slot, commit);
+    }
+
+    /// Returns the data files that [`link`](Self::link) puts into its folder.
+    #[must_use]
+    pub fn to_link(&self) -> Vec<LinkedFile> {
+        let files = self.engine.files.all().into_iter();
+        files.filter(|file| self.state.files.contains(&file.id)).map(LinkedFile).collect()
+    }
+
     /// Holds the files open, so that they can be read after merges have removed them.
     #[must_use]
     pub fn hold(self) -> Snapshot {

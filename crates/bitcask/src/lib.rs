@@ -145,6 +145,8 @@ pub use write::{Op, Request, Write};
 pub use self::{
     append::free_space::Share,
     append::kept::KeptRange,
+    backup::LinkedFile,
+    damage::acceptance::LossId,
     damage::ledger::{DamageCounts, Finding, RecordName},
     disk::ReadOnlyDisk,
     disk::{SyncObserver, observe_syncs},

@@ -7,7 +7,7 @@ use crate::damage::removal;
 use crate::engine::Engine;
 use crate::error::{Error, Result};
 use crate::format::data_file::DataFile;
-use crate::format::hint_file;
+use crate::format::hint_file::{self, OnDamage};
 use crate::merge::choice;
 use crate::merge::mass_deletes::MassDeletes;
 use crate::merge::run;
@@ -74,7 +74,7 @@ pub(crate) fn write_hint(
         return Ok(());
     }
     let Some(footer) = file.read_footer()? else { return Ok(()) };
-    match hint_file::write(&engine.disk, engine.id, file, &footer, pace) {
+    match hint_file::write(&engine.disk, engine.id, file, &footer, OnDamage::Fail, pace) {
         Ok(()) | Err(Error::Corrupt { .. }) => Ok(()),
         Err(error) => match error.into_refusal() {
             error if error.is_passing() => Ok(()),

@@ -98,6 +98,19 @@ pub(crate) fn scrub(engine: &Engine, file: &DataFile, pace: Pace<'_>) -> Result<
     Ok(())
 }
 
+/// Fails if a data file that a backup shares with the store has damage, or the note of a lost record.
+pub(crate) fn check_linked(engine: &Engine, file: &DataFile) -> Result<()> {
+    let ranges = damaged_ranges(engine, &file.tolerant(), &mut |_| Ok(()))?;
+    if let Some(range) = ranges.first() {
+        file.note_suspect();
+        return Err(file.damaged(range.start, "checksum"));
+    }
+    match engine.damaged_records().find(|record| record.entry.file == file.id) {
+        Some(record) => Err(file.lost(record.entry.offset.into())),
+        None => Ok(()),
+    }
+}
+
 /// Reads the manifest, and writes it again from memory if it is damaged.
 pub(crate) fn scrub_manifest(engine: &Engine) -> Result<()> {
     let mut manifest = engine.lock_manifest();

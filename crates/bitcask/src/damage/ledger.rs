@@ -86,6 +86,8 @@ pub(super) struct Lists {
     records: BTreeMap<SlotId, DamagedSlot>,
     /// The damaged bytes of the files that have been inspected.
     pub(super) inspected: BTreeMap<FileId, Vec<Range<u64>>>,
+    /// The file, offset and length of the unnamed damage that the opening has met in sealed files.
+    pub(super) unnamed: BTreeSet<(FileId, u64, u64)>,
     pub(super) findings: Vec<Finding>,
 }
 
@@ -107,6 +109,12 @@ impl Ledger {
     /// Locks the lists. The caller may lock a slot meanwhile, but must not hold one now.
     pub(super) fn lock(&self) -> MutexGuard<'_, Lists> {
         self.lists.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes bytes of a sealed file that had records which no hint file names.
+    pub(crate) fn note_unnamed(&self, file: FileId, offset: u64, len: u64) {
+        self.has_unnamed.store(true, Ordering::Release);
+        self.lock().unnamed.insert((file, offset, len));
     }
 
     pub(crate) fn report(&self, finding: Finding) {

@@ -18,8 +18,8 @@ use crate::merge::copy::Salvage;
 use crate::merge::run;
 use crate::slot_id::{Generation, SlotId};
 
-/// The empty file which says that an opening has set a file with unnamed damage aside.
-const MARKER_NAME: &str = "UNVERIFIED";
+/// The file which says that an opening has set a file with unnamed damage aside.
+pub(crate) const MARKER_NAME: &str = "UNVERIFIED";
 
 /// The end of the name of such a file.
 pub(crate) const SET_ASIDE_SUFFIX: &str = ".damaged";
@@ -31,14 +31,14 @@ const LISTED_COUNT_MAX: usize = 1 << 16;
 /// Notes, also for the next opening, that a file with unnamed damage is about to be set aside.
 pub(crate) fn mark_unnamed(engine: &Engine) -> Result<()> {
     engine.damage.has_unnamed.store(true, Ordering::Release);
-    if !engine.damage.has_marker.swap(true, Ordering::AcqRel) {
-        engine
-            .disk
-            .create(MARKER_NAME)
-            .context("create", || engine.disk.path().join(MARKER_NAME))?;
-        engine.disk.sync_folder().context("sync", || engine.disk.path().to_owned())?;
+    let path = || engine.disk.path().join(MARKER_NAME);
+    // An older marker may have the number of a loss that an operator is about to accept. After a
+    // crash between the two steps, the next opening meets the new damage again.
+    if engine.damage.has_marker.swap(true, Ordering::AcqRel) {
+        engine.disk.remove(MARKER_NAME).context("remove", path)?;
     }
-    Ok(())
+    engine.disk.create(MARKER_NAME).context("create", path)?;
+    engine.disk.sync_folder().context("sync", || engine.disk.path().to_owned())
 }
 
 /// Takes over the mark of an earlier opening, if the folder's `names` have it.

@@ -166,14 +166,22 @@ fn block_crc(block: &[u8], seed: Seed, offset: u64) -> u32 {
     hasher.finalize()
 }
 
+/// What becomes of a hint file whose data file has bytes that are no record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OnDamage {
+    /// It is not written, so that each opening looks at the damage itself and reports it.
+    Fail,
+    /// It names the other records, because an operator has accepted the loss.
+    Skip,
+}
+
 /// Builds the hint file of a sealed data file from the file itself. `pace` is told the bytes read and written.
-///
-/// A file with damage gets none, so that each opening looks at the damage itself and reports it.
 pub(crate) fn write(
     folder: &Arc<dyn Disk>,
     store_id: u128,
     data: &DataFile,
     footer: &Footer,
+    on_damage: OnDamage,
     pace: &mut dyn FnMut(u64) -> Result<()>,
 ) -> Result<()> {
     let name = data.id.hint_name();
@@ -185,7 +193,7 @@ pub(crate) fn write(
     let file = folder.create(&temporary).context("create", || path.clone())?;
     let block = vec![0; BLOCK_HEADER_LEN];
     let writer = Writer { data, file, path: path.clone(), offset: HEADER_LEN, block, count: 0 };
-    if let Err(error) = fill(writer, store_id, footer, pace) {
+    if let Err(error) = fill(writer, store_id, footer, on_damage, pace) {
         // The disk may be full, and merges need the space.
         return folder.remove(&temporary).context("remove", || path).and(Err(error));
     }
@@ -200,6 +208,7 @@ fn fill(
     mut writer: Writer<'_>,
     store_id: u128,
     footer: &Footer,
+    on_damage: OnDamage,
     pace: &mut dyn FnMut(u64) -> Result<()>,
 ) -> Result<()> {
     let data = writer.data;
@@ -207,7 +216,11 @@ fn fill(
     writer.file.write_at(&header, 0).context("write", || writer.path.clone())?;
     let (mut scan, mut paced_at) = (Scan::new(data, footer.data_end), 0);
     while let Some((at, item)) = scan.next()? {
-        let Item::Record(head) = item else { return Err(data.damaged(at, "record header")) };
+        let head = match item {
+            Item::Record(head) => head,
+            Item::Damage(_) if on_damage == OnDamage::Skip => continue,
+            Item::Damage(_) => return Err(data.damaged(at, "record header")),
+        };
         if let Some(info) = RecordInfo::of_head(&head, data.id, at) {
             writer.add(&info)?;
         }

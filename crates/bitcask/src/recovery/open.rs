@@ -279,7 +279,7 @@ fn load(
             Item::Damage(_) if rules::damage::is_given_up(recovery.damage.len()) => break,
             Item::Damage(len) => {
                 file.note_unnamed_damage();
-                engine.damage.has_unnamed.store(true, Ordering::Release);
+                engine.damage.note_unnamed(file.id, at, len);
                 recovery.damage.push(damage(file, at, len, "record header"));
             }
         }

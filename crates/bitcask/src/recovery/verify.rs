@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::damage::removal::MARKER_NAME;
 use crate::disk::folder_lock::lock_if_writable;
 use crate::disk::{Disk, ReadOnlyDisk};
 use crate::error::{Context, Error, Result};
@@ -81,6 +82,10 @@ pub fn verify_on(
     let mut report = VerifyReport::default();
     let mut expected = Expected::load(&**disk, manifest.store_id, &manifest.state)?;
     report.damage.extend(expected.manifest_damage.take());
+    if names.iter().any(|name| name == MARKER_NAME) {
+        let what = "a start has found that records are lost";
+        report.damage.push(Damage { path: disk.path().join(MARKER_NAME), offset: 0, len: 0, what });
+    }
     let (mut files, mut total_len) = (Vec::new(), 0);
     for id in &manifest.state.files {
         let path = disk.path().join(id.data_name());

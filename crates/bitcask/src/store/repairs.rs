@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
+use crate::backup::LinkedFile;
+use crate::damage::acceptance::{self, LossId};
 use crate::damage::check;
 use crate::damage::ledger::{DamageCounts, Finding, RecordName};
 use crate::error::Result;
@@ -165,6 +167,30 @@ impl Store {
     /// another copy. The files with unnamed damage may go.
     pub fn note_compared(&self) {
         self.engine.damage.has_unnamed.store(false, Ordering::Release);
+    }
+
+    /// Returns the id of the store's unnamed damage, if it has any. Further damage changes the id.
+    ///
+    /// # Errors
+    /// `Full`, `Io`.
+    pub fn loss_id(&self) -> Result<Option<LossId>> {
+        acceptance::loss_id(&self.engine)
+    }
+
+    /// Accepts for good that the records in the store's unnamed damage are lost.
+    ///
+    /// # Errors
+    /// `Full`, `Io`.
+    pub fn accept_loss(&self) -> Result<()> {
+        acceptance::accept_loss(&self.engine)
+    }
+
+    /// Reads one file of a backup. Its damage is the store's too, and is noted.
+    ///
+    /// # Errors
+    /// `Corrupt` if the file has damage, or stands for a key whose value is lost; `Io`.
+    pub fn check_linked(&self, file: &LinkedFile) -> Result<()> {
+        check::check_linked(&self.engine, &file.0)
     }
 
     /// Does a bounded part of the work that [`list`](Self::list) needs in a large slot. Returns

@@ -148,7 +148,7 @@ impl State {
         }
     }
 
-    /// Sets a slot's commit point, also to a lower one. This is only for a copy in memory.
+    /// Sets a slot's commit point, also to a lower one. This is only for a backup.
     pub(crate) fn rewind(&mut self, slot: SlotId, commit: Lsn) {
         if let Some(state) = self.slots.get(&slot) {
             self.put(SlotState { commit_point: Some(commit), ..*state });
