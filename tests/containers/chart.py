@@ -303,6 +303,7 @@ class Backups(unittest.TestCase):
                 container = self.containers({"remote": remote if has_remote else "", "keepCount": 2})["rclone"]
                 place = Path(remote if has_remote else claim)
                 (place / "before-upgrade.backup").touch()
+                (Path(claim) / f"{name_of(0)}.backup.inconsistent").touch()
                 for day, length in made:
                     (Path(claim) / f"{name_of(day)}.backup").write_text("x" * length)
                     variables = {**os.environ, **variables_of(container), "POD_NAME": name_of(day)}

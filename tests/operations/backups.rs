@@ -24,24 +24,24 @@ fn obedient(server: &Server, words: &[&str]) -> Ended {
 fn a_backup_that_fails_names_its_cause_and_only_the_folders_that_it_made() {
     let cluster = Setup::steady(2).with_ecs(&["--replicas", "1"]).start();
     let home = folder();
-    let backup = home.path().to_str().unwrap();
+    let backup = home.path().join("monday");
+    let backup = backup.to_str().unwrap();
     let copies: Vec<_> = cluster
         .addresses()
         .iter()
         .map(|address| format!("{backup}/{}", address.replace(':', "-")))
         .collect();
-    fs::create_dir(&copies[0]).unwrap();
+    fs::create_dir_all(&copies[0]).unwrap();
     fs::write(format!("{}/precious", copies[0]), "data").unwrap();
     let first = kvclient(&cluster.servers[0], &["backup", "--cluster", backup]);
     let advice = first.stderr.lines().filter(|line| line.contains("delete")).collect::<String>();
-    assert!(
-        advice.ends_with(&format!(
-            "delete: {} on the machine of {}",
-            copies[1],
-            cluster.addresses()[1]
-        )),
-        "{first:?}"
-    );
+    let kept =
+        format!("{} on the machine of {}", &copies[1][backup.len()..], cluster.addresses()[1]);
+    let is_renamed = advice.contains(&format!("delete: {backup}.partial-"));
+    assert!(is_renamed && advice.ends_with(&kept) && !advice.contains(", /"), "{first:?}");
+    assert!(!fs::exists(&copies[1]).unwrap());
+    fs::create_dir(&copies[1]).unwrap();
+    fs::write(format!("{}/precious", copies[1]), "data").unwrap();
     let second = kvclient(&cluster.servers[0], &["backup", "--cluster", backup]);
     assert!(!second.stderr.contains("delete"), "{second:?}");
     for ended in [first, second] {

@@ -141,8 +141,10 @@ fn a_vote_that_stays_open_is_named_and_no_backup_or_restore_takes_it_r49() {
     let (cluster, home) = (setup.start(), folder());
     let [server, other] = &cluster.servers[..] else { unreachable!() };
     let backup = home.path().to_str().unwrap();
-    let copy = |server: &Server, name| kvclient(server, &["backup", &format!("{backup}/{name}")]);
-    copy(other, "other").succeeded();
+    let copy = |server: &Server, name| {
+        assert!(server.ask(&format!("backup {backup}/{name}")).starts_with("backup_success"));
+    };
+    copy(other, "other");
     let (keys, mut line, mut numbers) = (cluster.keys(), server.connect(), 1..);
     let commit_count = || figure(&other.ask("info"), "transactions_committed");
     // The other server must stop while it is the home of a transaction: that of the first key.
@@ -162,7 +164,7 @@ fn a_vote_that_stays_open_is_named_and_no_backup_or_restore_takes_it_r49() {
     eventually("the status names it", || {
         cluster.status().hints.iter().any(|hint| hint.contains("votes of transactions stay open"))
     });
-    copy(server, "server").succeeded();
+    copy(server, "server");
     let restored = kvclient(&Server::start(&[]), &["restore", "--cluster", backup]);
     assert!(restored.code() == 1 && restored.stderr.contains("half a transaction"), "{restored:?}");
     let failed = kvclient(server, &["backup", "--cluster", &format!("{backup}/new")]);

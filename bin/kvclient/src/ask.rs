@@ -3,15 +3,14 @@
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
-use client::{Client, Outcome, PutOptions, Range, Stored};
-use indicatif::HumanBytes;
+use client::{Outcome, PutOptions, Range, Stored};
 
 use crate::answer::Answer;
+use crate::data::copy_server;
 use crate::inside::strings;
 use crate::keys;
 use crate::session::Session;
 use crate::shell::contents;
-use terminal::progress;
 use terminal::show;
 use transfer::connections::server_info;
 
@@ -49,15 +48,8 @@ pub(crate) enum Ask<'l> {
     Backup(String),
 }
 
-/// How long a server may take for a backup. It links files, which is quick, but may have to wait for a merge to end.
-const BACKUP_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-
 /// How to find out the outcome of a write.
 const LOOK: &str = "`get` shows whether it did";
-
-/// A note about the backup of a server in a cluster.
-const PART: &str =
-    "; other servers may have records that it lacks, and `backup --cluster` copies those of all";
 
 impl Ask<'_> {
     /// Returns whether the request can be made inside an application.
@@ -92,7 +84,7 @@ impl Ask<'_> {
             Self::Keyrange => ranges(&session.client()?.keyrange()?),
             Self::KeyrangeRead => ranges(&session.client()?.keyrange_read()?),
             Self::Info => info(&session.client()?.info()?),
-            Self::Backup(folder) => backup(session.client()?, folder)?,
+            Self::Backup(folder) => copy_server::run(session.client()?, folder)?,
         })
     }
 }
@@ -133,7 +125,7 @@ pub(crate) fn get(session: &mut Session, key: &[u8]) -> Result<Option<Vec<u8>>, 
 }
 
 /// Returns the result of a write. `advice` says how to find out an unknown outcome.
-fn done<T>(outcome: Outcome<T>, advice: &str) -> Result<T, Answer> {
+pub(crate) fn done<T>(outcome: Outcome<T>, advice: &str) -> Result<T, Answer> {
     match outcome {
         Outcome::Done(result) => Ok(result),
         Outcome::Refused(error) => Err(error.into()),
@@ -176,19 +168,4 @@ fn info(pairs: &[(String, String)]) -> Answer {
     let words = pairs.iter().map(|(name, value)| format!("{name} {value}"));
     let short = words.collect::<Vec<_>>().join(" ");
     Answer::table(pairs.iter().map(line).collect(), Some(short))
-}
-
-fn backup(client: &mut Client, folder: &str) -> Result<Answer, Answer> {
-    let sign = progress::bar(progress::WAIT, "the server is copying its data", None);
-    sign.enable_steady_tick(Duration::from_millis(100));
-    let outcome = client.backup(folder.as_bytes(), BACKUP_TIMEOUT);
-    sign.finish_and_clear();
-    let advice = "`kvclient verify` on the server's machine shows whether it is complete";
-    let backup = done(outcome, advice)?;
-    Ok(Answer::done(format!(
-        "copied to {folder} on the server's machine: {}, {}{}",
-        show::count(backup.file_count, "file"),
-        HumanBytes(backup.len),
-        if client.ecs().is_ok() { PART } else { "" }
-    )))
 }

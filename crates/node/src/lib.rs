@@ -79,6 +79,7 @@ pub use storage::disk_watch::DiskWatch;
 pub use storage::expiring_fields::RemoveFields;
 pub use storage::held_copy::{HeldCopy, Pass};
 pub use storage::largest::{LARGEST_COUNT_MAX, LargeKey};
+pub use storage::linked_copy::LinkedCopy;
 pub use storage::metadata::{Metadata, MetadataError};
 pub use storage::metadata_updates::StoppedNode;
 pub use storage::sweeper::sweep_pause;

@@ -13,6 +13,9 @@ if [ -n "$REMOTE" ]; then
 fi
 [ "$KEEP_COUNT" -gt 0 ] || exit 0
 
+# The new backup is better than those of failed jobs that were not of one moment.
+rm -f -- "$JOB_NAME"-[0-9]*.backup.inconsistent
+
 # Backups go by their number and not by their age, so weeks of failures delete none. Only scheduled ones count.
 backups=$(rclone lsf --files-only --format ps --separator ' ' --include "/$JOB_NAME-[0-9]*.backup" "$place")
 [ -n "$backups" ] || exit 0

@@ -1,4 +1,4 @@
-//! A backup in one file is of one moment (R128), or says that it is not (R49).
+//! A backup is of one moment (R128), or fails (R154).
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -114,13 +114,24 @@ fn start_relayed(setup: Setup, relays: &[Arc<Relay>]) -> Cluster {
     cluster
 }
 
-/// Pulls a backup while a client writes one key after the other, and one server hears each step
+/// Makes a backup with the option `how` while a client writes one key after the other, and one server hears each step
 /// late. Checks that it has a prefix of these writes, and returns the servers' relays.
-fn pull_with_late_server(setup: Setup, server_count: usize) -> Vec<Arc<Relay>> {
+fn back_up_with_late_server(setup: Setup, server_count: usize, how: &str) -> Vec<Arc<Relay>> {
+    back_up_while_writing(setup, server_count, how, |_| ())
+}
+
+/// Does the same, and first calls `prepare` with the cluster. Its result lives until the end.
+fn back_up_while_writing<T>(
+    setup: Setup,
+    server_count: usize,
+    how: &str,
+    prepare: impl FnOnce(&Cluster) -> T,
+) -> Vec<Arc<Relay>> {
     let write_count = Arc::new(AtomicUsize::new(0));
     let relays: Vec<_> = (0..server_count).map(|_| Relay::start(&write_count)).collect();
     let cluster = start_relayed(setup, &relays);
     let server = &cluster.servers[0];
+    let _prepared = prepare(&cluster);
     // The first moment is asked of the server with the lowest address.
     let late = relays.iter().max_by_key(|relay| relay.address.to_string()).unwrap();
     late.is_late.store(true, Ordering::Relaxed);
@@ -138,8 +149,8 @@ fn pull_with_late_server(setup: Setup, server_count: usize) -> Vec<Arc<Relay>> {
         });
         await_writes(&write_count);
         let earlier_count = write_count.load(Ordering::Relaxed);
-        let said = site.run(server, "backup --to file").stderr;
-        assert!(said.starts_with("saved "), "{said}");
+        let said = site.run(server, &format!("backup {how} {}", site.path("file").display()));
+        assert!(!said.stderr.contains(NOTE), "{said:?}");
         earlier_count
     });
     drop(cluster);
@@ -156,7 +167,7 @@ fn pull_with_late_server(setup: Setup, server_count: usize) -> Vec<Arc<Relay>> {
 }
 
 fn assert_all_are_read_at_one_moment(server_count: usize) {
-    let relays = pull_with_late_server(Setup::steady(0), server_count);
+    let relays = back_up_with_late_server(Setup::steady(0), server_count, "--to");
     assert!(relays.iter().all(|it| it.count("cut values") > 0 && it.count("cut seal") == 0));
     let try_count: usize = relays.iter().map(|relay| relay.count("history ")).sum();
     assert!(try_count > 1, "the first pause is too short for the late server");
@@ -174,31 +185,47 @@ fn a_backup_of_six_servers_is_in_order_and_read_from_all_although_one_is_late_r1
 
 #[test]
 fn below_level_8_a_server_with_all_slots_is_read_alone_and_keeps_the_order_r49() {
-    let relays = pull_with_late_server(Setup::steady(0).with_ecs(&["--max-format-level=7"]), 3);
+    let setup = Setup::steady(0).with_ecs(&["--max-format-level=7"]);
+    let relays = back_up_with_late_server(setup, 3, "--to");
     assert_eq!(relays.iter().filter(|relay| relay.count("cut values") > 0).count(), 1);
 }
 
 #[test]
-fn below_level_8_a_backup_and_a_dump_of_several_servers_say_that_they_are_no_moment_r49() {
-    let cluster = Setup::steady(2).with_ecs(&["--replicas=1", "--max-format-level=7"]).start();
-    for words in ["backup --to file", "export dump.rdb"] {
-        let said = Site::new().run(&cluster.servers[0], words).stderr;
-        assert!(said.contains(NOTE) && said.contains("below format level 8"), "{said}");
-    }
+fn the_folders_of_five_servers_are_in_order_although_one_is_late_r154() {
+    let relays = back_up_with_late_server(Setup::steady(0), 5, "--cluster");
+    assert!(relays.iter().all(|it| it.count("cut link") == 1 && it.count("cut seal") == 0));
+}
+
+#[test]
+fn a_backup_of_five_servers_is_in_order_although_one_takes_no_part_r154() {
+    let relays = back_up_while_writing(Setup::steady(0), 5, "--to", |cluster| {
+        let mut other_backup = cluster.servers[1].connect();
+        assert_eq!(other_backup.ask("cut pull"), "cut_success null");
+        other_backup
+    });
+    assert!(relays.iter().all(|it| it.count("cut seal") == 0));
+    assert_eq!(relays[1].count("cut values"), 0);
 }
 
 #[test]
 #[ignore = "heavy: waits for all tries"]
-fn a_backup_without_a_moment_reads_replicas_and_says_if_it_is_out_of_order_r49() {
+fn at_level_8_a_backup_without_a_primary_needs_one_server_with_all_slots_r49() {
     let pairs: String = (0..100).map(|number| format!(" k{number} v")).collect();
-    for (replicas, has_note) in [("--replicas=3", false), ("--replicas=2", true)] {
-        let cluster = Setup::steady(3).with_servers(&FLAGS).with_ecs(&[replicas]).start();
+    for (replicas, is_in_order) in [("--replicas=3", true), ("--replicas=2", false)] {
+        let setup = Setup::steady(3).with_ecs(&[replicas, "--max-format-level=8"]);
+        let cluster = setup.with_servers(&FLAGS).start();
         let server = &cluster.servers[0];
         execute(server, &format!("MSET{pairs}"));
         let mut other_backup = server.connect();
         assert_eq!(other_backup.ask("cut pull"), "cut_success null");
-        let said = Site::new().run(server, "backup --to file").stderr;
-        assert!(said.contains("another backup") && said.contains("saved 100 keys"), "{said}");
-        assert_eq!(said.contains(NOTE) && said.contains("in 8 tries"), has_note, "{said}");
+        let site = Site::new();
+        if is_in_order {
+            let said = site.run(server, "backup --to file").stderr;
+            assert!(said.contains("another backup") && said.contains("saved 100 keys"), "{said}");
+        } else {
+            let texts = [NOTE, "in 8 tries", "kept as file.inconsistent: 100 keys"];
+            site.fails(server, "backup --to file", 1, &texts);
+        }
+        assert_eq!(site.path("file").exists(), is_in_order);
     }
 }

@@ -1,4 +1,7 @@
 //! `backup --to`: pulls a backup over the network into one file, or to standard output.
+//!
+//! A backup that is not of one moment gets another name. A pipe has no name, so it gets no such
+//! backup (R154).
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, IsTerminal as _, Write};
@@ -72,14 +75,14 @@ pub(crate) fn run(
             return Ok(Status::Usage);
         }
         let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-        return Ok(report(pull(client, extent, &output), "standard output", confirming));
+        return Ok(report(pull_to_pipe(client, extent, &output), "standard output", confirming));
     }
     let name = path.display().to_string();
     // A pipe or a device may block for ever, and leaves nothing to clean up after a signal.
     if path.exists() && !path.is_file() {
         let output = File::options().write(true).open(path);
         return Ok(report(
-            output.and_then(|output| pull(client, extent, &output)),
+            output.and_then(|output| pull_to_pipe(client, extent, &output)),
             &name,
             confirming,
         ));
@@ -130,16 +133,24 @@ fn pause(interrupt: Option<&Interrupt>) -> bool {
 }
 
 fn replace_file(client: &mut Client, extent: Extent<'_>, path: &Path) -> io::Result<Pulled> {
+    let copy = PulledCopy::open_with_any_flaw(client, extent, b"").map_err(io::Error::other)?;
+    let mut path = path.to_owned();
+    if let Some(flaw) = copy.flaw {
+        path.as_mut_os_string().push(flaw.suffix());
+    }
     // A symbolic link stays, and its target is replaced.
-    let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let path = fs::canonicalize(&path).unwrap_or(path);
     let (part, file) = Part::create_file(&path, 0o600)?;
-    let pulled = pull(client, extent, &file)?;
+    let pulled = pull(copy, &file)?;
     part.finish()?;
     Ok(pulled)
 }
 
-fn pull(client: &mut Client, extent: Extent<'_>, output: &File) -> io::Result<Pulled> {
-    let mut copy = PulledCopy::open(client, extent, b"").map_err(io::Error::other)?;
+fn pull_to_pipe(client: &mut Client, extent: Extent<'_>, output: &File) -> io::Result<Pulled> {
+    pull(PulledCopy::open(client, extent, b"").map_err(io::Error::other)?, output)
+}
+
+fn pull(mut copy: PulledCopy, output: &File) -> io::Result<Pulled> {
     let progress = progress::bar(progress::RECORDS, "pulling", Some(copy.key_count));
     let buffered = BufWriter::with_capacity(WRITE_LEN, output);
     let mut writer = BackupWriter::new(buffered, copy.cut_at, &copy.contents, &copy.libraries())?;
@@ -161,7 +172,7 @@ fn report(pulled: io::Result<Pulled>, name: &str, confirming: Confirming) -> Sta
         }
     };
     // The backup of one application must not silence the alert for an old backup of all.
-    if confirming == Confirming::AtOnce && !copy.contents.is_partial {
+    if confirming == Confirming::AtOnce && !copy.contents.is_partial && copy.flaw.is_none() {
         copy.confirm();
     }
     for note in copy.notes() {
@@ -176,6 +187,11 @@ fn report(pulled: io::Result<Pulled>, name: &str, confirming: Confirming) -> Sta
         all => keys += &format!(" and {}", show::count(all.len(), "application")),
     }
     let len = HumanBytes(len);
+    if let Some(flaw) = copy.flaw {
+        complain(&format!("no backup was saved to {name}: {flaw}"));
+        complain(&format!("what was pulled is kept as {name}{}: {keys}, {len}", flaw.suffix()));
+        return Status::Refused;
+    }
     drop(writeln!(io::stderr(), "saved {keys} of {} to {name}: {len}", copy.cut_at));
     Status::Done
 }

@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::map::forms::Forms;
+use crate::txn::steps::Name;
 
 /// What a server says about its backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,9 +26,20 @@ pub struct BackupLabel {
     /// The forms of the databases, if they are known. Keys of another form are not restored (R106).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forms: Option<Forms>,
+    /// Set if the copy's commit points are those of a moment at `began_at_ms` (R154). It has the
+    /// number and the run of each attempt that had committed then, and may have open votes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub committed_at_moment: Option<Vec<(u64, u64)>>,
 }
 
 impl BackupLabel {
     /// The name of the file.
     pub const NAME: &str = "backup.json";
+
+    /// Returns the attempts that had committed at the copy's moment, if it has one.
+    #[must_use]
+    pub fn committed(&self) -> Option<Vec<Name>> {
+        let pairs = self.committed_at_moment.as_ref()?;
+        Some(pairs.iter().map(|&(number, run)| Name { number, run }).collect())
+    }
 }

@@ -9,10 +9,10 @@ use std::time::Duration;
 use access::{Denial, Login, Need};
 use net::Replies;
 use node::wall_clock::now_ms;
-use node::{Cut, CutProgress, Node};
+use node::{Cut, CutProgress, LinkedCopy, Node};
 use protocol::Reply;
 
-use super::pulls::Pull;
+use super::pulls::{Pull, at_low_priority};
 use crate::context::facts::LAST_BACKUP;
 use crate::context::server_context::ServerContext;
 
@@ -26,13 +26,50 @@ const CUT_LINE_EXTRA_LEN: usize = 16 << 20;
 /// Makes a backup in the folder `path` on this machine.
 pub(super) fn back_up<'a>(node: &Node, context: &ServerContext, path: &'a [u8]) -> Reply<'a> {
     let folder = Path::new(std::ffi::OsStr::from_bytes(path));
-    match admit(context, folder).and_then(|address| node.back_up(folder, address)) {
+    match copy_alone(node, context, folder) {
         Ok(bitcask::BackupReport { file_count, len }) => {
-            note(context, folder, len);
             Reply::BackupSuccess { path: path.into(), file_count: file_count as u64, len }
         }
         Err(reason) => Reply::BackupError { path: path.into(), reason: reason.into() },
     }
+}
+
+/// Copies this server's data without the others. Only a standalone server's copy is a whole backup,
+/// so only that is checked and noted (R154).
+fn copy_alone(
+    node: &Node,
+    context: &ServerContext,
+    folder: &Path,
+) -> Result<bitcask::BackupReport, String> {
+    let mut copy = node.back_up(folder, admit(context, folder)?)?;
+    log_copy(&copy);
+    if node.cluster().is_some() {
+        return Ok(copy.report);
+    }
+    let damage = loop {
+        match copy.check_next(&context.store) {
+            Ok(false) => {}
+            Ok(true) => {
+                note_time(context);
+                return Ok(copy.report);
+            }
+            Err(damage) => break damage,
+        }
+    };
+    let mut name = folder.file_name().unwrap_or_default().to_owned();
+    name.push(format!(".partial-{}", now_ms() / 1000));
+    Err(match rename(&mut copy, folder.with_file_name(name), context) {
+        Ok(()) => format!("{damage}; it is kept as {}", copy.folder.display()),
+        Err(why) => format!("{damage}; {why}"),
+    })
+}
+
+/// Gives a copy that is no whole backup a name that says so.
+fn rename(copy: &mut LinkedCopy, to: PathBuf, context: &ServerContext) -> Result<(), String> {
+    admit(context, &to)?;
+    copy.rename(to)?;
+    log::warn!("the copy is no whole backup, and is kept as {}", copy.folder.display());
+    Ok(())
 }
 
 /// A connection's part in a cluster's backup.
@@ -41,6 +78,7 @@ pub(super) enum Backup {
     #[default]
     None,
     Cutting(Cut),
+    Linked(LinkedCopy),
     Pulling(Box<Pull>),
 }
 
@@ -85,20 +123,31 @@ impl Backup {
             }
             (_, Self::Cutting(cut)) => {
                 let progress = cut.step(step)?;
-                return Ok(self.advance(progress, context));
+                return Ok(self.advance(progress));
+            }
+            (b"verify", Self::Linked(copy)) => {
+                return at_low_priority(|| copy.check_next(&context.store))?
+                    .map(|it| it.to_string());
+            }
+            (_, Self::Linked(copy)) => {
+                let path = step.strip_prefix(b"rename ");
+                let path = path.ok_or("the next step was verify, rename, saved or end")?;
+                rename(copy, path_in(path)?, context)?;
             }
         }
         Ok("null".into())
     }
 
     /// Takes the result of a step of the cut, and returns it as JSON.
-    fn advance(&mut self, progress: CutProgress, context: &ServerContext) -> String {
+    fn advance(&mut self, progress: CutProgress) -> String {
         match progress {
             CutProgress::Done => "null".into(),
             CutProgress::Whole(slots) => serde_json::Value::from(slots).to_string(),
-            CutProgress::Linked(folder, report) => {
-                note(context, &folder, report.len);
-                report.len.to_string()
+            CutProgress::Linked(copy) => {
+                log_copy(&copy);
+                let len = copy.report.len;
+                *self = Self::Linked(copy);
+                len.to_string()
             }
             CutProgress::Held(copy) => {
                 let cut_at_ms = copy.cut_at_ms;
@@ -115,9 +164,13 @@ fn prepare(step: &[u8], node: &Arc<Node>, context: &ServerContext) -> Result<Opt
         return Cut::prepare_pull(node).map(Some);
     }
     let Some(path) = step.strip_prefix(b"prepare ") else { return Ok(None) };
-    let folder: PathBuf = serde_json::from_slice(path).or(Err("the path is no JSON string"))?;
+    let folder = path_in(path)?;
     let address = admit(context, &folder)?;
     Cut::prepare(node, folder, address).map(Some)
+}
+
+fn path_in(json: &[u8]) -> Result<PathBuf, &'static str> {
+    serde_json::from_slice(json).or(Err("the path is no JSON string"))
 }
 
 /// Checks that a backup may be made in `folder`, and returns the address for its label.
@@ -129,9 +182,8 @@ fn admit(context: &ServerContext, folder: &Path) -> Result<String, String> {
     Ok(context.facts.advertise.unwrap_or(context.facts.address).to_string())
 }
 
-fn note(context: &ServerContext, folder: &Path, len: u64) {
-    log::info!("backup of {len} bytes made in {}", folder.display());
-    note_time(context);
+fn log_copy(copy: &LinkedCopy) {
+    log::info!("backup of {} bytes made in {}", copy.report.len, copy.folder.display());
 }
 
 fn note_time(context: &ServerContext) {

@@ -17,11 +17,11 @@ pub(super) fn answer(
     node: &Arc<Node>,
     context: &ServerContext,
 ) -> Result<String, String> {
-    // A recorder sees all keys, as a backup that is pulled does.
-    Backup::None.check(b"pull", login).map_err(|denial| denial.to_string())?;
     let request = Request::from_line(line);
-    // A backup's moment shows no key, and its copy checks the databases.
+    // A recorder sees all keys, as a backup that is pulled does. A backup's moment shows no key.
     let is_of_backup = matches!(request, Some(Request::Take(Take { recorder: None, .. })));
+    let step: &[u8] = if is_of_backup { b"prepare" } else { b"pull" };
+    Backup::None.check(step, login).map_err(|denial| denial.to_string())?;
     if !is_of_backup && !login.has_all_databases() {
         return Err("permission denied: this needs a user without db= in its permissions".into());
     }

@@ -11,30 +11,29 @@
 //! a merge      └────── another try ─────┘
 //! ```
 //!
-//! From format level 8 on, a backup that is pulled uses a *moment* instead: the commit points of
-//! all slots at one instant (R128).
+//! Where it can, a backup uses a *moment* instead: the commit points of all slots at one instant
+//! (R128, R154).
 //!
 //! ```text
-//! pull ─▶ the client takes a moment ─▶ at ─▶ hold
-//!                      ▲─ another try ─┘
+//! prepare, or pull ─▶ the client takes a moment ─▶ at, or copies ─▶ link, or hold
+//!                                  ▲─ another try ─┘
 //! ```
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 
-use bitcask::{BackupReport, OpenBackup};
+use bitcask::OpenBackup;
 use cluster::history::{Moment, Reply};
-use cluster::{BackupLabel, Forms, Role, SlotId, Time};
+use cluster::{BackupLabel, Epoch, Forms, Role, SlotId, Time};
 use crossbeam_channel::{Receiver, Sender, bounded};
 
 use super::conversions::engine_slot;
 use super::held_copy::HeldCopy;
+use super::linked_copy::{LinkedCopy, Target, write_label};
 use crate::clock;
 use crate::node::Node;
 use crate::wall_clock::now_ms;
@@ -52,8 +51,10 @@ const CHECK_EVERY: Duration = Duration::from_millis(5);
 /// current step.
 const TURN_WAIT_MAX: Duration = Duration::from_secs(3);
 
-/// The prefix of the step that names a moment.
+/// The prefixes of the steps that name a moment. The first counts only the slots that this server
+/// has led, and the second also its replicas.
 const AT_STEP: &[u8] = b"at ";
+const COPIES_STEP: &[u8] = b"copies ";
 
 /// The result of a step of a cut.
 #[derive(Debug)]
@@ -62,8 +63,8 @@ pub enum CutProgress {
     Done,
     /// The slots, of 4,096, of which the sealed files have a complete copy.
     Whole(Vec<u16>),
-    /// The backup is made in this folder.
-    Linked(PathBuf, BackupReport),
+    /// The files are linked into their folder.
+    Linked(LinkedCopy),
     /// The files are held open for a client to pull.
     #[doc(hidden)]
     Held(Box<HeldCopy>),
@@ -86,10 +87,13 @@ struct Cutter {
     answers: Sender<Answer>,
 }
 
-/// Where a cut's files are linked, and the server's address for their label.
-struct Target {
-    folder: PathBuf,
-    address: String,
+/// A slot's copy on this server at some time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Standing {
+    /// Changes when the store drops or creates the slot.
+    generation: Option<u64>,
+    /// The slot's epoch, if this server may read the slot.
+    read_epoch: Option<Epoch>,
 }
 
 /// The right to take part in a cluster's backup, which one client has at a time.
@@ -105,7 +109,7 @@ impl Cut {
     /// # Errors
     /// The cause, in words.
     pub fn prepare(node: &Arc<Node>, folder: PathBuf, address: String) -> Result<Self, String> {
-        Self::start(node, Some(Target { folder, address }))
+        Self::start(node, Some(Target::new(folder, address)))
     }
 
     /// Waits for a running merge, and prepares a backup that a client will pull.
@@ -156,9 +160,8 @@ impl Cut {
 
 impl Cutter {
     fn run(&self, target: Option<&Target>, turn: Turn) -> Answer {
-        let folder = target.map_or(Path::new(""), |target| &target.folder);
-        let last_step = if target.is_some() { "link" } else { "hold" };
-        let (node, explained) = (&self.node, |error| explain(&error, folder));
+        let node = &self.node;
+        let explained = |error: bitcask::Error| error.to_string();
         if target.is_none() {
             node.remove_unhinted_damage();
         }
@@ -166,10 +169,10 @@ impl Cutter {
         let backup = node.store.begin_backup();
         // Sync now, so that little is left to sync while votes are paused.
         node.store.sync().map_err(explained)?;
-        let generations = self.generations();
+        let standings = self.standings();
         let first_step = self.answer(CutProgress::Done);
-        if target.is_none() && first_step.starts_with(AT_STEP) {
-            return self.hold_at_moment(&backup, first_step, generations, turn);
+        if first_step.starts_with(AT_STEP) || first_step.starts_with(COPIES_STEP) {
+            return self.copy_at_moment(&backup, target, first_step, standings, turn);
         }
         expect(&first_step, &["pause"])?;
         loop {
@@ -196,58 +199,92 @@ impl Cutter {
             }
             // Report the complete slots. The client then pauses again, or takes the files.
             let slots = self.of_whole_ring(&whole);
-            if self.next(CutProgress::Whole(slots.clone()), &[last_step, "pause"])? == "pause" {
+            let allowed = [last_step(target), "pause"];
+            if self.next(CutProgress::Whole(slots.clone()), &allowed)? == "pause" {
                 continue;
             }
-            let Some(Target { address, .. }) = target else {
+            let Some(target) = target else {
                 let copy = HeldCopy::new(files.hold(), began_at_ms, forms, turn);
                 return Ok(CutProgress::Held(Box::new(copy)));
             };
-            let report = files.link(folder).map_err(explained)?;
-            write_label(&node.label(address.clone(), began_at_ms, slots, Some(forms)), folder)?;
-            return Ok(CutProgress::Linked(folder.to_owned(), report));
+            let copy = target.link(files)?;
+            write_label(&node.label(target, began_at_ms, slots, Some(forms)), &copy.folder)?;
+            return Ok(CutProgress::Linked(copy));
         }
     }
 
-    /// Seals the files for each moment that the client names, and holds those of the last one.
-    /// `generations` were read before the first moment.
-    fn hold_at_moment(
+    /// Seals the files for each moment that the client names, and links or holds those of the last
+    /// one. `standings` were read before the first moment.
+    fn copy_at_moment(
         &self,
         backup: &OpenBackup<'_>,
+        target: Option<&Target>,
         mut step: Vec<u8>,
-        mut generations: Vec<Option<u64>>,
+        mut standings: Vec<Standing>,
         turn: Turn,
     ) -> Answer {
-        loop {
-            let mut moment = moment_in(&step).ok_or("the next step was at <moment> or hold")?;
+        let last_step = last_step(target);
+        let (moment, mut files, slots) = loop {
+            let mut moment = moment_in(&step)
+                .ok_or_else(|| format!("the next step was at <moment> or {last_step}"))?;
             let files = self.node.store.persist_commit_points().and_then(|()| backup.seal());
             let files = files.map_err(|error| error.to_string())?;
 
-            // A slot that was dropped or created since the moment lacks its records.
-            let earlier = std::mem::replace(&mut generations, self.generations());
+            let earlier = std::mem::replace(&mut standings, self.standings());
+            let counts_replicas = step.starts_with(COPIES_STEP);
             moment.slots.retain(|point| {
                 let index = usize::from(point.slot.index());
-                let is_own = point.primary == self.node.id && point.is_exact;
-                is_own && earlier.get(index) == generations.get(index)
-            });
-            let whole = moment.slots.iter().map(|point| point.slot).collect();
-            step = self.answer(CutProgress::Whole(self.of_whole_ring(&whole)));
-            if step == b"hold" {
-                let mut snapshot = files.hold();
-                for point in &moment.slots {
-                    snapshot.rewind(engine_slot(point.slot), point.commit);
+                let Some((before, after)) = earlier.get(index).zip(standings.get(index)) else {
+                    return false;
+                };
+                // A slot that was dropped or created since the moment lacks its records.
+                if !point.is_exact || before.generation != after.generation {
+                    return false;
                 }
-                let mut copy = HeldCopy::new(snapshot, moment.at_ms, moment.forms, turn);
-                copy.committed = Some(moment.committed);
-                return Ok(CutProgress::Held(Box::new(copy)));
+                // A member has all that was committed in its epoch. One that has joined since the
+                // moment may have got only newer records.
+                let was_member = before.read_epoch == Some(point.epoch) && before == after;
+                point.primary == self.node.id || counts_replicas && was_member
+            });
+            let slots = self.of_whole_ring(&moment.slots.iter().map(|point| point.slot).collect());
+            step = self.answer(CutProgress::Whole(slots.clone()));
+            if step == last_step.as_bytes() {
+                break (moment, files, slots);
             }
+        };
+
+        for point in &moment.slots {
+            files.rewind(engine_slot(point.slot), point.commit);
         }
+        let Some(target) = target else {
+            let mut copy = HeldCopy::new(files.hold(), moment.at_ms, moment.forms, turn);
+            copy.committed = Some(moment.committed);
+            return Ok(CutProgress::Held(Box::new(copy)));
+        };
+        let copy = target.link(files)?;
+        let committed = moment.committed.iter().map(|name| (name.number, name.run));
+        let label = BackupLabel {
+            committed_at_moment: Some(committed.collect()),
+            // This is true for an older program, which would also restore the pending records.
+            may_split_transactions: true,
+            ..self.node.label(target, moment.at_ms, slots, Some(moment.forms))
+        };
+        write_label(&label, &copy.folder)?;
+        Ok(CutProgress::Linked(copy))
     }
 
-    /// Returns each slot's generation, indexed by slot. It changes when the store drops or creates
-    /// the slot.
-    fn generations(&self) -> Vec<Option<u64>> {
-        bitcask::SlotId::all().map(|slot| self.node.store.generation_of(slot)).collect()
+    /// Returns each slot's standing, indexed by slot.
+    fn standings(&self) -> Vec<Standing> {
+        let read_epochs: Vec<_> = self.node.inspect(|core| {
+            let now = clock::now();
+            let statuses = SlotId::all().map(|slot| core.machine().slot_status(now, slot));
+            statuses.map(|status| status.can_read.then_some(status.epoch)).collect()
+        });
+        let standing = |(slot, read_epoch)| Standing {
+            generation: self.node.store.generation_of(slot),
+            read_epoch,
+        };
+        bitcask::SlotId::all().zip(read_epochs).map(standing).collect()
     }
 
     /// Returns the slots, of 4,096, that lie in these slots of the cluster's ring.
@@ -269,6 +306,11 @@ impl Cutter {
     }
 }
 
+/// Returns the step that takes the sealed files.
+fn last_step(target: Option<&Target>) -> &'static str {
+    if target.is_some() { "link" } else { "hold" }
+}
+
 /// Returns a step's name, if it is one of `allowed`.
 fn expect(step: &[u8], allowed: &[&'static str]) -> Result<&'static str, String> {
     let found = allowed.iter().find(|name| name.as_bytes() == step).copied();
@@ -277,7 +319,8 @@ fn expect(step: &[u8], allowed: &[&'static str]) -> Result<&'static str, String>
 
 /// Returns the moment that a step names.
 fn moment_in(step: &[u8]) -> Option<Moment> {
-    match Reply::from_line(step.strip_prefix(AT_STEP)?)? {
+    let line = step.strip_prefix(AT_STEP).or_else(|| step.strip_prefix(COPIES_STEP))?;
+    match Reply::from_line(line)? {
         Reply::Moment(moment) => Some(moment),
         _ => None,
     }
@@ -314,24 +357,28 @@ impl Node {
     ///
     /// # Errors
     /// The cause, in words.
-    pub fn back_up(&self, folder: &Path, address: String) -> Result<BackupReport, String> {
+    pub fn back_up(&self, folder: &Path, address: String) -> Result<LinkedCopy, String> {
+        let target = Target::new(folder.to_owned(), address);
         // A member that holds the leases to read a slot has all its acknowledged writes (R13, R14),
         // and keeps them while it is a member. So the label lists the slots that this server may
         // read before the backup, and is still a member of afterwards.
         let (began_at_ms, mut slots) = (now_ms(), self.slots_where(|status| status.can_read));
         let forms = self.forms();
-        let report = self.store.backup(folder).map_err(|error| explain(&error, folder))?;
+        self.store.persist_commit_points().map_err(|error| error.to_string())?;
+        let backup = self.store.begin_backup();
+        let copy = target.link(backup.seal().map_err(|error| error.to_string())?)?;
+        drop(backup);
         let held = self.slots_where(|status| matches!(status.role, Role::Primary | Role::Backup));
         slots.retain(|slot| held.binary_search(slot).is_ok());
         let may_split_transactions = self.cluster().is_some() && self.map().has_transactions();
         let label =
-            self.label(address, began_at_ms, slots, (self.forms() == forms).then_some(forms));
-        write_label(&BackupLabel { may_split_transactions, ..label }, folder).map(|()| report)
+            self.label(&target, began_at_ms, slots, (self.forms() == forms).then_some(forms));
+        write_label(&BackupLabel { may_split_transactions, ..label }, folder).map(|()| copy)
     }
 
     fn label(
         &self,
-        server: String,
+        target: &Target,
         began_at_ms: u64,
         slots: Vec<u16>,
         forms: Option<Forms>,
@@ -340,37 +387,13 @@ impl Node {
         let keys = self.store.stats().key_count as u64;
         BackupLabel {
             cluster,
-            server,
+            server: target.address.clone(),
             began_at_ms,
             keys,
             slots,
             may_split_transactions: false,
             forms,
+            committed_at_moment: None,
         }
-    }
-}
-
-fn write_label(label: &BackupLabel, folder: &Path) -> Result<(), String> {
-    let write = || -> io::Result<()> {
-        let mut file = File::create_new(folder.join(BackupLabel::NAME))?;
-        file.write_all(&serde_json::to_vec(label)?)?;
-        file.sync_all()?;
-        File::open(folder)?.sync_all()
-    };
-    write().map_err(|error| format!("cannot write {}: {error}", BackupLabel::NAME))
-}
-
-/// Returns the cause of a failed backup, the usual ones in plain words.
-fn explain(error: &bitcask::Error, folder: &Path) -> String {
-    let bitcask::Error::Io { source, .. } = error else { return error.to_string() };
-    match source.kind() {
-        io::ErrorKind::AlreadyExists => {
-            format!("{} exists and is not empty; choose a new folder", folder.display())
-        }
-        io::ErrorKind::CrossesDevices => format!(
-            "{} is on another file system than the data, and a backup consists of hard links; make it beside the data, and copy it from there",
-            folder.display()
-        ),
-        _ => error.to_string(),
     }
 }

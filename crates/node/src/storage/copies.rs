@@ -64,7 +64,10 @@ pub fn settle(store: &Store, slot: SlotId) -> Result<BTreeSet<SlotId>> {
 
 /// Applies a slot's open votes whose attempts were `committed` at a moment (R129). The store is
 /// opened at that moment's commit points, and its pending records are not published.
-pub(super) fn settle_at_moment(store: &Store, slot: SlotId, committed: &[Name]) -> Result<()> {
+///
+/// # Errors
+/// A vote cannot be read, or its changes cannot be appended.
+pub fn settle_at_moment(store: &Store, slot: SlotId, committed: &[Name]) -> Result<()> {
     if !store.has_slot(slot) {
         return Ok(());
     }

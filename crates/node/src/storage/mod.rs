@@ -8,6 +8,7 @@
 //! | `sync`, `unsynced_replies` | sync, and hold replies until then |
 //! | `metadata`, `metadata_updates` | store the map, the cluster's number, and how a run ended |
 //! | `backups` | copies the store, by itself or as part of a cluster's backup |
+//! | `linked_copy` | makes, checks and renames the folder of such a copy |
 //! | `aside` | keeps the files of discarded or diverged copies for the operator |
 //! | `held_copy`, `copies` | read a backup that a client pulls, and prepare any copy for reading |
 //! | `backup_repairs` | gives such a backup the records that it cannot read |
@@ -32,6 +33,7 @@ pub(crate) mod expiring_fields;
 pub(crate) mod held_copy;
 pub(crate) mod immediate_commits;
 pub(crate) mod largest;
+pub(crate) mod linked_copy;
 pub(crate) mod metadata;
 pub(crate) mod metadata_updates;
 mod pass_plan;

@@ -103,7 +103,10 @@ impl Manifest {
         let clusters: BTreeSet<_> = labelled.iter().map(|(_, label)| &label.cluster).collect();
         let has_strangers =
             clusters.len() > 1 || labelled.len() > 1 && clusters.iter().any(|id| id.is_empty());
-        if has_strangers || last - first > SPREAD_MAX_MS {
+        // The copies of one moment all have its time.
+        let has_moment = labelled.iter().any(|(_, label)| label.committed_at_moment.is_some());
+        let spread_max_ms = if has_moment { 0 } else { SPREAD_MAX_MS };
+        if has_strangers || last - first > spread_max_ms {
             return Err(format!(
                 "the copies in {shown} are of different clusters or times; put only those of one backup there"
             ));
@@ -127,7 +130,11 @@ impl Manifest {
 
 /// Returns the label of a server's copy, if it has one.
 pub fn label_of(copy: &Path) -> Option<BackupLabel> {
-    serde_json::from_slice(&fs::read(copy.join(BackupLabel::NAME)).ok()?).ok()
+    let text = fs::read(copy.join(BackupLabel::NAME)).ok()?;
+    let mut label: BackupLabel = serde_json::from_slice(&text).ok()?;
+    // A copy of a moment splits transactions only for a program that does not know its moment.
+    label.may_split_transactions &= label.committed_at_moment.is_none();
+    Some(label)
 }
 
 /// Returns the names of the folders in `folder` that hold a store, in order. Hidden ones are left over from interrupted commands.

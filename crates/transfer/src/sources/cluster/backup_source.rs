@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 
 use bitcask::{Lsn, Record, Records, SlotId, Store};
 use cluster::Forms;
-use cluster::txn::FIRST_VOTE;
-use node::copies::{publish_pending, settle};
+use cluster::txn::{FIRST_VOTE, Name};
+use node::copies::publish_pending;
 
-use super::stored::{Collection, open, paged_string};
+use super::stored::{Collection, committed_in, open, paged_string, settle};
 use crate::keys::entry::{End, Entry, Found, Place};
 use crate::keys::piece::{Part, Piece};
 use crate::sources::source::Source;
@@ -46,6 +46,8 @@ struct Current {
     slots: Slots,
     /// The forms of its databases, if its label tells them.
     forms: Option<Forms>,
+    /// The attempts that had committed at its moment, if it has one.
+    committed: Option<Vec<Name>>,
     first_part: u64,
     /// The store's slots that have not been read.
     left: VecDeque<SlotId>,
@@ -84,6 +86,7 @@ impl BackupSource {
             store,
             slots,
             forms,
+            committed: committed_in(&folder),
             first_part,
             left,
             records: None,
@@ -110,7 +113,7 @@ impl Current {
             if part < from_part {
                 continue;
             }
-            settle(&self.store, slot).map_err(io::Error::other)?;
+            settle(&self.store, slot, self.committed.as_deref())?;
             let records = self.store.records(slot, Lsn::default()).map_err(io::Error::other)?;
             self.records = Some((slot, records));
             return Ok(Some(part));

@@ -34,8 +34,6 @@ pub(crate) const PULL: &str = "pull";
 /// How a server refuses a step outside a cut. An old standalone one knows no steps at all.
 const NO_CUT: [&str; 2] = ["the first step is prepare", "unknown request"];
 
-const SPLIT_NOTE: &str = "note: no single server could read all slots at the moment of the backup. Of the writes of that moment it may have one, and lack an earlier one";
-
 /// A server's part of the backup.
 pub struct Part {
     /// The one connection on which the server takes its steps.
@@ -51,29 +49,14 @@ pub struct Part {
     held_count: usize,
 }
 
-/// The bytes of a server's copy and the slots that are whole in it, or why it has made none.
-pub type Made = Result<(u64, Slots), String>;
-
-/// Has each server copy its data to its folder. Also returns a note on the order of writes.
-///
-/// # Errors
-/// Why no server has made a copy.
-pub fn run(mut parts: Vec<Part>) -> Result<(Vec<Made>, Option<String>), String> {
-    begin(&mut parts);
-    let note = seal(&mut parts)?;
-    let link = |part: &mut Part| (part.ask("link").unwrap_or_default(), part.slots.clone());
-    let made = at_once(&mut parts, link).into_iter();
-    Ok((made.map(|(len, slots)| slots.map(|slots| (len, slots))).collect(), note))
-}
-
 /// Takes the first step, which waits for the servers' merges.
 pub(super) fn begin(parts: &mut [Part]) {
     at_once(parts, |part| part.ask::<()>(&part.first_step.clone()));
 }
 
 /// Has the servers seal their files at a moment at which each slot is whole at one of them. If
-/// possible, all are whole at one server. Returns a note if that was expected, and has failed.
-pub(super) fn seal(parts: &mut [Part]) -> Result<Option<String>, String> {
+/// possible, all are whole at one server.
+pub(super) fn seal(parts: &mut [Part]) -> Result<(), String> {
     let mut failed_count = 0;
     let mut split_count = 0;
     loop {
@@ -87,10 +70,8 @@ pub(super) fn seal(parts: &mut [Part]) -> Result<Option<String>, String> {
             if failed_count == TRY_COUNT {
                 return Err(explain_missing(parts, &missing));
             }
-        } else if !is_needlessly_split(parts) {
-            return Ok(None);
-        } else if split_count == ORDER_TRY_COUNT {
-            return Ok(Some(SPLIT_NOTE.to_owned()));
+        } else if !is_needlessly_split(parts) || split_count == ORDER_TRY_COUNT {
+            return Ok(());
         } else {
             split_count += 1;
         }
@@ -173,17 +154,24 @@ impl Part {
     /// Takes a step, unless the server has dropped out. Returns its result if it succeeds.
     pub fn ask<T: DeserializeOwned>(&mut self, step: &str) -> Option<T> {
         self.slots.as_ref().ok()?;
+        self.send(step).map_err(|why| self.slots = Err(why)).ok()
+    }
+
+    /// Has the server move the folder that it has made, also if it has dropped out since.
+    pub(super) fn rename(&mut self, path: &str) -> Result<(), String> {
+        self.send(&format!("rename {}", serde_json::Value::from(path)))
+    }
+
+    fn send<T: DeserializeOwned>(&mut self, step: &str) -> Result<T, String> {
         let answer = self.link.ask(&format!("cut {step}")).map_err(|error| explain(&error));
         self.is_lost = answer.as_ref().map_or(true, |answer| is_outside_cut(answer));
-        let result = answer.and_then(|answer| {
-            let json = answer.strip_prefix("cut_success ");
-            json.and_then(|json| serde_json::from_str(json).ok()).ok_or_else(|| {
-                let why = answer.split_once(' ').map_or(answer.as_str(), |(_, why)| why);
-                let why: String = why.chars().filter(|c| !c.is_control()).take(5000).collect();
-                self.explain_refusal(step, &why)
-            })
-        });
-        result.map_err(|why| self.slots = Err(why)).ok()
+        let answer = answer?;
+        let json = answer.strip_prefix("cut_success ");
+        json.and_then(|json| serde_json::from_str(json).ok()).ok_or_else(|| {
+            let why = answer.split_once(' ').map_or(answer.as_str(), |(_, why)| why);
+            let why: String = why.chars().filter(|c| !c.is_control()).take(5000).collect();
+            self.explain_refusal(step, &why)
+        })
     }
 
     fn explain_refusal(&self, step: &str, why: &str) -> String {

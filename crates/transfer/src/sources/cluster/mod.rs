@@ -2,13 +2,14 @@
 //!
 //! ```text
 //!   running servers ──▶ moment, cut ──▶ pulled_copy ──▶ shares, pulled_share, pulled_keys, bodies
+//!                                   └─▶ linked_copies
 //!   the folders of `backup --cluster` ──▶ backup_source ──▶ stored
 //! ```
 //!
 //! In both ways, `saved_applications` first reads whose keys the copies have.
 //!
-//! A copy that is pulled is of one `moment`, and each slot comes from its primary. The rest of this
-//! comment is about folders, and about a pull that gets no moment.
+//! A backup is of one `moment`, and each slot comes from any server that had it then. The rest of this
+//! comment is about a backup that gets no moment. It has a `flaw` unless one copy has all slots.
 //!
 //! A server's copy has all slots that it holds, so a slot is usually in several copies. In a cluster with
 //! transactions the servers take the steps of a [`cut`], and each says which slots are whole in its copy.
@@ -26,6 +27,8 @@
 pub mod backup_source;
 mod bodies;
 pub mod cut;
+pub mod flaw;
+pub mod linked_copies;
 mod moment;
 pub mod pulled_copy;
 mod pulled_keys;

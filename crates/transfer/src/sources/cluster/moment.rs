@@ -1,25 +1,29 @@
-//! Has the servers hold copies of one moment, for a client that pulls them (R128).
+//! Has the servers seal their files for one moment (R128, R154).
 //!
 //! ```text
-//! pull ─▶ take a moment ─▶ at ─▶ hold          each primary has its own slots
-//!           ▲─ a longer pause ─┘
+//! pull, or prepare ─▶ take a moment ─▶ at          each primary has its own slots
+//!                       │              or copies   each member has them
+//!                       ▲─ a longer pause ─┘
 //! ```
 //!
-//! Below format level 8, and if no try succeeds, the servers make a [`cut`] instead (R49). A cut can
-//! read replicas, but is of one moment only if a single copy has all slots.
+//! At a low format level, and if no try succeeds, the servers make a [`cut`] instead (R49). A cut is
+//! of one moment only if a single copy has all slots.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
-use std::{fmt, iter, thread};
+use std::{iter, thread};
 
 use client::{Client, Error};
 use cluster::history::{MomentId, PAUSE_MAX, PAUSE_USUAL, Refusal, Reply, Request, Take};
+use cluster::{Feature, Level};
 use terminal::advice::explain;
 
 use super::cut::{self, Part};
+use super::flaw::{Flaw, NoMoment};
+use super::linked_copies::path_in;
 use super::pulled_share::Holder;
 use crate::connections::server_info;
-use crate::formats::backup_manifest::{are_all, missing};
+use crate::formats::backup_manifest::missing;
 use crate::keys::entry::End;
 use crate::threads::at_once;
 
@@ -27,31 +31,67 @@ use crate::threads::at_once;
 /// failover.
 const TRY_COUNT: usize = 8;
 
+/// What becomes of the sealed files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose<'a> {
+    /// The client pulls their keys.
+    Pull,
+    /// Each server links them into a folder inside this one.
+    AllFolders(&'a str),
+    /// Only the server that the client talks to takes part, and links them into this folder.
+    OneFolder(&'a str),
+}
+
+/// The servers that have sealed their files.
+#[derive(Default)]
+pub(super) struct Sealed {
+    /// Those that have answered, and their `info` in the same order.
+    pub(super) parts: Vec<Part>,
+    pub(super) infos: Vec<Vec<(String, String)>>,
+    /// Why the others have not.
+    pub(super) problems: Vec<String>,
+    /// Set if they have made a cut.
+    pub(super) no_moment: Option<NoMoment>,
+}
+
 /// The copies that the servers hold.
 pub(super) struct Held {
     pub(super) holders: Vec<Holder>,
     /// Why other servers have not taken part.
     pub(super) problems: Vec<String>,
-    /// A note for the user, if the copies are not of one moment.
-    pub(super) order_note: Option<String>,
+    /// Set if the copies are not of one moment.
+    pub(super) flaw: Option<Flaw>,
 }
 
-/// Why the servers make a cut instead of a moment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum NoMoment {
-    LowLevel,
-    TriesFailed,
-}
-
-/// The servers that have been asked to take part.
-#[derive(Default)]
-struct Servers {
+/// A backup whose servers have not sealed their files yet.
+struct Sealing<'a> {
+    purpose: Purpose<'a>,
+    /// The servers that have been asked to take part.
     asked: BTreeSet<String>,
-    /// Those that have answered, and their `info` in the same order.
-    parts: Vec<Part>,
-    infos: Vec<Vec<(String, String)>>,
-    /// Why the others have not.
-    problems: Vec<String>,
+    servers: Sealed,
+}
+
+/// Has the servers of `client` seal their files.
+///
+/// # Errors
+/// Why some slot is in no copy.
+pub(super) fn seal(client: &mut Client, purpose: Purpose<'_>) -> Result<Sealed, String> {
+    let mut sealing = Sealing { purpose, asked: BTreeSet::new(), servers: Sealed::default() };
+    sealing.add_new(client).map_err(|error| explain(&error))?;
+    let no_moment = sealing.seal_at_moment(client).err();
+    let mut sealed = Sealed { no_moment, ..sealing.servers };
+    if let Some(NoMoment::TriesFailed(_)) = no_moment {
+        // A server that has sealed for a moment takes no step of a cut.
+        at_once(&mut sealed.parts, |part| part.ask::<()>("end"));
+        cut::begin(&mut sealed.parts);
+    }
+    if no_moment.is_some()
+        && let Err(why) = cut::seal(&mut sealed.parts)
+    {
+        sealed.problems.push(why);
+        return Err(sealed.problems.join("\n"));
+    }
+    Ok(sealed)
 }
 
 /// Has the servers of `client` seal their files and hold them.
@@ -59,30 +99,10 @@ struct Servers {
 /// # Errors
 /// Why some slot is in no copy.
 pub(super) fn hold(client: &mut Client) -> Result<Held, String> {
-    let mut servers = Servers::default();
-    servers.add_new(client).map_err(|error| explain(&error))?;
-    let no_moment = servers.seal_at_moment(client).err();
-    let Servers { mut parts, infos, mut problems, .. } = servers;
-    if no_moment == Some(NoMoment::TriesFailed) {
-        // A server that has sealed for a moment takes no step of a cut.
-        at_once(&mut parts, |part| part.ask::<()>("end"));
-        cut::begin(&mut parts);
-    }
-    if no_moment.is_some()
-        && let Err(why) = cut::seal(&mut parts)
-    {
-        problems.push(why);
-        return Err(problems.join("\n"));
-    }
-
+    let Sealed { mut parts, infos, mut problems, no_moment } = seal(client, Purpose::Pull)?;
     let times = at_once(&mut parts, |part| part.ask("hold").map(End));
     problems.extend(parts.iter().filter_map(|part| part.slots.clone().err()));
-    let is_in_one_copy = parts.iter().flat_map(|part| &part.slots).any(are_all);
-    let order_note = no_moment.filter(|_| !is_in_one_copy).map(|why| {
-        format!(
-            "note: the data is not of one moment, because {why}, and no server could read all slots. Of the writes of that time it may have one, and lack an earlier one"
-        )
-    });
+    let flaw = Flaw::of(parts.iter().flat_map(|part| &part.slots), no_moment);
     let holders = parts.into_iter().zip(times).zip(infos).filter_map(|((part, time), info)| {
         Some(Holder {
             part,
@@ -91,46 +111,79 @@ pub(super) fn hold(client: &mut Client) -> Result<Held, String> {
             knows_applications: server_info::is_at_least(&info, [0, 1, 15]),
         })
     });
-    Ok(Held { holders: holders.collect(), problems, order_note })
+    Ok(Held { holders: holders.collect(), problems, flaw })
 }
 
-impl Servers {
+impl Sealed {
+    /// Returns whether the format level allows the steps `copies` and `verify`.
+    pub(super) fn has_copies_at_moments(&self) -> bool {
+        let mut levels = self.infos.iter().filter_map(|it| server_info::figure(it, "format_level"));
+        levels.any(|level| Level(level).allows(Feature::CopiesAtMoments))
+    }
+}
+
+impl Sealing<'_> {
     /// Takes the first step at each server that holds data, and has not been asked yet.
     fn add_new(&mut self, client: &mut Client) -> Result<(), Error> {
+        let servers = match self.purpose {
+            Purpose::OneFolder(_) if !self.asked.is_empty() => return Ok(()),
+            Purpose::OneFolder(_) => client.server().into_iter().map(str::to_owned).collect(),
+            Purpose::Pull | Purpose::AllFolders(_) => servers_of(client)?,
+        };
         let mut parts = Vec::new();
-        for server in servers_of(client)? {
+        for server in servers {
             if !self.asked.insert(server.clone()) {
                 continue;
             }
             // A step has minutes, which a server that hangs would take.
             match Client::new(vec![server.clone()], client.config().clone()).info() {
                 Ok(info) => {
-                    parts.push(Part::new(&server, cut::PULL.to_owned(), client.config(), &info));
-                    self.infos.push(info);
+                    parts.push(Part::new(
+                        &server,
+                        self.first_step(&server),
+                        client.config(),
+                        &info,
+                    ));
+                    self.servers.infos.push(info);
                 }
-                Err(error) => self.problems.push(explain(&error)),
+                Err(error) => self.servers.problems.push(explain(&error)),
             }
         }
         cut::begin(&mut parts);
-        self.parts.append(&mut parts);
+        self.servers.parts.append(&mut parts);
         Ok(())
     }
 
-    /// Takes moments until the primaries have sealed all slots of one.
+    fn first_step(&self, server: &str) -> String {
+        let path = match self.purpose {
+            Purpose::Pull => return cut::PULL.to_owned(),
+            Purpose::AllFolders(folder) => path_in(folder, server),
+            Purpose::OneFolder(folder) => folder.to_owned(),
+        };
+        format!("prepare {}", serde_json::Value::from(path))
+    }
+
+    /// Takes moments until the servers have sealed all slots of one.
     fn seal_at_moment(&mut self, client: &mut Client) -> Result<(), NoMoment> {
-        if !self.infos.iter().all(|info| server_info::is_at_least(info, [0, 1, 15])) {
-            return Err(NoMoment::LowLevel);
+        let low_level = |feature| NoMoment::LowLevel(Level::needed_for(feature));
+        if self.purpose != Purpose::Pull && !self.servers.has_copies_at_moments() {
+            return Err(low_level(Feature::CopiesAtMoments));
+        }
+        if !self.servers.infos.iter().all(|info| server_info::is_at_least(info, [0, 1, 15])) {
+            return Err(low_level(Feature::History));
         }
         for (try_index, pause) in pauses().enumerate() {
+            let step = self.moment_step();
+            let parts = &mut self.servers.parts;
             // The server that is asked may be the slow one, so they take turns.
-            let mut takers: Vec<_> = self.parts.iter_mut().filter(|it| it.slots.is_ok()).collect();
-            let index = try_index.checked_rem(takers.len()).ok_or(NoMoment::TriesFailed)?;
+            let mut takers: Vec<_> = parts.iter_mut().filter(|it| it.slots.is_ok()).collect();
+            let Some(index) = try_index.checked_rem(takers.len()) else { break };
             match takers.swap_remove(index).ask_history(&take(pause)) {
-                Some(Reply::Refused(Refusal::LowLevel)) => return Err(NoMoment::LowLevel),
+                Some(Reply::Refused(Refusal::LowLevel)) => return Err(low_level(Feature::History)),
                 Some(Reply::Moment(moment)) if moment.is_exact() => {
-                    let step = format!("at {}", Reply::Moment(moment).to_line());
-                    at_once(&mut self.parts, |it| it.ask(&step).map(|slots| it.slots = Ok(slots)));
-                    if missing(self.parts.iter().flat_map(|part| &part.slots)).is_empty() {
+                    let step = format!("{step} {}", Reply::Moment(moment).to_line());
+                    at_once(parts, |it| it.ask(&step).map(|slots| it.slots = Ok(slots)));
+                    if missing(parts.iter().flat_map(|part| &part.slots)).is_empty() {
                         return Ok(());
                     }
                 }
@@ -143,7 +196,16 @@ impl Servers {
                 self.add_new(client).unwrap_or_default();
             }
         }
-        Err(NoMoment::TriesFailed)
+        Err(NoMoment::TriesFailed(TRY_COUNT))
+    }
+
+    /// Returns the step that names a moment. A pull reads only primaries while all take part,
+    /// because they then share the work.
+    fn moment_step(&self) -> &'static str {
+        let Sealed { parts, problems, .. } = &self.servers;
+        let has_all = problems.is_empty() && parts.iter().all(|part| part.slots.is_ok());
+        let needs_replicas = self.purpose != Purpose::Pull || !has_all;
+        if needs_replicas && self.servers.has_copies_at_moments() { "copies" } else { "at" }
     }
 }
 
@@ -165,17 +227,6 @@ pub(super) fn servers_of(client: &mut Client) -> Result<BTreeSet<String>, Error>
         return Ok(client.server().into_iter().map(str::to_owned).collect());
     }
     Ok(client.keyrange_read()?.iter().map(|range| range.server.to_string()).collect())
-}
-
-impl fmt::Display for NoMoment {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::LowLevel => f.write_str("the cluster is below format level 8"),
-            Self::TriesFailed => {
-                write!(f, "some primary was slow, changing or out of reach in {TRY_COUNT} tries")
-            }
-        }
-    }
 }
 
 #[cfg(test)]

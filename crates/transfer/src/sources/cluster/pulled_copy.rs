@@ -23,6 +23,7 @@ use terminal::progress;
 
 use super::bodies::Bodies;
 use super::cut::{self, Part};
+use super::flaw::Flaw;
 use super::moment::{self, Held, servers_of};
 use super::pulled_share::{Delivery, Holder, Share};
 use super::saved_applications;
@@ -60,8 +61,8 @@ pub struct PulledCopy {
     position: u64,
     /// Why servers have not taken part.
     problems: Vec<String>,
-    /// A note if the copy is not of one moment.
-    order_note: Option<String>,
+    /// Set if the copy is not of one moment.
+    pub flaw: Option<Flaw>,
     /// The owners of its databases at the cut. The keys have the numbers that it names.
     pub contents: Contents,
     /// The plain clients' libraries of functions, if all keys are read.
@@ -70,17 +71,42 @@ pub struct PulledCopy {
 
 impl PulledCopy {
     /// Has the servers of `client` hold a moment, to read the keys that begin with `prefix`.
+    ///
+    /// # Errors
+    /// Why there is no copy of all slots, or none of one moment.
     pub fn open(client: &mut Client, extent: Extent<'_>, prefix: &[u8]) -> Result<Self, String> {
-        let sign = progress::bar(progress::WAIT, "the servers are choosing a moment", None);
-        sign.enable_steady_tick(Duration::from_millis(100));
-        server_info::adopt_limits(client).map_err(|error| explain(&error))?;
-        let Held { mut holders, problems, order_note } = moment::hold(client)?;
+        let mut held = hold(client)?;
+        let Some(flaw) = held.flaw else { return Self::of(held, client.config(), extent, prefix) };
+        // The next backup need not wait until the servers see these connections end.
+        at_once(&mut held.holders, |holder| holder.part.ask::<()>("end"));
+        held.problems.push(flaw.to_string());
+        Err(held.problems.join(
+            "
+",
+        ))
+    }
+
+    /// Opens a copy like [`open`](Self::open), but takes a cut with a [`flaw`](Self::flaw) too.
+    ///
+    /// # Errors
+    /// Why there is no copy of all slots.
+    pub fn open_with_any_flaw(
+        client: &mut Client,
+        extent: Extent<'_>,
+        prefix: &[u8],
+    ) -> Result<Self, String> {
+        Self::of(hold(client)?, client.config(), extent, prefix)
+    }
+
+    /// Begins to read the copies that the servers hold.
+    fn of(held: Held, config: &Config, extent: Extent<'_>, prefix: &[u8]) -> Result<Self, String> {
+        let Held { mut holders, problems, flaw } = held;
         let whole: Vec<&Slots> = holders.iter().flat_map(|holder| &holder.part.slots).collect();
         let shares = share_out(&whole).ok_or_else(|| problems.join("\n"))?;
         let contents = read_contents(&mut holders, &shares, extent)?;
         let mut libraries = Vec::new();
         if prefix.is_empty() && !matches!(extent, Extent::Application(_)) {
-            libraries = read_libraries(&mut holders, &shares, client.config())
+            libraries = read_libraries(&mut holders, &shares, config)
                 .map_err(|why| format!("cannot read the libraries of functions: {why}"))?;
         }
         let mut copy = Self {
@@ -94,11 +120,11 @@ impl PulledCopy {
             key_count: 0,
             position: 0,
             problems,
-            order_note,
+            flaw,
             contents,
             libraries,
         };
-        copy.assign(holders, shares, client.config().limits)?;
+        copy.assign(holders, shares, config.limits)?;
         Ok(copy)
     }
 
@@ -189,6 +215,14 @@ impl PulledCopy {
     }
 }
 
+/// Has the servers hold their copies, and shows meanwhile that it waits.
+fn hold(client: &mut Client) -> Result<Held, String> {
+    let sign = progress::bar(progress::WAIT, "the servers are choosing a moment", None);
+    sign.enable_steady_tick(Duration::from_millis(100));
+    server_info::adopt_limits(client).map_err(|error| explain(&error))?;
+    moment::hold(client)
+}
+
 /// Reads whose keys the cut has, as far as they are wanted.
 fn read_contents(
     holders: &mut [Holder],
@@ -277,6 +311,6 @@ impl Source for PulledCopy {
 
     fn notes(&self) -> Vec<String> {
         let note = |why| format!("{why}; other servers have copies of all its slots");
-        self.problems.iter().map(note).chain(self.order_note.clone()).collect()
+        self.problems.iter().map(note).collect()
     }
 }

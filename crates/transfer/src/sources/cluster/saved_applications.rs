@@ -9,7 +9,6 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bitcask::SlotId;
 use eviction::Settings;
 use names::SYSTEM_DATABASE;
-use node::copies::settle;
 use redis::functions::sources_of;
 use redis::{EVICTION_KEY, LibraryKeys};
 
@@ -89,12 +88,13 @@ pub fn of_folders(copies: &[(&Path, &Slots)]) -> Result<Contents, String> {
 
 fn read_folder(folder: &Path, keys: &[&Vec<u8>], values: &mut Values) -> io::Result<()> {
     let store = stored::open(folder)?;
+    let committed = stored::committed_in(folder);
     for key in keys {
         let name = names::of_key(SYSTEM_DATABASE, key);
         // Nothing tells how many slots the ring had, so the key is looked for in each of its places.
         let places = (0..=hashring::SLOT_COUNT.ilog2()).map(|shift| slot_of(&name) >> shift);
         for slot in places.filter_map(SlotId::new).filter(|slot| store.has_slot(*slot)) {
-            settle(&store, slot).map_err(io::Error::other)?;
+            stored::settle(&store, slot, committed.as_deref())?;
             let record = store.record(slot, &name).map_err(io::Error::other)?;
             values.extend(record.and_then(|it| it.value).map(|value| ((*key).clone(), value)));
         }

@@ -10,12 +10,14 @@ use std::time::Duration;
 
 use bitcask::{Config, Lsn, ReadOnlyDisk, SlotId, Store, SyncPolicy};
 use cluster::Forms;
+use cluster::txn::Name;
 use node::copies;
 use redis::copy_reads::{SlotRecords, execute};
 use redis::{CallContext, Request};
 use resp::{Reply, read_reply};
 
 use crate::connections::server_info::CEILINGS;
+use crate::formats::backup_manifest::label_of;
 use crate::keys::entry::End;
 use crate::keys::piece::{Piece, shown_key};
 use crate::keys::walk::Walk;
@@ -25,6 +27,21 @@ pub fn open(folder: &Path) -> io::Result<Store> {
     let disk = Arc::new(ReadOnlyDisk::open(folder)?);
     let (store, _) = Store::open_on(disk, copies::config()).map_err(io::Error::other)?;
     Ok(store)
+}
+
+/// Gives a slot of a folder the records that a restore stores. If the folder's label has the attempts
+/// that were `committed` at a moment, these are the records of that moment (R154).
+pub(super) fn settle(store: &Store, slot: SlotId, committed: Option<&[Name]>) -> io::Result<()> {
+    let settled = match committed {
+        Some(committed) => copies::settle_at_moment(store, slot, committed),
+        None => copies::settle(store, slot).map(drop),
+    };
+    settled.map_err(io::Error::other)
+}
+
+/// Returns the attempts that had committed at a folder's moment, if it has one.
+pub(super) fn committed_in(folder: &Path) -> Option<Vec<Name>> {
+    label_of(folder)?.committed()
 }
 
 /// Deletes the keys in a new copy of a folder that do not have their databases' `forms` (R106).
@@ -40,8 +57,9 @@ pub fn broken_collections(
     is_wanted: impl Fn(&[u8]) -> bool,
 ) -> io::Result<Vec<String>> {
     let (store, mut broken) = (open(folder)?, Vec::new());
+    let committed = committed_in(folder);
     for slot in SlotId::all().filter(|slot| store.has_slot(*slot)) {
-        copies::settle(&store, slot).map_err(io::Error::other)?;
+        settle(&store, slot, committed.as_deref())?;
         for record in store.records(slot, Lsn::default()).map_err(io::Error::other)? {
             let record = record.map_err(io::Error::other)?;
             let Some(head) = record.value.filter(|value| names::is_head(value)) else { continue };

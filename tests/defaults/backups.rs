@@ -1,1 +1,0 @@
-//! A backup that succeeds is whole, and damage is never served unasked.

@@ -1,0 +1,150 @@
+//! Only a whole backup of one moment exits with 0 and is noted (R154).
+
+use std::fs;
+use std::path::Path;
+
+use harness::resp::Resp;
+use harness::tool::kvclient_succeeds;
+use harness::{Cluster, Launch, Server, Setup, folder, kvclient};
+
+use super::damage::zero_within;
+use super::{has_noted, only_entry, path_in};
+use crate::operations::backups_of_transactions::{Bank, addresses, balances};
+
+const FLAGS: [&str; 1] = ["--sync=never"];
+
+fn fill(server: &Server) {
+    let pairs: String = (0..100).map(|number| format!(" k{number} v")).collect();
+    assert_eq!(Resp::connect(server.address()).last_of(&format!("MSET{pairs}")), "+OK");
+}
+
+fn key_count(server: &Server) -> i64 {
+    let keys: String = (0..100).map(|number| format!(" k{number}")).collect();
+    Resp::connect(server.address()).number(&format!("EXISTS{keys}")).unwrap()
+}
+
+fn restored_count(backup: &str) -> i64 {
+    let server = Server::start(&FLAGS);
+    kvclient_succeeds(&server, &["restore", "--cluster", backup]);
+    key_count(&server)
+}
+
+fn is_noted(cluster: &Cluster) -> bool {
+    cluster.running().any(has_noted)
+}
+
+#[test]
+fn the_copy_of_one_of_five_servers_fails_is_not_noted_and_is_named_partial_r154() {
+    let cluster = Setup::steady(5).with_servers(&FLAGS).start();
+    let server = &cluster.servers[0];
+    fill(server);
+    let home = folder();
+    let failed = kvclient(server, &["backup", &path_in(home.path(), "monday")]);
+    let kept = only_entry(home.path(), "monday.partial-");
+    assert!(failed.code() == 1 && failed.stderr.contains(&kept), "{failed:?}");
+    assert!(failed.stderr.contains("`backup --cluster`"), "{failed:?}");
+    assert!(!is_noted(&cluster));
+    kvclient_succeeds(server, &["verify", &kept]);
+
+    let backup = path_in(home.path(), "tuesday");
+    kvclient_succeeds(server, &["backup", "--cluster", &backup]);
+    assert!(cluster.running().all(has_noted));
+    assert_eq!(restored_count(&backup), 100);
+}
+
+#[test]
+fn the_copy_of_a_server_with_all_slots_is_a_backup_at_each_level_r154() {
+    for level in ["--max-format-level=8", "--max-format-level=9"] {
+        let cluster = Setup::steady(3).with_servers(&FLAGS).with_ecs(&[level]).start();
+        let server = &cluster.servers[0];
+        fill(server);
+        let home = folder();
+        let [backup, made] = ["monday", "made"].map(|name| path_in(home.path(), name));
+        kvclient_succeeds(server, &["backup", &backup]);
+        assert!(has_noted(server));
+        kvclient_succeeds(server, &["restore", &backup, &made]);
+        assert_eq!(key_count(&Launch::new(&FLAGS).on(Path::new(&made)).start()), 100);
+    }
+}
+
+#[test]
+fn copies_of_a_busy_bank_keep_its_total_without_any_one_of_them_r154() {
+    let cluster = Setup::steady(4).with_servers(&FLAGS).start();
+    let home = folder();
+    let backups = [0, 1, 2].map(|index| home.path().join(index.to_string()));
+    Bank::serve_while(&addresses(&cluster), |bank| {
+        for backup in &backups {
+            bank.wait_for_transfers();
+            let words = ["backup", "--cluster", backup.to_str().unwrap()];
+            kvclient_succeeds(&cluster.servers[0], &words);
+        }
+    });
+    let names: Vec<_> = cluster.addresses().iter().map(|it| it.replace(':', "-")).collect();
+    drop(cluster);
+    for (backup, name) in backups.iter().zip(&names) {
+        fs::remove_dir_all(backup.join(name)).unwrap();
+        fs::remove_file(backup.join("cluster.json")).unwrap();
+        let balances = balances(backup);
+        assert!(balances.iter().any(|balance| *balance != 0));
+        assert_eq!(balances.iter().sum::<i64>(), 0, "{}", backup.display());
+    }
+
+    // Copies of two moments do not make one backup.
+    fs::rename(backups[1].join(&names[0]), backups[0].join(&names[0])).unwrap();
+    let words = ["restore", "--cluster", backups[0].to_str().unwrap()];
+    let mixed = kvclient(&Server::start(&FLAGS), &words);
+    assert!(mixed.code() == 1 && mixed.stderr.contains("different clusters or times"), "{mixed:?}");
+}
+
+#[test]
+fn a_backup_that_is_not_of_one_moment_fails_is_not_noted_and_replaces_nothing_r154() {
+    let setup = Setup::steady(2).with_ecs(&["--replicas=1", "--max-format-level=7"]);
+    let cluster = setup.with_servers(&FLAGS).start();
+    let server = &cluster.servers[0];
+    fill(server);
+    let fails = |words: &[&str]| {
+        let failed = kvclient(server, words);
+        assert!(failed.code() == 1 && failed.stderr.contains("not of one moment"), "{failed:?}");
+        assert!(failed.stderr.contains("below format level") && !is_noted(&cluster), "{failed:?}");
+        failed
+    };
+
+    let home = folder();
+    let [file, dump] = ["all.backup", "dump.rdb"].map(|name| path_in(home.path(), name));
+    for (words, path) in [(&["backup", "--to"][..], &file), (&["export"], &dump)] {
+        fs::write(path, "good").unwrap();
+        fails(&[words, &[path]].concat());
+        assert_eq!(fs::read(path).unwrap(), b"good");
+    }
+    assert_eq!(restored_count(&format!("{file}.inconsistent")), 100);
+    assert_eq!(fails(&["backup", "--to", "-"]).stdout, "");
+
+    let home = folder();
+    let failed = fails(&["backup", "--cluster", &path_in(home.path(), "monday")]);
+    let kept = only_entry(home.path(), "monday.inconsistent-");
+    assert!(failed.stderr.contains(&kept), "{failed:?}");
+    assert_eq!(restored_count(&kept), 100);
+}
+
+#[test]
+fn a_damaged_copy_is_left_out_of_a_backup_that_the_others_make_whole_r154() {
+    let cluster = Setup::steady(3).with_servers(&FLAGS).start();
+    let server = &cluster.servers[0];
+    fill(server);
+    // Without a read of it, nothing but the backup meets this damage.
+    let text = "x".repeat(1_000);
+    assert_eq!(Resp::connect(server.address()).last_of(&format!("SET victim {text}")), "+OK");
+    let home = folder();
+    kvclient_succeeds(server, &["backup", "--cluster", &path_in(home.path(), "monday")]);
+    zero_within(server.dir(), &text);
+
+    let home = folder();
+    let backup = path_in(home.path(), "tuesday");
+    let made = kvclient_succeeds(server, &["backup", "--cluster", &backup]);
+    assert!(made.stdout.contains(&format!("left out: {backup}.partial-")), "{made:?}");
+    assert_eq!(
+        kvclient_succeeds(server, &["verify", &backup]).stdout.matches("no damage").count(),
+        2
+    );
+    assert_eq!(restored_count(&backup), 100);
+}
