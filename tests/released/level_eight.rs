@@ -34,7 +34,7 @@ const REJOIN_GRACE: Duration = Duration::from_secs(10);
 const COMPLAINTS: [&str; 3] = ["invalid message", "sent invalid", "unknown variant"];
 
 /// Stores what needs level 7, and all that the older levels allow.
-fn write_pinned_values(cluster: &Cluster) {
+pub(super) fn write_pinned_values(cluster: &Cluster) {
     let server = &cluster.servers[0];
     write_values(cluster);
     eventually("the database is pinned", || kvclient(server, &["cluster", "pin", "3"]).code() == 0);
@@ -47,7 +47,7 @@ fn write_pinned_values(cluster: &Cluster) {
     }
 }
 
-fn assert_all_at_level(cluster: &Cluster, level: Level) {
+pub(super) fn assert_all_at_level(cluster: &Cluster, level: Level) {
     assert_values_at_level(cluster, level);
     assert_eq!(pinned_databases(cluster), [3]);
     for server in &cluster.servers {

@@ -3,18 +3,21 @@
 #
 #   tests/released/make.sh BINARIES FOLDER
 #
-# BINARIES is the folder of `kvserver`, `ecs` and `kvclient` of that version, 0.1.14 or later. FOLDER is new, and is named after the commit. It gets:
+# BINARIES is the folder of `kvserver`, `ecs` and `kvclient` of that version, 0.1.15 or later. FOLDER is new, and is named after the commit. It gets:
 #
 #   {stopped,killed}/alone     a standalone server
 #   {stopped,killed}/cluster   three servers and their ECS; databases 3 and 4 are pinned
 #   killed/group               three servers and an ECS of three nodes, whose addresses are in `nodes`
 #   */*/replies                what the servers answered to `read` for every key
 #   */*/redis-replies          what they answered to the requests in `redis-reads`
-#   backup, export.jsonl       a backup and an export of stopped/cluster
+#   */*/applications.json      their applications
+#   */*/application-replies    what those answered to the requests in `application-reads`
+#   backup, export.jsonl       a backup and an export of the plain databases of stopped/cluster
 #   all.backup                 the file of its `backup --to`
+#   history, history-time      its history, and the time of a moment with a key that was deleted later
 set -euo pipefail
 if [ $# != 2 ] || [ -e "$2" ]; then
-    sed -n '2,14s/^# \{0,1\}//p' "$0" >&2
+    sed -n '2,17s/^# \{0,1\}//p' "$0" >&2
     exit 2
 fi
 binaries=$(cd "$1" && pwd)
@@ -249,6 +252,99 @@ HGETALL small:hash
 END
 }
 
+# password WORD: prints an application's password.
+password() { printf 'rca_%s%026d\n' "$1" 0; }
+
+# Adds an application of each kind, and removes one. `shop` has two passwords, and `legacy` adopts database 5.
+add_applications() {
+    local name flags
+    printf 'SELECT 5\nSET adopted before\n' | ask_redis >/dev/null
+    while read -r name flags; do
+        password "$name" >"$work/password"
+        [ "$name" != shop ] || password second >>"$work/password"
+        # shellcheck disable=SC2086
+        "$binaries/kvclient" -s "$at" app add "$name" $flags --password-file "$work/password" >/dev/null 2>&1
+    done <<END
+mail --queue
+gone --store
+shop --store --databases 2 --maxmemory 32MiB
+pages --cache --maxmemory 16MiB --cluster-clients
+legacy --adopt 5
+END
+    printf 'AUTH %s\nSET removed soon\n' "$(password gone)" | ask_redis >/dev/null
+    "$binaries/kvclient" -s "$at" app remove gone --yes >/dev/null 2>&1
+}
+
+# The key `owner` is in each application, with another value.
+application_writes() {
+    local name jobs=(job-in-the-queue-of-mail-{1..60})
+    for name in mail shop pages legacy; do printf 'AUTH %s\nSET owner %s\n' "$(password $name)" $name; done
+    cat <<END
+AUTH $(password mail)
+RPUSH jobs ${jobs[*]}
+LMOVE jobs running LEFT RIGHT
+ZADD scheduled 5 later
+AUTH $(password pages)
+SET page text PXAT 5000000000009
+AUTH $(password shop)
+HSET cart apples 3
+SELECT 1
+SET owner second-database
+END
+}
+
+application_library() {
+    encode AUTH "$(password shop)"
+    encode FUNCTION LOAD "#!lua name=prices
+redis.register_function('price', function() return 7 end)"
+}
+
+application_reads() {
+    local name
+    for name in mail shop pages legacy; do printf 'AUTH %s\nMGET owner\nEXISTS removed\n' "$(password $name)"; done
+    cat <<END
+GET adopted
+AUTH $(password mail)
+LRANGE jobs 0 -1
+LRANGE running 0 -1
+ZRANGE scheduled 0 -1
+AUTH $(password pages)
+GET page
+PEXPIRETIME page
+AUTH $(password second)
+HGETALL cart
+FCALL price 0
+EXISTS mistake
+SELECT 1
+GET owner
+END
+}
+
+moment_count() { find history -name '*.moment' | wc -l; }
+
+# change_shop REQUEST: executes it in `shop`, and waits for the next moment of the history.
+change_shop() {
+    local count
+    count=$(moment_count)
+    printf 'AUTH %s\n%s\n' "$(password shop)" "$1" | ask_redis >/dev/null
+    until [ "$(moment_count)" -gt "$count" ]; do sleep 0.2; done
+}
+
+# Records a history, during which a key of `shop` is written and deleted.
+record_history() {
+    mkdir history
+    "$binaries/kvclient" -s "$at" backup --to history --follow --every 1s --with-caches 2>/dev/null &
+    local recorder=$!
+    until [ "$(moment_count)" -gt 0 ]; do sleep 0.2; done
+    change_shop 'SET mistake made'
+    # The time has whole seconds, and must lie between the two moments.
+    sleep 1
+    date -u +%FT%TZ >history-time
+    change_shop 'DEL mistake'
+    kill "$recorder"
+    wait "$recorder" || true
+}
+
 # record FOLDER SERVER...: writes Redis's types and the settings of caches, and keeps what the servers then answer.
 record() {
     local at=$2
@@ -260,9 +356,14 @@ record() {
     # Neither limit is reached.
     echo CONFIG SET maxmemory 1gb maxmemory-policy volatile-lfu | ask_redis >/dev/null
     "$binaries/kvclient" -s "$at" cache --database 1 --maxmemory 64MiB --policy allkeys-lru >/dev/null
+    add_applications
+    application_writes | ask_redis >/dev/null
+    application_library | send_redis >/dev/null
     # This leaves the file `scrub`.
     "$binaries/kvclient" -s "$at" cluster verify >/dev/null
     ask_redis <redis-reads >"$1/redis-replies"
+    ask_redis <application-reads >"$1/application-replies"
+    "$binaries/kvclient" -s "$at" app list --json >"$1/applications.json" 2>/dev/null
     for at in "${@:2}"; do reads | ask; done >"$work/lines"
     grep -av ^server_ "$work/lines" | sort -u >"$1/replies"
 }
@@ -293,6 +394,7 @@ end() {
 }
 
 redis_reads >redis-reads
+application_reads >application-reads
 for signal in TERM KILL; do
     name=$([ $signal = TERM ] && echo stopped || echo killed)
     mkdir -p "$name/alone" "$name/cluster"
@@ -309,6 +411,7 @@ for signal in TERM KILL; do
         cp -r "$work/backup" .
         "$binaries/kvclient" -s "$at" backup --to all.backup >/dev/null
         "$binaries/kvclient" -s "$at" export --format jsonl --with-ttl export.jsonl
+        record_history
     fi
     end $signal
 done

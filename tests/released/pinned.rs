@@ -31,8 +31,10 @@ fn releases() -> impl Iterator<Item = PathBuf> {
     RELEASED[5..].iter().map(|commit| top().join("tests/released").join(commit))
 }
 
+/// Returns the plain databases that are pinned.
 pub(super) fn pinned_databases(cluster: &Cluster) -> Vec<u8> {
-    cluster.status().pinned.iter().map(|pinned| pinned.database).collect()
+    let all = cluster.status().pinned.into_iter().map(|pinned| pinned.database);
+    all.filter(|database| *database < 16).collect()
 }
 
 fn assert_keys_can_be_changed(server: &Server) {

@@ -43,7 +43,7 @@ pub(super) fn ask(client: &mut Resp, request: &str) -> Vec<u8> {
 }
 
 /// Returns the time since 1970 in `reply`, if `request` asks for an expiry and the key has one.
-fn expiry(request: &str, reply: &[u8]) -> Option<Duration> {
+pub(super) fn expiry(request: &str, reply: &[u8]) -> Option<Duration> {
     if !request.starts_with("PEXPIRETIME ") {
         return None;
     }
