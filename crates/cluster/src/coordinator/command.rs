@@ -12,11 +12,12 @@
 //! | discard | one side of slots whose copies differ | a learner of these slots, after it has set its files aside |
 
 use super::coordinator_machine::Coordinator;
+use super::departures::two_copies;
 use super::draft::Draft;
 use super::elastic::By;
 use super::event::{Action, Answer, Command};
 use super::register::set_standing;
-use super::{slot_changes, two_copies};
+use super::slot_changes;
 use crate::map::listed::Standing;
 use crate::types::{ServerId, Time};
 

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 
 use hashring::Ring;
 
+use super::departures::two_copies;
 use super::event::Entry;
-use super::{mark_changes, two_copies};
+use super::mark_changes;
 use crate::map::feature::Feature;
 use crate::map::forms::Forms;
 use crate::map::level::Level;

@@ -16,14 +16,12 @@
 //! | `event` | events, actions and settings |
 //! | `register`, `request` | registrations of servers, and their requests for changes |
 //! | `command` | operators' commands |
-//! | `leave_requests` | whether a server may leave at its own request |
-//! | `two_copies` | from when and until when a write needs two copies |
 //! | `founding` | the first members of a new cluster's slots |
 //! | `slot_changes` | the changes that one slot's members can go through |
 //! | `mark_changes`, `differences` | the marks of copies that are absent, ahead or different, and what operators see of them |
 //! | `learners`, `copy_quota` | names learners, gives them up, and takes absent servers off the ring |
 //! | `recover` | recovery of slots whose members are all lost |
-//! | `replaced` | forgets servers whose address another one has taken |
+//! | `departures` | servers that ask to leave or are replaced, and the copies that a write needs |
 //! | `server_names` | which server an operator means by an address |
 //! | `elastic` | decides whether the ring should grow, shrink or be levelled: a pure function |
 //! | `scale` | carries these steps out, or suggests them |
@@ -50,6 +48,7 @@ mod check;
 mod command;
 mod coordinator_machine;
 mod copy_quota;
+mod departures;
 mod differences;
 mod draft;
 pub mod elastic;
@@ -61,7 +60,6 @@ mod free_space;
 mod full_disks;
 mod journal;
 mod learners;
-mod leave_requests;
 mod levels;
 mod mark_changes;
 mod memory;
@@ -69,7 +67,6 @@ mod outgoing;
 mod peers;
 mod recover;
 mod register;
-mod replaced;
 mod request;
 mod ring_planner;
 mod scale;
@@ -77,7 +74,6 @@ mod server_names;
 mod slot_changes;
 pub mod spawn;
 mod status;
-mod two_copies;
 mod zones;
 
 pub use coordinator_machine::Coordinator;

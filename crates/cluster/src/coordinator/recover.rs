@@ -30,9 +30,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use serde::{Deserialize, Serialize};
 
 use super::coordinator_machine::Coordinator;
+use super::departures::two_copies;
 use super::draft::Draft;
 use super::event::{Action, Answer, ConnectionId, SurvivingCopies};
-use super::{slot_changes, two_copies};
+use super::slot_changes;
 use crate::map::json_ids;
 use crate::map::listed::{Slot, Standing};
 use crate::message::FromEcs;

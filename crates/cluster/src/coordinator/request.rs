@@ -14,7 +14,7 @@
 //! | resign | a member | it is no longer a member, if another member is seen |
 //! | ask for checks, report, give way | see `mark_changes` | the slot's marks change |
 //! | fail | any server, for itself | it is removed from every slot that has another member which is seen |
-//! | leave | any server, for itself | it leaves the ring, if enough servers remain: see `leave_requests` |
+//! | leave | any server, for itself | it leaves the ring, if enough servers remain: see `departures` |
 //! | stop | any server, for itself | it is marked as stopping: it gets no new role, and removes nobody |
 //!
 //! A change is made only if the slot still has the epoch that the request names. The reply contains everything that changed since

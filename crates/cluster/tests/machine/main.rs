@@ -26,7 +26,6 @@ mod groups;
 mod heard;
 mod large_slots;
 mod large_transactions;
-mod leaving;
 mod lineage;
 mod lives;
 mod moves;

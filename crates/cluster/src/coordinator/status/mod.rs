@@ -15,7 +15,7 @@
 //!
 //! **Owns** no state.
 //!
-//! **May call** `coordinator/`, `elastic/` and `map/`.
+//! **May call** `coordinator/`, `departures/`, `elastic/` and `map/`.
 
 pub(super) mod activity;
 pub(super) mod applications;
@@ -49,9 +49,9 @@ use self::waits::WaitStatus;
 pub use self::whole_map::WholeMap;
 use self::zones::ZoneStatus;
 use super::coordinator_machine::Coordinator;
+use super::departures::replaced::without_replaced;
 use super::differences::Difference;
 use super::free_space::Shortage;
-use super::replaced::without_replaced;
 use super::scale::{Decided, Next};
 use super::spawn::Spawned;
 use crate::map::json_ids;

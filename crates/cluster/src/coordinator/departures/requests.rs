@@ -7,15 +7,20 @@
 //! The others may stop or fail before the hand-over ends. The leaving server then gives up, and the
 //! ECS puts it back on the ring. Otherwise it would drop its copies after its next start.
 
-use super::coordinator_machine::Coordinator;
-use super::draft::Draft;
+use crate::coordinator::coordinator_machine::Coordinator;
+use crate::coordinator::draft::Draft;
 use crate::map::listed::Standing;
 use crate::rules::membership;
 use crate::types::{ServerId, Time};
 
 impl Coordinator {
     /// Takes a server off the ring, if enough others remain.
-    pub(super) fn grant_leave(&self, now: Time, server: ServerId, draft: &mut Draft<'_>) {
+    pub(in crate::coordinator) fn grant_leave(
+        &self,
+        now: Time,
+        server: ServerId,
+        draft: &mut Draft<'_>,
+    ) {
         if self.do_enough_remain_without(now, server) {
             // The last server stays in any case.
             let _is_left = self.leave(server, Standing::Leaving, draft);
@@ -23,7 +28,12 @@ impl Coordinator {
     }
 
     /// Puts a server that has given up its leave back on the ring, unless enough others remain.
-    pub(super) fn take_leave_back(&self, now: Time, server: ServerId, draft: &mut Draft<'_>) {
+    pub(in crate::coordinator) fn take_leave_back(
+        &self,
+        now: Time,
+        server: ServerId,
+        draft: &mut Draft<'_>,
+    ) {
         if draft.server(server).is_some_and(|known| known.standing == Standing::Leaving)
             && self.holds(server)
             && !self.do_enough_remain_without(now, server)

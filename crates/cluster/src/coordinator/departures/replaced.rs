@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use super::coordinator_machine::Coordinator;
-use super::draft::Draft;
-use super::event::Action;
-use super::register::set_standing;
-use super::status::ServerStatus;
+use crate::coordinator::coordinator_machine::Coordinator;
+use crate::coordinator::draft::Draft;
+use crate::coordinator::event::Action;
+use crate::coordinator::register::set_standing;
+use crate::coordinator::status::ServerStatus;
 use crate::map::listed::{Server, Standing};
 use crate::types::{ServerId, Time};
 
@@ -21,7 +21,7 @@ fn places_of(server: &Server) -> impl Iterator<Item = String> {
 
 impl Coordinator {
     /// Lets the replaced servers leave, if all slots have their copies.
-    pub(super) fn forget_replaced(&mut self, now: Time, actions: &mut Vec<Action>) {
+    pub(in crate::coordinator) fn forget_replaced(&mut self, now: Time, actions: &mut Vec<Action>) {
         let replaced = self.replaced_servers(now);
         if replaced.is_empty() || !self.has_all_copies() {
             return;
@@ -39,7 +39,7 @@ impl Coordinator {
     /// Returns whether a server need not be awaited for the rejoin grace, because another one runs in
     /// its place and no slot needs it. An address counts only for servers without a host name: those
     /// with one may swap their addresses.
-    pub(super) fn has_successor(&self, now: Time, id: ServerId) -> bool {
+    pub(in crate::coordinator) fn has_successor(&self, now: Time, id: ServerId) -> bool {
         let servers = self.map.known_servers();
         let Some(place) = servers.get(&id).map(Server::place) else { return false };
         let mut others = servers.iter().filter(|(other, _)| **other != id);
@@ -80,7 +80,9 @@ impl Coordinator {
 }
 
 /// Drops the servers that have left, and whose address belongs to another one now.
-pub(super) fn without_replaced(mut servers: Vec<ServerStatus>) -> Vec<ServerStatus> {
+pub(in crate::coordinator) fn without_replaced(
+    mut servers: Vec<ServerStatus>,
+) -> Vec<ServerStatus> {
     let places =
         |server: &ServerStatus| server.name.clone().into_iter().chain([server.address.clone()]);
     let staying = servers.iter().filter(|server| server.standing != Standing::Leaving);

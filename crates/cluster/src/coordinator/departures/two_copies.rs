@@ -12,7 +12,7 @@
 //! ECS cannot know whether its disk is lost. `ecs --min-copies` overrides the state, and does not
 //! change it.
 
-use super::draft::Draft;
+use crate::coordinator::draft::Draft;
 use crate::map::Map;
 use crate::map::feature::Feature;
 
@@ -20,7 +20,7 @@ use crate::map::feature::Feature;
 const SERVER_COUNT_MIN: usize = 3;
 
 /// Returns whether a decision about `map` begins the need for two copies.
-pub(super) fn begins(map: &Map, draft: &Draft<'_>) -> bool {
+pub(in crate::coordinator) fn begins(map: &Map, draft: &Draft<'_>) -> bool {
     draft.level().allows(Feature::TwoCopies)
         && map.replica_count() >= SERVER_COUNT_MIN
         && map.slots().all(|(id, _)| draft.slot(id).members().count() >= SERVER_COUNT_MIN)
@@ -29,7 +29,7 @@ pub(super) fn begins(map: &Map, draft: &Draft<'_>) -> bool {
 }
 
 /// Ends the need for two copies if an operator's decision leaves too few servers.
-pub(super) fn end_if_shrunk(draft: &mut Draft<'_>) {
+pub(in crate::coordinator) fn end_if_shrunk(draft: &mut Draft<'_>) {
     if !has_enough_servers(draft) && !mutant!("two copies required after a leave") {
         draft.allow_one_copy();
     }

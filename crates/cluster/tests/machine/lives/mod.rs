@@ -1,5 +1,7 @@
 //! Lives of servers: who is leaving, who is new, who is not known, and what they report to the ECS.
 
+mod leaving;
+
 use std::time::Duration;
 
 use cluster::{
