@@ -4,10 +4,12 @@
 //! of a cluster with its ECS, stopped in good order and killed. Beside each stands what the old servers answered to `read`
 //! of every key: value and version. Today's must answer the same.
 
+mod applications;
 mod fields;
 mod functions;
 mod history;
 mod level_eight;
+mod level_nine;
 mod level_seven;
 mod level_six;
 mod pinned;
@@ -38,7 +40,8 @@ use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
 
 /// The commits that were released.
-const RELEASED: [&str; 6] = ["e85dd80", "23c9d8a", "bac2199", "6522e09", "ecf31804", "965368d5"];
+const RELEASED: [&str; 7] =
+    ["e85dd80", "23c9d8a", "bac2199", "6522e09", "ecf31804", "965368d5", "ac3a1e01"];
 /// Numbers of keys that only a value tells of.
 const PLANTED: std::ops::Range<u32> = 0..32;
 /// Milliseconds of eighty years: `session` was put to live for some fifteen more.
