@@ -131,13 +131,16 @@ mod tests {
     #[test]
     fn the_short_form_has_14_digits_at_most_and_no_long_cursor_is_taken_for_one_r152() {
         let last = at_scan_hash((1 << CURSOR_BITS) - 1, ScanHash(u32::MAX));
-        let names = (0..10_000_u32).map(u32::to_le_bytes);
+        let names = (0..10_000).map(|number| format!("key{number}").into_bytes());
         let hashed = names.clone().map(|name| ScanOrder::NEWEST.cursor_of(&name));
         let starts = (0..4096).map(|slot| slot * (INNER_MASK + 1));
         for cursor in hashed.chain(starts).chain([last]) {
             assert!(to_short(cursor) < 10_u64.pow(14));
             assert_eq!((to_long(to_short(cursor)), to_long(cursor)), (cursor, cursor));
         }
+        // No key lies between the start of a slot and its first hash, so they have one short form.
+        let start = INNER_MASK + 1;
+        assert_eq!(to_long(to_short(at_scan_hash(start, ScanHash(0)))), start);
         for cursor in names.map(|name| ring_cursor_of(&name)).chain([u64::MAX]) {
             assert_eq!(to_long(cursor), cursor);
         }

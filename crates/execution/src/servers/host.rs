@@ -55,10 +55,6 @@ impl Servers for ServerHandle {
         exact_count::count(self, database)
     }
 
-    fn replica_count(&self) -> usize {
-        copy_counts::replica_count(self)
-    }
-
     fn clearable_slot_count(&self, database: u8) -> Option<u16> {
         let map = self.node.map();
         let is_known = database == 0 || map.allows(Feature::DatabaseClearings);
@@ -168,7 +164,7 @@ impl Status for ServerHandle {
     }
 
     fn other_copy_count(&self) -> usize {
-        self.node.other_copy_count()
+        copy_counts::replica_count(self)
     }
 }
 

@@ -136,11 +136,6 @@ pub trait Servers {
     /// One of the servers cannot be asked.
     fn key_count(&self, database: u8) -> Outcome<usize>;
 
-    /// Returns how many replicas have every write that any primary has acknowledged.
-    fn replica_count(&self) -> usize {
-        self.status().other_copy_count()
-    }
-
     /// Returns the number of slots, if all servers can clear a database's keys in a slot with one
     /// record.
     fn clearable_slot_count(&self, database: u8) -> Option<u16>;
@@ -210,7 +205,7 @@ pub trait Status {
     /// Returns how many slots cannot take writes, and how many slots there are.
     fn unavailable_slots(&self) -> (usize, usize);
 
-    /// Returns the fewest replicas that any slot has.
+    /// Returns the fewest replicas that any slot has. Only this method may ask the other servers.
     fn other_copy_count(&self) -> usize;
 }
 

@@ -15,6 +15,10 @@
 //!
 //! A server that hears no majority may be the one that is cut off. Its new choice has generation 0, so
 //! it takes no clients from the others' master when it is back.
+//!
+//! **Owns** this server's choices, and the answers to its last look-up.
+//!
+//! **May call** the rest of `sentinel/`, to choose a new master.
 
 #[cfg(test)]
 mod tests;

@@ -89,7 +89,7 @@ fn info_of_port(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> 
 fn wait(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outcome<()> {
     call.integer(1)?;
     parse_timeout(call.arg(2))?;
-    out.integer(count(cx.servers().replica_count()));
+    out.integer(count(cx.status().other_copy_count()));
     Ok(())
 }
 
@@ -111,7 +111,7 @@ fn waitaof(call: &Call<'_>, cx: &mut Context<'_>, out: &mut Writer<'_>) -> Outco
     let is_synced = has_syncs && cx.servers().caches().await_relaxed_writes(limit);
     out.array(2);
     out.integer(is_synced.into());
-    out.integer(if is_synced { count(cx.servers().replica_count()) } else { 0 });
+    out.integer(if is_synced { count(cx.status().other_copy_count()) } else { 0 });
     Ok(())
 }
 
