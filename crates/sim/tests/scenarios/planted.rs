@@ -68,10 +68,10 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("a dead data connection not accused", 31),
     ("a value on its way taken for a stall", 20),
     ("a slow sync taken for a stall", 60),
-    ("a lost write sent with a new number", 21),
+    ("a lost write sent with a new number", 45),
     ("a run that overlaps the one before it", 3),
     ("a series across slots", 3),
-    ("an overtaken command tried again", 303),
+    ("an overtaken command tried again", 402),
     ("a pipeline called repeatable after a write", 24),
 ];
 
