@@ -116,7 +116,7 @@ fn scan_count(client: &mut Resp) -> usize {
 }
 
 fn settled(setup: Setup) -> Cluster {
-    let cluster = setup.with_servers(&["--sync=never"]).start();
+    let cluster = setup.with_servers(&["--sync=never"]).start_with_past();
     cluster.wait_until_settled();
     cluster
 }
@@ -134,7 +134,7 @@ fn folder_version(server: &Server) -> String {
 
 #[test]
 fn the_keys_are_whole_after_a_failover_a_join_and_a_restart_of_all_processes_r120() {
-    let mut cluster = Setup::of(3).start();
+    let mut cluster = Setup::of(3).start_with_past();
     let passwords = Passwords::add(&cluster, "");
     passwords.fill(&cluster.servers[0]);
 
@@ -171,7 +171,7 @@ fn the_keys_are_whole_after_a_failover_a_join_and_a_restart_of_all_processes_r12
 
 #[test]
 fn a_large_flush_reaches_a_copy_that_was_away_and_its_pages_are_swept_r120() {
-    let mut cluster = Setup::of(3).start();
+    let mut cluster = Setup::of(3).start_with_past();
     let passwords = Passwords::add(&cluster, "");
     passwords.fill(&cluster.servers[0]);
     // So many keys are flushed by clearings, and not one by one.
@@ -310,7 +310,7 @@ fn the_released_server_refuses_a_folder_only_after_its_first_key_above_database_
 
 #[test]
 fn below_level_8_only_the_plain_databases_can_be_pinned_r120() {
-    let cluster = settled(Setup::steady(1).with_ecs(&["--replicas=1", "--max-format-level=7"]));
+    let cluster = Setup::steady(1).with_ecs(&["--replicas=1", "--max-format-level=7"]).start();
     eventually("the cluster has level 7", || {
         cluster.ask(&cluster.ecs, "pin 15").starts_with("pin_success 15")
     });

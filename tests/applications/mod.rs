@@ -20,7 +20,7 @@ use harness::{Cluster, Server, Setup, eventually};
 /// Returns two servers that share no copy, so one of them must forward each request.
 fn forwarding_cluster() -> Cluster {
     let setup = Setup::steady(2).with_ecs(&["--replicas=1"]).with_servers(&["--sync=never"]);
-    let cluster = setup.start();
+    let cluster = setup.start_with_past();
     cluster.wait_until_settled();
     cluster
 }

@@ -9,7 +9,7 @@ use super::assert_closed;
 #[test]
 fn logins_work_while_the_settings_cannot_be_read_and_a_new_server_turns_clients_away_r117() {
     let setup = Setup::steady(2).with_ecs(&["--replicas=1"]);
-    let mut cluster = setup.with_servers(&["--sync=never", "--metrics-port=0"]).start();
+    let mut cluster = setup.with_servers(&["--sync=never", "--metrics-port=0"]).start_with_past();
     cluster.wait_until_settled();
     let mut admin = Resp::connect(cluster.servers[0].address());
     let password = add(&mut admin, "shop", r#"{"kind":"store"}"#);

@@ -151,7 +151,7 @@ fn agreed_master(cluster: &Cluster, name: &str, address_of: fn(&Server) -> Socke
 #[test]
 fn an_application_is_sent_to_its_primary_also_when_its_pool_has_grown_there_r125() {
     let flags = ["--sentinel-port=0", "--max-connections=100", "--sync=never"];
-    let cluster = Setup::steady(3).with_servers(&flags).start();
+    let cluster = Setup::steady(3).with_servers(&flags).start_with_past();
     let oldest = agreed_master(&cluster, "mymaster", sentinel_address);
     let queue = add_queue(&cluster, "shop", |primary| primary != oldest);
     add(&cluster.servers[0], "spread", "store");
@@ -216,7 +216,7 @@ fn heard(listener: &mut Resp) -> Vec<String> {
 
 #[test]
 fn an_application_hears_only_of_its_own_masters_failure_r125() {
-    let mut cluster = Setup::of(3).with_servers(&["--sync=never"]).start();
+    let mut cluster = Setup::of(3).with_servers(&["--sync=never"]).start_with_past();
     let shop = add_queue(&cluster, "shop", |_| true);
     let blog = add_queue(&cluster, "blog", |primary| primary == shop.primary);
     // Nobody asks for this one's name without its password.
@@ -270,7 +270,8 @@ fn sentinel_clients_of_an_application_use_its_primary_and_outlive_it_r125() {
     if !install_clients() {
         return;
     }
-    let mut cluster = Setup::of(3).with_servers(&["--sentinel-port=0", "--sync=never"]).start();
+    let mut cluster =
+        Setup::of(3).with_servers(&["--sentinel-port=0", "--sync=never"]).start_with_past();
     let oldest = agreed_master(&cluster, "mymaster", sentinel_address);
     let shop = add_queue(&cluster, "shop", |primary| primary != oldest);
     eventually("it is named", || {

@@ -9,7 +9,7 @@ const LINES: &str = include_str!("../../containers/apps-hook.txt");
 
 #[test]
 fn the_hook_of_the_chart_adds_its_applications_and_may_be_repeated() {
-    let cluster = Cluster::steady(3);
+    let cluster = Cluster::with_past(3);
     let server = &cluster.servers[0];
     let folder = folder();
     let file = folder.path().join("passwords");

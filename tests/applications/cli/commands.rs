@@ -143,7 +143,7 @@ fn every_subcommand_works_at_a_standalone_server_with_tls_and_users() {
 
 #[test]
 fn every_subcommand_works_in_a_cluster() {
-    let cluster = Cluster::steady(3);
+    let cluster = Cluster::with_past(3);
     site_of(&cluster, None).assert_every_subcommand_works();
     assert_eq!(pinned_databases(&cluster), [0; 0]);
 }
@@ -152,7 +152,7 @@ fn every_subcommand_works_in_a_cluster() {
 fn every_subcommand_works_in_a_cluster_with_tls_and_users() {
     let secrets = Secrets::new(&[]);
     let setup = Setup::steady(3).with_all(secrets.flags("TLS USERS SECRET"));
-    let cluster = setup.with_clients(secrets.config()).start();
+    let cluster = setup.with_clients(secrets.config()).start_with_past();
     site_of(&cluster, Some(&secrets)).assert_every_subcommand_works();
 }
 
@@ -166,8 +166,8 @@ fn the_address_is_where_redis_clients_reach_the_server() {
         (&*ports, "127.0.0.1", own_ports),
         ("--redis-advertise redis.test:7", "127.0.0.1", both("redis.test:7")),
         ("--redis-advertise [::1]:7", "127.0.0.1", both("[::1]:7")),
-        ("--address 0.0.0.0", "127.0.0.1", both("127.0.0.1:PORT")),
-        ("--address 0.0.0.0", "localhost", both("localhost:PORT")),
+        ("--address 0.0.0.0 --insecure", "127.0.0.1", both("127.0.0.1:PORT")),
+        ("--address 0.0.0.0 --insecure", "localhost", both("localhost:PORT")),
         ("--sync never", "localhost", both("localhost:PORT")),
     ] {
         let server = Server::start(&flags.split(' ').collect::<Vec<_>>());
@@ -186,7 +186,7 @@ fn the_address_is_where_redis_clients_reach_the_server() {
 
 #[test]
 fn the_form_and_the_number_of_databases_change_only_where_no_keys_are_r126() {
-    let cluster = Cluster::steady(3);
+    let cluster = Cluster::with_past(3);
     let server = &cluster.servers[0];
     let shop = &mut log_in(server.address(), &add(server, "shop --queue --databases 2"));
     let pinned = pinned_databases(&cluster);
@@ -208,7 +208,7 @@ fn the_form_and_the_number_of_databases_change_only_where_no_keys_are_r126() {
 
 #[test]
 fn adopted_databases_keep_their_keys_forms_policy_and_old_clients_r127() {
-    let cluster = Cluster::steady(3);
+    let cluster = Cluster::with_past(3);
     let server = &cluster.servers[0];
     eventually("it is pinned", || run(server, "cluster pin 3").code() == 0);
     run(server, "cache --database 3 --policy volatile-lru --maxmemory 5GiB").succeeded();
@@ -233,7 +233,7 @@ fn adopted_databases_keep_their_keys_forms_policy_and_old_clients_r127() {
 
 #[test]
 fn logins_and_changes_without_a_form_work_while_the_ecs_is_down_r116() {
-    let mut cluster = Cluster::steady(3);
+    let mut cluster = Cluster::with_past(3);
     let old = add(&cluster.servers[0], "shop --queue");
     cluster.ecs.kill();
     let server = &cluster.servers[0];

@@ -89,7 +89,7 @@ fn is_killed_after(passing_count: usize, server: SocketAddr, line: &str) -> bool
 
 #[test]
 fn add_and_remove_finish_when_they_are_repeated_after_a_kill_at_any_step_r126() {
-    let cluster = Cluster::steady(3);
+    let cluster = Cluster::with_past(3);
     let server = &cluster.servers[0];
     let folder = folder();
     let file = folder.path().join("passwords");

@@ -17,7 +17,7 @@ fn run_with(variables: &[(&str, &str)], line: &str, input: &str) -> Ended {
 
 #[test]
 fn an_administrator_a_password_and_an_address_reach_only_the_application_s_keys() {
-    let cluster = Cluster::steady(3);
+    let cluster = Cluster::with_past(3);
     let server = &cluster.servers[0];
     let password = add(server, "shop --queue --databases 2");
     run(server, "put k plain").succeeded();

@@ -11,7 +11,7 @@ use super::{FIRST, SECOND, add, assert_fails, json, log_in, logs_in, password_in
 
 #[test]
 fn a_password_changes_without_a_failed_request_r117() {
-    let cluster = Cluster::steady(3);
+    let cluster = Cluster::with_past(3);
     let server = &cluster.servers[0];
     let old = add(server, "shop --queue");
     let addresses: Vec<_> = cluster.servers.iter().map(Server::address).collect();
@@ -102,7 +102,7 @@ fn a_file_of_passwords_is_read_as_editors_save_it_and_never_shown() {
 
 #[test]
 fn an_unconfirmed_change_exits_with_1_names_the_server_and_prints_its_password_r117() {
-    let mut cluster = Setup::of(3).with_ecs(&["--rejoin-grace-ms", "600000"]).start();
+    let mut cluster = Setup::of(3).with_ecs(&["--rejoin-grace-ms", "600000"]).start_with_past();
     add(&cluster.servers[0], "shop --store");
     let pages = add(&cluster.servers[0], "pages --cache");
     let absent = cluster.servers[2].address().to_string();

@@ -19,7 +19,8 @@ fn version_of(operator: &Operator, file: &str) -> u8 {
 #[test]
 fn a_whole_backup_of_a_cluster_brings_back_each_application_under_its_name_r127() {
     // No server has all slots, so entries, libraries and keys come from different ones.
-    let cluster = Setup::steady(3).with_ecs(&["--replicas", "1"]).with_servers(&FLAGS).start();
+    let cluster =
+        Setup::steady(3).with_ecs(&["--replicas", "1"]).with_servers(&FLAGS).start_with_past();
     let server = &cluster.servers[0];
     let operator = Operator::new();
     let plain = &mut Resp::connect(server.address());
@@ -47,7 +48,7 @@ fn a_whole_backup_of_a_cluster_brings_back_each_application_under_its_name_r127(
         }
 
         // Here the first numbers belong to another application.
-        let new_cluster = Setup::steady(1).with_servers(&FLAGS).start();
+        let new_cluster = Setup::steady(1).with_servers(&FLAGS).start_with_past();
         let target = &new_cluster.servers[0];
         let first = &mut log_in(target, &operator.add(target, "first --store --databases 3"));
         let restored = operator.run(target, &format!("restore --cluster {backup}"));

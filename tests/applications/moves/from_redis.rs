@@ -26,7 +26,7 @@ fn a_redis_moves_in_with_two_commands_and_its_functions_r127() {
     let Some(mut redis) = Redis::start("") else { return };
     redis.write("SET text mine, SET code 1 EX 9000, RPUSH jobs a b, SELECT 1, SET text second");
     load_library(&mut Resp::connect(redis.address), "redis");
-    let cluster = Setup::steady(2).with_servers(&FLAGS).start();
+    let cluster = Setup::steady(2).with_servers(&FLAGS).start_with_past();
     let server = &cluster.servers[0];
     let operator = Operator::new();
     let mut neighbours = add_neighbours(&operator, server);

@@ -50,7 +50,8 @@ fn the_share_is_of_the_limit_that_the_memory_sets_r123() {
 
 #[test]
 fn a_leak_at_one_server_keeps_neither_others_nor_its_own_application_from_the_cluster_r123() {
-    let cluster = Setup::steady(2).with_servers(&["--max-connections=200", "--sync=never"]).start();
+    let cluster =
+        Setup::steady(2).with_servers(&["--max-connections=200", "--sync=never"]).start_with_past();
     let [first, second] = &cluster.servers[..] else { unreachable!() };
     let [leaky, other] = ["leaky", "other"].map(|name| add(first, name, "store"));
     let leaked: Vec<_> = std::iter::from_fn(|| try_log_in(first, &leaky)).collect();

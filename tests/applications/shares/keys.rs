@@ -26,7 +26,7 @@ fn long_keys(number: usize) -> String {
 #[test]
 fn an_application_is_refused_at_its_share_of_the_fullest_servers_memory_r123() {
     let setup = Setup::steady(3).with_launch(2, Launch::new(&SMALL_MEMORY[..1]));
-    let cluster = setup.with_servers(&SMALL_MEMORY[1..]).start();
+    let cluster = setup.with_servers(&SMALL_MEMORY[1..]).start_with_past();
     let [large, _, small] = &cluster.servers[..] else { unreachable!() };
     let [greedy, other] = ["greedy", "other"].map(|name| add(large, name, "store"));
     let [greedy, other] = &mut [&greedy, &other].map(|password| log_in(large, password));

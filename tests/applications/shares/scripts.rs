@@ -68,7 +68,7 @@ fn a_long_script_does_not_wait_for_another_applications_endless_ones_r123() {
 
 #[test]
 fn a_long_script_does_not_wait_for_another_applications_endless_ones_in_a_cluster_r123() {
-    let cluster = Setup::steady(2).with_servers(&FLAGS).start();
+    let cluster = Setup::steady(2).with_servers(&FLAGS).start_with_past();
     check_beside_endless_scripts(&cluster.servers[0], &cluster.servers[1]);
 }
 

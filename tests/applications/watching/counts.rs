@@ -25,7 +25,7 @@ fn figures(status: &ApplicationStatus) -> [u64; 4] {
 
 #[test]
 fn every_command_counts_once_for_its_application_wherever_it_is_sent_or_forwarded() {
-    let mut cluster = Setup::steady(3).with_ecs(&METRICS).with_servers(&METRICS).start();
+    let mut cluster = Setup::steady(3).with_ecs(&METRICS).with_servers(&METRICS).start_with_past();
     let addresses: Vec<_> = cluster.servers.iter().map(Server::address).collect();
     let mut admin = Resp::connect(addresses[0]);
     let shop = add(&mut admin, "shop", STORE);
@@ -112,7 +112,7 @@ fn a_standalone_server_counts_evictions_and_refusals_for_the_application_that_ha
 
 #[test]
 fn the_ten_largest_collections_come_from_all_servers_and_databases() {
-    let cluster = Setup::steady(3).with_servers(&["--sync=never"]).start();
+    let cluster = Setup::steady(3).with_servers(&["--sync=never"]).start_with_past();
     let address = cluster.servers[0].address();
     let mut admin = Resp::connect(address);
     let mut shop = log_in(address, &add(&mut admin, "shop", STORE));

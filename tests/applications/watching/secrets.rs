@@ -14,7 +14,7 @@ fn no_log_status_page_metric_monitor_or_slow_log_has_a_password_or_a_digest() {
     let shim = Shim::new();
     let setup = Setup::steady(2).with_ecs(&[&METRICS[..], &PAGE, &["--replicas=2"]].concat());
     let setup = setup.with_servers(&METRICS).with_all(vec!["--log-level=ALL".to_owned()]);
-    let cluster = setup.with_launch(0, shim.launch()).start();
+    let cluster = setup.with_launch(0, shim.launch()).start_with_past();
     let address = cluster.servers[0].address();
     let mut monitor = Resp::connect(address);
     assert_eq!(monitor.words("MONITOR"), "+OK\r\n");

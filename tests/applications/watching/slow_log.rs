@@ -74,7 +74,7 @@ fn a_flood_leaves_the_entries_of_others_and_a_removal_leaves_none_to_the_next_ow
 
 #[test]
 fn any_server_lists_an_applications_slow_commands_of_all_servers() {
-    let cluster = Cluster::steady(3);
+    let cluster = Cluster::with_past(3);
     let mut admin = Resp::connect(cluster.servers[0].address());
     let shop = add(&mut admin, "shop", STORE);
     let mail = add(&mut admin, "mail", STORE);

@@ -21,7 +21,8 @@ fn await_hint(cluster: &Cluster, text: &str) {
 
 #[test]
 fn the_page_begins_with_the_applications_and_names_the_one_that_needs_care() {
-    let cluster = Setup::steady(3).with_ecs(&PAGE).with_servers(&["--sync=never"]).start();
+    let cluster =
+        Setup::steady(3).with_ecs(&PAGE).with_servers(&["--sync=never"]).start_with_past();
     let address = cluster.servers[0].address();
     let mut admin = Resp::connect(address);
     let mut jobs =
@@ -85,7 +86,8 @@ fn the_page_begins_with_the_applications_and_names_the_one_that_needs_care() {
 #[test]
 fn an_application_that_leaks_connections_is_named_with_its_share_and_its_refusals() {
     let flags = [&METRICS[..], &["--max-connections=100"]].concat();
-    let cluster = Setup::steady(1).with_ecs(&["--replicas=1"]).with_servers(&flags).start();
+    let cluster =
+        Setup::steady(1).with_ecs(&["--replicas=1"]).with_servers(&flags).start_with_past();
     let address = cluster.servers[0].address();
     let password = add(&mut Resp::connect(address), "leaky", r#"{"kind":"store"}"#);
     let login = |_| {
@@ -108,7 +110,7 @@ fn a_server_that_has_no_connection_left_for_the_ecs_is_named() {
     let cluster = Setup::steady(1)
         .with_ecs(&["--replicas=1"])
         .with_servers(&["--max-connections=40"])
-        .start();
+        .start_with_past();
     let address = cluster.servers[0].address();
     let mut leaked = Vec::new();
     // The ECS's own connections come and go, so the last place may have to be taken later.

@@ -37,10 +37,10 @@ pub const STEADY: [&str; 5] = [
 /// How a cluster is to be started.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    ecs: Launch,
-    node_count: usize,
+    pub(super) ecs: Launch,
+    pub(super) node_count: usize,
     server: Vec<String>,
-    wrappers: Vec<Launch>,
+    pub(super) wrappers: Vec<Launch>,
     config: Config,
 }
 
@@ -243,7 +243,7 @@ impl Cluster {
 
     /// Waits until every server reads all slots that the ECS lists for it: it has the map, and leases
     /// of its peers.
-    fn wait_until_served(&self) {
+    pub(super) fn wait_until_served(&self) {
         let serves = |server: &Server, status: &Status| {
             let info = self.ask(server, "info");
             // A server that has no map yet holds no slots, and so reads all of them.

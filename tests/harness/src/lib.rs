@@ -17,6 +17,7 @@
 //! | [`keeper`] | the promise that no process is left behind, even by a test run that is killed |
 //! | [`line`](mod@line) | a client that sees bytes: [`Line`] |
 //! | [`oracle`] | writers that remember what was acknowledged |
+//! | [`past`] | a cluster that has seen departures, a new disk and another leader: [`Setup::start_with_past`] |
 //! | [`processors`] | a lock that lets the tests of `exclusive` run alone |
 //! | [`records`] | the records of a folder, compared with those of others; the fault suite compares so too |
 //! | [`resp`] | a client of Redis's protocol: [`Resp`](resp::Resp) |
@@ -56,6 +57,7 @@ mod info;
 pub mod keeper;
 pub mod line;
 pub mod oracle;
+mod past;
 mod peers;
 pub mod processors;
 pub mod prometheus;

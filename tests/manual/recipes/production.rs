@@ -1,4 +1,5 @@
 //! The cluster of docs/guide/deploy.md and docs/guide/secure.md, started by their commands.
+//! It has a past: see [`Production::make_past`].
 //!
 //! It has a loopback network of its own, so it can use the ports of the pages:
 //!
@@ -11,10 +12,12 @@
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
 
+use cluster::coordinator::{GroupStatus, Status};
 use harness::addresses::Address;
 use harness::cluster::STEADY;
 use harness::resp::Resp;
 use harness::{Launch, Server, eventually, eventually_some, folder};
+use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 use tls::Connector;
 
@@ -71,7 +74,7 @@ impl Place {
 /// Three machines, each with a node of the ECS and a server.
 pub(super) struct Production {
     servers: Vec<Server>,
-    _nodes: Vec<Server>,
+    nodes: Vec<Server>,
     tls: Connector,
     pub(super) place: Place,
 }
@@ -84,15 +87,60 @@ impl Production {
         let flags = format!("{SERVER_FLAGS} {}", STEADY.join(" "));
         let servers = start_all(&place, "kvserver", SERVER_PORT, &flags);
         let tls = Connector::new(place.etc.path().join("ca.pem"), None).unwrap();
-        let production = Self { servers, _nodes: nodes, tls, place };
+        let mut production = Self { servers, nodes, tls, place };
 
-        let mut shell = production.shell();
+        production.wait_until_settled();
+        production.shell().run_all(Page::of_guide("deploy").section("Start").commands());
+        production.make_past(&flags);
+        production
+    }
+
+    fn wait_until_settled(&self) {
+        let mut shell = self.shell();
         eventually("all copies are in place", || {
             shell.try_run("kvclient cluster health --settled --wait 5").code() == 0
         });
-        shell.run_all(Page::of_guide("deploy").section("Start").commands());
-        drop(shell);
-        production
+    }
+
+    /// Gives the cluster a past, as an operator would: an application is removed, a disk is
+    /// replaced, a fourth server joins and leaves, and the ECS gets another leader.
+    fn make_past(&mut self, server_flags: &str) {
+        self.shell().run("kvclient app add former --queue && kvclient app remove former --yes");
+
+        let launch = launches(&self.place, "kvserver", SERVER_PORT, server_flags).remove(0);
+        assert!(self.servers[0].terminate().success());
+        self.servers[0] = launch.clone().start();
+        eventually("the old server is forgotten", || {
+            let status: Status = self.ask("status");
+            status.servers.len() == self.servers.len()
+                && status.servers.iter().all(|server| server.is_seen)
+        });
+
+        // The certificate has only the addresses of the three machines.
+        let beside = SocketAddr::new(self.servers[0].address().ip(), SERVER_PORT + 1);
+        let mut fourth = launch.at(beside).with_flags(["--metrics-port=0".to_owned()]).start();
+        self.wait_until_settled();
+        self.shell().run(&format!("kvclient cluster leave {beside}"));
+        assert!(fourth.ended().success());
+
+        let first_leader = self.ask::<GroupStatus>("nodes").leader;
+        let leads = |node: &Server| Some(node.address().to_string()) == first_leader;
+        let index = self.nodes.iter().position(leads).unwrap();
+        self.nodes[index].kill();
+        eventually("another node leads", || {
+            let leader = self.ask::<GroupStatus>("nodes").leader;
+            leader.is_some() && leader != first_leader
+        });
+        self.nodes[index].start_again();
+        self.wait_until_settled();
+    }
+
+    /// Returns what a command of `kvclient cluster` prints as JSON.
+    fn ask<T: DeserializeOwned>(&self, verb: &str) -> T {
+        let command = format!("kvclient cluster {verb} --json");
+        eventually_some("the ECS answers", || {
+            serde_json::from_str(&self.shell().try_run(&command).stdout).ok()
+        })
     }
 
     /// Opens a terminal with the guide's variables for `kvclient`.
@@ -174,10 +222,14 @@ fn securing() -> impl Iterator<Item = String> {
 
 /// Starts `program` on each machine, with the flags of both pages and with `more_flags`.
 fn start_all(place: &Place, program: &'static str, port: u16, more_flags: &str) -> Vec<Server> {
+    launches(place, program, port, more_flags).into_iter().map(Launch::start).collect()
+}
+
+fn launches(place: &Place, program: &'static str, port: u16, more_flags: &str) -> Vec<Launch> {
     let secure_flags = securing().next().unwrap();
     let lines = Page::of_guide("deploy").section("Start").text_in("");
     let prompt = format!("$ {program} ");
-    let start = |(machine, flags): (&str, &str)| {
+    let launch = |(machine, flags): (&str, &str)| {
         let all = format!("{flags} {secure_flags} {more_flags} --metrics-address {machine}");
         let all = place.localize(&all);
         // The harness gives the address and a folder.
@@ -185,10 +237,10 @@ fn start_all(place: &Place, program: &'static str, port: u16, more_flags: &str) 
         else {
             panic!("{all}")
         };
-        Launch::new(flags).of(program).at(place.address(&format!("{machine}:{port}"))).start()
+        Launch::new(flags).of(program).at(place.address(&format!("{machine}:{port}")))
     };
     let processes: Vec<_> =
-        lines.lines().filter_map(|line| line.split_once(&prompt)).map(start).collect();
+        lines.lines().filter_map(|line| line.split_once(&prompt)).map(launch).collect();
     assert_eq!(processes.len(), 3, "{lines}");
     processes
 }

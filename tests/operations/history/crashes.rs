@@ -130,7 +130,7 @@ fn twenty_moments_have_all_money_and_jobs_and_no_gap_through_crashes_and_a_join_
     for (index, address) in addresses.iter().enumerate() {
         setup = setup.with_launch(index, Launch::new(&[]).at(*address));
     }
-    let mut cluster = setup.start();
+    let mut cluster = setup.start_with_past();
     let site = Site::new();
     let is_over = &AtomicBool::new(false);
     thread::scope(|scope| {

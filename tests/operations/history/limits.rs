@@ -56,7 +56,8 @@ fn an_absent_recorder_holds_no_tombstones_beyond_the_limit_and_begins_a_new_chai
 
 #[test]
 fn a_forced_recovery_ends_the_chain_and_the_lost_keys_are_only_in_the_old_one_r133() {
-    let mut cluster = Setup::of(2).with_servers(&FLAGS).with_ecs(&["--replicas=1"]).start();
+    let mut cluster =
+        Setup::of(2).with_servers(&FLAGS).with_ecs(&["--replicas=1"]).start_with_past();
     let keys = cluster.keys();
     let read = format!("MGET {}", keys.join(" "));
     execute(&cluster.servers[0], &format!("SET {} kept, SET {} lost", keys[0], keys[1]));

@@ -22,7 +22,7 @@ fn each_moment_comes_back_with_all_types_deletes_flushes_and_functions_r131() {
     const READS: &str = "DBSIZE, GET text, GET gone, PEXPIRETIME lasting, LRANGE list 0 -1, HMGET hash a b, \
         HPEXPIRETIME hash FIELDS 1 a, SMISMEMBER set a b, ZRANGE sorted 0 -1 WITHSCORES, XRANGE stream - +, \
         GETRANGE large 39990 40010, FUNCTION LIST, SELECT 2, DBSIZE, GET other";
-    let cluster = Setup::steady(3).with_servers(&FLAGS).start();
+    let cluster = Setup::steady(3).with_servers(&FLAGS).start_with_past();
     let server = &cluster.servers[0];
     let site = Site::new();
     let elements: String = (0..1_500).map(|number| format!(" {number}")).collect();
@@ -66,7 +66,7 @@ fn each_moment_comes_back_with_all_types_deletes_flushes_and_functions_r131() {
 
 #[test]
 fn a_history_has_applications_but_not_the_keys_of_caches_unless_they_are_wanted_r131() {
-    let cluster = Setup::steady(1).with_servers(&FLAGS).start();
+    let cluster = Setup::steady(1).with_servers(&FLAGS).start_with_past();
     let server = &cluster.servers[0];
     let site = Site::new();
     let shop = format!("AUTH {}", site.add(server, "shop --queue"));
@@ -112,7 +112,7 @@ fn a_history_has_applications_but_not_the_keys_of_caches_unless_they_are_wanted_
 
 #[test]
 fn one_chain_outlasts_a_killed_recorder_and_the_loss_of_the_server_that_it_asks_r132() {
-    let mut cluster = Setup::of(3).with_servers(&FLAGS).start();
+    let mut cluster = Setup::of(3).with_servers(&FLAGS).start_with_past();
     let site = Site::new();
     let fill = |server: &Server, round: usize| {
         let mut own = Resp::connect(server.address());
@@ -340,7 +340,7 @@ fn a_second_recorder_and_a_wrong_folder_or_option_are_refused() {
 fn a_recorder_and_a_backup_of_one_moment_use_tls_and_need_permissions() {
     let secrets = Secrets::new(&["saver admin read", "app read write", "plain admin read db=0-15"]);
     let setup = Setup::steady(2).with_ecs(&["--replicas", "1"]).with_clients(secrets.config());
-    let cluster = setup.with_all(secrets.flags("TLS USERS SECRET")).start();
+    let cluster = setup.with_all(secrets.flags("TLS USERS SECRET")).start_with_past();
     let server = &cluster.servers[0];
     let command = |user: &str, words: &str| {
         let access = format!("-s {} --tls-ca certs/ca.pem --user {user}", server.address());

@@ -159,7 +159,7 @@ fn follow_bank(addresses: &[SocketAddr], needs_votes: bool) -> Vec<u64> {
 
 #[test]
 fn each_moment_of_a_busy_bank_has_the_same_total_r128_r129_r130() {
-    let cluster = Setup::steady(3).with_ecs(&["--replicas", "2"]).start();
+    let cluster = Setup::steady(3).with_ecs(&["--replicas", "2"]).start_with_past();
     cluster.wait_until_level();
     println!("pauses in microseconds: {:?}", follow_bank(&addresses(&cluster), true));
 }
@@ -197,7 +197,7 @@ fn a_standalone_server_serves_one_recorder_whose_chain_ends_with_a_restart_r132_
 
 #[test]
 fn a_chain_survives_a_failover_but_not_a_restart_of_all_servers_r133() {
-    let mut cluster = Setup::of(3).start();
+    let mut cluster = Setup::of(3).start_with_past();
     cluster.wait_until_level();
     let address = cluster.servers[0].address();
     let first = exact_moment(address);
@@ -221,7 +221,7 @@ fn a_chain_survives_a_failover_but_not_a_restart_of_all_servers_r133() {
 
 #[test]
 fn a_pulled_copy_has_the_keys_of_its_moment_and_no_later_write_r128() {
-    let cluster = Setup::steady(1).with_ecs(&["--replicas", "1"]).start();
+    let cluster = Setup::steady(1).with_ecs(&["--replicas", "1"]).start_with_past();
     cluster.wait_until_level();
     let standalone = Server::start(&[]);
     for server in [&cluster.servers[0], &standalone] {

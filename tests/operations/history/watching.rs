@@ -34,7 +34,7 @@ fn says(server: &Server, verb: &str) -> String {
 
 #[test]
 fn a_recorder_that_is_gone_is_noticed_over_restarts_of_all_servers_until_the_history_is_ended() {
-    let mut cluster = Setup::of(3).with_servers(&["--sync", "never"]).start();
+    let mut cluster = Setup::of(3).with_servers(&["--sync", "never"]).start_with_past();
     assert!(!cluster.servers[0].ask("info").contains("history"));
     assert_eq!(cluster.status().history, None);
 
