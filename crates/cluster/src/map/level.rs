@@ -11,7 +11,7 @@
 //! | 6 | 0.1.13 | repairs of single records, comparisons of copies, limits of memory, and the turns of blocked clients |
 //! | 7 | 0.1.14 | marks of copies that are absent, ahead or different |
 //! | 8 | 0.1.15 | reports of slots that wait, copies that are set aside, and applications |
-//! | 9 | 0.1.16 | two copies for every write |
+//! | 9 | 0.1.16 | two copies for every write, short cursors, shared masters, and copies at moments |
 //!
 //! Older programs ignore unknown names in JSON, so they would drop a map's level. Wherever a change
 //! with a level is stored or pushed, it has a [`Guarded`] form, on which they fail and show why:
@@ -52,7 +52,7 @@ impl Level {
     pub const COPY_MARKS: Self = Self(7);
     /// Reports of slots that wait, copies that are set aside, and applications.
     pub const VERDICTS: Self = Self(8);
-    /// Two copies for every write.
+    /// Two copies for every write, short cursors, shared masters, and copies at moments.
     pub const SAFE_DEFAULTS: Self = Self(9);
     /// The highest that this version knows.
     pub const OWN: Self = Self::SAFE_DEFAULTS;
