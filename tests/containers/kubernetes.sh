@@ -107,7 +107,7 @@ start_sidekiq() {
 # Both sets of pods are replaced at the same time.
 change_image() {
     deploy image.tag=new
-    expect_version 0.1.15
+    expect_version 0.1.16
     roll_back
     expect_version 0.1.13
     deploy image.tag=new
