@@ -109,11 +109,13 @@ impl Backup {
         context: &ServerContext,
         replies: &mut Replies,
     ) -> Result<String, String> {
+        // A first step begins a new backup, whatever this connection has done before.
         if let Some(cut) = prepare(step, node, context)? {
             *self = Self::Cutting(cut);
             replies.limit_idle(Some(CUT_IDLE_MAX));
             return Ok("null".into());
         }
+        // The other steps depend on how far the backup has come.
         match (step, &mut *self) {
             (b"end", _) => *self = Self::None,
             (b"saved", _) => note_time(context),
@@ -125,6 +127,7 @@ impl Backup {
                 let progress = cut.step(step)?;
                 return Ok(self.advance(progress));
             }
+            // A folder that is made can still be checked, and get the name of a lesser backup.
             (b"verify", Self::Linked(copy)) => {
                 return at_low_priority(|| copy.check_next(&context.store))?
                     .map(|it| it.to_string());
