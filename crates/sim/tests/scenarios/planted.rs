@@ -26,7 +26,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("read lease granted without own lease", 327),
     ("a pair's grant used for a slot that changed since", 41),
     ("a grant of a newer map used", 91),
-    ("epoch unchecked in prepares", 613),
+    ("epoch unchecked in prepares", 972),
     ("epoch unchecked in acknowledgements", 8),
     ("requests to the ECS unnumbered", 60),
     ("settled before the map is in force", 49),
