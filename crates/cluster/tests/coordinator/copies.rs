@@ -88,6 +88,35 @@ fn a_leave_that_is_given_up_is_taken_back_if_too_few_servers_remain_r149() {
     assert_eq!(standing_after_giving_up(another_stops), Standing::Leaving);
 }
 
+/// Returns a cluster in which server 3 is the last member of all slots and is absent. Servers 1 and
+/// 2 are back with older copies, and 4 and 5 are new.
+fn cluster_without_its_last_member() -> Play {
+    let mut play = cluster(3);
+    lose(&mut play, 1);
+    lose(&mut play, 2);
+    play.cut(id(3));
+    [1, 2, 4, 5].into_iter().for_each(|name| play.start(id(name)));
+    play.wait(ms(12_000));
+    play
+}
+
+#[test]
+fn no_server_leaves_at_its_own_request_while_a_slot_is_unserved_r149() {
+    let mut play = cluster_without_its_last_member();
+    play.ask(id(2), vec![Change::Leave]);
+    assert_eq!(standing(&play, 2), Standing::Serving);
+}
+
+#[test]
+fn unserved_slots_get_the_advice_to_recover_and_not_that_for_one_copy_r150() {
+    let mut play = cluster_without_its_last_member();
+    for _ in 0..2 {
+        let hints = play.machine.status(play.now, 0).hints.concat();
+        assert!(hints.contains("cluster recover") && !hints.contains("one disk"), "{hints}");
+        play.command(Command::Leave(id(3)));
+    }
+}
+
 #[test]
 fn a_write_needs_two_copies_once_all_slots_have_had_three_r150() {
     let mut play = cluster(2);

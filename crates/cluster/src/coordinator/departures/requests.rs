@@ -4,6 +4,9 @@
 //! shut down. So a server leaves only if the others can hold all copies. The ECS handles one request
 //! at a time, so of several servers that ask at once, each is judged without those before it.
 //!
+//! Nor does it leave while a slot is in danger, because its folder may then have the last copy of
+//! some writes, and a recovery does not wait for a server that has left.
+//!
 //! The others may stop or fail before the hand-over ends. The leaving server then gives up, and the
 //! ECS puts it back on the ring. Otherwise it would drop its copies after its next start.
 
@@ -14,14 +17,14 @@ use crate::rules::membership;
 use crate::types::{ServerId, Time};
 
 impl Coordinator {
-    /// Takes a server off the ring, if enough others remain.
+    /// Takes a server off the ring, if enough others remain and no slot is in danger.
     pub(in crate::coordinator) fn grant_leave(
         &self,
         now: Time,
         server: ServerId,
         draft: &mut Draft<'_>,
     ) {
-        if self.do_enough_remain_without(now, server) {
+        if self.do_enough_remain_without(now, server) && self.are_all_slots_safe(now) {
             // The last server stays in any case.
             let _is_left = self.leave(server, Standing::Leaving, draft);
         }
@@ -41,6 +44,15 @@ impl Coordinator {
         {
             self.join(server, draft);
         }
+    }
+
+    /// Returns whether every slot is served, and has two members that are seen if it should have as many.
+    fn are_all_slots_safe(&self, now: Time) -> bool {
+        let needed_count = self.map.replica_count().min(2);
+        self.map.slots().all(|(id, slot)| {
+            let seen_count = slot.members().filter(|member| self.is_seen(now, *member)).count();
+            seen_count >= needed_count && !self.has_waiting_primary(now, id)
+        })
     }
 
     fn do_enough_remain_without(&self, now: Time, server: ServerId) -> bool {

@@ -64,6 +64,12 @@ impl Coordinator {
         } else if slots.without_primary > 0 {
             hints.push(self.hint_of_refused(slots.without_primary));
         }
+        let orphaned_count = self.orphaned_slot_count(now);
+        if orphaned_count > 0 {
+            hints.push(format!(
+                "{orphaned_count} slots wait for servers that were told to leave: start those, or run `kvclient cluster recover` if their disks are lost"
+            ));
+        }
         if slots.refusing_writes > 0 {
             hints.push(self.hint_of_few_copies(now, slots.refusing_writes));
         }
@@ -88,6 +94,16 @@ impl Coordinator {
             ));
         }
         hints
+    }
+
+    /// Returns how many slots have members, all of which are absent and were told to leave.
+    fn orphaned_slot_count(&self, now: Time) -> usize {
+        let is_gone = |id: ServerId| {
+            let standing = self.map.known_servers().get(&id).map(|server| server.standing);
+            standing == Some(Standing::Leaving) && !self.is_seen(now, id)
+        };
+        let slots = self.map.slots();
+        slots.filter(|(_, slot)| slot.primary.is_some() && slot.members().all(is_gone)).count()
     }
 
     /// Returns why `count` slots refuse writes, and the ways out.
@@ -169,7 +185,7 @@ impl Coordinator {
                 ))
             }
             Standing::Away if !server.is_seen && server.primary > 0 => Some(format!(
-                "{id} ({address}) is away and holds the only complete copy of {} slots, which wait for it: start it",
+                "{id} ({address}) is away and holds the only complete copy of {} slots, which wait for it: start it. If its disk is lost, run `kvclient cluster recover`",
                 server.primary
             )),
             Standing::Away if !server.is_seen && is_replaced() => Some(format!(

@@ -376,7 +376,9 @@ impl Coordinator {
             *list += 1;
             counts.without_backup += usize::from(member_count == 1 && self.map.replica_count() > 1);
             counts.short_of_copies += usize::from(member_count < self.map.replica_count());
-            let is_refusing = (1..min_copies).contains(&member_count);
+            // A slot without a member that is seen is not served at all, which has other remedies.
+            let is_refusing =
+                member_count < min_copies && slot.members().any(|member| self.is_seen(now, member));
             counts.refusing_writes += usize::from(is_refusing);
             counts.waiting += usize::from(self.has_waiting_primary(now, id));
         }

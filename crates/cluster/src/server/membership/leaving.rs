@@ -31,7 +31,8 @@ pub enum LeaveObstacle {
     OldEcs,
     /// The map has too few other servers that are on the ring and are not stopping.
     TooFewServers,
-    /// The ECS has not granted the leave, because it sees too few of those servers.
+    /// The ECS has not granted the leave, because it sees too few of those servers, or too few
+    /// copies of a slot.
     Refused,
 }
 
@@ -41,7 +42,9 @@ impl fmt::Display for LeaveObstacle {
             Self::NoEcs => "the ECS cannot be reached",
             Self::OldEcs => "the ECS is not upgraded yet",
             Self::TooFewServers => "fewer servers than --replicas would remain",
-            Self::Refused => "the ECS sees fewer other servers than --replicas",
+            Self::Refused => {
+                "the ECS sees fewer other servers than --replicas, or a slot lacks copies"
+            }
         })
     }
 }
