@@ -165,8 +165,9 @@ impl Level {
             Feature::ShortCursors
             | Feature::SharedMasters
             | Feature::CopyCounts
-            | Feature::CopiesAtMoments => Self::SAFE_DEFAULTS,
-            Feature::TwoCopies | Feature::GuardedLeaves => Self::SAFE_DEFAULTS,
+            | Feature::CopiesAtMoments
+            | Feature::TwoCopies
+            | Feature::GuardedLeaves => Self::SAFE_DEFAULTS,
         }
     }
 }

@@ -117,15 +117,19 @@ fn snapshot_of<'r>(commands: &'r [Routed], map: &Map, settings: Settings) -> Opt
     if settings.is_standalone {
         return None;
     }
+    // A snapshot counts as a use of its keys, so a peek takes part only beside a use of its key.
     let mut used_key = None;
-    let may_take_part = |routed: &&Routed| {
+    let may_take_part = |&(index, routed): &(usize, &Routed)| {
+        let key = routed.route.key;
         if routed.grouping == Grouping::Peek {
-            return used_key.is_some() && routed.route.key == used_key;
+            let is_use = |next: &Routed| next.grouping != Grouping::Peek && next.route.key == key;
+            return key.is_some()
+                && (key == used_key || commands.get(index + 1).is_some_and(is_use));
         }
-        used_key = routed.route.key;
+        used_key = key;
         !routed.is_write()
     };
-    let reads = commands.get(..commands.iter().take_while(may_take_part).count())?;
+    let reads = commands.get(..commands.iter().enumerate().take_while(may_take_part).count())?;
     let trip_count_of = |first: &Routed| {
         let has_copy = map.slot(first.route.slot).is_member(settings.own);
         usize::from(first.is_batch() || !has_copy)

@@ -416,6 +416,7 @@ fn reads_are_a_snapshot_if_that_saves_round_trips_r151() {
         ("GET a, GET c, GET e, GET g", None),
         ("GET a, GET b, GET c, GET d, GET e, SET f, GET g", Some(5)),
         ("GET a, TTL a, GET b, GET c, GET d, GET e, TTL e, TTL f, GET g", Some(7)),
+        ("TTL a, GET a, GET b, GET c, GET d, TTL e, GET e", Some(7)),
         ("TTL a, TTL b, TTL c, TTL d, TTL e", None),
     ] {
         let count = match Offering::new(pipeline, Level::OWN).step(Event::Tick) {

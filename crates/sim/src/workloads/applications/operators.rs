@@ -173,7 +173,7 @@ impl World {
     fn is_confirmed(&mut self, node: usize, revision: u64) -> bool {
         let map = self.servers[node].machine.as_ref().unwrap().shared_map();
         let (asked, others): (Vec<_>, Vec<_>) = (0..self.servers.len()).partition(|other| {
-            *other == node || map.known_servers().contains_key(&self.servers[*other].id)
+            *other == node || map.servers().any(|(id, _)| id == self.servers[*other].id)
         });
         let is_confirmed = asked.into_iter().all(|other| {
             self.servers[other].machine.is_some()
