@@ -95,3 +95,16 @@ fn a_refused_select_aborts_a_transaction_and_one_in_a_script_changes_nothing_r11
         assert_eq!(admin.last_of("SELECT 16,SET k v"), "+OK", "a plain client is as in Redis");
     });
 }
+
+#[test]
+fn after_a_refused_select_a_limited_user_has_no_database_either_r119() {
+    let secrets = Secrets::new(&["bob read write db=0,2"]);
+    let server = secrets.server("USERS");
+    let mut client = Resp::connect(server.address());
+    assert_eq!(client.last_of("AUTH bob bob-word,SET job 1"), "+OK");
+    for select in ["SELECT 1", "SELECT", "SELECT 99"] {
+        assert!(client.last_of(select).starts_with('-'), "{select}");
+        assert!(client.last_of("FLUSHDB").contains("has no database"), "{select}");
+        assert_eq!(client.last_of("SELECT 0,GET job"), "1");
+    }
+}

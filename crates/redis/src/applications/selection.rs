@@ -10,12 +10,13 @@
 //! | is refused in `MULTI` | the transaction is aborted, and the connection keeps its database |
 //! | is refused in a script | nothing changes, because a script's `SELECT` ends with the script |
 //!
-//! A plain connection keeps its database after a refused `SELECT`, as in Redis.
+//! A user with `db=` or `deny=` has no database after a refused `SELECT` either. Any other plain
+//! connection keeps its database, as in Redis.
 
 use crate::base::failure::{Failure, NO_SUCH_DATABASE, Outcome};
 use crate::base::flag::Flag;
 use crate::call::Call;
-use crate::command::Run;
+use crate::command::{Command, Run};
 use crate::connection::session::Session;
 
 /// The last `SELECT` of a connection.
@@ -23,7 +24,7 @@ use crate::connection::session::Session;
 pub(crate) struct Selection {
     /// The client's number of the database; `None` if no application can have such a database.
     number: Option<u8>,
-    /// Whether the connection's application lacked it.
+    /// Whether it has left the connection without a database.
     is_refused: bool,
 }
 
@@ -52,17 +53,24 @@ impl Session {
     /// Executes `SELECT`.
     pub(crate) fn select(&mut self, call: &Call<'_>) -> Outcome<()> {
         let found = self.database_for(call);
-        let is_refused = found.is_err() && self.application().is_some();
+        let is_refused = found.is_err() && self.has_limited_databases();
         self.selection = Selection { number: number_in(call), is_refused };
         self.set_database(found?);
         Ok(())
     }
 
-    /// Notes a command that was not allowed. A `SELECT` before the login counts after it.
-    pub(crate) fn note_early_select(&mut self, call: &Call<'_>) {
-        if call.command.is(Flag::Selects) && self.application().is_none() {
-            self.selection = Selection { number: number_in(call), is_refused: false };
+    /// Notes a command that was refused before it ran. `call` is `None` if it has too few or too
+    /// many arguments. A `SELECT` before the login counts after it.
+    pub(crate) fn note_rejection(&mut self, command: &'static Command, call: Option<&Call<'_>>) {
+        if command.is(Flag::Selects) && !self.queue.takes(command) {
+            let is_refused = self.has_limited_databases();
+            self.selection = Selection { number: call.and_then(number_in), is_refused };
         }
+    }
+
+    /// Returns whether a `SELECT` can be refused here that a Redis would take.
+    fn has_limited_databases(&self) -> bool {
+        self.application().is_some() || self.login.is_restricted()
     }
 
     /// Repeats the last `SELECT` in the application that the connection has just entered.
@@ -85,7 +93,7 @@ impl Session {
         }
         // A queued `SELECT` holds for the commands that are queued behind it.
         let lacks_database = self.selection.is_refused && self.queue.database.is_none();
-        if lacks_database && self.application().is_some() && needs_database(call) {
+        if lacks_database && needs_database(call) {
             return Err(self.no_database());
         }
         Ok(())

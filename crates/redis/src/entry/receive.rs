@@ -71,14 +71,19 @@ impl Session {
         // Find the command, and check that this client may run it now.
         let call = match self.parse(args) {
             Ok(call) => call,
-            Err((command, error)) => return self.reject(command, error, out),
+            Err((command, error)) => {
+                if let Some(command) = command {
+                    self.note_rejection(command, None);
+                }
+                return self.reject(command, error, out);
+            }
         };
         if self.listed_command.replace(call.command).is_none_or(|it| !ptr::eq(it, call.command)) {
             self.registration.info.activity.note_command(call.command, self.cx.table);
         }
         if let Err(Failure(text)) = self.check(&call) {
             self.queue.note_refusal(call.command);
-            self.note_early_select(&call);
+            self.note_rejection(call.command, Some(&call));
             return self.reject(Some(call.command), text.as_bytes().to_vec(), out);
         }
 
