@@ -131,6 +131,9 @@ fn kvclient_refuses_a_password_that_it_cannot_use() {
         assert!(refused.code() == 1 && refused.stderr.contains("RINGCASK_PASSWORD"), "{refused:?}");
         assert!(!refused.stderr.contains(&password[4..20]), "{refused:?}");
     }
+    let address = format!("redis://shop:{password}@{}", server.address());
+    let dropped = run(kvclient(&server, "put k v").env("RINGCASK_SERVERS", address));
+    assert!(dropped.code() == 2 && dropped.stderr.contains("would drop"), "{dropped:?}");
     put(&password).succeeded();
     assert_eq!(plain.number("DBSIZE"), Some(0));
     assert_eq!(applications::log_in(server.address(), &password).number("DBSIZE"), Some(1));

@@ -251,3 +251,14 @@ fn with_named_columns_only_a_named_column_lets_values_expire() {
     desk.run(&server, "kvclient import x.csv --no-header --from-line 2 --expires-at 3");
     assert!(has_ttl(&server, "3"));
 }
+
+#[test]
+fn an_export_refuses_a_name_that_promises_a_format_which_it_does_not_write_r153() {
+    let desk = Desk::new();
+    let server = server_after("SET a =1+1");
+    for name in ["x.csv.gz", "dump.rdb.GZ", "x.xlsx"] {
+        let refused = run(&mut desk.shell(&server, &format!("kvclient export {name}")));
+        assert!(refused.code() == 2 && refused.stderr.contains("promises"), "{refused:?}");
+        assert!(!desk.0.path().join(name).exists());
+    }
+}

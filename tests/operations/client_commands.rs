@@ -41,6 +41,7 @@ fn an_option_that_put_lacks_is_refused_in_a_value_unless_the_options_have_ended(
         ("2 --database=1 --ttl 1h", "--database=1"),
         ("--replace 2", "--replace"),
         ("2 --ap shop", "--ap"),
+        ("2 -app shop", "-app"),
     ] {
         let refused = put(words);
         assert_eq!(refused.code(), 2, "{refused:?}");

@@ -272,6 +272,17 @@ impl OneShot {
 }
 
 impl Args {
+    /// Checks that a command line without a login does not drop one that the environment has. Its
+    /// keys would go to the plain database 0.
+    pub(crate) fn check_no_login_is_dropped() -> Result<(), String> {
+        if std::env::var(SERVERS).is_ok_and(|listed| is_address(&listed)) {
+            return Err(format!(
+                "{SERVERS} has an application's address, whose password -s, -a or -p would drop; leave those out, or unset it"
+            ));
+        }
+        Ok(())
+    }
+
     /// Returns the servers to try, in order.
     pub(crate) fn servers(&self) -> Result<Vec<String>, String> {
         if !self.servers.is_empty() {

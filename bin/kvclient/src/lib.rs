@@ -18,7 +18,8 @@
 //! `answer` turns results and errors into text. The crate `terminal` parses what is typed, shows stored bytes so that they
 //! can be typed again, has the exit codes, and handles Ctrl-C.
 //!
-//! No input causes a panic. Writing to a closed pipe (`kvclient export - | head`) ends the program without a message.
+//! No input causes a panic. Writing to a closed pipe (`kvclient export - | head`) ends the program without a message,
+//! and with exit code 1 if work was left.
 
 mod answer;
 mod app;
@@ -111,6 +112,11 @@ fn run(args: Args) -> io::Result<Status> {
     let Ok(entry) = entry.inspect_err(|why| complain(why)) else {
         return Ok(Status::Usage);
     };
+    let is_anonymous = uses_servers && entry.is_none() && config.credentials.is_none();
+    if is_anonymous && let Err(why) = Args::check_no_login_is_dropped() {
+        complain(&why);
+        return Ok(Status::Usage);
+    }
     let mut session = Session::new(servers, config, entry);
     session.flags = args.access;
     if let Some(command) = args.command {

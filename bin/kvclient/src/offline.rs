@@ -19,7 +19,7 @@ use terminal::exit_status::{Status, complain};
 use terminal::progress;
 use terminal::show::count;
 use terminal::signals::Signals;
-use transfer::formats::backup_manifest::label_of;
+use transfer::formats::backup_manifest::{all_slots, label_of};
 use transfer::formats::part::Part;
 use transfer::sources::cluster::stored;
 
@@ -103,10 +103,23 @@ pub(crate) fn restore(source: &Path, target: &Path, out: &mut impl Write) -> io:
                 target.display()
             )?;
             writeln!(out, "start a server on it with: kvserver --dir {}", target.display())?;
-            Ok(Status::Done)
+            Ok(missing_share(source).map_or(Status::Done, |missing| refuse(&missing)))
         }
         Err(error) => Ok(refuse(&format!("cannot restore to {}: {error}", target.display()))),
     })
+}
+
+/// Says which share of its cluster's keys a server's copy lacks, if it lacks any.
+pub(crate) fn missing_share(copy: &Path) -> Option<String> {
+    let all_count = all_slots().len();
+    let missing_count = all_count.saturating_sub(label_of(copy)?.slots.len());
+    if missing_count == 0 {
+        return None;
+    }
+    let percent = (100 * missing_count).div_ceil(all_count);
+    Some(format!(
+        "this is the copy of one server, and lacks about {percent} % of its cluster's keys; `restore --cluster` takes all copies together"
+    ))
 }
 
 /// Checks that `target` does not exist or is an empty folder.

@@ -139,7 +139,7 @@ fn run_with_files(
         OneShot::Compare(args) => with_client(session, |client| Ok(compare::run(client, &args))),
         OneShot::Export(args) => {
             let mut work = || {
-                with_client(session, |client| Ok(export::run(client, &args, application)?.tell()))
+                with_client(session, |client| Ok(export::run(client, &args, application).tell()))
             };
             // A pipe may block for ever, and leaves nothing to clean up.
             if args.is_to_file() { Signals::take_all(interrupt)?.finish(work) } else { work() }

@@ -29,7 +29,7 @@ const END: &str = "--";
 /// Returns the arguments, with the program's name first and all options where the parser accepts them.
 ///
 /// # Errors
-/// The value of `put` has an unknown long option.
+/// The value of `put` has an unknown long option, or the last option lacks its value.
 pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Result<Vec<OsString>, clap::Error> {
     let program = Args::command();
     let mut words = args.into_iter().peekable();
@@ -65,13 +65,17 @@ pub(crate) fn sort(args: impl IntoIterator<Item = OsString>) -> Result<Vec<OsStr
             Some(_) if own.is_none() => &mut front,
             // Before the value, these words ask for help. `put usage df -h` stores them.
             None if plain.len() < 2 && (word == "-h" || word == "--help") => &mut back,
-            None if is_put && !plain.is_empty() && looks_like_long_option(&word) => {
+            None if is_put && !plain.is_empty() && looks_like_long_option(&program, &word) => {
                 return Err(unknown_option_in_value(&word));
             }
             // An unknown option before the key is a mistake, which the parser reports.
             None if is_put && !(plain.is_empty() && looks_like_option(&word)) => &mut plain,
             _ => &mut back,
         };
+        if option == Some(true) && words.peek().is_none() {
+            let message = format!("{} needs a value\n", word.display());
+            return Err(clap::Error::raw(ErrorKind::InvalidValue, message));
+        }
         to.push(word);
         to.extend(words.next_if(|_| option == Some(true)));
     }
@@ -87,11 +91,16 @@ fn unknown_option_in_value(word: &OsString) -> clap::Error {
     clap::Error::raw(ErrorKind::UnknownArgument, message)
 }
 
-/// A word with white space is a quoted text, such as `'--a --b'`, and no option.
-fn looks_like_long_option(word: &OsString) -> bool {
+/// Returns whether a word is probably meant as a long option, such as `--database` or `-app`. A word
+/// with white space is a quoted text.
+fn looks_like_long_option(program: &Command, word: &OsString) -> bool {
     let bytes = word.as_encoded_bytes();
-    matches!(bytes, [b'-', b'-', letter, ..] if letter.is_ascii_alphabetic())
-        && !bytes.iter().any(u8::is_ascii_whitespace)
+    if let [b'-', b'-', letter, ..] = bytes {
+        return letter.is_ascii_alphabetic() && !bytes.iter().any(u8::is_ascii_whitespace);
+    }
+    let mut with_two_hyphens = OsString::from("-");
+    with_two_hyphens.push(word);
+    takes_next(program, &with_two_hyphens).is_some()
 }
 
 fn looks_like_option(word: &OsString) -> bool {
@@ -157,7 +166,6 @@ mod tests {
             ("put k v -p27012", "-p27012 put -- k v"),
             ("put k v -sa:1,b:2", "-sa:1,b:2 put -- k v"),
             ("put k --stdin -s a:1", "-s a:1 put --stdin -- k"),
-            ("put k v -p", "-p put -- k v"),
             ("put k --help", "put --help -- k"),
             ("put k --stdin --user bob", "--user bob put --stdin -- k"),
             ("get k --app shop", "--app shop get k"),

@@ -44,12 +44,24 @@ fn the_copy_of_one_of_five_servers_fails_is_not_noted_and_is_named_partial_r154(
     assert!(failed.code() == 1 && failed.stderr.contains(&kept), "{failed:?}");
     assert!(failed.stderr.contains("`backup --cluster`"), "{failed:?}");
     assert!(!is_noted(&cluster));
-    kvclient_succeeds(server, &["verify", &kept]);
+    assert!(kvclient(server, &["verify", &kept]).succeeded().stdout.contains("lacks about"));
+    let made = kvclient(server, &["restore", &kept, &path_in(home.path(), "made")]);
+    assert!(made.code() == 1 && made.stderr.contains("lacks about"), "{made:?}");
 
     let backup = path_in(home.path(), "tuesday");
     kvclient_succeeds(server, &["backup", "--cluster", &backup]);
     assert!(cluster.running().all(has_noted));
     assert_eq!(restored_count(&backup), 100);
+
+    // An operator gathers one copy of another day.
+    let later = path_in(home.path(), "wednesday");
+    kvclient_succeeds(server, &["backup", "--cluster", &later]);
+    let mut paths = fs::read_dir(&later).unwrap().map(|entry| entry.unwrap().path());
+    let copy = paths.find(|path| path.is_dir()).unwrap();
+    fs::remove_dir_all(&copy).unwrap();
+    fs::rename(Path::new(&backup).join(copy.file_name().unwrap()), &copy).unwrap();
+    let mixed = kvclient(&Server::start(&FLAGS), &["restore", "--cluster", &later]);
+    assert!(mixed.code() == 1 && mixed.stderr.contains("different moments"), "{mixed:?}");
 }
 
 #[test]

@@ -194,7 +194,7 @@ fn events_of_some_classes_do_not_hide_writes_without_events_r111() {
         let follower = way.follow();
         redis.write(announced);
         eventually("the change is copied", || ask(server.address(), "GET old") != "1");
-        redis.write("RPUSH unheard a b");
+        redis.write("RPUSH unheard a");
         follower.wait_for_lag("not known, because the source takes writes");
         way.finish();
     }

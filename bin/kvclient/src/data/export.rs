@@ -133,27 +133,22 @@ pub(crate) fn parse(words: &[String]) -> Option<ExportArgs> {
 
 /// Exports, and returns the outcome for the prompt or a pipe.
 pub(crate) fn answer(client: &mut Client, args: &ExportArgs, application: Option<&str>) -> Answer {
-    let exported = run(client, args, application)
-        .unwrap_or_else(|error| Exported::failed(Status::Refused, error.to_string()));
+    let exported = run(client, args, application);
     let lines: Vec<String> = exported.summary.into_iter().chain(exported.remarks).collect();
     let (short, status) = (Some(lines.join("; ")), exported.status);
     Answer { status, is_error: status != Status::Done, ..Answer::table(lines, short) }
 }
 
-/// Writes every entry to a file, or to standard output. The only error is a closed pipe.
-pub(crate) fn run(
-    client: &mut Client,
-    args: &ExportArgs,
-    application: Option<&str>,
-) -> io::Result<Exported> {
+/// Writes every entry to a file, or to standard output.
+pub(crate) fn run(client: &mut Client, args: &ExportArgs, application: Option<&str>) -> Exported {
     let scope = match Scope::of(client, application) {
         Ok(scope) => scope,
-        Err(why) => return Ok(Exported::failed(Status::Refused, why)),
+        Err(why) => return Exported::failed(Status::Refused, why),
     };
     let path = args.file.as_path();
     let form = Form::of(args, &scope);
     if let Some(why) = misuse(args, form) {
-        return Ok(Exported::failed(Status::Usage, why.to_owned()));
+        return Exported::failed(Status::Usage, why.to_owned());
     }
     let is_stdout = path == Path::new("-");
     let name = if is_stdout { "standard output".into() } else { path.display().to_string() };
@@ -167,14 +162,17 @@ pub(crate) fn run(
         }
     });
     match written {
-        Ok(written) => Ok(written.report(&name, form)),
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(error),
+        Ok(written) => written.report(&name, form),
+        // The reader may have had enough, as `head` has, or may have failed.
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
+            Exported { status: Status::Refused, ..Exported::default() }
+        }
         Err(error) => {
             let why = match error.downcast::<Error>() {
                 Ok(error) => format!("{}; nothing was exported", answer::explain(&error)),
                 Err(error) => format!("cannot write {name}: {error}"),
             };
-            Ok(Exported::failed(Status::Refused, why))
+            Exported::failed(Status::Refused, why)
         }
     }
 }
@@ -182,6 +180,9 @@ pub(crate) fn run(
 /// Returns why the options do not fit together.
 fn misuse(args: &ExportArgs, form: Form<'_>) -> Option<&'static str> {
     match form.format {
+        _ if args.format.is_none() && Format::is_foreign(&args.file) => Some(
+            "the file's name promises a format that `export` does not write; name it .jsonl, .csv, .tsv or .rdb. To compress it, pipe `export --format jsonl -` into a program",
+        ),
         Format::Put if args.with_ttl || args.with_version => Some(
             "`put` lines have no place for expiry times and versions; choose --format csv, tsv or jsonl",
         ),

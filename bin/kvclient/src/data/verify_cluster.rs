@@ -36,6 +36,9 @@ pub(crate) fn run(folder: &Path, out: &mut impl Write) -> io::Result<Status> {
     if is_whole {
         list_applications(&[(folder, &slots.unwrap_or_else(backup_manifest::all_slots))], out)?;
     }
+    if let Some(missing) = offline::missing_share(folder) {
+        writeln!(out, "{missing}")?;
+    }
     writeln!(out, "{text}")?;
     Ok(if is_whole { Status::Done } else { Status::Refused })
 }

@@ -23,9 +23,10 @@ pub(crate) fn run(
     let mut worst = Status::Done;
     match converse(&mut session, input, output, &mut worst) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error),
-        // The input has ended, or the reader has closed the pipe.
-        _ if session.transaction.is_some() => Ok(worst.max(Status::Refused)),
-        _ => Ok(worst),
+        // The reader has closed the pipe, so the remaining commands were not executed.
+        Err(_) => Ok(worst.max(Status::Refused)),
+        Ok(()) if session.transaction.is_some() => Ok(worst.max(Status::Refused)),
+        Ok(()) => Ok(worst),
     }
 }
 

@@ -340,7 +340,7 @@ fn a_closed_pipe_ends_an_export_quietly() {
     let mut start = [0; 5];
     child.stdout.take().unwrap().read_exact(&mut start).unwrap();
     assert_eq!(&start, b"put k");
-    assert_eq!(exit_code(&mut child), 0);
+    assert_eq!(exit_code(&mut child), 1, "not all was exported");
     let mut errors = String::new();
     child.stderr.take().unwrap().read_to_string(&mut errors).unwrap();
     assert_eq!(errors, "");

@@ -81,12 +81,38 @@ impl Manifest {
         let file = folder.join(NAME);
         match Self::read(folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Self::of_labels(folder),
-            found => found.map_err(|error| format!("cannot read {}: {error}", file.display())),
+            Err(error) => Err(format!("cannot read {}: {error}", file.display())),
+            Ok(manifest) => manifest.check_moment(folder).map(|()| manifest),
         }
+    }
+
+    /// Checks that all copies in `folder` are of one moment, if any is (R154). Operators gather them
+    /// by hand, and another day's copy of a server has the same name.
+    fn check_moment(&self, folder: &Path) -> Result<(), String> {
+        let paths = self.copies.iter().map(|copy| folder.join(&copy.name));
+        let moment_of = |path: &Path| {
+            let label = label_of(path).filter(|label| label.committed_at_moment.is_some());
+            label.map(|label| label.began_at_ms)
+        };
+        let moments: BTreeSet<_> =
+            paths.filter(|path| is_store(path)).map(|path| moment_of(&path)).collect();
+        if moments.len() > 1 {
+            return Err(format!(
+                "the copies in {} are of different moments, or one has lost its {}; put only those of one backup there",
+                folder.display(),
+                BackupLabel::NAME
+            ));
+        }
+        Ok(())
     }
 
     fn of_labels(folder: &Path) -> Result<Self, String> {
         let shown = folder.display();
+        if is_store(folder) {
+            return Err(format!(
+                "{shown} is the copy of one server; make a data folder of it with `kvclient restore {shown} FOLDER`, or name the folder that has all copies"
+            ));
+        }
         let names = copy_names(folder).map_err(|error| format!("cannot read {shown}: {error}"))?;
         let labelled = names.into_iter().filter_map(|name| {
             let label = label_of(&folder.join(&name))?;

@@ -22,8 +22,7 @@ pub enum Format {
 impl Format {
     /// Returns the format that the name of a file stands for. Any other name, and `-`, stand for `put` lines.
     pub fn of(path: &Path) -> Self {
-        let extension = path.extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
-        match extension.as_str() {
+        match extension_of(path).as_str() {
             "csv" => Self::Csv,
             "tsv" | "tab" => Self::Tsv,
             "jsonl" | "ndjson" | "json" => Self::Jsonl,
@@ -31,4 +30,16 @@ impl Format {
             _ => Self::Put,
         }
     }
+
+    /// Returns whether the name of a file stands for a well-known format that is none of these.
+    pub fn is_foreign(path: &Path) -> bool {
+        let archives = ["gz", "tgz", "bz2", "xz", "zst", "lz4", "zip", "7z", "tar"];
+        let documents = ["xls", "xlsx", "ods", "xml", "yaml", "yml", "parquet", "sql", "aof"];
+        let extension = extension_of(path);
+        archives.contains(&extension.as_str()) || documents.contains(&extension.as_str())
+    }
+}
+
+fn extension_of(path: &Path) -> String {
+    path.extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase()
 }

@@ -141,7 +141,7 @@ impl Collection<'_> {
             Part::Hash => vec![b"HRANDFIELD", self.key, SAMPLE_COUNT, b"WITHVALUES"],
             Part::List => vec![b"LRANGE", self.key, b"0", SAMPLE_LAST_INDEX],
             Part::Set => vec![b"SRANDMEMBER", self.key, SAMPLE_COUNT],
-            Part::SortedSet => vec![b"ZRANGE", self.key, b"0", SAMPLE_LAST_INDEX],
+            Part::SortedSet => vec![b"ZRANDMEMBER", self.key, SAMPLE_COUNT],
             _ => vec![b"XREVRANGE", self.key, b"+", b"-", b"COUNT", SAMPLE_COUNT],
         }
     }

@@ -41,9 +41,8 @@ fn classify(name: &[u8]) -> (Option<Class>, Option<u64>) {
         b"del" | b"expire" | b"persist" | b"restore" | b"rename_to" | b"move_to" | b"copy_to" => {
             (None, Some(1))
         }
-        // Before Redis 7, the `EXEC` around such a write is a change too.
         b"set" | b"setrange" | b"append" | b"incrby" | b"incrbyfloat" => {
-            (Some(Class::String), Some(2))
+            (Some(Class::String), Some(1))
         }
         b"setbit" | b"pfadd" => (Some(Class::String), None),
         b"hexpired" => (None, None),
@@ -56,6 +55,12 @@ fn classify(name: &[u8]) -> (Option<Class>, Option<u64>) {
     }
 }
 
+/// Returns whether the `EXEC` around a write may count as a change too, as before Redis 7.
+fn may_count_exec(info: &Info) -> bool {
+    let major = info.field("redis_version").and_then(|version| version.split('.').next());
+    major.and_then(|major| major.parse::<u32>().ok()).is_none_or(|major| major < 7)
+}
+
 /// The sum of one primary's events since its subscription began.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Heard {
@@ -65,6 +70,8 @@ pub(super) struct Heard {
     /// The most changes that the events with a bound stand for, and the number of the other events.
     change_count_max: u64,
     unbounded_count: u64,
+    /// How many of the events are writes of strings.
+    string_count: u64,
 }
 
 impl Heard {
@@ -74,6 +81,7 @@ impl Heard {
         if *self.channel.get_or_insert(event.channel) != event.channel {
             return;
         }
+        self.string_count += u64::from(class == Some(Class::String));
         match change_count_max {
             Some(count) => self.change_count_max += count,
             None => self.unbounded_count += 1,
@@ -130,7 +138,10 @@ impl Ledger {
         // Consumers of streams and clients of other databases make changes that need no event.
         let may_lack_events = heard.classes.contains(&Class::Stream)
             || sighting.has_other_databases && !heard.classes.is_empty();
-        let explained_count = heard.change_count_max - base.heard.change_count_max;
+        let mut explained_count = heard.change_count_max - base.heard.change_count_max;
+        if may_count_exec(&sighting.info) {
+            explained_count += heard.string_count - base.heard.string_count;
+        }
         if self.change_count > explained_count && !may_lack_events {
             self.silence = Silence::Lossy;
         }

@@ -80,10 +80,7 @@ impl PulledCopy {
         // The next backup need not wait until the servers see these connections end.
         at_once(&mut held.holders, |holder| holder.part.ask::<()>("end"));
         held.problems.push(flaw.to_string());
-        Err(held.problems.join(
-            "
-",
-        ))
+        Err(held.problems.join("\n"))
     }
 
     /// Opens a copy like [`open`](Self::open), but takes a cut with a [`flaw`](Self::flaw) too.

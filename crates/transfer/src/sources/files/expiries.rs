@@ -51,7 +51,13 @@ impl Expiries {
     pub(crate) fn notes(&self) -> impl Iterator<Item = String> {
         let all = self.all.note("a time in expires_at: these entries expire then, or were left out if it is over. With --ignore-expiry they stay");
         let local = self.without_offset.note("a time without an offset, which was read as UTC; a date alone is the beginning of that day");
-        all.filter(|_| !self.is_named).into_iter().chain(local)
+        let none = "no line has a time in the column or field of --expires-at, so nothing expires";
+        let first = match (all, self.is_named) {
+            (all, false) => all,
+            (None, true) => Some(none.to_owned()),
+            (Some(_), true) => None,
+        };
+        first.into_iter().chain(local)
     }
 }
 
