@@ -2,7 +2,7 @@
 //!
 //! | what has happened | what is left of it |
 //! |---|---|
-//! | an application was added and removed | settings with a revision, and databases that were used |
+//! | an application was added and removed | settings with a revision, and a database that was its |
 //! | the disk of server 0 was replaced | a departed server in the map, with the address of a running one |
 //! | a server has left | a departed server at an address where nobody listens |
 //! | the node that founded the ECS was replaced | [`Cluster::ecs`] leads in a later term, with decisions that it has copied |
@@ -59,7 +59,8 @@ impl Cluster {
 
     fn add_and_remove_application(&self) {
         let mut admin = self.connect_as_admin(&self.servers[0]);
-        applications::add(&mut admin, "former", r#"{"kind":"store"}"#);
+        // It adopts a database, so the tests' applications get the same ones as in a new cluster.
+        applications::add(&mut admin, "former", r#"{"kind":"store","adopted":[15]}"#);
         assert_eq!(admin.last_of("APP REMOVE former"), "+OK");
     }
 
