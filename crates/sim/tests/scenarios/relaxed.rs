@@ -14,7 +14,7 @@ const FOUND: &[(&str, u64, &str)] = &[
     ("an early reply before the primary's own write", 1, "has written it"),
     ("an early reply without a joiner", 1, "has written it"),
     ("a reply point that passes a synced record", 2, "is answered early"),
-    ("a sweep answered early", 17, "a sweep is answered early"),
+    ("a sweep answered early", 422, "a sweep is answered early"),
     ("a permit kept over an early reply", 1, "a permit hides"),
     ("a permit given over an early reply", 3, "a permit hides"),
     ("a get that ignores the reply point", 4, "R13/R14"),
@@ -79,6 +79,13 @@ fn a_moment_has_every_write_that_was_answered_before_it_r146() {
     let _planted = Planted::new("a moment before the reply points");
     let mut violations = (1..=200).filter_map(|seed| run(&plan(seed)).violation);
     assert!(violations.any(|violation| violation.what.starts_with("R146")));
+}
+
+/// The ring has so few slots that a server has got none.
+#[test]
+fn a_server_without_a_token_does_not_count_as_remaining_r149() {
+    let report = run_told(&Plan::with_relaxed(322));
+    assert!(report.violation.is_none(), "{:?}", report.violation);
 }
 
 #[test]
