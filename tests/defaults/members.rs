@@ -194,3 +194,19 @@ fn one_copy_is_enough_with_min_copies_1_and_while_the_level_is_held_r150() {
         assert_eq!(Resp::connect(cluster.servers[0].address()).last_of("SET key1 new"), "+OK");
     }
 }
+
+#[test]
+fn a_standby_that_has_ended_on_sigterm_holds_up_no_change_of_an_application_r149() {
+    let mut cluster = cluster_without_stay(2);
+    let mut standby = cluster.launch().with_flags(["--standby".to_owned()]).start();
+    eventually("the standby has the map", || standby.ask("info").contains(" standby "));
+    assert!(standby.terminate().success());
+    for words in [&["app", "add", "shop", "--store"][..], &["app", "remove", "shop", "--yes"]] {
+        kvclient_succeeds(&cluster.servers[0], words);
+    }
+    standby.start_again();
+    cluster.servers.push(standby);
+    eventually("it is on standby again", || {
+        cluster.status().servers.iter().any(|it| it.standing == Standing::Standby && it.is_seen)
+    });
+}

@@ -17,14 +17,19 @@ use crate::rules::membership;
 use crate::types::{ServerId, Time};
 
 impl Coordinator {
-    /// Takes a server off the ring, if enough others remain and no slot is in danger.
+    /// Takes a server off the ring, if enough others remain and no slot is in danger. A standby
+    /// without copies may always leave.
     pub(in crate::coordinator) fn grant_leave(
         &self,
         now: Time,
         server: ServerId,
         draft: &mut Draft<'_>,
     ) {
-        if self.do_enough_remain_without(now, server) && self.are_all_slots_safe(now) {
+        let is_standby = draft.server(server).is_some_and(|it| it.standing == Standing::Standby);
+        let takes_no_copy = is_standby && !self.holds(server);
+        if takes_no_copy
+            || self.do_enough_remain_without(now, server) && self.are_all_slots_safe(now)
+        {
             // The last server stays in any case.
             let _is_left = self.leave(server, Standing::Leaving, draft);
         }
@@ -59,7 +64,8 @@ impl Coordinator {
         let is_fit = |id: &ServerId| {
             let is_seen =
                 self.is_seen(now, *id) || mutant!("an unseen server counted as remaining");
-            is_seen && !self.has_failed(*id)
+            // On a ring with very few slots a server may have got none.
+            is_seen && !self.has_failed(*id) && self.map.ring().contains(*id)
         };
         let remaining_count = self.map.servers_that_stay(server).filter(is_fit).count();
         membership::do_enough_remain(remaining_count, self.map.replica_count())

@@ -101,7 +101,7 @@ impl Server {
             Some(LeaveObstacle::TooFewServers)
         } else if !self.membership.ecs.is_connected {
             Some(LeaveObstacle::NoEcs)
-        } else if self.is_taken_off_ring() {
+        } else if self.is_taken_off_ring() && !self.is_idle_standby() {
             None
         } else if self.membership.ecs.level.is_some_and(|it| !it.allows(Feature::GuardedLeaves)) {
             Some(LeaveObstacle::OldEcs)
@@ -126,28 +126,27 @@ impl Server {
                 leaving.is_own_request && self.own_standing() == Some(Standing::Leaving);
             return is_granted && self.lacks_stop_mark();
         }
-        self.own_standing() == Some(Standing::Serving)
+        (self.own_standing() == Some(Standing::Serving) || self.is_idle_standby())
             && self.leave_obstacle(leaving) == Some(LeaveObstacle::Refused)
     }
 
-    /// Stops this server if it is leaving and holds no more slots. A server on standby stops only
-    /// if it was told to leave.
+    /// Stops this server if it is leaving and holds no more slots.
     fn end_leaving(&mut self, cx: &mut Context<'_>) {
-        let is_off = match self.own_standing() {
-            Some(Standing::Leaving) => true,
-            Some(Standing::Standby) => self.membership.leaving.is_some(),
-            Some(Standing::Serving | Standing::Away) | None => false,
-        };
-        if !is_off {
-            return;
-        }
-        let me = self.me();
-        let holds_slots =
-            self.map.slots().any(|(_, slot)| slot.needs(me) || slot.marks.of(me).is_some());
-        if !holds_slots {
+        if self.own_standing() == Some(Standing::Leaving) && !self.is_needed_by_slots() {
             self.drop_surplus_now(cx);
             self.begin_drain(StopReason::Left, cx);
         }
+    }
+
+    /// Returns whether this server is on standby and holds nothing. It still has to ask, because
+    /// otherwise the others would take it for a server that is only down, and wait for it.
+    fn is_idle_standby(&self) -> bool {
+        self.own_standing() == Some(Standing::Standby) && !self.is_needed_by_slots()
+    }
+
+    fn is_needed_by_slots(&self) -> bool {
+        let me = self.me();
+        self.map.slots().any(|(_, slot)| slot.needs(me) || slot.marks.of(me).is_some())
     }
 
     fn is_taken_off_ring(&self) -> bool {

@@ -30,6 +30,9 @@ fn one_that_waits_to_be_asked_onto_the_ring_does_not_end() {
     assert!(!host.actions.contains(&Action::Stop(StopReason::Left)));
     host.step(Event::Leave);
     host.wait(Duration::from_millis(20));
+    assert!(!host.actions.contains(&Action::Stop(StopReason::Left)), "the ECS must hear of it");
+    host.change(vec![(ME, info(ME, Standing::Leaving, 1))], vec![]);
+    host.wait(Duration::from_millis(20));
     assert!(host.actions.contains(&Action::Stop(StopReason::Left)), "but by its own wish");
 }
 

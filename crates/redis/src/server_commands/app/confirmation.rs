@@ -38,7 +38,7 @@ pub(crate) fn await_servers(revision: u64, needed: Needed, cx: &mut Context<'_>)
             let addresses: Vec<_> = lacking.into_iter().map(|server| server.address).collect();
             let addresses = addresses.join(", ");
             return Err(format!(
-                "{UNCONFIRMED} the change is stored, but these servers have not confirmed it: {addresses}"
+                "{UNCONFIRMED} the change is stored, but these servers have not confirmed it: {addresses}; start them, or run `kvclient cluster leave` for each that will never come back"
             )
             .into());
         }
