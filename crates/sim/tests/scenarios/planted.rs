@@ -61,7 +61,7 @@ const FOUND_BY: &[(&str, u64)] = &[
     ("request table not moved", 2),
     ("tombstone floor ignored", 2),
     ("tombstone floor not moved", 2),
-    ("a learner's floor that a crash takes back", 256),
+    ("a learner's floor that a crash takes back", 416),
     ("heartbeats not counted as signs of life", 60),
     ("a hung disk not accused", 71),
     ("a stuck server not accused", 84),

@@ -7,7 +7,7 @@ use sim::run;
 
 /// Defects that whole clusters find, each with its seed from `simulate --rot mutants`.
 const FOUND_BY: &[(&str, u64)] =
-    &[("unnamed damage ignored", 4), ("an unverified replica reads", 29)];
+    &[("unnamed damage ignored", 4), ("an unverified replica reads", 141)];
 
 /// How many seeds are tried from the listed one on. Any change of the protocol shifts what a seed does.
 const SEED_COUNT: u64 = 100;
