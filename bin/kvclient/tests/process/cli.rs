@@ -93,7 +93,7 @@ fn an_option_behind_a_value_is_an_option_and_other_words_are_stored() {
         (&["put", "k", "hello", "--timeout", "20"][..], "hello"),
         (&["put", "k", "hello", "world", "--timeout=20"], "hello world"),
         (&["put", "k", "-5", "--timeout=20"], "-5"),
-        (&["put", "k", "--weird"], "--weird"),
+        (&["put", "k", "--", "--weird"], "--weird"),
         (&["put", "k", "--", "--timeout", "20"], "--timeout 20"),
         (&["put", "k", "two  blanks", "x"], "two  blanks x"),
     ] {

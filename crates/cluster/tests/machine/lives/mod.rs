@@ -26,6 +26,7 @@ fn a_server_that_leaves_ends_when_it_holds_nothing_whoever_asked_for_it() {
 #[test]
 fn one_that_waits_to_be_asked_onto_the_ring_does_not_end() {
     let mut host = Host::with(Default::default(), Standing::Standby, vec![]);
+    host.change(vec![(B, info(B, Standing::Serving, 1))], vec![]);
     host.wait(Duration::from_millis(100));
     assert!(!host.actions.contains(&Action::Stop(StopReason::Left)));
     host.step(Event::Leave);

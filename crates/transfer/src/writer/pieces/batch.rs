@@ -207,7 +207,9 @@ mod tests {
     #[test]
     fn writes_are_sorted_by_slot_but_those_of_one_key_keep_their_order() {
         let keys = ["{a}1", "{b}1", "{a}1", "{a}2", "{b}2"];
-        let shares = batch_of(keys.map(|key| piece(key, Part::Set, 1))).into_shares(1);
+        // Tags choose the slot only above database 0.
+        let pieces = keys.map(|key| Piece { database: 1, ..piece(key, Part::Set, 1) });
+        let shares = batch_of(pieces).into_shares(1);
         let order: Vec<_> = shares[0].iter().map(|write| write.index).collect();
         assert!(order == [0, 3, 1, 4, 2] || order == [1, 4, 0, 3, 2], "{order:?}");
         assert_eq!(flight_count(&shares[0]), 4);
