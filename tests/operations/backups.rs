@@ -75,7 +75,8 @@ fn a_read_only_backup_without_its_cluster_json_is_verified_and_restored() {
     let one = obedient(&new, &["restore", copies[0].to_str().unwrap(), restored.to_str().unwrap()]);
     chmod("u+w");
     assert_eq!(verified.succeeded().stdout.matches("no damage").count(), 4);
-    drop((whole.succeeded(), one.succeeded()));
+    whole.succeeded();
+    assert!(one.code() == 1 && one.stderr.contains("the copy of one server"), "{one:?}");
     assert_loaded(&new);
     let is_writable =
         |name: &String| !fs::metadata(restored.join(name)).unwrap().permissions().readonly();

@@ -272,6 +272,8 @@ fn a_user_who_is_limited_to_databases_reaches_no_other() {
             EXEC => *2
             SELECT 2 => NOPERM
             SELECT 16 => out of range
+            FLUSHDB => no database until a SELECT succeeds
+            SELECT 1 => OK
             FLUSHALL => NOPERM
             CLUSTER COUNTKEYSINSLOT 1 => -
             MOVE k 5 => NOPERM
@@ -286,6 +288,7 @@ fn a_user_who_is_limited_to_databases_reaches_no_other() {
             SELECT 0 => NOPERM
             DEL k => QUEUED
             EXEC => EXECABORT
+            SELECT 1 => OK
             FLUSHDB => OK";
         converse(|request| redis.words(request), script);
         assert!(!redis.words("INFO keyspace").contains("db0"));

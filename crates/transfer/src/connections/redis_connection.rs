@@ -157,13 +157,25 @@ impl RedisConnection {
         self.stream
     }
 
-    /// Selects a database. Sends nothing if it is the present one: an old Redis Cluster refuses even `SELECT 0`.
+    /// Selects a database. Sends nothing if it is the present one: an old Redis Cluster refuses even
+    /// `SELECT 0`. After a refusal the connection keeps its database.
     pub fn select(&mut self, database: u32) -> io::Result<()> {
-        if database != self.database {
-            self.call(&[b"SELECT", database.to_string().as_bytes()], |_| Some(()))?;
-            self.database = database;
+        if database == self.database {
+            return Ok(());
         }
-        Ok(())
+        let selected = self.send_select(database);
+        if selected.is_ok() {
+            self.database = database;
+        } else if selected.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::Other) {
+            // Ringcask leaves some connections without a database until a `SELECT` succeeds. A
+            // server that refuses this one too has either no such rule, or no such database for us.
+            drop(self.send_select(self.database));
+        }
+        selected
+    }
+
+    fn send_select(&mut self, database: u32) -> io::Result<()> {
+        self.call(&[b"SELECT", database.to_string().as_bytes()], |_| Some(()))
     }
 
     /// Returns the number of keys in the present database.
